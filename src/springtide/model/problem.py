@@ -1,6 +1,10 @@
 """Non-fatal input errors, returned as values so that the rest of the input is used."""
 
+from typing import Final
+
 import msgspec
+
+_NAMESPACED_PARTS: Final = 3
 
 
 class InputProblem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -18,6 +22,19 @@ class InputProblem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     field: str = ""
     message: str
     is_blocking: bool = False
+
+    @property
+    def kind(self) -> str:
+        return self.object.partition("/")[0]
+
+    @property
+    def namespace(self) -> str:
+        parts = self.object.split("/")
+        return parts[1] if len(parts) == _NAMESPACED_PARTS else ""
+
+    @property
+    def name(self) -> str:
+        return self.object.partition("/")[2].rpartition("/")[2]
 
     @property
     def text(self) -> str:

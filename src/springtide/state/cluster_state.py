@@ -43,10 +43,6 @@ ConnectExtenders = Callable[
 """Returns the extender clients for a snapshot. Its provider closes them."""
 
 _DEFAULT_POLICIES: Final = PlacementPolicies()
-# Namespaced kinds that affect the capacity available to other namespaces.
-_SHARED_KINDS: Final = frozenset(
-    {"Pod", "DaemonSet", "ResourceClaim", "ConfigMap", "MachineDeployment", "MachinePool"}
-)
 
 
 class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
@@ -154,7 +150,7 @@ def build_cluster_state(
             checks_kubelet=True,
         ),
         problems=(
-            *downgrade_other_namespaces(problems, namespace),
+            *problems,
             *validation.validate_input(decoded),
             *validate_device_selectors(decoded, selectors),
             *missing_geometries(decoded, snapshot.ledger),
@@ -207,17 +203,22 @@ def open_cluster_state(
     configuration, and a document error for an invalid scheduler configuration.
     """
     reporter.progress.begin(describe_input(decoded))
-    with ExitStack() as stack:
+    with extender_connections(calls, clock, reporter) as connect:
         yield build_cluster_state(
-            decoded,
-            policies=policies,
-            namespace=namespace,
-            probes=probes,
-            connect=lambda decoded, snapshot, families: stack.enter_context(
-                open_extenders(
-                    decoded, snapshot, families, options=calls, clock=clock, log=reporter.tell
-                )
-            ),
+            decoded, policies=policies, namespace=namespace, probes=probes, connect=connect
+        )
+
+
+@contextmanager
+def extender_connections(
+    calls: ExtenderCallOptions | None, clock: Clock, reporter: Reporter
+) -> Iterator[ConnectExtenders]:
+    """Yield a function that opens extender clients if `calls` is set, and close them afterwards."""
+    with ExitStack() as stack:
+        yield lambda decoded, snapshot, families: stack.enter_context(
+            open_extenders(
+                decoded, snapshot, families, options=calls, clock=clock, log=reporter.tell
+            )
         )
 
 
@@ -273,20 +274,6 @@ def restrict_to_namespace(
     )
     omitted = len(snapshot.pending) - len(restricted.pending)
     return restricted, (_omitted_note(omitted, namespace),) if omitted else ()
-
-
-def downgrade_other_namespaces(
-    problems: Iterable[InputProblem], namespace: str
-) -> Iterable[InputProblem]:
-    """Yield the problems; those about the workloads of other namespaces become warnings."""
-    for problem in problems:
-        match problem.object.split("/"):
-            case [kind, object_namespace, _] if (
-                namespace not in {"", object_namespace} and kind not in _SHARED_KINDS
-            ):
-                yield replace(problem, is_blocking=False)
-            case _:
-                yield problem
 
 
 def _in_namespace(pods: Iterable[tuple[Pod, str]], namespace: str) -> tuple[tuple[Pod, str], ...]:

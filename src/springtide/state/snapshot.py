@@ -1,6 +1,6 @@
 """The cluster as the engine sees it."""
 
-from collections.abc import Container, Mapping
+from collections.abc import Container
 
 import msgspec
 from msgspec.structs import replace
@@ -8,7 +8,6 @@ from msgspec.structs import replace
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scheduler.framework.default_selector import DefaultSelectors
 from springtide.engine.scheduler.preemption import EvictablePods
-from springtide.model.admission import Admission
 from springtide.model.gang import Gang
 from springtide.model.ledger import Ledger
 from springtide.model.pod import Pod
@@ -21,10 +20,6 @@ class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
     - `pending`: the pods to plan for, including those of `gangs`
     - `blocked`: pods that wait for something other than capacity, with the reason
     - `denied`: manifests that admission would reject, with the reason
-    - `queued`: pods that their queue holds back, with the reason; set only for plans
-    - `unevaluated`: pods whose devices are unknown; set only for plans
-    - `admissions`: the queues' decisions by pod UID; set by `with_admissions`
-    - `held_jobs`: those on jobs whose pods were only named; their `pods` are keys
     - `label_keys`: the labels that inter-pod constraints read, or None without any
     - `defaults`: the selectors for default topology spread, if it is configured
     - `evictable`: the running pods
@@ -41,10 +36,6 @@ class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
     label_keys: frozenset[str] | None = None
     defaults: DefaultSelectors | None = None
     evictable: EvictablePods
-    queued: tuple[tuple[Pod, str], ...] = ()
-    unevaluated: tuple[Pod, ...] = ()
-    admissions: Mapping[str, Admission] = {}
-    held_jobs: tuple[Admission, ...] = ()
 
     def without_pending(self, uids: Container[str]) -> "ClusterSnapshot":
         """Return the snapshot in which these pods are no longer to be planned for."""

@@ -10,7 +10,7 @@ from collections import Counter
 from pathlib import Path
 
 from springtide.state.cluster_state import build_cluster_state
-from springtide.state.queues.admission import with_admissions
+from springtide.state.queues.admission import apply_queues
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
 
@@ -27,7 +27,7 @@ def job_of(pod_key):
 def predicted_outcomes(*documents):
     """Return the product's outcome for each job with unscheduled pods."""
     decoded = decode([InputSource(f"input {n}", data) for n, data in enumerate(documents)])
-    admissions = with_admissions(decoded, build_cluster_state(decoded)).snapshot.admissions
+    admissions = apply_queues(decoded, build_cluster_state(decoded)).admissions
     outcomes = {}
     for pod in (*decoded.pods, *decoded.manifests):
         if admission := admissions.get(pod.uid):

@@ -23,6 +23,7 @@ from springtide.state.cache import ClusterCache
 from springtide.state.capacity.bookings import pack_spare
 from springtide.state.checks.pods import PodChecks
 from springtide.state.cluster_state import ClusterState
+from springtide.state.queues.admission import Queues, apply_queues
 
 
 class OpenBuffer(msgspec.Struct, frozen=True, kw_only=True):
@@ -72,7 +73,8 @@ class BufferPlanner:
         """Return the state without the pods of buffers."""
         if not self._buffers:
             return state
-        snapshot, checks = state.snapshot, PodChecks(self._cache.input(), state)
+        snapshot, decoded = state.snapshot, self._cache.input()
+        checks = PodChecks(decoded, apply_queues(decoded, state, Queues.NONE))
         blocked = {pod.uid: f"it {reason}." for pod, reason in snapshot.blocked}
         for buffer in self._buffers:
             gaps = (gap.message for gap in checks.gaps(buffer.pods[0]))

@@ -32,6 +32,7 @@ from springtide.model.pod import Pod
 from springtide.state.cache import ClusterCache
 from springtide.state.checks.pods import PodChecks
 from springtide.state.cluster_state import ClusterState
+from springtide.state.queues.admission import Queues, apply_queues
 from springtide.state.quota_admission import denied_by_quota
 
 RETRY_S: Final = 30.0
@@ -206,7 +207,8 @@ class RequestPlanner:
         unchecked = [item for item in self._pending if item.request.uid not in self._memory.checked]
         if not unchecked:
             return
-        checks = PodChecks(self._cache.input(), state)
+        decoded = self._cache.input()
+        checks = PodChecks(decoded, apply_queues(decoded, state, Queues.NONE))
         blocked = {pod.uid: f"it {reason}." for pod, reason in state.snapshot.blocked}
         for item in unchecked:
             for pod in {member.task: member.pod for member in reversed(item.gang.pending)}.values():

@@ -57,7 +57,7 @@ from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.gang_fit import find_policy_jobs
 from springtide.state.gang_policies.policy_planning import plan_with_policies
 from springtide.state.prediction import scoring_input
-from springtide.state.queues.admission import with_admissions, without_held
+from springtide.state.queues.admission import apply_queues
 from springtide.state.scale_down import catalog_gpu
 
 UNSCHEDULABLE: Final = "Unschedulable"
@@ -237,14 +237,12 @@ class Simulator:
         """Return the state without the pods that their queues hold back, and those by reason."""
         if not state.snapshot.pending:
             return state, []
-        snapshot = without_held(with_admissions(self._cache.input(), state).snapshot)
+        admitted = apply_queues(self._cache.input(), state)
         queued = defaultdict(list)
-        for pod, reason in snapshot.queued:
+        for pod, reason in admitted.queued():
             if needs_node(pod, self._context.settings):
                 queued[reason].append(pod)
-        return replace(state, snapshot=snapshot), [
-            (pods, f"it {reason}") for reason, pods in queued.items()
-        ]
+        return admitted.released(), [(pods, f"it {reason}") for reason, pods in queued.items()]
 
     def _pending(self, state: ClusterState, now_s: float) -> tuple[list[Pod], float]:
         """Return the pods to plan for, and when the next delayed pod is due."""

@@ -41,7 +41,7 @@ from springtide.state.checks.completeness import (
     unevaluated_pods,
     unevaluated_test,
 )
-from springtide.state.cluster_state import ClusterState
+from springtide.state.evaluation import Evaluation
 from springtide.state.gangs.definition import with_excess_resources
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.capacity_holds import PoolBudget, zero_budgets
@@ -50,23 +50,17 @@ _IN_USE: Final = frozenset({UnremovableReason.RESERVED, UnremovableReason.NOT_UN
 
 
 class NodeHolds:
-    """The holds of one input. Creating it gives pending pods their places in the ledger.
-
-    `unusable` are the problems of requests and buffers, which may need any node.
-    """
+    """The holds of one input. Creating it gives pending pods their places in the ledger."""
 
     def __init__(
         self,
-        decoded: DecodedInput,
-        state: ClusterState,
+        evaluation: Evaluation,
         cluster: ScaleDownInput,
         options: ScaleDownOptions,
         now_s: float,
-        *,
-        unusable: Sequence[InputProblem] = (),
     ) -> None:
-        self._decoded = decoded
-        self._state = state
+        self._decoded = decoded = evaluation.decoded
+        self._state = state = evaluation.state
         self._cluster = cluster
         self._ledger = cluster.tables.ledger
         self._now_s = now_s
@@ -75,14 +69,13 @@ class NodeHolds:
         for pool, budget in zero_budgets(decoded.pool_objects):
             self._budgets[pool].append(budget)
         self._input_problems = (
-            *state.problems,
+            *evaluation.problems,
             *missing_cluster(decoded),
             *_missing_pods(decoded),
         )
         self._input_gap = next(
             (problem for problem in self._input_problems if problem.is_blocking), None
         )
-        self._requests = unusable
         self._is_unevaluated = unevaluated_test(decoded, state)
         pending = self._unevaluated_pending()
         self._pending = {cause.problem: self._feasible_rows(cause.pods) for cause in pending}
@@ -165,7 +158,6 @@ class NodeHolds:
 
     def _demands(self, name: str) -> Iterator[InputProblem]:
         """Yield the unevaluated demand that may need the node, or the room that its pods would take."""
-        yield from self._requests
         if self._pending:
             rows = self._feasible_rows(self._workload(name))
             rows[self._ledger.rows[name]] = True

@@ -17,14 +17,11 @@ from springtide.engine.scaledown import ScaleDownInput, ScaleDownOptions, Unremo
 from springtide.engine.scaledown.consolidation import Consolidation, consolidate
 from springtide.engine.scaledown.removal import RemovalSimulator
 from springtide.model.prices import HOURS_PER_MONTH
-from springtide.model.problem import InputProblem
-from springtide.state.cluster_state import build_cluster_state
-from springtide.state.inputs import input_report
-from springtide.state.queues.admission import with_admissions
+from springtide.state.evaluation import evaluate
 from springtide.state.registry import PlacementPolicies
 from springtide.state.reporting.prices import Price, PriceList, explain_unknown, price_sources
-from springtide.state.reporting.reporter import NULL_REPORTER, Reporter, describe_input
-from springtide.state.reporting.sections import not_evaluated, problem_reports
+from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
+from springtide.state.reporting.sections import not_evaluated
 from springtide.state.reporting.text import format_hourly
 from springtide.state.scale_down import scale_down_input
 from springtide.wire.documents import DecodedInput
@@ -41,13 +38,12 @@ def run(
     reporter: Reporter = NULL_REPORTER,
 ) -> ConsolidationReport:
     """Return the report. With `optimize_s`, search this long for cheaper replacement nodes."""
-    reporter.progress.begin(describe_input(decoded))
     prices, given = PriceList.of(decoded), {group.name: group for group in decoded.groups}
     decoded = replace(decoded, groups=prices.priced_groups())
-    decoded, unusable = _with_virtual_pods(decoded)
-    state = with_admissions(decoded, build_cluster_state(decoded, policies=policies))
+    evaluation = evaluate(decoded, policies, scope=None, reporter=reporter)
+    decoded, state = evaluation.decoded, evaluation.state
     cluster = scale_down_input(state, decoded)
-    holds = NodeHolds(decoded, state, cluster, options, now_s, unusable=unusable)
+    holds = NodeHolds(evaluation, cluster, options, now_s)
     # A Job that is not in the input holds its node, so that it is reported only where it matters.
     options = replace(options, skips_unknown_jobs=False)
     left_out = () if optimize_s is None else prices.left_out(state.snapshot.groups)
@@ -85,12 +81,12 @@ def run(
     saving = round(net, 6) if len(known) == len(removable) else None
     removed = [(node.group, node_prices[node.name]) for node in removable]
     notes = (
-        *state.snapshot.device_notes,
         *_notes(decoded, result),
         *prices.notes(),
         *explain_unknown("To see the saving, give a price for group", removed),
         *prices.explain_groups("The comparison leaves out group", left_out),
     )
+    outcome = evaluation.conclude(problems=holds.problems(result.unremovable), notes=notes)
     moved = [pod for pod in decoded.pods if pod.uid in result.destinations]
     return ConsolidationReport(
         summary=_summary(result, saving),
@@ -102,23 +98,13 @@ def run(
             for name in sorted(result.unremovable)
         ),
         not_evaluated=not_evaluated(moved),
-        problems=problem_reports(holds.problems(result.unremovable)),
-        input=input_report(decoded, notes),
+        problems=outcome.problems,
+        input=outcome.input,
         monthly_saving=None if saving is None else round(saving * HOURS_PER_MONTH, 2),
         price_sources=price_sources(
             (*(price for _, price in removed), *(prices.group_price(node.group) for node in added))
         ),
     )
-
-
-def _with_virtual_pods(decoded: DecodedInput) -> tuple[DecodedInput, list[InputProblem]]:
-    """Return the input with the pods of its requests and buffers, and why some have none."""
-    if not (items := decoded.capacity_objects):
-        return decoded, []
-    from springtide.state.capacity.demand import CapacityDemand  # noqa: PLC0415 - slow to load
-
-    demand = CapacityDemand(decoded, items)
-    return demand.input(None), [problem for _, problem in demand.problems if problem.is_blocking]
 
 
 def _outcome(

@@ -31,7 +31,7 @@ def check_devices(decoded: DecodedInput, families: Families, now_s: float) -> It
         yield Finding("configuration", problem.object, message, "Correct or delete the object.")
     bound = {f"Pod/{pod.key}" for pod in decoded.pods if pod.node_name}
     for problem in (*snapshot.problems, *missing_geometries(decoded, snapshot.ledger)):
-        if problem.object.startswith("Node/"):
+        if problem.kind == "Node":
             remedy = "Read the log of the node's device plugin. HAMi 2.5 to 2.10 is supported."
             yield Finding("registration", problem.object, problem.message, remedy)
         elif problem.object in bound and problem.field.startswith("metadata.annotations"):

@@ -5,11 +5,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.apps import why
 from springtide.apps.doctor.report import Finding
 from springtide.apps.groups import resolve_groups
 from springtide.apps.why.pod_names import PodSelection
 from springtide.apps.why.report import PodWhy, State
+from springtide.apps.why.run import WhyRequest, evaluate_input, explain
 from springtide.base.clock import Clock
 from springtide.base.formatting import join_truncated, pluralize
 from springtide.base.timestamps import format_timestamp
@@ -45,17 +45,13 @@ def check_pending(
     decoded = resolve_groups(replace(decoded, pods=pods), label="")
     if not decoded.manifests and all(pod.node_name or pod.is_finished for pod in pods):
         return
-    request = why.WhyRequest(names=PodSelection(with_pending=True))
-    admissions: dict[str, Admission] = {}
-    report = why.run(decoded, request, clock=clock, on_admissions=admissions.update)
+    request = WhyRequest(names=PodSelection(with_pending=True))
+    evaluation = evaluate_input(decoded, request)
+    report = explain(evaluation, request, clock=clock)
     entries = [entry for entry in report.pods if entry.state in _UNSCHEDULED]
-    problems = {
-        problem.object.removeprefix("Pod/"): problem.message
-        for problem in report.problems
-        if problem.is_blocking
-    }
+    problems = {item.object: item.message for item in report.problems if item.is_blocking}
     held = any(entry.state is not State.WAITING for entry in entries)
-    rejected = _rejected_by_queues(decoded, admissions) if held else set()
+    rejected = _rejected_by_queues(decoded, evaluation.state.admissions) if held else set()
     manifests = {pod.key: pod for pod in decoded.manifests}
     waiting = 0
     for entry in entries:
@@ -66,7 +62,7 @@ def check_pending(
             first and waits_for_quota(decoded.quotas, first, entry.answer)
         )
         label, others = f"Pod/{entry.pods[0]}", _also(entry.pods[1:])
-        problem = next((problems[key] for key in entry.pods if key in problems), "")
+        problem = next(filter(None, (problems.get(f"Pod/{key}") for key in entry.pods)), "")
         if not rejected.isdisjoint(entry.pods) or (is_wanted and is_blocked):
             yield Finding(CHECK, label, entry.answer + _causes(entry) + others, _remedy(entry))
         elif problem:

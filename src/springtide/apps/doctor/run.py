@@ -108,7 +108,7 @@ async def _list(probes: ClusterProbes, resources: Sequence[ApiResource]) -> list
 
 
 def _with_nodes_and_pods(config: DecodedInput, cluster: DecodedInput) -> DecodedInput:
-    problems = (item for item in cluster.problems if item.object.startswith(("Node/", "Pod/")))
+    problems = (item for item in cluster.problems if item.kind in {"Node", "Pod"})
     return replace(
         config,
         nodes=cluster.nodes,

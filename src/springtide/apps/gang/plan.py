@@ -1,28 +1,26 @@
 """Runs one gang scheduling cycle on decoded input and reports its decisions."""
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import chain
 
 from springtide.apps.gang.report import EvictionReport, GangPlanReport, JobReport, RankReport
 from springtide.engine.gang_scheduler.cycle import GangScheduler
 from springtide.engine.gang_scheduler.fair_share import FairShare
 from springtide.engine.gang_scheduler.policy import InvalidJobError
-from springtide.model.gang_job import NO_RANK, Assignment, Eviction, Job, Waiting
+from springtide.model.gang_job import NO_RANK, Assignment, Eviction, Job, Waiting, WaitReason
 from springtide.model.problem import InputProblem
 from springtide.policies.gang.registry import policy_for, policy_name
 from springtide.state.checks.completeness import (
     denied_pods,
-    is_complete,
-    pending_problems,
     unplanned_pods,
 )
 from springtide.state.cluster_state import build_cluster_state
+from springtide.state.evaluation import Demand, evaluate
 from springtide.state.gang_policies.fatal_evictions import fatal_evictions
 from springtide.state.gang_policies.gang_input import build_gang_input
-from springtide.state.inputs import input_report
+from springtide.state.queues.admission import AdmittedState, Queues
 from springtide.state.registry import PlacementPolicies
-from springtide.state.reporting.sections import problem_reports
 from springtide.wire.documents import DecodedInput
 
 
@@ -35,7 +33,16 @@ def plan_gangs(
     """
     action = FairShare()
     scheduler = GangScheduler(policy_for, (action,))
-    state = build_cluster_state(decoded, policies=policies, with_preferences=True)
+    # The scheduler knows no bookings, and applies Volcano's queues itself, with their evictions.
+    evaluation = evaluate(
+        decoded,
+        policies,
+        scope=None,
+        demand=Demand.NONE,
+        queues=Queues.KUEUE,
+        with_preferences=True,
+    )
+    state, queued = evaluation.state.released(), evaluation.queued
     gang_input = build_gang_input(decoded, state)
     earlier = build_cluster_state(previous, policies=policies)
     scheduler.history.observe(build_gang_input(previous, earlier, config=gang_input.config), now_s)
@@ -43,24 +50,29 @@ def plan_gangs(
     placed: dict[str, list[Assignment]] = defaultdict(list)
     for assignment in chain(result.assignments, *action.reservations.plans.values()):
         placed[assignment.job].append(assignment)
-    jobs = tuple(
-        _job_report(job, placed[job.key], result.waiting.get(job.key))
-        for job in gang_input.jobs
-        if job.pending
-    )
+    holds = {pod.uid: Waiting(WaitReason.QUEUE, f"it {reason}") for pod, reason in queued}
+    jobs = []
+    for job in gang_input.jobs:
+        held = [holds[task.pod.uid] for task in job.tasks if task.pod.uid in holds]
+        if job.pending or held:
+            waiting = result.waiting.get(job.key) or next(iter(held), None)
+            jobs.append(_job_report(job, len(job.pending) + len(held), placed[job.key], waiting))
     snapshot = state.snapshot
-    problems = (
-        *previous.problems,
-        *state.problems,
-        *gang_input.problems,
-        *unplanned_pods(snapshot.blocked),
-        *denied_pods(snapshot.denied),
-        *pending_problems(decoded, state, snapshot.pending, fitting=()),
-        *_eviction_warnings(decoded, result.evictions),
+    outcome = evaluation.conclude(
+        problems=(
+            *previous.problems,
+            *gang_input.problems,
+            *unplanned_pods(snapshot.blocked),
+            *denied_pods(snapshot.denied),
+            *evaluation.check((*snapshot.pending, *(pod for pod, _ in queued))),
+            *_kueue_topologies(state),
+            *_eviction_warnings(decoded, result.evictions),
+        ),
+        is_met=all(len(job.ranks) == job.pending for job in jobs),
     )
     return GangPlanReport(
-        fits=is_complete(problems) and all(len(job.ranks) == job.pending for job in jobs),
-        jobs=jobs,
+        fits=outcome.is_success,
+        jobs=tuple(jobs),
         evictions=tuple(
             EvictionReport(
                 pod=eviction.task.pod.key,
@@ -70,9 +82,21 @@ def plan_gangs(
             )
             for eviction in result.evictions
         ),
-        problems=problem_reports(problems),
-        input=input_report(decoded, snapshot.device_notes),
+        problems=outcome.problems,
+        input=outcome.input,
     )
+
+
+def _kueue_topologies(state: AdmittedState) -> Iterator[InputProblem]:
+    """Yield a problem for each job whose nodes Kueue chooses, rather than the scheduler."""
+    message = "Kueue has yet to choose its topology domains. `springtide why` evaluates that."
+    for gang in state.snapshot.gangs:
+        pod = gang.pods[0]
+        admission = state.admissions.get(pod.uid)
+        if admission and any(update.topology for update in admission.updates):
+            yield InputProblem(
+                source="", object=f"Pod/{pod.key}", message=message, is_blocking=True
+            )
 
 
 def _eviction_warnings(decoded: DecodedInput, evictions: Sequence[Eviction]) -> list[InputProblem]:
@@ -87,7 +111,9 @@ def _eviction_warnings(decoded: DecodedInput, evictions: Sequence[Eviction]) -> 
     ]
 
 
-def _job_report(job: Job, placed: Sequence[Assignment], waiting: Waiting | None) -> JobReport:
+def _job_report(
+    job: Job, pending: int, placed: Sequence[Assignment], waiting: Waiting | None
+) -> JobReport:
     try:
         policy = policy_name(job)
     except InvalidJobError:
@@ -95,7 +121,7 @@ def _job_report(job: Job, placed: Sequence[Assignment], waiting: Waiting | None)
     return JobReport(
         job=job.key,
         policy=policy,
-        pending=len(job.pending),
+        pending=pending,
         ranks=tuple(map(_rank_report, sorted(placed, key=lambda a: a.task.rank))),
         reason=waiting.reason if waiting else None,
         message=waiting.message if waiting else "",

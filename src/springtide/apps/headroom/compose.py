@@ -17,8 +17,8 @@ from springtide.base.formatting import pluralize
 from springtide.engine.headroom import ClassHeadroom
 from springtide.model.columns import Int64
 from springtide.model.ledger import Ledger
-from springtide.model.problem import InputProblem
-from springtide.state.reporting.sections import GangPlaces, InputReport, problem_reports
+from springtide.state.evaluation import Outcome
+from springtide.state.reporting.sections import GangPlaces
 
 
 class HeadroomResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -36,8 +36,7 @@ def compose(
     omitted: int,
     gangs: Iterable[GangPlaces],
     unhealthy: Mapping[str, Int64],
-    input_report: InputReport,
-    problems: Iterable[InputProblem],
+    outcome: Outcome,
     dra: DraDevices = NO_DRA_DEVICES,
 ) -> HeadroomReport:
     """Build the report. `omitted` counts the pod shapes that were not evaluated."""
@@ -50,8 +49,8 @@ def compose(
         asks_left_out=omitted,
         pools=pool_reports,
         gangs=tuple(gangs),
-        problems=problem_reports(problems),
-        input=input_report,
+        problems=outcome.problems,
+        input=outcome.input,
     )
 
 

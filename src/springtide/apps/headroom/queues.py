@@ -13,9 +13,8 @@ from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.accelerators import accelerator_family
 from springtide.model.admission import PodSetUpdate, QueueName, QueueQuota
 from springtide.model.rejection import Rejection
-from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.gang_jobs import accelerator_request
-from springtide.state.queues.admission import describe_hold, updated_pod
+from springtide.state.queues.admission import AdmittedState, describe_hold, updated_pod
 from springtide.state.queues.quotas import QueueQuotas
 from springtide.state.reporting.sections import GangPlaces
 
@@ -23,7 +22,7 @@ _PODS: Final = "pods"
 
 
 class QueueHeadroom:
-    """`state` has the queues' decisions. `whole_devices` has a query for one device of each type.
+    """`whole_devices` has a query for one device of each type.
 
     `count` returns how many pods of a query fit.
     """
@@ -31,11 +30,11 @@ class QueueHeadroom:
     def __init__(
         self,
         quotas: QueueQuotas,
-        state: ClusterState,
+        state: AdmittedState,
         whole_devices: Sequence[HeadroomQuery],
         count: Callable[[HeadroomQuery], int],
     ) -> None:
-        self._snapshot = state.snapshot
+        self._admissions = state.admissions
         self._whole_devices = whole_devices
         self._count = count
         self._resources = {accelerator_request(query.pod.spec)[0] for query in whole_devices} - {""}
@@ -77,7 +76,7 @@ class QueueHeadroom:
 
     def with_hold(self, places: GangPlaces, first_uid: str) -> GangPlaces:
         """Return a pending gang, given the UID of its first pod, with what its queue lacks."""
-        admission = self._snapshot.admissions.get(first_uid)
+        admission = self._admissions.get(first_uid)
         if admission is None or not admission.holds_pods:
             return places
         return replace(
@@ -87,7 +86,7 @@ class QueueHeadroom:
     def _allowed(self, query: HeadroomQuery, queue: QueueName) -> int | None:
         """Return how many pods of a query one queue can start, or None if it sets no limit."""
         quotas = [quota for quota in self._quotas if (quota.system, quota.queue) == queue]
-        admission = self._snapshot.admissions.get(query.pod.uid)
+        admission = self._admissions.get(query.pod.uid)
         is_stuck = admission is not None and admission.holds_pods and not admission.shortfalls
         # What holds one job of a workload's row need not hold the next, unless the queue is absent.
         if is_stuck and (query.source == "Given" or not quotas):

@@ -24,23 +24,18 @@ from springtide.engine.gang_planning.target import ExistingNodes
 from springtide.engine.headroom import compute_headroom
 from springtide.engine.headroom.exact import ExactHeadroom
 from springtide.engine.placement.classes import PodClassifier, without_quota
-from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scaleup.device_causes import DeviceCauses
-from springtide.model.capacity_request import virtual_owner
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
-from springtide.state.capacity.bookings import booked_requests, with_virtual_pods
 from springtide.state.checks.completeness import headroom_problems
-from springtide.state.cluster_state import ClusterState, open_cluster_state
+from springtide.state.cluster_state import ClusterState
+from springtide.state.evaluation import Demand, evaluate
 from springtide.state.gang_policies.gang_fit import GangFitCache, find_policy_jobs
-from springtide.state.inputs import input_report
-from springtide.state.queues.admission import with_admissions
-from springtide.state.queues.kueue import kueue_decisions
+from springtide.state.queues.admission import AdmittedState
 from springtide.state.quota_admission import quota_allowance
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
-from springtide.state.schedulers import scheduler_notes
 from springtide.wire.documents import DecodedInput
 
 if TYPE_CHECKING:
@@ -62,48 +57,48 @@ def run(
 ) -> HeadroomReport:
     """Return the report. `manifests` are evaluated but consume no capacity.
 
-    Raises `InvalidAskError` and the errors of `open_cluster_state`.
+    Raises `InvalidAskError` and the errors of `evaluate`.
     """
-    probe_pods = [_as_probe(pod, number) for number, pod in enumerate(manifests)]
-    booked = with_virtual_pods(found, booked_requests(found), counts_pending=False)
-    combined = replace(booked, manifests=(*booked.manifests, *probe_pods))
-    policies = request.policies
-    probes = frozenset(pod.uid for pod in probe_pods)
-    with open_cluster_state(
-        combined, policies=policies, calls=None, clock=clock, reporter=onlooker, probes=probes
-    ) as opened:
-        state = _with_partial_bookings(opened)
-        snapshot = state.snapshot
-        admitted, quotas = _with_queues(combined, state)
-        sources = _query_sources(found, state, probe_pods)
-        sources = replace(sources, queues_of=quotas.queues_of if quotas else None)
-        selected = select_queries(request, sources, state.families, state.classifier)
-        queries = _with_progress(selected.queries, onlooker.progress)
-        results = list(_evaluate(queries, state.classifier, state.tables))
-        results = [_within_quota(result, found) for result in results]
-        jobs = find_policy_jobs(combined, state)
-        results = [_within_policy(result, jobs) for result in results]
-        existing = ExistingNodes(state.tables, Overlay(snapshot.ledger), state.classifier)
-        gangs = tuple(GangFitCache(snapshot.gangs, existing, jobs).all())
-        rooms: tuple[QueueRoom, ...] = ()
-        if quotas:
-            queues = _queue_headroom(quotas, admitted, sources, jobs)
-            results, rooms = list(map(queues.within_queues, results)), tuple(queues.rooms())
-            first_uids = (gang.pods[0].uid for gang in snapshot.gangs)
-            gangs = tuple(map(queues.with_hold, gangs, first_uids))
-        account = state.extenders.summarize()
+    probes = [_as_probe(pod, number) for number, pod in enumerate(manifests)]
+    evaluation = evaluate(
+        found, request.policies, scope=None, demand=Demand.BOOKED, probes=probes, reporter=onlooker
+    )
+    decoded, state = evaluation.decoded, evaluation.state
+    snapshot, quotas = state.snapshot, _queue_quotas(decoded, state)
+    # A shape is counted in all flavors of its queue, not only in the one that admits its first pod.
+    sources = _query_sources(found, evaluation.submitted, probes)
+    sources = replace(sources, queues_of=quotas.queues_of if quotas else None)
+    selected = select_queries(request, sources, state.families, state.classifier)
+    queries = _with_progress(selected.queries, onlooker.progress)
+    results = list(_evaluate(queries, state.classifier, state.tables))
+    results = [_within_quota(result, found) for result in results]
+    jobs = find_policy_jobs(decoded, state)
+    results = [_within_policy(result, jobs) for result in results]
+    existing = ExistingNodes(state.tables, Overlay(snapshot.ledger), state.classifier)
+    gangs = tuple(GangFitCache(snapshot.gangs, existing, jobs).all())
+    rooms: tuple[QueueRoom, ...] = ()
+    if quotas:
+        queues = _queue_headroom(quotas, state, sources, jobs)
+        results, rooms = list(map(queues.within_queues, results)), tuple(queues.rooms())
+        first_uids = (gang.pods[0].uid for gang in snapshot.gangs)
+        gangs = tuple(map(queues.with_hold, gangs, first_uids))
     _log_results(results, onlooker.tell)
     queried = [query.pod for query in selected.queries if query.source != "Ladder"]
     bound = {pod.uid: pod for pod in found.pods if pod.node_name}
     dra = dra_devices(snapshot.ledger, found.device_objects, found.pods)
     causes = DeviceCauses(snapshot.ledger, snapshot.evictable.residents, found.device_objects)
-    notes = (
-        *([f"Not counted: {idle}."] if (idle := causes.describe_unadvertised()) else ()),
-        *device_claim_notes(sources.pods, found.device_objects),
-        *snapshot.device_notes,
-        *_buffer_notes(found),
-        *scheduler_notes(state.frameworks, queried, found.pod_selectors),
-        *account.notes,
+    outcome = evaluation.conclude(
+        problems=(
+            *dra.problems,
+            *(jobs.problems if jobs else ()),
+            *headroom_problems(decoded, state, [bound.get(pod.uid, pod) for pod in queried]),
+        ),
+        notes=(
+            *([f"Not counted: {idle}."] if (idle := causes.describe_unadvertised()) else ()),
+            *device_claim_notes(sources.pods, found.device_objects),
+            *_buffer_notes(found),
+        ),
+        scheduled=queried,
     )
     report = compose(
         results,
@@ -113,24 +108,9 @@ def run(
         gangs=gangs,
         unhealthy=jobs.unhealthy_chips if jobs else {},
         dra=dra,
-        input_report=input_report(found, notes),
-        problems=(
-            *state.problems,
-            *dra.problems,
-            *(jobs.problems if jobs else ()),
-            *headroom_problems(combined, admitted, [bound.get(pod.uid, pod) for pod in queried]),
-        ),
+        outcome=outcome,
     )
     return replace(report, queues=rooms)
-
-
-def _with_partial_bookings(state: ClusterState) -> ClusterState:
-    """Let the bookings whose nodes have not all joined take what there is."""
-    snapshot = state.snapshot
-    if not (pods := [pod for pod in snapshot.pending if virtual_owner(pod)]):
-        return state
-    fill_nodes(pods, state.tables, Overlay(snapshot.ledger), state.classifier)
-    return replace(state, snapshot=snapshot.without_pending({pod.uid for pod in pods}))
 
 
 def _buffer_notes(decoded: DecodedInput) -> Iterator[str]:
@@ -138,22 +118,17 @@ def _buffer_notes(decoded: DecodedInput) -> Iterator[str]:
         yield f"The room of a CapacityBuffer counts as free, because any pod may take it: {join_truncated(names)}."
 
 
-def _with_queues(
-    decoded: DecodedInput, state: ClusterState
-) -> "tuple[ClusterState, QueueQuotas | None]":
-    """Return the state after the queues' decisions, and their quotas if there are queues."""
-    kueue = kueue_decisions(decoded, state)
-    admitted = with_admissions(decoded, state, kueue)
+def _queue_quotas(decoded: DecodedInput, state: AdmittedState) -> "QueueQuotas | None":
     if not (decoded.queues or decoded.kueue):
-        return admitted, None
+        return None
     # Imported late to keep start-up fast.
     from springtide.state.queues.quotas import QueueQuotas  # noqa: PLC0415
 
-    return admitted, QueueQuotas(decoded, admitted, kueue)
+    return QueueQuotas(decoded, state)
 
 
 def _queue_headroom(
-    quotas: "QueueQuotas", state: ClusterState, sources: QuerySources, jobs: "PolicyJobs | None"
+    quotas: "QueueQuotas", state: AdmittedState, sources: QuerySources, jobs: "PolicyJobs | None"
 ) -> "QueueHeadroom":
     from springtide.apps.headroom.queues import QueueHeadroom  # noqa: PLC0415 - as above
 

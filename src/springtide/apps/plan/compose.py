@@ -28,23 +28,18 @@ from springtide.engine.scaleup.plan_types import PlanStep, ScaleUpPlan, SizedGro
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.admission import Admission
 from springtide.model.pod import Pod
-from springtide.model.problem import InputProblem
 from springtide.model.rejection import Rejection
-from springtide.state.checks.completeness import is_complete
 from springtide.state.checks.devices import NO_EXTENDER
 from springtide.state.checks.pods import has_hidden_request
+from springtide.state.evaluation import Evaluation, Outcome
 from springtide.state.queues.admission import HoldExplainer
 from springtide.state.reporting.sections import (
     ApartPod,
-    ExtenderReport,
     GroupVerdict,
-    InputReport,
     NotEvaluated,
     not_evaluated,
-    problem_reports,
 )
 from springtide.state.reporting.text import conjugate_fit, join_words, pluralize_is, with_detail
-from springtide.state.snapshot import ClusterSnapshot
 
 REASONS_MAX: Final = 3
 # Prefix of the engine's reason for a group that lost only the input-order tie-break.
@@ -53,12 +48,10 @@ TIE_PREFIX: Final = "as good as "
 
 def compose(
     plan: ScaleUpPlan,
-    snapshot: ClusterSnapshot,
+    evaluation: Evaluation,
+    outcome: Outcome,
     *,
-    input_summary: InputReport,
-    problems: Sequence[InputProblem],
     remedies: Mapping[int, str] = MappingProxyType({}),
-    extenders: tuple[ExtenderReport, ...] = (),
     scheduling: SchedulingReport | UnsetType = UNSET,
     scored: Container[str] = (),
 ) -> PlanReport:
@@ -67,6 +60,7 @@ def compose(
     `remedies` are keyed by index in `plan.obstacles`. `scored` has the UIDs of the pods whose
     preferences were evaluated.
     """
+    snapshot = evaluation.plannable.snapshot
     is_reliable = scheduling is UNSET or scheduling.is_reliable
     entries = [
         _stuck(item, remedies.get(index, "")) for index, item in enumerate(plan.unschedulable)
@@ -79,16 +73,16 @@ def compose(
             if has_hidden_request(pod)
             else "belongs to a gang whose minimum is unknown",
         )
-        for pod in snapshot.unevaluated
+        for pod in evaluation.unevaluated
     ]
-    queued = tuple(_queued_pods(snapshot))
+    queued = tuple(_queued_pods(evaluation))
     return PlanReport(
         summary=" ".join(
             [
                 summary(plan, len(snapshot.pending), is_reliable=is_reliable)
                 if snapshot.pending
                 or plan.steps
-                or (is_complete(problems) and not (snapshot.denied or queued))
+                or (outcome.is_complete and not (snapshot.denied or queued))
                 else "No pending pod was evaluated.",
                 *summarize_blocked_gangs(plan.gangs),
                 *_other_blockers(stuck, len(snapshot.pending)),
@@ -96,10 +90,7 @@ def compose(
                 *_queued(len(queued)),
             ]
         ),
-        is_satisfied=is_complete(problems)
-        and not stuck
-        and not (snapshot.denied or queued)
-        and all(gang.is_met for gang in plan.gangs),
+        is_satisfied=outcome.is_success,
         pending=len(snapshot.pending),
         fitting=tuple(FittingPod(pod=pod.key, node=node) for pod, node in plan.on_existing),
         groups=tuple(_group(sized_group, plan) for sized_group in snapshot.groups),
@@ -114,31 +105,32 @@ def compose(
             *queued,
             *(ApartPod(pod=pod.key, reason=reason) for pod, reason in unevaluated),
         ),
-        not_evaluated=_not_evaluated((*snapshot.pending, *snapshot.unevaluated), scored),
-        extenders=extenders,
-        problems=problem_reports(problems),
-        input=input_summary,
+        not_evaluated=_not_evaluated((*snapshot.pending, *evaluation.unevaluated), scored),
+        extenders=outcome.extenders,
+        problems=outcome.problems,
+        input=outcome.input,
         scheduling=scheduling,
-        admissions=tuple(_admissions(snapshot)),
+        admissions=tuple(_admissions(evaluation)),
     )
 
 
-def _queued_pods(snapshot: ClusterSnapshot) -> Iterator[ApartPod]:
-    for pod, reason in snapshot.queued:
+def _queued_pods(evaluation: Evaluation) -> Iterator[ApartPod]:
+    for pod, reason in evaluation.queued:
         yield ApartPod(pod=pod.key, reason=reason, is_queued=True)
     explain = HoldExplainer().explain
-    for admission in snapshot.held_jobs:
+    for admission in evaluation.state.held_jobs:
         reason = explain(admission)
         for key in admission.pods:
             yield ApartPod(pod=key, reason=reason, is_queued=True)
 
 
-def _admissions(snapshot: ClusterSnapshot) -> Iterator[AdmissionReport]:
+def _admissions(evaluation: Evaluation) -> Iterator[AdmissionReport]:
+    state, snapshot = evaluation.state, evaluation.plannable.snapshot
     by_identity: dict[int, tuple[Admission, list[str]]] = {}
-    for pod in (*snapshot.pending, *(pod for pod, _ in (*snapshot.blocked, *snapshot.queued))):
-        if admission := snapshot.admissions.get(pod.uid):
+    for pod in (*snapshot.pending, *(pod for pod, _ in (*snapshot.blocked, *evaluation.queued))):
+        if admission := state.admissions.get(pod.uid):
             by_identity.setdefault(id(admission), (admission, []))[1].append(pod.key)
-    named = ((admission, admission.pods) for admission in snapshot.held_jobs)
+    named = ((admission, admission.pods) for admission in state.held_jobs)
     for admission, pods in (*by_identity.values(), *named):
         yield AdmissionReport(
             system=admission.system,

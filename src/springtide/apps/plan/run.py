@@ -27,19 +27,19 @@ from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.policies.expanders import PriceExpander, PriceModel, build_expanders
-from springtide.state.capacity.bookings import with_virtual_pods
-from springtide.state.checks.completeness import plan_problems, plannable_state
+from springtide.state.checks.completeness import backlog_problems
 from springtide.state.checks.devices import webhook_remedies
 from springtide.state.checks.remedies import remedies
-from springtide.state.cluster_state import ClusterState, open_cluster_state
+from springtide.state.cluster_state import ClusterState, extender_connections
 from springtide.state.devices.namespace_quotas import exceeded_quota_notes
+from springtide.state.evaluation import Evaluation, evaluate
 from springtide.state.extenders.call_budget import ExtenderCallOptions
 from springtide.state.gang_policies.gang_fit import find_policy_jobs
-from springtide.state.inputs import InvalidInputError, input_report
+from springtide.state.inputs import InvalidInputError
 from springtide.state.registry import PlacementPolicies
 from springtide.state.reporting.prices import PriceList
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
-from springtide.state.schedulers import scheduler_notes
+from springtide.state.scope import Scope
 from springtide.state.snapshot import ClusterSnapshot
 from springtide.wire.documents import DecodedInput
 
@@ -122,63 +122,63 @@ def run(
 ) -> PlanReport:
     """Return the plan.
 
-    Raises an error for an unknown expander, and the errors of `open_cluster_state`.
+    Raises an error for an unknown expander, and the errors of `evaluate`.
     """
-    prices = PriceList.of(found)
+    decoded, reporter, prices = found, onlooker, PriceList.of(found)
     # List prices steer a plan only on request, so that by default it is the autoscaler's.
     if request.optimize_s is not None or PriceExpander.name in request.expanders:
-        found = replace(found, groups=prices.priced_groups())
-    found = with_virtual_pods(found, found.capacity_objects)
-    if request.namespace:
-        held = (
-            job
-            for job in found.held_jobs
-            if job.is_expanded or job.workload.namespace == request.namespace
+        decoded = replace(decoded, groups=prices.priced_groups())
+    scope = Scope(namespace=request.namespace, is_alone=True)
+    with extender_connections(request.calls, clock, reporter) as connect:
+        evaluation = evaluate(
+            decoded, request.policies, scope=scope, connect=connect, reporter=reporter
         )
-        found = replace(found, held_jobs=tuple(held))
-    with open_cluster_state(
-        found,
-        policies=request.policies,
-        calls=request.calls,
-        clock=clock,
-        namespace=request.namespace,
-        reporter=onlooker,
-    ) as opened:
-        state = plannable_state(found, opened)
-        onlooker.progress.begin("Planning: existing nodes")
-        solved = solve(found, state, request, clock=clock, rng=rng, reporter=onlooker)
-    result, solver, jobs = solved.plan, solved.solver, solved.jobs
-    log_plan(result, state.snapshot, onlooker.tell)
-    snapshot, frameworks, extender_summary = (
-        state.snapshot,
-        state.frameworks,
-        state.extenders.summarize(),
-    )
-    notes = (
-        *state.notes,
-        *snapshot.device_notes,
-        *scheduler_notes(frameworks, snapshot.pending, found.pod_selectors),
-        *unused_limit_notes(request.bounds.quotas, snapshot),
-        *exceeded_quota_notes(snapshot.ledger.quotas),
-        *extender_summary.notes,
-        *solver.notes,
-    )
-    report = compose(
-        result,
-        snapshot,
-        input_summary=input_report(found, notes),
+        decoded, state = evaluation.decoded, evaluation.plannable
+        reporter.progress.begin("Planning: existing nodes")
+        solved = solve(decoded, state, request, clock=clock, rng=rng, reporter=reporter)
+    plan, solver, snapshot = solved.plan, solved.solver, state.snapshot
+    log_plan(plan, snapshot, reporter.tell)
+    outcome = evaluation.conclude(
         problems=(
-            *plan_problems(found, state, result, namespace=request.namespace),
-            *(jobs.problems if jobs else ()),
+            *_check(evaluation, plan),
+            *backlog_problems(decoded, state, request.namespace),
+            *(solved.jobs.problems if solved.jobs else ()),
             *solved.problems_of(snapshot.pending),
         ),
-        extenders=extender_summary.reports,
-        remedies=remedies(result.obstacles, frameworks, state.families, snapshot)
-        | webhook_remedies(result.obstacles, state.device_models),
+        notes=(
+            *unused_limit_notes(request.bounds.quotas, snapshot),
+            *exceeded_quota_notes(snapshot.ledger.quotas),
+            *solver.notes,
+        ),
+        scheduled=snapshot.pending,
+        is_met=not plan.unschedulable and all(gang.is_met for gang in plan.gangs),
+    )
+    report = compose(
+        plan,
+        evaluation,
+        outcome,
+        remedies=remedies(plan.obstacles, state.frameworks, state.families, snapshot)
+        | webhook_remedies(plan.obstacles, state.device_models),
         scheduling=solver.scheduling,
         scored=solver.scored,
     )
     return with_prices(replace(report, optimization=solver.optimization), prices)
+
+
+def _check(evaluation: Evaluation, plan: ScaleUpPlan) -> Iterator[InputProblem]:
+    snapshot, unevaluated = evaluation.plannable.snapshot, evaluation.unevaluated
+    on_new_nodes = {pod.uid for step in plan.steps for node in step.nodes for pod in node.pods}
+    # The members of a gang that needs new nodes are rejected until those exist.
+    waiting: set[str] = set()
+    for gang in snapshot.gangs:
+        if any(pod.uid in on_new_nodes for pod in gang.pods):
+            waiting.update(pod.uid for pod in gang.pods)
+    return evaluation.check(
+        (*snapshot.pending, *unevaluated, *(pod for pod, _ in evaluation.queued)),
+        fitting=(*(pod for pod, _ in plan.on_existing if pod.uid not in waiting), *unevaluated),
+        unplaced=(*(pod for obstacle in plan.obstacles for pod in obstacle.pods), *unevaluated),
+        scaled_up={step.group.name for step in plan.steps},
+    )
 
 
 def _plan_input(state: ClusterState, request: PlanRequest, clock: Clock) -> PlanInput:

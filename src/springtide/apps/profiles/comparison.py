@@ -53,7 +53,7 @@ def run(decoded: DecodedInput) -> ProfilesReport:
         ],
         key=lambda report: report.name,
     )
-    others = [problem for problem in decoded.problems if not problem.object.startswith(_KIND)]
+    others = [problem for problem in decoded.problems if problem.kind != _KIND]
     return ProfilesReport(
         summary=_summary(reports),
         agrees=all(report.verdict not in FAILING_VERDICTS for report in reports),
@@ -145,7 +145,7 @@ def _invalid(
 ) -> Iterator[ProfileReport]:
     """Yield the profiles that are invalid or conflict with each other."""
     for problem in decoded.problems:
-        if problem.object.startswith(_KIND):
+        if problem.kind == _KIND:
             yield _unusable(problem)
     for profile in decoded.profiles:
         if error := unknown_vendor_error(profile, families):
@@ -156,9 +156,8 @@ def _invalid(
 
 
 def _unusable(problem: InputProblem) -> ProfileReport:
-    name = problem.object.removeprefix(_KIND).removeprefix("/").strip()
     why = f"{problem.field}: {problem.message}" if problem.field else problem.message
-    return ProfileReport(name=name, source=problem.source, verdict=Verdict.INVALID, why=why)
+    return ProfileReport(name=problem.name, source=problem.source, verdict=Verdict.INVALID, why=why)
 
 
 def _summary(reports: Sequence[ProfileReport]) -> str:

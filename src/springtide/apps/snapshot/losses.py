@@ -13,8 +13,8 @@ from springtide.model.resource_claims import DraObjects, ExactRequest
 from springtide.state.checks.completeness import unevaluated_pods
 from springtide.state.checks.evidence import contradictions, scheduler_rejections, stalled_binds
 from springtide.state.checks.snapshot_losses import read_markers, snapshot_problems, workload_key
-from springtide.state.cluster_state import build_cluster_state
-from springtide.state.queues.admission import with_admissions, without_held
+from springtide.state.evaluation import Demand, evaluate
+from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import decode
 from springtide.wire.snapshot_marker import EVERYTHING, Losses
 from springtide.wire.source import InputSource
@@ -59,7 +59,7 @@ class _Evaluation:
 
     def __init__(self, sources: Sequence[InputSource]) -> None:
         decoded = decode(sources)
-        state = with_admissions(decoded, build_cluster_state(decoded))
+        state = evaluate(decoded, PlacementPolicies(), scope=None, demand=Demand.NONE).state
         snapshot = state.snapshot
         self.pods = [pod for pod in (*decoded.pods, *decoded.manifests) if not pod.is_finished]
         self.devices = decoded.device_objects
@@ -72,7 +72,7 @@ class _Evaluation:
             *(pod for pod, _ in contradictions(decoded, state, snapshot.pending)),
             *(pod for pod, _ in scheduler_rejections(state, snapshot.pending)),
             *(pod for pod, _ in stalled_binds(decoded, state)),
-            *(pod for pod, _ in without_held(snapshot).queued),
+            *(pod for pod, _ in state.queued()),
         )
         self.obstacles = Counter(pod.key for pod in blocked)
         classes = {pod.key: state.classifier.classify(pod) for pod in snapshot.pending}

@@ -29,6 +29,8 @@ from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng
 from springtide.engine.scaledown import ScaleDownOptions
 from springtide.model.prices import PriceSettings
 from springtide.state.cluster_state import ClusterState, build_cluster_state
+from springtide.state.evaluation import Evaluation
+from springtide.state.queues.admission import Queues
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import DecodedInput
 
@@ -139,10 +141,12 @@ class ReportBuilder:
     ) -> Reports:
         """Return the counted reports. A live cluster has a `state` that is already up to date."""
         state = state or build_cluster_state(decoded, policies=self.policies)
+        # As in `usage`, but on a state that may be maintained incrementally.
+        evaluation = Evaluation(decoded, state, self.policies, scope=None, queues=Queues.NONE)
         devices = self._devices.devices(decoded, state)
         self._gangs.observe(decoded, state)
         now_s = MachineWallClock().unix_s()
-        usage = self._usage.report(decoded, state, devices)
+        usage = self._usage.report(evaluation, devices)
         return {
             "usage": usage,
             "currency": usage.currency,

@@ -35,12 +35,11 @@ from springtide.model.pod import Pod
 from springtide.model.prices import HOURS_PER_MONTH
 from springtide.state.checks.completeness import headroom_problems
 from springtide.state.checks.pods import has_hidden_request
-from springtide.state.cluster_state import ClusterState, build_cluster_state
-from springtide.state.inputs import input_report
+from springtide.state.evaluation import Demand, Evaluation, evaluate
 from springtide.state.pod_owners import workload_name
+from springtide.state.queues.admission import Queues
 from springtide.state.registry import PlacementPolicies
 from springtide.state.reporting.prices import Price, PriceList, explain_unknown, price_sources
-from springtide.state.reporting.sections import problem_reports
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION
 
@@ -96,8 +95,9 @@ class _NodeAccount(msgspec.Struct, frozen=True, kw_only=True):
 
 def run(decoded: DecodedInput, policies: PlacementPolicies) -> UsageReport:
     """Return the report."""
-    state = build_cluster_state(decoded, policies=policies)
-    return UsageCounter().report(decoded, state, DeviceLister().devices(decoded, state))
+    # Only running pods hold devices.
+    evaluation = evaluate(decoded, policies, scope=None, demand=Demand.NONE, queues=Queues.NONE)
+    return UsageCounter().report(evaluation, DeviceLister().devices(decoded, evaluation.state))
 
 
 class UsageCounter:
@@ -106,10 +106,9 @@ class UsageCounter:
     def __init__(self) -> None:
         self._accounts = GenerationCache[_NodeAccount]()
 
-    def report(
-        self, decoded: DecodedInput, state: ClusterState, devices: ClusterDevices
-    ) -> UsageReport:
+    def report(self, evaluation: Evaluation, devices: ClusterDevices) -> UsageReport:
         """Return the report."""
+        decoded, state = evaluation.decoded, evaluation.state
         snapshot, price_list = state.snapshot, PriceList.of(decoded)
         groups, accounts = {group.name: group for group in decoded.groups}, []
         prices: dict[tuple[str, Price], None] = {}
@@ -134,6 +133,10 @@ class UsageCounter:
         queue_of = _queue_finder(decoded)
         uncounted = tuple(pod for account in accounts for pod in account.uncounted)
         gaps = headroom_problems(replace(decoded, pods=uncounted, manifests=()), state, ())
+        outcome = evaluation.conclude(
+            problems=(*devices.problems, *gaps),
+            notes=(*explain_unknown("No price is known for", prices), *price_list.notes()),
+        )
         monthly = total.idle_price and round(total.idle_price * HOURS_PER_MONTH, 2)
         return UsageReport(
             summary=_summary(total, monthly),
@@ -144,15 +147,8 @@ class UsageCounter:
             workloads=_regroup(charges, lambda name, _: name),
             queues=_regroup(charges, lambda _, pod: queue_of(pod) if pod else ""),
             nodes=tuple(usages),
-            problems=problem_reports((*state.problems, *devices.problems, *gaps)),
-            input=input_report(
-                decoded,
-                (
-                    *snapshot.device_notes,
-                    *explain_unknown("No price is known for", prices),
-                    *price_list.notes(),
-                ),
-            ),
+            problems=outcome.problems,
+            input=outcome.input,
             currency=_currency(decoded),
             price_sources=price_sources(price for _, price in prices),
         )

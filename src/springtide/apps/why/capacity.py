@@ -1,6 +1,5 @@
 """Selects ProvisioningRequests and CapacityBuffers for `why`, and words the verdicts on them."""
 
-from collections.abc import Collection
 from typing import Final
 
 from msgspec.structs import replace
@@ -16,7 +15,6 @@ from springtide.model.capacity_request import (
     virtual_owner,
 )
 from springtide.model.pod import Pod
-from springtide.state.capacity.bookings import booked_requests, with_virtual_pods
 from springtide.wire.documents import DecodedInput
 
 _ENDED: Final = ("Failed", "CapacityRevoked", "BookingExpired")
@@ -25,24 +23,6 @@ _ENDED: Final = ("Failed", "CapacityRevoked", "BookingExpired")
 def capacity_objects(decoded: DecodedInput) -> dict[str, ProvisioningRequest | CapacityBuffer]:
     """Return the requests and buffers by label."""
     return {item.label: item for item in decoded.capacity_objects}
-
-
-def with_relevant_pods(decoded: DecodedInput, named: Collection[str]) -> DecodedInput:
-    """Return the input with the virtual pods that matter to the `named` jobs, or to new ones.
-
-    A buffer yields to all other pods, so buffers matter only to each other.
-    """
-
-    def is_asked_about(item: CapacityObject) -> bool:
-        return item.label in named if named else not item.created
-
-    buffers = decoded.capacity_buffers if any(map(is_asked_about, decoded.capacity_buffers)) else ()
-    booked = {request.label for request in booked_requests(decoded)}
-    return with_virtual_pods(
-        decoded,
-        (*decoded.provisioning_requests, *buffers),
-        blocks=lambda item: item.label in booked or is_asked_about(item),
-    )
 
 
 def pods_of(decoded: DecodedInput, item: ProvisioningRequest | CapacityBuffer) -> list[Pod]:

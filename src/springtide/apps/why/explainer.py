@@ -18,8 +18,8 @@ from springtide.model.pod import Pod
 from springtide.state.checks.completeness import is_complete, unevaluated_pods
 from springtide.state.checks.devices import webhook_remedy
 from springtide.state.checks.remedies import accelerator_remedy, config_remedy
-from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.gang_fit import GangFitCache
+from springtide.state.queues.admission import AdmittedState
 from springtide.state.scale_down import scale_down_input
 from springtide.wire.documents import DecodedInput
 
@@ -30,7 +30,7 @@ class PodExplainer:
     def __init__(
         self,
         decoded: DecodedInput,
-        state: ClusterState,
+        state: AdmittedState,
         gangs: GangFitCache,
         *,
         clock: Clock,

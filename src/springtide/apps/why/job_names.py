@@ -29,11 +29,13 @@ def is_job_name(name: str) -> bool:
 
 
 def job_label(name: str, namespace: str) -> str:
-    """Return `Kind/namespace/name` for a name that starts with a kind, else ''."""
-    _, *rest = name.split("/")
-    kind = parse_kind(name) if rest else None
+    """Return a name as `kind/namespace/name` in lower case, supposing that it is a job's."""
+    prefix, *rest = name.split("/")
+    if not rest:
+        return name
+    kind, _ = parse_kind(name) or (prefix.partition(".")[0], "")
     namespace = "/".join(rest[:-1]) or namespace or DEFAULT_NAMESPACE
-    return f"{kind[0]}/{namespace}/{rest[-1]}" if kind else ""
+    return f"{kind}/{namespace}/{rest[-1]}".lower()
 
 
 @cache

@@ -10,22 +10,17 @@ from springtide.edge.machine import SeededRng
 from springtide.engine.scaleup.plan_types import ConstraintKind, GangResult, ScaleUpPlan
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.pod import Pod
-from springtide.state.checks.completeness import without_unplannable
-from springtide.state.cluster_state import ClusterState
-from springtide.state.registry import PlacementPolicies
+from springtide.state.evaluation import Evaluation
 from springtide.state.reporting.text import with_detail
-from springtide.wire.documents import DecodedInput
 
 
 class JobPlan:
     """A plan for all pending pods of a state, indexed by pod."""
 
-    def __init__(
-        self, decoded: DecodedInput, state: ClusterState, policies: PlacementPolicies, clock: Clock
-    ) -> None:
-        self.decoded = decoded
-        self.state = without_unplannable(decoded, state)
-        request = PlanRequest(policies=policies)
+    def __init__(self, evaluation: Evaluation, clock: Clock) -> None:
+        self.decoded = decoded = evaluation.decoded
+        self.state = evaluation.plannable
+        request = PlanRequest(policies=evaluation.policies)
         self.solved: SolvedPlan = solve(decoded, self.state, request, clock=clock, rng=SeededRng(0))
         self.plan: ScaleUpPlan = self.solved.plan
         snapshot = self.state.snapshot
@@ -45,7 +40,7 @@ class JobPlan:
                 self.now.difference_update(pod.key for pod in gang.pods)
         self.denied = {pod.key: reason for pod, reason in snapshot.denied}
         self.blocked = {pod.key: reason for pod, reason in snapshot.blocked}
-        self.blocked |= {pod.key: "could not be evaluated" for pod in snapshot.unevaluated}
+        self.blocked |= {pod.key: "could not be evaluated" for pod in evaluation.unevaluated}
 
     def unplaced(self, pods: Sequence[Pod]) -> list[Pod]:
         return [pod for pod in pods if pod.key not in self.now and pod.key not in self.new_nodes]

@@ -1,12 +1,12 @@
 """Computes the `why` report. Pending pods are evaluated one by one, and new pods also together."""
 
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.why.autoscaler import autoscaler_notes
-from springtide.apps.why.capacity import with_relevant_pods
 from springtide.apps.why.competition import find_competition
 from springtide.apps.why.explainer import PodExplainer
 from springtide.apps.why.job_names import job_label
@@ -16,33 +16,28 @@ from springtide.apps.why.pod_selection import SelectedPod, select_jobs, select_p
 from springtide.apps.why.pod_status import describe_status, with_caveat, with_hold
 from springtide.apps.why.report import STARTING, JobWhy, PodWhy, State, WhyReport
 from springtide.base.clock import Clock
-from springtide.base.progress import ProgressReporter
 from springtide.base.verbosity import LogLevel, VerboseLogger
 from springtide.engine.explain import ChangeKind
 from springtide.engine.gang_planning.target import ExistingNodes
-from springtide.model.admission import Admission
 from springtide.model.overlay import Overlay
+from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.state.checks.completeness import (
     is_complete,
-    pending_problems,
-    queued_problems,
-    scope_problems,
 )
-from springtide.state.checks.evidence import with_quoted_denials
 from springtide.state.checks.pods import has_hidden_request
-from springtide.state.checks.pools import pool_problems
 from springtide.state.checks.scheduler_activity import is_untried
-from springtide.state.cluster_state import ClusterState, open_cluster_state
+from springtide.state.evaluation import Demand, Evaluation, evaluate
 from springtide.state.gang_policies.gang_fit import GangFitCache, find_policy_jobs
-from springtide.state.inputs import input_report
 from springtide.state.pod_owners import PodOwners
-from springtide.state.queues.admission import with_admissions
 from springtide.state.registry import PlacementPolicies
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
-from springtide.state.reporting.sections import not_evaluated, problem_reports
-from springtide.state.schedulers import scheduler_notes
+from springtide.state.reporting.sections import not_evaluated
+from springtide.state.scope import Scope
 from springtide.wire.documents import DecodedInput
+
+if TYPE_CHECKING:
+    from springtide.state.gang_policies.policy_jobs import PolicyJobs
 
 _EVALUATED_STATES = frozenset({State.WAITING, State.GATED, State.NOMINATED})
 """Only pods in these states are evaluated against the nodes."""
@@ -61,168 +56,180 @@ class WhyRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def run(
-    found: DecodedInput,
-    request: WhyRequest,
-    *,
-    clock: Clock,
-    onlooker: Reporter = NULL_REPORTER,
-    on_admissions: Callable[[Mapping[str, Admission]], None] = lambda _: None,
+    found: DecodedInput, request: WhyRequest, *, clock: Clock, onlooker: Reporter = NULL_REPORTER
 ) -> WhyReport:
     """Explain the selected pods and jobs. Extenders are assumed to accept every node.
 
-    `on_admissions` receives the queues' decisions by pod UID.
-    Raises `UnknownPodError`, `UnknownJobError` and the errors of `open_cluster_state`.
+    Raises `UnknownPodError`, `UnknownJobError` and the errors of `evaluate`.
     """
-    policies, selection = request.policies, request.names
-    found = with_relevant_pods(found, {job_label(n, selection.namespace) for n in selection.pods})
-    with open_cluster_state(
-        found, policies=policies, calls=None, clock=clock, reporter=onlooker
-    ) as opened:
-        state = with_admissions(found, opened)
-        selected_jobs, names = (
-            select_jobs(found, selection) if request.knows_jobs else ([], selection.pods)
-        )
-        named = {job.label for job in selected_jobs}
-        selected_jobs += (job for job in request.jobs if job.label not in named)
-        pods = select_pods(
-            found,
-            with_quoted_denials(found, state.snapshot),
-            replace(selection, pods=names),
-            selected_jobs if selection.pods else (),
-        )
-        admissions = state.snapshot.admissions
-        on_admissions(admissions)
-        members = (pod.uid for job in selected_jobs for pod in job.pods)
-        surplus = {uid for uid in members if uid in admissions and admissions[uid].is_surplus}
-        pods = [selected for selected in pods if selected.pod.uid not in surplus]
-        jobs = find_policy_jobs(found, state)
-        existing = ExistingNodes(state.tables, Overlay(state.snapshot.ledger), state.classifier)
-        gangs = GangFitCache(state.snapshot.gangs, existing, jobs)
-        explainer = PodExplainer(
-            found, state, gangs, clock=clock, shows_all_nodes=request.tells_all_nodes
-        )
-        holds = {uid: item for uid, item in admissions.items() if item.holds_pods}
-        owners = PodOwners(found)
+    return explain(
+        evaluate_input(found, request, onlooker), request, clock=clock, reporter=onlooker
+    )
 
-        def describe(selected: SelectedPod) -> PodWhy:
-            if selected.state not in _EVALUATED_STATES:
-                return describe_status(selected, state)
-            pod, entry = selected.pod, explainer.explain(selected)
-            if pod.uid in holds:
-                return with_hold(entry, holds[pod.uid])
-            if entry.fits and has_hidden_request(pod):
-                return with_caveat(entry, "That leaves out its devices, which were not evaluated.")
-            if entry.fits and is_untried(pod) and not owners.is_manifest(pod):
-                name = pod.spec.scheduler_name
-                return with_caveat(entry, f'Its scheduler "{name}" has not reported on it yet.')
-            return entry
 
-        individual = [describe(selected) for selected in _with_progress(pods, onlooker.progress)]
-        new_pods = [
-            (selected.pod, entry)
-            for selected, entry in zip(pods, individual, strict=True)
-            if selected.state is State.WAITING and selected.pod.uid not in holds
-            if owners.is_manifest(selected.pod)
-        ]
-        competition = find_competition(found, state, new_pods)
-        entries = _merge_equal(
-            competition.entries.get(entry.pods[0], entry) for entry in individual
-        )
-        labels = {job.label for job in selected_jobs}
-        shared = (
-            *scope_problems(
-                found,
-                (problem for problem in state.problems if problem.object not in labels),
-                lambda namespace: not selection.pods and selection.namespace in {"", namespace},
-            ),
-            *(jobs.problems if jobs else ()),
-            *competition.problems,
-        )
-        own = [problem for problem in state.problems if problem.object in labels]
-        pod_problems = list(_problems(found, state, pods, entries, holds))
+def evaluate_input(
+    decoded: DecodedInput, request: WhyRequest, reporter: Reporter = NULL_REPORTER
+) -> Evaluation:
+    namespace = request.names.namespace
+    names = frozenset(job_label(name, namespace) for name in request.names.pods)
+    scope = Scope(namespace=namespace, names=names)
+    return evaluate(
+        decoded, request.policies, scope=scope, demand=Demand.RELEVANT, reporter=reporter
+    )
 
-        def job_problems(job: SelectedJob) -> Sequence[InputProblem]:
-            keys = {pod.key for pod in job.pods}
-            members = [selected for selected in pods if selected.pod.key in keys]
-            is_shared = len(members) == len(pods) or is_complete(pod_problems)
-            return (
-                *(problem for problem in own if problem.object == job.label),
-                *(pod_problems if is_shared else _problems(found, state, members, entries, holds)),
-                *shared,
-            )
 
-        verdicts, plan_problems = _verdicts(
-            found, state, selected_jobs, job_problems, policies=policies, clock=clock
-        )
-        problems = tuple(dict.fromkeys((*own, *shared, *pod_problems, *plan_problems)))
-    _log_results(entries, onlooker.tell)
-    extender_summary = state.extenders.summarize()
-    evaluated = [selected.pod for selected in pods if selected.state in _EVALUATED_STATES]
-    notes = (
-        *state.notes,
-        *state.snapshot.device_notes,
-        *scheduler_notes(state.frameworks, evaluated, found.pod_selectors),
-        *(autoscaler_notes(found) if evaluated else ()),
-        *_contention_notes(
-            entries, others=0 if verdicts else len(state.snapshot.pending) - max(len(new_pods), 1)
+def explain(
+    evaluation: Evaluation, request: WhyRequest, *, clock: Clock, reporter: Reporter = NULL_REPORTER
+) -> WhyReport:
+    """Return the report on an input that has been evaluated."""
+    decoded, state = evaluation.decoded, evaluation.state
+    # 1. Select the jobs and pods that were asked about.
+    jobs, pods = _select(evaluation, request)
+    evaluated = [item.pod for item in pods if item.state in _EVALUATED_STATES]
+
+    # 2. Explain each pod on its own.
+    policy_jobs = find_policy_jobs(decoded, state)
+    entries = _explain_pods(evaluation, pods, policy_jobs, request, clock=clock, reporter=reporter)
+
+    # 3. New pods are created at once, so one that fits alone may not fit beside the others.
+    waiting = [item.pod for item in pods if item.state is State.WAITING]
+    created = filter(PodOwners(decoded).is_manifest, waiting)
+    new_pods = [(pod, entries[pod.key]) for pod in created if not state.holds(pod)]
+    competition = find_competition(decoded, state, new_pods)
+    entries |= competition.entries
+
+    # 4. Find what these answers rest on without knowing it, which no verdict may rely on either.
+    shared = (*(policy_jobs.problems if policy_jobs else ()), *competition.problems)
+    pod_problems = list(_check(evaluation, evaluated, entries))
+
+    # 5. Give each job its verdict, beside all other pending pods.
+    verdicts, plan_problems = _judge_jobs(
+        evaluation, jobs, evaluated, entries, pod_problems=pod_problems, shared=shared, clock=clock
+    )
+
+    # 6. Compose the report.
+    merged = _merge_equal(entries.values())
+    _log_results(merged, reporter.tell)
+    others = 0 if verdicts else len(state.snapshot.pending) - max(len(new_pods), 1)
+    outcome = evaluation.conclude(
+        problems=(*shared, *pod_problems, *plan_problems),
+        notes=(
+            *(autoscaler_notes(decoded) if evaluated else ()),
+            *_contention_notes(merged, others=others),
         ),
+        scheduled=evaluated,
+        is_met=all(entry.fits for entry in merged)
+        and all(job.verdict in STARTING for job in verdicts),
+        asked={item.pod.uid for item in pods},
     )
     return WhyReport(
-        fits=is_complete(problems)
-        and all(entry.fits for entry in entries)
-        and all(job.verdict in STARTING for job in verdicts),
+        fits=outcome.is_success,
         jobs=tuple(verdicts),
-        pods=entries,
+        pods=merged,
         not_evaluated=not_evaluated(evaluated),
-        extenders=extender_summary.reports,
-        problems=problem_reports(problems),
-        input=input_report(found, (*notes, *extender_summary.notes)),
+        extenders=outcome.extenders,
+        problems=outcome.problems,
+        input=outcome.input,
     )
 
 
-def _verdicts(
-    decoded: DecodedInput,
-    state: ClusterState,
-    jobs: Sequence[SelectedJob],
-    problems_of: Callable[[SelectedJob], Sequence[InputProblem]],
+def _select(
+    evaluation: Evaluation, request: WhyRequest
+) -> tuple[list[SelectedJob], list[SelectedPod]]:
+    decoded, state, selection = evaluation.decoded, evaluation.state, request.names
+    jobs, names = select_jobs(decoded, selection) if request.knows_jobs else ([], selection.pods)
+    labels = {job.label for job in jobs}
+    jobs += (job for job in request.jobs if job.label not in labels)
+    named_jobs = jobs if selection.pods else ()
+    pods = select_pods(decoded, state.snapshot, replace(selection, pods=names), named_jobs)
+    # A job that Kueue admits in part never gets its other pods.
+    surplus = {uid for uid, admission in state.admissions.items() if admission.is_surplus}
+    surplus &= {pod.uid for job in jobs for pod in job.pods}
+    return jobs, [item for item in pods if item.pod.uid not in surplus]
+
+
+def _explain_pods(
+    evaluation: Evaluation,
+    pods: Sequence[SelectedPod],
+    policy_jobs: "PolicyJobs | None",
+    request: WhyRequest,
     *,
-    policies: PlacementPolicies,
+    clock: Clock,
+    reporter: Reporter,
+) -> dict[str, PodWhy]:
+    """Return each pod's entry by its name."""
+    decoded, state = evaluation.decoded, evaluation.state
+    existing = ExistingNodes(state.tables, Overlay(state.snapshot.ledger), state.classifier)
+    gangs = GangFitCache(state.snapshot.gangs, existing, policy_jobs)
+    explainer = PodExplainer(
+        decoded, state, gangs, clock=clock, shows_all_nodes=request.tells_all_nodes
+    )
+    owners, entries = PodOwners(decoded), {}
+    for number, selected in enumerate(pods, start=1):
+        reporter.progress.begin(f"Explaining pod {number:,} of {len(pods):,}")
+        pod = selected.pod
+        if selected.state not in _EVALUATED_STATES:
+            entries[pod.key] = describe_status(selected, state)
+            continue
+        entry = explainer.explain(selected)
+        if state.holds(pod):
+            entry = with_hold(entry, state.admissions[pod.uid])
+        elif entry.fits and has_hidden_request(pod):
+            entry = with_caveat(entry, "That leaves out its devices, which were not evaluated.")
+        elif entry.fits and is_untried(pod) and not owners.is_manifest(pod):
+            name = pod.spec.scheduler_name
+            entry = with_caveat(entry, f'Its scheduler "{name}" has not reported on it yet.')
+        entries[pod.key] = entry
+    return entries
+
+
+def _judge_jobs(
+    evaluation: Evaluation,
+    jobs: Sequence[SelectedJob],
+    pods: Sequence[Pod],
+    entries: Mapping[str, PodWhy],
+    *,
+    pod_problems: Sequence[InputProblem],
+    shared: Sequence[InputProblem],
     clock: Clock,
 ) -> tuple[list[JobWhy], list[InputProblem]]:
-    """Return the verdicts, and the problems that planning for the jobs has added."""
+    """Return the verdicts, and the problems that planning for the jobs has added.
+
+    One job's problem, or that of its pods, does not leave another job's verdict open.
+    """
     if not jobs:
         return [], []
     # Imported late to keep start-up fast.
     from springtide.apps.why.verdict import JobEvaluator  # noqa: PLC0415
 
-    evaluator, verdicts, added = JobEvaluator(decoded, state, policies, clock), [], []
+    labels = {job.label for job in jobs}
+    shared = (*(item for item in evaluation.problems if item.object not in labels), *shared)
+    evaluator, verdicts, added = JobEvaluator(evaluation, clock), [], []
     for job in jobs:
-        entry, problems = evaluator.evaluate(job, problems_of(job))
-        verdicts.append(entry)
+        own = [item for item in evaluation.problems if item.object == job.label]
+        if not is_complete(pod_problems):
+            keys = {pod.key for pod in job.pods}
+            own += _check(evaluation, [pod for pod in pods if pod.key in keys], entries)
+        verdict, problems = evaluator.evaluate(job, (*own, *shared))
+        verdicts.append(verdict)
         added += problems
     return verdicts, added
 
 
-def _problems(
-    decoded: DecodedInput,
-    state: ClusterState,
-    selected: Sequence[SelectedPod],
-    entries: Sequence[PodWhy],
-    queued: Container[str],
+def _check(
+    evaluation: Evaluation, pods: Sequence[Pod], entries: Mapping[str, PodWhy]
 ) -> Iterator[InputProblem]:
-    evaluated = [item.pod for item in selected if item.state in _EVALUATED_STATES]
-    pods = [pod for pod in evaluated if pod.uid not in queued]
-    by_key = {key: entry for entry in entries for key in entry.pods}
-    fitting = [pod for pod in pods if by_key[pod.key].fits]
-    yield from pending_problems(decoded, state, pods, fitting=fitting)
-    yield from queued_problems(decoded, state, (pod for pod in evaluated if pod.uid in queued))
-    changes = (change for entry in entries for change in entry.changes)
-    yield from pool_problems(
-        decoded,
-        state.snapshot,
-        unplaced=[pod for pod in pods if has_hidden_request(pod) or _is_unplaced(by_key[pod.key])],
-        scaled_up={change.subject for change in changes if change.kind is ChangeKind.ADD_NODE},
-    )
+    fitting, unplaced, scaled_up = [], [], set[str]()
+    for pod in pods:
+        if evaluation.state.holds(pod):
+            continue
+        entry = entries[pod.key]
+        if entry.fits:
+            fitting.append(pod)
+        if has_hidden_request(pod) or _is_unplaced(entry):
+            unplaced.append(pod)
+        scaled_up.update(item.subject for item in entry.changes if item.kind is ChangeKind.ADD_NODE)
+    return evaluation.check(pods, fitting=fitting, unplaced=unplaced, scaled_up=scaled_up)
 
 
 def _is_unplaced(entry: PodWhy) -> bool:
@@ -244,14 +251,6 @@ def _log_results(entries: Iterable[PodWhy], log: VerboseLogger) -> None:
         )
         for change in entry.changes:
             log(LogLevel.DEBUG, "change_found", first=entry.pods[0], change=change.text)
-
-
-def _with_progress(
-    pods: Sequence[SelectedPod], progress: ProgressReporter
-) -> Iterator[SelectedPod]:
-    for number, selected in enumerate(pods, start=1):
-        progress.begin(f"Explaining pod {number:,} of {len(pods):,}")
-        yield selected
 
 
 def _contention_notes(entries: Iterable[PodWhy], *, others: int) -> Iterator[str]:

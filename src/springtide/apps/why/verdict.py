@@ -32,27 +32,24 @@ from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.state.checks.pools import pool_problems
-from springtide.state.cluster_state import ClusterState, build_cluster_state
+from springtide.state.cluster_state import build_cluster_state
+from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_fit import GangFitCache
 from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE, accelerator_request
-from springtide.state.queues.admission import describe_hold, updated_pod
-from springtide.state.registry import PlacementPolicies
+from springtide.state.queues.admission import Queues, describe_hold, updated_pod
 from springtide.state.reporting.text import join_words
-from springtide.wire.documents import DecodedInput
 
 HOLDERS_MAX: Final = 100
 _NOT_CHANGES: Final = frozenset({ChangeKind.ADD_NODE, ChangeKind.FREE_PODS, ChangeKind.MOVE_PODS})
 
 
 class JobEvaluator:
-    """Evaluates jobs beside the other pending pods. `state` has the queues' decisions."""
+    """Evaluates jobs beside the other pending pods."""
 
-    def __init__(
-        self, decoded: DecodedInput, state: ClusterState, policies: PlacementPolicies, clock: Clock
-    ) -> None:
-        self._decoded = decoded
-        self._state = state
-        self._policies = policies
+    def __init__(self, evaluation: Evaluation, clock: Clock) -> None:
+        self._evaluation = evaluation
+        self._decoded = decoded = evaluation.decoded
+        self._state = state = evaluation.state
         self._clock = clock
         self._capacity_objects = capacity_objects(decoded)
         snapshot = state.snapshot
@@ -99,10 +96,10 @@ class JobEvaluator:
 
     @cached_property
     def _planned(self) -> JobPlan:
-        return JobPlan(self._decoded, self._state, self._policies, self._clock)
+        return JobPlan(self._evaluation, self._clock)
 
     def _admissions(self, pods: Sequence[Pod]) -> list[Admission]:
-        by_uid = self._state.snapshot.admissions
+        by_uid = self._state.admissions
         return list({id(item): item for pod in pods if (item := by_uid.get(pod.uid))}.values())
 
     def _starting(
@@ -169,9 +166,11 @@ class JobEvaluator:
     def _never(self, job: SelectedJob, entry: JobWhy) -> JobWhy | None:
         """Return the verdict on a job that would not fit even if nothing else ran."""
         decoded = idle_input(self._decoded, list(self._as_admitted(job)))
-        state = build_cluster_state(decoded, policies=self._policies)
+        policies = self._evaluation.policies
+        state = build_cluster_state(decoded, policies=policies)
         state = replace(state, snapshot=with_queue_gangs(state.snapshot, self._state.snapshot))
-        idle = JobPlan(decoded, state, self._policies, self._clock)
+        evaluation = Evaluation(decoded, state, policies, scope=None, queues=Queues.NONE)
+        idle = JobPlan(evaluation, self._clock)
         unplaced = idle.unplaced([pod for pod in job.pods if pod.key in self._unscheduled])
         # An elastic job that reaches its minimum runs its other pods in turns.
         started = {result.gang.name for result in idle.plan.gangs if result.is_met}

@@ -80,18 +80,17 @@ class CapacityDemand:
             except UnusableObjectError as unusable:
                 self._report(item, unusable.error.field, unusable.error.reason)
 
-    def input(self, blocks: Callable[[CapacityObject], bool] | None) -> DecodedInput:
-        """Return the input with the pods as manifests, and with the `problems` unless None.
+    def input(self, blocks: Callable[[CapacityObject], bool]) -> DecodedInput:
+        """Return the input with the pods as manifests, and with the `problems`.
 
         A problem makes the result incomplete if its object `blocks`.
         """
         decoded = self._with_members()
-        if blocks is not None:
-            problems = (
-                replace(problem, is_blocking=problem.is_blocking and blocks(item))
-                for item, problem in self.problems
-            )
-            decoded = replace(decoded, problems=(*decoded.problems, *problems))
+        problems = (
+            replace(problem, is_blocking=problem.is_blocking and blocks(item))
+            for item, problem in self.problems
+        )
+        decoded = replace(decoded, problems=(*decoded.problems, *problems))
         entries = [(item, shape, pod) for item, shape in self._shapes for pod in shape.copies()]
         if not entries:
             return decoded

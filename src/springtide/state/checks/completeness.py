@@ -1,19 +1,17 @@
 """Collects what a report could not evaluate, so that a partial result is never an all-clear.
 
-`pod_checks` decides which pods are understood, and `evidence` compares the result with what the
+`pods` decides which pods are understood, and `evidence` compares the result with what the
 cluster reports. Only the pods on which a result depends are checked.
 """
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from itertools import chain
-from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
 from springtide.base.formatting import pluralize
-from springtide.engine.scaleup.plan_types import ScaleUpPlan
 from springtide.model.admission import Admission, AdmissionState
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
@@ -22,22 +20,14 @@ from springtide.state.checks.evidence import (
     contradictions,
     scheduler_rejections,
     stalled_binds,
-    with_quoted_denials,
 )
 from springtide.state.checks.pods import Gap, PodChecks, has_hidden_request
-from springtide.state.checks.pools import pool_problems
 from springtide.state.checks.snapshot_losses import lost_pods, snapshot_problems
-from springtide.state.cluster_state import ClusterState
 from springtide.state.queues.admission import (
+    AdmittedState,
     HoldExplainer,
-    malformed_queue,
-    with_admissions,
-    without_held,
 )
 from springtide.wire.documents import DecodedInput
-from springtide.wire.k8s.controllers.table import TABLE
-
-_WORKLOADS: Final = {"Deployment", "ReplicaSet", "StatefulSet", *(row.kind for row in TABLE)}
 
 
 class UnevaluatedPods(msgspec.Struct, frozen=True):
@@ -53,7 +43,7 @@ def is_complete(problems: Iterable[InputProblem]) -> bool:
 
 
 def unevaluated_pods(
-    decoded: DecodedInput, state: ClusterState, pods: Iterable[Pod]
+    decoded: DecodedInput, state: AdmittedState, pods: Iterable[Pod]
 ) -> list[UnevaluatedPods]:
     """Return those of `pods` that cannot be evaluated, by cause. They may be pending or running."""
     checks, pods = PodChecks(decoded, state), tuple(pods)
@@ -63,7 +53,7 @@ def unevaluated_pods(
     ]
 
 
-def unevaluated_test(decoded: DecodedInput, state: ClusterState) -> Callable[[Pod], bool]:
+def unevaluated_test(decoded: DecodedInput, state: AdmittedState) -> Callable[[Pod], bool]:
     """Return whether `unevaluated_pods` would return one of the input's pods, for one at a time."""
     checks, known = PodChecks(decoded, state), chain(decoded.pods, decoded.manifests)
     lost = {pod.key for pods, _ in lost_pods(decoded, known) for pod in pods}
@@ -71,7 +61,7 @@ def unevaluated_test(decoded: DecodedInput, state: ClusterState) -> Callable[[Po
 
 
 def pending_problems(
-    decoded: DecodedInput, state: ClusterState, pods: Sequence[Pod], *, fitting: Iterable[Pod]
+    decoded: DecodedInput, state: AdmittedState, pods: Sequence[Pod], *, fitting: Iterable[Pod]
 ) -> Iterator[InputProblem]:
     """Yield the problems of a prediction for pending `pods`, of which `fitting` need no new node."""
     yield from missing_cluster(decoded)
@@ -88,7 +78,7 @@ def pending_problems(
 
 
 def queued_problems(
-    decoded: DecodedInput, state: ClusterState, pods: Iterable[Pod]
+    decoded: DecodedInput, state: AdmittedState, pods: Iterable[Pod]
 ) -> list[InputProblem]:
     """Return what is unknown about why, or whether, a queue holds these pods."""
     checks = PodChecks(decoded, state)
@@ -97,7 +87,7 @@ def queued_problems(
 
 
 def headroom_problems(
-    decoded: DecodedInput, state: ClusterState, pods: Sequence[Pod]
+    decoded: DecodedInput, state: AdmittedState, pods: Sequence[Pod]
 ) -> Iterator[InputProblem]:
     """Yield the problems of counting how many more pods like `pods` fit."""
     checks = PodChecks(decoded, state)
@@ -116,77 +106,16 @@ def headroom_problems(
     yield from (group.problem for group in _by_cause(decoded, gaps))
 
 
-def plannable_state(decoded: DecodedInput, state: ClusterState) -> ClusterState:
-    """Return the state after the queues' decisions, with only the pods to plan for."""
-    return without_unplannable(decoded, with_admissions(decoded, state))
-
-
-def without_unplannable(decoded: DecodedInput, state: ClusterState) -> ClusterState:
-    """Return the state without the pending pods for which no node must be promised.
-
-    These are the pods that a queue holds back, and those whose real request or gang is unknown.
-    """
-    snapshot = without_held(with_quoted_denials(decoded, state.snapshot))
-    unknown = {pod.uid: pod for pod in snapshot.pending if has_hidden_request(pod)}
-    unknown |= {pod.uid: pod for gang in snapshot.gangs if gang.error for pod in gang.pods}
-    if unknown:
-        snapshot = replace(snapshot.without_pending(unknown), unevaluated=tuple(unknown.values()))
-    return replace(state, snapshot=snapshot)
-
-
-def plan_problems(
-    decoded: DecodedInput, state: ClusterState, plan: ScaleUpPlan, *, namespace: str
+def backlog_problems(
+    decoded: DecodedInput, state: AdmittedState, namespace: str
 ) -> Iterator[InputProblem]:
-    """Yield the problems of the input and of a plan for the pending pods of `namespace`."""
-    snapshot = state.snapshot
-
-    def covers(name: str) -> bool:
-        return namespace in {"", name}
-
-    # The members of a gang that needs new nodes are rejected until those exist.
-    on_new_nodes = {pod.uid for step in plan.steps for node in step.nodes for pod in node.pods}
-    incomplete_gangs = {
-        pod.uid
-        for gang in snapshot.gangs
-        if any(pod.uid in on_new_nodes for pod in gang.pods)
-        for pod in gang.pods
-    }
-    fitting = [pod for pod, _ in plan.on_existing if pod.uid not in incomplete_gangs]
-    pods = (*snapshot.pending, *snapshot.unevaluated)
-    yield from scope_problems(decoded, state.problems, covers)
-    yield from pool_problems(
-        decoded,
-        snapshot,
-        unplaced=[
-            *(pod for obstacle in plan.obstacles for pod in obstacle.pods),
-            *snapshot.unevaluated,
-        ],
-        scaled_up={step.group.name for step in plan.steps},
-    )
-    yield from pending_problems(decoded, state, pods, fitting=(*fitting, *snapshot.unevaluated))
-    yield from queued_problems(decoded, state, (pod for pod, _ in snapshot.queued))
-    yield from _undecided_jobs(decoded, snapshot.held_jobs)
-    yield from unplanned_pods(snapshot.blocked)
+    """Yield the problems of the pods that a plan for `namespace` does not place itself."""
+    yield from _undecided_jobs(decoded, state.held_jobs)
+    yield from unplanned_pods(state.snapshot.blocked)
+    stalled = stalled_binds(decoded, state)
     yield from _problems(
-        decoded,
-        (stalled for stalled in stalled_binds(decoded, state) if covers(stalled[0].namespace)),
+        decoded, (item for item in stalled if namespace in {"", item[0].namespace})
     )
-
-
-def scope_problems(
-    decoded: DecodedInput, problems: Iterable[InputProblem], covers: Callable[[str], bool]
-) -> Iterator[InputProblem]:
-    """Yield the problems; a dropped workload blocks only if the command `covers` its namespace.
-
-    A malformed queue blocks through the jobs that depend on it.
-    """
-    kinds = _WORKLOADS | {"Workload"} | {item.resource.kind for item in decoded.custom_objects}
-    for problem in problems:
-        match problem.object.split("/"):
-            case [kind, namespace, _] if kind in kinds and not covers(namespace):
-                yield replace(problem, is_blocking=False)
-            case _:
-                yield replace(problem, is_blocking=False) if malformed_queue(problem) else problem
 
 
 def unplanned_pods(blocked: Iterable[tuple[Pod, str]]) -> Iterator[InputProblem]:

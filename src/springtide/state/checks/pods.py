@@ -22,12 +22,11 @@ from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.state.checks.scheduler_activity import SchedulerActivity
 from springtide.state.checks.volumes import VolumeChecks
-from springtide.state.cluster_state import ClusterState
 from springtide.state.extenders.classification import classify_extenders
 from springtide.state.gangs.definition import GangDefinition, define_gangs
 from springtide.state.pod_owners import PodOwners
 from springtide.state.pods import template_key
-from springtide.state.queues.admission import describe_hold
+from springtide.state.queues.admission import AdmittedState, describe_hold
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION
 from springtide.wire.k8s.unevaluated import CLAIM_VOLUMES, RESOURCE_CLAIMS
@@ -81,7 +80,7 @@ class Gap(msgspec.Struct, frozen=True):
 class PodChecks:
     """The checks of one input, with their results cached for equivalent pods."""
 
-    def __init__(self, decoded: DecodedInput, state: ClusterState) -> None:
+    def __init__(self, decoded: DecodedInput, state: AdmittedState) -> None:
         self._decoded = decoded
         self._state = state
         self._owners = PodOwners(decoded)
@@ -94,7 +93,7 @@ class PodChecks:
     def gaps(self, pod: Pod) -> tuple[Gap, ...]:
         """Return what keeps the pod from being evaluated; nothing for nearly all pods."""
         is_marked = (
-            pod.uid in self._state.snapshot.admissions
+            pod.uid in self._state.admissions
             or not _ANNOTATIONS.isdisjoint(pod.annotations)
             or not _LABELS.isdisjoint(pod.labels)
         )
@@ -201,7 +200,7 @@ class PodChecks:
                     )
 
     def _admission_gaps(self, pod: Pod) -> Iterator[Gap]:
-        admission = self._state.snapshot.admissions.get(pod.uid)
+        admission = self._state.admissions.get(pod.uid)
         if admission and admission.state is AdmissionState.UNKNOWN:
             message = f"it {describe_hold(admission)}. {admission.remedy}".rstrip()
             yield Gap(message, admission.missing_kinds)

@@ -14,9 +14,9 @@ from springtide.model.gang import Gang, GangApi
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.topology import TopologyBlock
-from springtide.state.cluster_state import ClusterState
 from springtide.state.gangs.hyper_nodes import TierLevel
 from springtide.state.prediction import scoring_input
+from springtide.state.queues.admission import AdmittedState
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.pod_specs import DEFAULT_SCHEDULER
 
@@ -24,7 +24,7 @@ from springtide.wire.k8s.pod_specs import DEFAULT_SCHEDULER
 class TopologyChecks:
     """Checks each gang once, in isolation on the existing nodes."""
 
-    def __init__(self, decoded: DecodedInput, state: ClusterState) -> None:
+    def __init__(self, decoded: DecodedInput, state: AdmittedState) -> None:
         self._decoded = decoded
         self._state = state
         self._overlay = Overlay(state.tables.ledger)
@@ -59,7 +59,7 @@ class TopologyChecks:
             if isinstance(level := block.level, TierLevel):
                 for error in level.tree.errors_up_to(level.tier):
                     yield f"its gang fits no valid HyperNode, and {error}"
-        admission = self._state.snapshot.admissions.get(gang.pods[0].uid)
+        admission = self._state.admissions.get(gang.pods[0].uid)
         for update in admission.updates if admission else ():
             if update.topology and update.has_other_flavors:
                 yield (

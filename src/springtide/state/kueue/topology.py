@@ -32,13 +32,17 @@ from springtide.wire.k8s.kueue.topology import annotated_request, read_assignmen
 
 def with_topology_gangs(
     decoded: DecodedInput, snapshot: ClusterSnapshot, admissions: Iterable[Admission]
-) -> ClusterSnapshot:
-    """Make a gang of each job that Kueue admits only if all its pods fit their topology."""
+) -> tuple[ClusterSnapshot, dict[str, Admission]]:
+    """Make a gang of each job that Kueue admits only if all its pods fit their topology.
+
+    Also returns new decisions, by pod UID, on the jobs whose topology cannot be evaluated.
+    """
     assert decoded.kueue is not None
     pending = {pod.uid: pod for pod in snapshot.pending}
     stated = {(g.api, g.namespace, g.name) for g in decoded.pod_groups if g.topology}
     previous = {pod.uid: gang for gang in snapshot.gangs for pod in gang.pods}
-    gangs, decisions = [], dict(snapshot.admissions)
+    gangs: list[Gang] = []
+    decisions: dict[str, Admission] = {}
     for admission in admissions:
         if not (pods := [pending[uid] for uid in admission.pods if uid in pending]):
             continue
@@ -68,7 +72,7 @@ def with_topology_gangs(
     counts = Counter(gang.identity for gang in gangs)
     gangs = [g if counts[g.identity] == 1 else replace(g, name=g.pods[0].name) for g in gangs]
     rest = snapshot.without_pending({pod.uid for gang in gangs for pod in gang.pods}).gangs
-    return replace(snapshot, gangs=(*rest, *gangs), admissions=decisions)
+    return replace(snapshot, gangs=(*rest, *gangs)), decisions
 
 
 def _job_block(

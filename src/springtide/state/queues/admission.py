@@ -1,10 +1,11 @@
 """Applies the queues of Kueue and Volcano to a snapshot. Every report and the autoscaler use this."""
 
-from collections.abc import Hashable, Iterable
+from collections.abc import Hashable, Iterable, Mapping
+from enum import Flag, auto
 from operator import attrgetter
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Self
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from springtide.base.formatting import pluralize
 from springtide.base.selectors import NodeSelectorTerm
@@ -31,17 +32,57 @@ _WORDED_FIELDS: Final = attrgetter(
 _VOLCANO_GATE: Final = "scheduling.volcano.sh/queue-allocation-gate"
 
 
-def with_admissions(
-    decoded: DecodedInput, state: ClusterState, kueue: "KueueDecisions | None" = None
-) -> ClusterState:
-    """Return the state with the queues' decisions, and with admitted pods as they will be.
+class Queues(Flag):
+    """Whose queues decide."""
 
-    `kueue` is the result of `kueue_decisions`, if the caller has it already.
+    NONE = 0
+    KUEUE = auto()
+    VOLCANO = auto()
+    ALL = KUEUE | VOLCANO
+
+
+class AdmittedState(ClusterState, frozen=True, kw_only=True):
+    """A state with the queues' decisions, in which admitted pods are as they will be.
+
+    `admissions` are by pod UID. `held_jobs` are the decisions on jobs whose pods were only named,
+    so their `pods` are keys.
     """
+
+    admissions: Mapping[str, Admission] = {}
+    held_jobs: tuple[Admission, ...] = ()
+    kueue: "KueueDecisions | None" = None
+
+    def holds(self, pod: Pod) -> bool:
+        """Return whether the pod's queue holds it back."""
+        admission = self.admissions.get(pod.uid)
+        return admission is not None and admission.holds_pods
+
+    def queued(self) -> list[tuple[Pod, str]]:
+        """Return the pods that their queue holds back, with the reason."""
+        explain = HoldExplainer().explain
+        pods = (*self.snapshot.pending, *(pod for pod, _ in self.snapshot.blocked))
+        return [(pod, explain(self.admissions[pod.uid])) for pod in pods if self.holds(pod)]
+
+    def released(self) -> Self:
+        """Return the state without the `queued` pods, for which no node must be planned."""
+        held = {uid for uid, item in self.admissions.items() if item.holds_pods}
+        if not held:
+            return self
+        blocked = tuple(entry for entry in self.snapshot.blocked if entry[0].uid not in held)
+        return replace(self, snapshot=replace(self.snapshot.without_pending(held), blocked=blocked))
+
+
+def apply_queues(
+    decoded: DecodedInput, submitted: ClusterState, queues: Queues = Queues.ALL
+) -> AdmittedState:
+    """Return the state after the decisions of these queues."""
+    state = AdmittedState(**asdict(submitted))
     # Kueue comes first: Volcano sees only the pods that Kueue has released.
-    if kueue := kueue or kueue_decisions(decoded, state):
+    if Queues.KUEUE in queues and (kueue := kueue_decisions(decoded, state)):
         state = _record(decoded, state, kueue.admissions())
-        state = replace(state, snapshot=replace(state.snapshot, held_jobs=tuple(kueue.held_jobs())))
+        state = replace(state, held_jobs=tuple(kueue.held_jobs()), kueue=kueue)
+    if Queues.VOLCANO not in queues:
+        return state
     if decoded.queues:
         state = _without_volcano_gates(decoded, state)
     malformed = {name: item for item in decoded.problems if (name := malformed_queue(item))}
@@ -49,18 +90,17 @@ def with_admissions(
         # Imported late to keep start-up fast.
         from springtide.state.queues.volcano import volcano_admissions  # noqa: PLC0415
 
-        released = replace(state, snapshot=without_held(state.snapshot))
-        state = _record(decoded, state, volcano_admissions(decoded, released, malformed))
+        state = _record(decoded, state, volcano_admissions(decoded, state.released(), malformed))
     return state
 
 
 def malformed_queue(problem: InputProblem) -> str:
     """Return the name of the Volcano queue that this problem made the reader skip, or ''."""
-    kind, _, name = problem.object.partition("/")
-    return name if kind == "Queue" and problem.is_blocking and "/" not in name else ""
+    is_skipped = problem.kind == "Queue" and problem.is_blocking and not problem.namespace
+    return problem.name if is_skipped else ""
 
 
-def _without_volcano_gates(decoded: DecodedInput, state: ClusterState) -> ClusterState:
+def _without_volcano_gates(decoded: DecodedInput, state: AdmittedState) -> AdmittedState:
     """Make pods pending whose only gate Volcano removes as soon as their queue has room."""
     # A controller acts on what Volcano has done, not on what it is about to do.
     blocked = () if decoded.has_all_kinds else state.snapshot.blocked
@@ -75,20 +115,6 @@ def _without_volcano_gates(decoded: DecodedInput, state: ClusterState) -> Cluste
         return state
     updates = dict.fromkeys(uids, PodSetUpdate(pods=uids, removed_gates=(_VOLCANO_GATE,)))
     return replace(state, snapshot=_apply_updates(decoded, state.snapshot, updates))
-
-
-def without_held(snapshot: ClusterSnapshot) -> ClusterSnapshot:
-    """Move the pods that their queue holds back to `queued`, so that no node is planned for them."""
-    explain = HoldExplainer().explain
-    held = {uid: explain(item) for uid, item in snapshot.admissions.items() if item.holds_pods}
-    if not held:
-        return snapshot
-    unscheduled = (*snapshot.pending, *(pod for pod, _ in snapshot.blocked))
-    return replace(
-        snapshot.without_pending(held),
-        blocked=tuple(entry for entry in snapshot.blocked if entry[0].uid not in held),
-        queued=tuple((pod, held[pod.uid]) for pod in unscheduled if pod.uid in held),
-    )
 
 
 class HoldExplainer:
@@ -162,23 +188,23 @@ def updated_pod(pod: Pod, update: PodSetUpdate) -> Pod:
 
 
 def _record(
-    decoded: DecodedInput, state: ClusterState, admissions: Iterable[Admission]
-) -> ClusterState:
+    decoded: DecodedInput, state: AdmittedState, admissions: Iterable[Admission]
+) -> AdmittedState:
     if not (admissions := tuple(admissions)):
         return state
     updates = {uid: item for entry in admissions for item in entry.updates for uid in item.pods}
     snapshot = _apply_updates(decoded, state.snapshot, updates) if updates else state.snapshot
-    by_uid = dict(snapshot.admissions)
+    by_uid = dict(state.admissions)
     for admission in admissions:
         # A second queue that merely agrees must not hide what the first one said.
         is_news = admission.holds_pods or admission.caveat
         by_uid |= {uid: admission for uid in admission.pods if is_news or uid not in by_uid}
-    snapshot = replace(snapshot, admissions=by_uid)
     if confined := [item for item in admissions if any(update.topology for update in item.updates)]:
         from springtide.state.kueue.topology import with_topology_gangs  # noqa: PLC0415 - as above
 
-        snapshot = with_topology_gangs(decoded, snapshot, confined)
-    return replace(state, snapshot=snapshot)
+        snapshot, unknown = with_topology_gangs(decoded, snapshot, confined)
+        by_uid |= unknown
+    return replace(state, snapshot=snapshot, admissions=by_uid)
 
 
 def _apply_updates(

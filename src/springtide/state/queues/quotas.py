@@ -4,25 +4,22 @@ from collections.abc import Collection, Iterator
 
 from springtide.model.admission import QueueName, QueueQuota
 from springtide.model.pod import Pod
-from springtide.state.cluster_state import ClusterState
 from springtide.state.kueue.decisions import SYSTEM as KUEUE
 from springtide.state.kueue.decisions import KueueDecisions
 from springtide.state.kueue.jobs import workload_finder
+from springtide.state.queues.admission import AdmittedState
 from springtide.state.queues.volcano import SYSTEM as VOLCANO
 from springtide.state.queues.volcano import VolcanoQuotas
 from springtide.wire.documents import DecodedInput
 
 
 class QueueQuotas:
-    """`state` has the queues' decisions, of which `kueue` has made Kueue's."""
-
-    def __init__(
-        self, decoded: DecodedInput, state: ClusterState, kueue: KueueDecisions | None
-    ) -> None:
+    def __init__(self, decoded: DecodedInput, state: AdmittedState) -> None:
+        kueue = state.kueue
         # A job that Kueue has not seen takes no quota, and must not displace a stored Workload.
         if kueue is None or kueue.has_new_jobs:
             kueue = KueueDecisions(decoded, ())
-        self._admissions = state.snapshot.admissions
+        self._admissions = state.admissions
         self._kueue = kueue
         self._kueue_quotas = tuple(kueue.quotas())
         self._workload_of = workload_finder(decoded) if decoded.kueue else None

@@ -1,0 +1,237 @@
+"""The steps that every report takes before and after its own work, so that all reports agree.
+
+`evaluate` prepares the input, and `Evaluation.conclude` decides whether a result is a success.
+A report that leaves out a step says so with an option.
+"""
+
+from collections.abc import Collection, Container, Iterable, Iterator, Sequence
+from enum import Enum, auto
+from functools import cached_property
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.engine.placement.schedulable import fill_nodes
+from springtide.model.capacity_request import CapacityObject, virtual_owner
+from springtide.model.overlay import Overlay
+from springtide.model.pod import Pod
+from springtide.model.problem import InputProblem
+from springtide.state.capacity.bookings import (
+    booked_requests,
+    with_virtual_pods,
+)
+from springtide.state.checks.completeness import is_complete, pending_problems, queued_problems
+from springtide.state.checks.evidence import with_quoted_denials
+from springtide.state.checks.pods import has_hidden_request
+from springtide.state.checks.pools import pool_problems
+from springtide.state.cluster_state import ClusterState, ConnectExtenders, build_cluster_state
+from springtide.state.extenders.clients import assume_extenders_agree
+from springtide.state.inputs import input_report
+from springtide.state.queues.admission import AdmittedState, Queues, apply_queues
+from springtide.state.registry import PlacementPolicies
+from springtide.state.reporting.reporter import NULL_REPORTER, Reporter, describe_input
+from springtide.state.reporting.sections import (
+    ExtenderReport,
+    InputReport,
+    ProblemReport,
+    problem_reports,
+)
+from springtide.state.schedulers import scheduler_notes
+from springtide.state.scope import Scope, scoped_problems
+from springtide.wire.documents import DecodedInput
+
+
+class Demand(Enum):
+    """Which ProvisioningRequests and CapacityBuffers count as pods."""
+
+    ALL = auto()
+    RELEVANT = auto()
+    """All requests. Buffers yield to all other pods, so they count only if one is asked about."""
+    BOOKED = auto()
+    NONE = auto()
+
+
+class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+    """The sections that every report has."""
+
+    is_complete: bool
+    is_success: bool
+    problems: tuple[ProblemReport, ...]
+    extenders: tuple[ExtenderReport, ...]
+    input: InputReport
+
+
+def evaluate(
+    decoded: DecodedInput,
+    policies: PlacementPolicies,
+    *,
+    scope: Scope | None,
+    demand: Demand = Demand.ALL,
+    queues: Queues = Queues.ALL,
+    probes: Sequence[Pod] = (),
+    with_preferences: bool = False,
+    connect: ConnectExtenders = assume_extenders_agree,
+    reporter: Reporter = NULL_REPORTER,
+) -> "Evaluation":
+    """Prepare an input for a report. One without a `scope` is about the nodes, not about pods.
+
+    `probes` are hypothetical pods, which use no quota. Raises the errors of `build_cluster_state`.
+    """
+    reporter.progress.begin(describe_input(decoded))
+    # 1. Requests and buffers become pods first, so that all later steps treat them as any other.
+    decoded = _with_demand(decoded, demand, scope or Scope())
+    decoded = replace(decoded, manifests=(*decoded.manifests, *probes))
+    # 2. Fill the ledger, and admit new pods as the API server would.
+    namespace = scope.namespace if scope and scope.is_alone else ""
+    if namespace:
+        held = (j for j in decoded.held_jobs if j.is_expanded or j.workload.namespace == namespace)
+        decoded = replace(decoded, held_jobs=tuple(held))
+    state = build_cluster_state(
+        decoded,
+        policies=policies,
+        namespace=namespace,
+        probes=frozenset(pod.uid for pod in probes),
+        with_preferences=with_preferences,
+        connect=connect,
+    )
+    if demand is Demand.BOOKED:
+        state = _with_partial_bookings(state)
+    # 3. Add what the cluster has reported about the pods that admission denies.
+    state = replace(state, snapshot=with_quoted_denials(decoded, state.snapshot))
+    # 4. The queues decide last, because they see only the pods that were created.
+    return Evaluation(decoded, state, policies, scope=scope, queues=queues)
+
+
+def _with_demand(decoded: DecodedInput, demand: Demand, scope: Scope) -> DecodedInput:
+    if demand is Demand.NONE:
+        return decoded
+    booked = booked_requests(decoded)
+    if demand is Demand.BOOKED:
+        return with_virtual_pods(decoded, booked, counts_pending=False)
+
+    def is_asked_about(item: CapacityObject) -> bool:
+        if demand is Demand.ALL:
+            return scope.covers(item.namespace)
+        return scope.is_named(item.label) if scope.names else not item.created
+
+    items = decoded.capacity_objects
+    if demand is Demand.RELEVANT and not any(map(is_asked_about, decoded.capacity_buffers)):
+        items = decoded.provisioning_requests
+    labels = {request.label for request in booked}
+    return with_virtual_pods(
+        decoded, items, blocks=lambda item: item.label in labels or is_asked_about(item)
+    )
+
+
+def _with_partial_bookings(state: ClusterState) -> ClusterState:
+    """Let the bookings whose nodes have not all joined take what there is."""
+    snapshot = state.snapshot
+    if not (pods := [pod for pod in snapshot.pending if virtual_owner(pod)]):
+        return state
+    fill_nodes(pods, state.tables, Overlay(snapshot.ledger), state.classifier)
+    return replace(state, snapshot=snapshot.without_pending({pod.uid for pod in pods}))
+
+
+class Evaluation:
+    """An input that is ready for a report. The states share one ledger.
+
+    - `submitted`: the pods as the API server has them, before the queues' decisions
+    - `state`: the pods as their queues leave them, with those that are held
+    - `problems`: those of the input
+    """
+
+    def __init__(
+        self,
+        decoded: DecodedInput,
+        submitted: ClusterState,
+        policies: PlacementPolicies,
+        *,
+        scope: Scope | None,
+        queues: Queues,
+    ) -> None:
+        self.decoded = decoded
+        self.policies = policies
+        self.scope = scope
+        self.submitted = submitted
+        self.state = apply_queues(decoded, submitted, queues)
+        problems = self.state.problems
+        self.problems = tuple(scoped_problems(decoded, problems, scope)) if scope else problems
+
+    @cached_property
+    def queued(self) -> list[tuple[Pod, str]]:
+        """Return the pods that their queue holds back, with the reason."""
+        return self.state.queued()
+
+    @cached_property
+    def unevaluated(self) -> tuple[Pod, ...]:
+        """Return the released pods whose real request or gang is unknown."""
+        snapshot = self.state.released().snapshot
+        pods = {pod.uid: pod for pod in snapshot.pending if has_hidden_request(pod)}
+        pods |= {pod.uid: pod for gang in snapshot.gangs if gang.error for pod in gang.pods}
+        return tuple(pods.values())
+
+    @cached_property
+    def plannable(self) -> AdmittedState:
+        """Return the state with only the pending pods to which a node may be promised."""
+        state = self.state.released()
+        if not self.unevaluated:
+            return state
+        uids = {pod.uid for pod in self.unevaluated}
+        return replace(state, snapshot=state.snapshot.without_pending(uids))
+
+    def check(
+        self,
+        pods: Sequence[Pod],
+        *,
+        fitting: Iterable[Pod] = (),
+        unplaced: Sequence[Pod] = (),
+        scaled_up: Collection[str] = (),
+    ) -> Iterator[InputProblem]:
+        """Yield the problems of a prediction for these unscheduled pods.
+
+        It puts `fitting` on existing nodes, adds nodes to the `scaled_up` groups, and finds no
+        node for `unplaced`.
+        """
+        decoded, state = self.decoded, self.state
+        released = [pod for pod in pods if not state.holds(pod)]
+        yield from pending_problems(decoded, state, released, fitting=fitting)
+        yield from queued_problems(decoded, state, filter(state.holds, pods))
+        yield from pool_problems(decoded, state.snapshot, unplaced=unplaced, scaled_up=scaled_up)
+
+    def conclude(
+        self,
+        *,
+        problems: Iterable[InputProblem] = (),
+        notes: Iterable[str] = (),
+        scheduled: Sequence[Pod] = (),
+        is_met: bool = True,
+        asked: Container[str] | None = None,
+    ) -> Outcome:
+        """Add a report's own problems and notes to those of the input, and decide about success.
+
+        `scheduled` are the pods whose scheduling was predicted, and `is_met` says that the report
+        has found room for them. Even so, it is no success if it is incomplete, or if admission or
+        a queue stops a pod. `asked` has the UIDs of the pods that count for this, by default all.
+        """
+        state = self.state
+        problems = tuple(dict.fromkeys((*self.problems, *problems)))
+        stopped = [pod.uid for pod, _ in (*state.snapshot.denied, *self.queued)]
+        if asked is None:
+            is_stopped = bool(stopped or state.held_jobs)
+        else:
+            is_stopped = any(uid in asked for uid in stopped)
+        extenders = state.extenders.summarize()
+        notes = (
+            *(state.notes if self.scope else ()),
+            *state.snapshot.device_notes,
+            *scheduler_notes(state.frameworks, scheduled, self.decoded.pod_selectors),
+            *notes,
+            *(extenders.notes if self.scope or scheduled else ()),
+        )
+        return Outcome(
+            is_complete=is_complete(problems),
+            is_success=is_complete(problems) and is_met and not is_stopped,
+            problems=problem_reports(problems),
+            extenders=extenders.reports,
+            input=input_report(self.decoded, notes),
+        )
