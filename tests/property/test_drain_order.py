@@ -8,7 +8,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from springtide.engine.scaledown import ScaleDownOptions, consolidation
+from springtide.engine.scaledown import (
+    ScaleDownOptions,
+    Unremovable,
+    UnremovableReason,
+    consolidation,
+)
 from springtide.engine.scaledown.room_bounds import RoomBounds
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.scale_down import scale_down_input
@@ -18,6 +23,8 @@ from tests.support.builders.scale_down import decoded, running_pod
 HOST, ZONE = "kubernetes.io/hostname", "zone"
 GPUS, CPUS = 8, 32
 OLD, PENDING = "old", "pending"
+KEPT = Unremovable(UnremovableReason.RESERVED)
+ACROSS_POOLS = {"nodeAffinityPolicy": "Ignore"}
 
 
 class App(NamedTuple):
@@ -27,6 +34,7 @@ class App(NamedTuple):
     rule: str
     key: str
     peer: str
+    pool: str = ""
 
 
 def constraints(app):
@@ -34,7 +42,7 @@ def constraints(app):
     if app.rule == "spread":
         return {
             "topologySpreadConstraints": [
-                term | {"maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}
+                term | {"maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"} | ACROSS_POOLS
             ]
         }
     required = {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
@@ -45,6 +53,8 @@ def fits(app, node, placed, nodes):
     def near(other, key):
         return nodes[other][key] == nodes[node][key]
 
+    if app.pool and nodes[node]["tier"] != app.pool:
+        return False
     here = [other for other, at in placed if at == node]
     if (
         app.gpus + sum(other.gpus for other in here) > GPUS
@@ -121,6 +131,26 @@ def generate(rng):
     return nodes, pods
 
 
+def generate_pools(rng):
+    """Each app runs in one of two pools, and its rule may select an app of the other."""
+    names = [f"a-{index}" for index in range(rng.randint(5, 7))]
+    nodes = {
+        name: {HOST: name, ZONE: rng.choice("xy"), "tier": "mn"[index % 2]}
+        for index, name in enumerate(names)
+    }
+    rules = ["", "spread", "spread", "podAntiAffinity", "podAffinity"]
+    apps = [
+        App(name, rng.choice([1, 2, 4]), 4, rng.choice(rules), ZONE, rng.choice("pqrs"), pool)
+        for name, pool in zip("pqrs", "mmnn", strict=True)
+    ]
+    pods = []
+    for _ in range(16):
+        app, node = rng.choice(apps), rng.choice(names)
+        if len(pods) < 7 and fits(app, node, pods, nodes):
+            pods.append((app, node))
+    return nodes, pods
+
+
 def consolidated(nodes, pods, **keywords):
     objects = decoded(
         [
@@ -132,6 +162,7 @@ def consolidated(nodes, pods, **keywords):
                     node,
                     {GPU: app.gpus, "cpu": app.cpus},
                     meta={"labels": {"app": app.name}},
+                    nodeSelector={"tier": app.pool} if app.pool else {},
                     **constraints(app),
                 )
                 for index, (app, node) in enumerate(pods)
@@ -143,13 +174,16 @@ def consolidated(nodes, pods, **keywords):
     return consolidation.consolidate(cluster, options, 0, **keywords)
 
 
-@pytest.mark.parametrize("first_seed", [0, 100, 200])
-def test_proved_removals_strand_no_pod(first_seed, monkeypatch, sample):
+@pytest.mark.parametrize(
+    ("generator", "first_seed"),
+    [(generate, 0), (generate, 100), (generate, 200), (generate_pools, 0)],
+)
+def test_proved_removals_strand_no_pod(generator, first_seed, monkeypatch, sample):
     monkeypatch.setattr(consolidation, "_REPLAYED_PODS_MAX", 0)
     moves = 0
 
     for seed in sample(range(first_seed, first_seed + 100)):
-        nodes, pods = generate(random.Random(seed))
+        nodes, pods = generator(random.Random(seed))
         result = consolidated(nodes, pods)
         sequence = [int(pod.name[4:]) for order in result.orders.values() for pod in order]
         moves += len(result.destinations)
@@ -157,6 +191,32 @@ def test_proved_removals_strand_no_pod(first_seed, monkeypatch, sample):
         assert not can_strand(pods, nodes, set(result.removed), sequence), seed
 
     assert moves > sample.minimum(50)
+
+
+def test_proving_the_affected_classes_gives_the_result_of_proving_all(monkeypatch, sample):
+    monkeypatch.setattr(consolidation, "_REPLAYED_PODS_MAX", 0)
+    clusters = [generate_pools(random.Random(seed)) for seed in sample(range(100, 300))]
+    affected = [consolidated(*cluster) for cluster in clusters]
+
+    monkeypatch.setattr(RoomBounds, "affected_by", lambda self, _: self.is_local | True)
+
+    assert affected == [consolidated(*cluster) for cluster in clusters]
+
+
+def test_spreading_pod_keeps_its_own_node_instead_of_many_others():
+    """The pod on a-0 needs the only room in zone x, which any other evicted pod may take."""
+    zones = ["y"] * 25 + ["x"]
+    nodes = {f"a-{index}": {HOST: f"a-{index}", ZONE: zone} for index, zone in enumerate(zones)}
+    names, spreading = list(nodes), App("p", 1, 1, "spread", ZONE, "p")
+    small, large = App("q", 2, 1, "", ZONE, "q"), App("r", 6, 1, "", ZONE, "r")
+    pods = [(spreading, "a-0"), (spreading, "a-24")]
+    pods += [(small, name) for name in names[1:12]] + [(large, name) for name in names[12:]]
+
+    result = consolidated(
+        nodes, pods, extra_check=lambda name: KEPT if name in names[12:] else None
+    )
+
+    assert set(result.removed) == set(names[1:12])
 
 
 def test_proving_a_class_once_gives_the_result_of_proving_it_for_each_subset(monkeypatch, sample):

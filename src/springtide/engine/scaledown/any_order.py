@@ -126,7 +126,13 @@ class _OrderCheck:
         rejected = {name: obstacle for name, obstacle in downgrades if obstacle}
         names = [name for name in self._pods if name not in rejected]
         with self._overlay.trial():
-            return rejected | dict(self._accept(names, are_all=True))
+            if obstacle := self._accept(names, are_all=True):
+                # The autoscaler keeps its order, in which nodes that are already unneeded come
+                # first. So do few nodes: those that a demanding pod keeps can follow it in order.
+                if not is_gradual and len(names) > ORDERED_NODES_MAX:
+                    names = self._easiest_first(names)
+                rejected.update(self._bisect(names, obstacle))
+        return rejected
 
     def cordon(self, names: Sequence[str], *, is_ordered: bool = False) -> None:
         rows = [self._tables.ledger.rows[name] for name in names]
@@ -162,7 +168,9 @@ class _OrderCheck:
         later = np.bincount(classes, minlength=len(self._classes))
         earlier = self._counts.copy()
         # Pods that are still on their nodes count for constraints, which the unordered check omits.
-        if (later @ ~bounds.is_local and earlier @ ~bounds.is_local) or self._stranded():
+        if later @ ~bounds.is_local and earlier @ ~bounds.is_local:
+            return False
+        if self._stranded(self._counts > 0):
             return False
         for index in classes:
             later[index] -= 1
@@ -186,26 +194,53 @@ class _OrderCheck:
             allowed=self._allowed,
         )
 
-    def _accept(
-        self, names: Sequence[str], *, are_all: bool = False
-    ) -> Iterator[tuple[str, Unremovable]]:
-        """Accept all nodes at once, or else each half in turn."""
+    def _accept(self, names: Sequence[str], *, are_all: bool = False) -> Unremovable | None:
+        """Accept these nodes, or change nothing and return why."""
         before = self._allowed.copy(), self._counts.copy(), self._accepted
         self._overlay.fork()
         self.cordon(names)
         if are_all:
             self._is_safe = self._bounds.fit_in_every_subset(self._counts, self._allowed)
-        obstacle = self._downgrade(names) or self._stranded()
+        obstacle = self._downgrade(names) or self._stranded(self._affected_by(names))
         if obstacle is None:
             self._overlay.commit()
-            return
-        self._overlay.revert()
-        self._allowed, self._counts, self._accepted = before
+        else:
+            self._overlay.revert()
+            self._allowed, self._counts, self._accepted = before
+        return obstacle
+
+    def _bisect(
+        self, names: Sequence[str], obstacle: Unremovable
+    ) -> Iterator[tuple[str, Unremovable]]:
+        """Accept what can be accepted of nodes that failed together, and yield the others."""
         if len(names) == 1:
             yield names[0], obstacle
             return
-        yield from self._accept(names[: len(names) // 2])
-        yield from self._accept(names[len(names) // 2 :])
+        for half in (names[: len(names) // 2], names[len(names) // 2 :]):
+            if own_obstacle := self._accept(half):
+                yield from self._bisect(half, own_obstacle)
+
+    def _easiest_first(self, names: Sequence[str]) -> list[str]:
+        """Sort the nodes so that one demanding pod, accepted early, does not keep all later ones.
+
+        A pod that must spread or be near others needs room in every domain, so its node comes last.
+        Among nodes of one price, those whose pods fit the most remaining nodes come first.
+        """
+        remaining = self._allowed.copy()
+        remaining[[self._tables.ledger.rows[name] for name in names]] = False
+        at_risk = np.flatnonzero(~self._is_safe & ~self._is_trusted).tolist()
+        room = {
+            index: int(remaining[self._tables.candidates(self._bounds.unconstrained[index])].sum())
+            for index in at_risk
+        }
+
+        def difficulty(name: str) -> tuple[bool, float, int]:
+            own = self._pods[name].keys() & room.keys()
+            is_constrained = any(_needs_proof(self._classes[index]) for index in own)
+            least_room = min((room[index] for index in own), default=len(remaining))
+            return is_constrained, -self._cluster.price_of(name), -least_room
+
+        return sorted(names, key=difficulty)
 
     def _downgrade(self, names: Sequence[str]) -> Unremovable | None:
         """Return a pod that fits a remaining node with worse devices."""
@@ -223,10 +258,16 @@ class _OrderCheck:
                 return smaller_device(pod, self._tables.ledger.names[placement.row])
         return None
 
-    def _stranded(self) -> Unremovable | None:
-        """Return a pod that may be left without a node."""
+    def _affected_by(self, names: Sequence[str]) -> Bool:
+        """Return the classes whose earlier proofs may not hold once these nodes are accepted."""
+        affected = self._bounds.affected_by([self._tables.ledger.rows[name] for name in names])
+        affected[[index for name in names for index in self._pods[name]]] = True
+        return self._with_competitors(affected & (self._counts > 0))
+
+    def _stranded(self, among: Bool) -> Unremovable | None:
+        """Return a pod of these classes that may be left without a node."""
         replayed: Bool = np.zeros(len(self._classes), np.bool_)
-        is_open = (self._counts > 0) & ~self._is_safe
+        is_open = among & ~self._is_safe
         # Trusted pods are checked only while they are few enough to be replayed.
         trusted = np.flatnonzero(is_open & self._is_trusted)
         is_open[trusted] = self._competing_pods(trusted) <= self._replayed_max
@@ -258,7 +299,7 @@ class _OrderCheck:
             return None
         if needs_proof:
             return next(self._accepted_pods([index]))
-        competitors = self._competitors(index)
+        competitors = self._with_competitors(np.arange(len(self._classes)) == index)
         indices = np.flatnonzero(competitors).tolist()
         # The predictor does not score plain nodes for pods that may also use HAMi nodes.
         is_mixed = (self._classes[other].allows_plain_nodes for other in indices)
@@ -272,16 +313,13 @@ class _OrderCheck:
                 return failure.pending[0]
         return None if self._is_trusted[index] else next(self._accepted_pods([index]))
 
-    def _competitors(self, index: int) -> Bool:
-        """Return the class, and those of evicted pods that compete with it or with one another."""
-        competitors: Bool = np.arange(len(self._classes)) == index
-        while True:
-            more = competitors | (
-                self._bounds.competes[competitors].any(axis=0) & (self._counts > 0)
-            )
-            if more.sum() == competitors.sum():
-                return competitors
-            competitors = more
+    def _with_competitors(self, competitors: Bool) -> Bool:
+        """Add the classes of evicted pods that compete with these, or with one another."""
+        added = competitors
+        while added.any():
+            added = self._bounds.competes[added].any(axis=0) & (self._counts > 0) & ~competitors
+            competitors = competitors | added
+        return competitors
 
     def _accepted_pods(self, indices: Sequence[int]) -> Iterator[Pod]:
         for name in self._accepted:

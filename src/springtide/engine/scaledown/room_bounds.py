@@ -27,7 +27,7 @@ from springtide.engine.scheduler.framework.pod_topology_spread import (
 from springtide.engine.scheduler.framework.topology import Codes, topology_domains
 from springtide.model.columns import Bool, Int64, Interner, Rows, sorted_unique
 from springtide.model.node import HOSTNAME_LABEL
-from springtide.model.pod_label_index import PodScope
+from springtide.model.pod_label_index import PodQuery, PodScope
 
 _ZONES_MAX: Final = 16
 """A spread constraint with at most this many domains is also checked domain by domain."""
@@ -66,6 +66,8 @@ class RoomBounds:
     - `unconstrained`: the classes without inter-pod constraints.
     - `is_local` [K]: placing the class changes nothing for other nodes, and no other node matters.
     - `competes` [K, K]: placing one class can take a node from the other.
+
+    It must be created before any node is cordoned.
     """
 
     def __init__(self, classes: Sequence[PodClass], tables: ClassTables) -> None:
@@ -112,8 +114,7 @@ class RoomBounds:
         self._anti_affinity: dict[str, Bool] = defaultdict(
             lambda: np.zeros((len(classes),) * 2, np.bool_)
         )
-        for index in range(len(classes)):
-            self._read_constraints(index)
+        self._scopes = [self._read_constraints(index) for index in range(len(classes))]
         shapes: Interner[PodClass] = Interner()
         shape_of = [shapes.code(tables.shared_class(item)) for item in self.unconstrained]
         reach = np.array(
@@ -121,7 +122,23 @@ class RoomBounds:
             np.float32,
         )
         self.competes: Bool = (reach @ reach.T > 0).take(shape_of, axis=1)[shape_of]
-        self.competes |= np.outer(~self.is_local, ~self.is_local)
+        self.competes |= np.outer(self._shares_pool, self._shares_pool)
+        # [K, N]: the rows that a class can use, or whose pods or taints its constraints count.
+        self._reads: Bool = (reach > 0)[shape_of]
+        for index, scopes in enumerate(self._scopes):
+            for scope in scopes:
+                matching = self._matching(scope)
+                self.competes[index, matching] = self.competes[matching, index] = True
+                self._reads[index] |= (
+                    ledger.pod_index.match_counts(PodQuery((scope,)))[: ledger.count] > 0
+                )
+            if self._reads_all_rows(index):
+                self._reads[index] = True
+
+    def affected_by(self, rows: Sequence[int]) -> Bool:
+        """Return the classes whose room can change when these rows are cordoned."""
+        affected: Bool = self._reads[:, rows].any(axis=1)
+        return affected
 
     def always_fits(self, index: int, others: Int64, allowed: Bool) -> bool:
         """Return whether a pod is sure to find an allowed row after `others` pods of each class."""
@@ -154,22 +171,28 @@ class RoomBounds:
             fits[index] = proofs[key]
         return fits
 
+    def _reads_all_rows(self, index: int) -> bool:
+        """Return whether the class depends on nodes that neither fit it nor have pods that it selects."""
+        info, terms = self._classes[index].info, self._ledger.pod_index.anti_affinity_terms.values
+        against = self._ledger.anti_affinity_against(info.namespace, info.labels)
+        return bool(
+            self._shares_pool[index]
+            or info.default_selector is not None
+            or any(spread.honors_taints for spread in info.spec.neighbours.hard_spread)
+            or any(terms[code].topology_key != HOSTNAME_LABEL for code in against)
+        )
+
     def _ignores_domain_counts(self, index: int) -> bool:
         """Return whether pods on other nodes can at most choose the class's domain of one spread."""
         pod_class = self._classes[index]
-        info, terms = pod_class.info, self._ledger.pod_index.anti_affinity_terms.values
-        own, against = info.spec.neighbours, self._ledger.anti_affinity_against
-        keys = {term.topology_key for term in own.anti_affinity}
-        keys.update(terms[code].topology_key for code in against(info.namespace, info.labels))
+        own = pod_class.info.spec.neighbours
         return not (
-            self._shares_pool[index]
+            self._reads_all_rows(index)
             or pod_class.device_requests
             or self._volumes[index]
-            or info.default_selector is not None
             or own.affinity
-            or keys - {HOSTNAME_LABEL}
+            or any(term.topology_key != HOSTNAME_LABEL for term in own.anti_affinity)
             or len(own.hard_spread) > 1
-            or any(spread.honors_taints for spread in own.hard_spread)
         )
 
     def _fits_in_any_domain(self, index: int, others: Int64, allowed: Bool) -> bool:
@@ -250,10 +273,11 @@ class RoomBounds:
         requests = self._classes[index].device_requests
         return any(self._ledger.is_registered(request.family, rows).any() for request in requests)
 
-    def _read_constraints(self, index: int) -> None:
+    def _read_constraints(self, index: int) -> list[PodScope]:
+        """Record the class's conflicts, and return the pods that it counts beyond their own node."""
         info = self._classes[index].info
         if not info.has_pod_constraints:
-            return
+            return []
         constraints = info.spec.neighbours
         scopes = [scope_of(term, info, self._ledger) for term in constraints.affinity]
         selectors = [
@@ -273,6 +297,7 @@ class RoomBounds:
         for scope in scopes:
             self.is_local &= ~self._matching(scope)
             self.is_local[index] = False
+        return scopes
 
     def _anti_affinity_limits(self, index: int, others: Int64) -> Iterator[_DomainLimit]:
         for key, conflicts in self._anti_affinity.items():
