@@ -62,29 +62,110 @@ def consolidate(
 
     `extend` may improve the result, and is called while the ledger holds its moves.
     """
-    ledger = cluster.tables.ledger
-    checker = EligibilityChecker(cluster, options, now_s)
-    utilization = {name: checker.utilization(name) for name in ledger.rows}
-    staying = {name: Unremovable(reason) for name in utilization if (reason := checker.check(name))}
-    units = {name: unit for name in utilization if (unit := atomic_unit(cluster, name))}
+    search = _RemovalSearch(cluster, options, now_s, extra_check, progress)
+    # 1. Find the nodes that can be drained together, whichever pod is scheduled first.
+    unordered, simulator = search.remove_in_any_order()
+    # 2. Add nodes that need an order. They go last, so the result of step 1 still holds.
+    ordered = search.remove_in_order(unordered, simulator)
+    if extend is None:
+        return ordered
+    # 3. Replacements also start from step 1, as they allow no order. The larger saving wins.
+    progress.begin("Looking for cheaper nodes")
+    with simulator.overlay.trial():
+        extended = extend(unordered, simulator.resumed())
+    is_better = ordered.orders and _saving(cluster, ordered) >= _saving(cluster, extended)
+    return ordered if is_better else extended
 
-    def order(name: str) -> tuple[object, ...]:
-        return -cluster.price_of(name), utilization[name], name
 
-    def partial_units(obstacles: Mapping[str, Unremovable]) -> dict[str, Unremovable]:
-        """Return the nodes that would go without the rest of their unit."""
-        partial = {unit for name, unit in units.items() if name in obstacles}
-        names = (name for name, unit in units.items() if unit in partial and name not in obstacles)
-        atomic = dict.fromkeys(names, Unremovable(UnremovableReason.ATOMIC))
-        return atomic and atomic | {name: obstacles[name] for name in units if name in obstacles}
+class _RemovalSearch:
+    """The phases of a consolidation. Each leaves the ledger unchanged."""
 
-    overlay = Overlay(ledger)
+    def __init__(
+        self,
+        cluster: ScaleDownInput,
+        options: ScaleDownOptions,
+        now_s: float,
+        extra_check: ExtraCheck,
+        progress: ProgressReporter,
+    ) -> None:
+        self._cluster = cluster
+        self._options = options
+        self._now_s = now_s
+        self._extra_check = extra_check
+        self._progress = progress
+        ledger, checker = cluster.tables.ledger, EligibilityChecker(cluster, options, now_s)
+        self._overlay = Overlay(ledger)
+        self._utilization = {name: checker.utilization(name) for name in ledger.rows}
+        self._units = {name: unit for name in ledger.rows if (unit := atomic_unit(cluster, name))}
+        # The nodes that the next round does not try.
+        self._staying = {
+            name: Unremovable(reason) for name in ledger.rows if (reason := checker.check(name))
+        }
+        self._staying |= self._partial_units(self._staying)
 
-    def remove(
-        names: Sequence[str], simulator: RemovalSimulator, before: Consolidation
+    def remove_in_any_order(self) -> tuple[Consolidation, RemovalSimulator]:
+        """Return the removals that are safe in any order, and their reverted simulation."""
+        rounds = 0
+        while True:
+            result, simulator = self._simulate_round()
+            rounds += 1
+            self._progress.begin(
+                f"Checking that {len(result.destinations):,} pods fit in any order"
+            )
+            rejected = self._partial_units(result.unremovable)
+            rejected = rejected or unsafe_nodes(simulator, result.removed, result.destinations)
+            if not rejected:
+                return result, simulator
+            # The rejected nodes took capacity and budgets that others can use, so start again.
+            if rounds >= _OPEN_ROUNDS_MAX:
+                self._staying |= result.unremovable
+            self._staying |= rejected
+
+    def remove_in_order(self, before: Consolidation, simulator: RemovalSimulator) -> Consolidation:
+        """Also remove nodes whose pods are sure to fit if they are evicted in one order."""
+        order_dependent = [
+            name
+            for name, entry in self._staying.items()
+            if entry.pod_reason is BlockingReason.SCHEDULING_ORDER and name not in self._units
+        ]
+        names = sorted(order_dependent, key=self._rank)[:ORDERED_NODES_MAX]
+        while names:
+            with self._overlay.trial():
+                wider = self._remove(names, simulator.resumed(), before)
+            self._progress.begin("Looking for an order of evictions")
+            moved = _moved_pods(self._cluster, wider.removed, wider.destinations)
+            ordered = {name: moved.pop(name) for name in names if name in moved}
+            orders = eviction_orders(
+                self._cluster,
+                self._overlay,
+                self._options,
+                moved,
+                ordered,
+                replayed_max=_REPLAYED_PODS_MAX,
+            )
+            if len(orders) == len(names):
+                return replace(wider, orders=orders)
+            names = list(orders)
+        return before
+
+    def _simulate_round(self) -> tuple[Consolidation, RemovalSimulator]:
+        names = sorted(self._utilization.keys() - self._staying.keys(), key=self._rank)
+        empty = Consolidation(
+            removed=(), destinations={}, unremovable=self._staying, utilization=self._utilization
+        )
+        with self._overlay.trial():
+            simulator = RemovalSimulator(
+                self._cluster, self._overlay, self._options, self._now_s, is_simultaneous=True
+            )
+            return self._remove(names, simulator, empty), simulator
+
+    def _remove(
+        self, names: Sequence[str], simulator: RemovalSimulator, before: Consolidation
     ) -> Consolidation:
         """Return the result of also removing those of these nodes that can go."""
-        kept = dict(_remove_all(names, simulator, extra_check, before.removed, progress))
+        kept = dict(
+            _remove_all(names, simulator, self._extra_check, before.removed, self._progress)
+        )
         tried = set(names)
         others = {name: entry for name, entry in before.unremovable.items() if name not in tried}
         return replace(
@@ -94,55 +175,16 @@ def consolidate(
             unremovable=others | kept,
         )
 
-    staying |= partial_units(staying)
-    attempt = 0
-    while True:
-        attempt += 1
-        result = Consolidation(
-            removed=(), destinations={}, unremovable=staying, utilization=utilization
-        )
-        with overlay.trial():
-            simulator = RemovalSimulator(cluster, overlay, options, now_s, is_simultaneous=True)
-            result = remove(
-                sorted(utilization.keys() - staying.keys(), key=order), simulator, result
-            )
-        progress.begin(f"Checking that {len(result.destinations):,} pods fit in any order")
-        rejected = partial_units(result.unremovable)
-        rejected = rejected or unsafe_nodes(simulator, result.removed, result.destinations)
-        if not rejected:
-            break
-        # The rejected nodes took capacity and budgets that others can use, so start again.
-        staying |= rejected if attempt < _OPEN_ROUNDS_MAX else {**result.unremovable, **rejected}
+    def _rank(self, name: str) -> tuple[object, ...]:
+        return -self._cluster.price_of(name), self._utilization[name], name
 
-    def with_ordered(names: Sequence[str]) -> Consolidation:
-        """Also remove those of these nodes whose pods are sure to fit in one order."""
-        while names:
-            with overlay.trial():
-                wider = remove(names, simulator.resumed(), result)
-            progress.begin("Looking for an order of evictions")
-            moved = _moved_pods(cluster, wider.removed, wider.destinations)
-            ordered = {name: moved.pop(name) for name in names if name in moved}
-            orders = eviction_orders(
-                cluster, overlay, options, moved, ordered, replayed_max=_REPLAYED_PODS_MAX
-            )
-            if len(orders) == len(names):
-                return replace(wider, orders=orders)
-            names = list(orders)
-        return result
-
-    order_dependent = (
-        name
-        for name, entry in staying.items()
-        if entry.pod_reason is BlockingReason.SCHEDULING_ORDER and name not in units
-    )
-    best = with_ordered(sorted(order_dependent, key=order)[:ORDERED_NODES_MAX])
-    if extend is None:
-        return best
-    progress.begin("Looking for cheaper nodes")
-    with overlay.trial():
-        extended = extend(result, simulator.resumed())
-    is_better = best.orders and _saving(cluster, best) >= _saving(cluster, extended)
-    return best if is_better else extended
+    def _partial_units(self, obstacles: Mapping[str, Unremovable]) -> dict[str, Unremovable]:
+        """Return the nodes that would go without the rest of their unit, and what keeps that rest."""
+        units = self._units
+        partial = {unit for name, unit in units.items() if name in obstacles}
+        names = (name for name, unit in units.items() if unit in partial and name not in obstacles)
+        atomic = dict.fromkeys(names, Unremovable(UnremovableReason.ATOMIC))
+        return atomic and atomic | {name: obstacles[name] for name in units if name in obstacles}
 
 
 def atomic_unit(cluster: ScaleDownInput, name: str) -> str:
