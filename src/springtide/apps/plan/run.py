@@ -99,7 +99,7 @@ def solve(
 ) -> SolvedPlan:
     """Plan for the pending pods of a state, and leave its ledger unchanged."""
     prices = PriceModel(cluster_size=state.snapshot.ledger.count)
-    inputs = replace(_plan_input(state, request, clock), progress=reporter.progress)
+    inputs = replace(plan_input(state, request, clock), progress=reporter.progress)
     chain = build_expanders(request.expanders, prices=prices, rng=rng)
     solver = PlanSolver(decoded, state, chain, request.optimize_s)
     if jobs := find_policy_jobs(decoded, state):
@@ -181,7 +181,7 @@ def _check(evaluation: Evaluation, plan: ScaleUpPlan) -> Iterator[InputProblem]:
     )
 
 
-def _plan_input(state: ClusterState, request: PlanRequest, clock: Clock) -> PlanInput:
+def plan_input(state: ClusterState, request: PlanRequest, clock: Clock) -> PlanInput:
     return PlanInput(
         tables=state.tables,
         classifier=state.classifier,

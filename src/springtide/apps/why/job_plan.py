@@ -1,25 +1,60 @@
 """The plan on which verdicts rest."""
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
+from functools import cached_property
+
+from msgspec.structs import replace
 
 from springtide.apps.plan.gang_report import gang_report
-from springtide.apps.plan.run import PlanRequest, SolvedPlan, solve
+from springtide.apps.plan.run import PlanRequest, SolvedPlan, plan_input, solve
 from springtide.base.clock import Clock
 from springtide.edge.machine import SeededRng
+from springtide.engine.scaleup.components import split_input
 from springtide.engine.scaleup.plan_types import ConstraintKind, GangResult, ScaleUpPlan
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.pod import Pod
 from springtide.state.evaluation import Evaluation
+from springtide.state.gang_policies.gang_fit import find_policy_jobs
+from springtide.state.prediction import scoring_input
 from springtide.state.reporting.text import with_detail
 
 
-class JobPlan:
-    """A plan for all pending pods of a state, indexed by pod."""
+class JobPlanner:
+    """Plans for a job and the pending pods that can affect it. Jobs of one component share a plan."""
 
     def __init__(self, evaluation: Evaluation, clock: Clock) -> None:
+        self._evaluation = evaluation
+        self._clock = clock
+        self._plans: dict[frozenset[str], JobPlan] = {}
+
+    def plan_for(self, pods: Sequence[Pod]) -> "JobPlan":
+        keys = {pod.key for pod in pods}
+        unrelated = (part for part in self._components if keys.isdisjoint(pod.key for pod in part))
+        others = frozenset(pod.uid for part in unrelated for pod in part)
+        if others not in self._plans:
+            self._plans[others] = JobPlan(self._evaluation, self._clock, without=others)
+        return self._plans[others]
+
+    @cached_property
+    def _components(self) -> list[Sequence[Pod]]:
+        decoded, state = self._evaluation.decoded, self._evaluation.plannable
+        # Gang policies have rules between jobs that components do not know.
+        if find_policy_jobs(decoded, state):
+            return []
+        inputs = plan_input(state, PlanRequest(policies=self._evaluation.policies), self._clock)
+        return [part.pending for part in split_input(inputs, scoring_input(decoded, state))]
+
+
+class JobPlan:
+    """A plan for the pending pods of a state, `without` some UIDs, indexed by pod."""
+
+    def __init__(
+        self, evaluation: Evaluation, clock: Clock, *, without: Container[str] = ()
+    ) -> None:
         self.decoded = decoded = evaluation.decoded
-        self.state = evaluation.plannable
+        state = evaluation.plannable
+        self.state = replace(state, snapshot=state.snapshot.without_pending(without))
         request = PlanRequest(policies=evaluation.policies)
         self.solved: SolvedPlan = solve(decoded, self.state, request, clock=clock, rng=SeededRng(0))
         self.plan: ScaleUpPlan = self.solved.plan

@@ -1,7 +1,6 @@
 """Gives a job one verdict, from its queue's decision and the plan that `plan` would make."""
 
 from collections.abc import Iterator, Sequence
-from functools import cached_property
 from typing import Final
 
 from msgspec.structs import replace
@@ -10,7 +9,7 @@ from springtide.apps.plan.compose import format_added
 from springtide.apps.why.capacity import capacity_objects, with_status
 from springtide.apps.why.explainer import PodExplainer
 from springtide.apps.why.idle_cluster import idle_input, with_queue_gangs
-from springtide.apps.why.job_plan import JobPlan
+from springtide.apps.why.job_plan import JobPlan, JobPlanner
 from springtide.apps.why.job_selection import SelectedJob
 from springtide.apps.why.pod_selection import SelectedPod
 from springtide.apps.why.report import (
@@ -51,6 +50,7 @@ class JobEvaluator:
         self._decoded = decoded = evaluation.decoded
         self._state = state = evaluation.state
         self._clock = clock
+        self._planner = JobPlanner(evaluation, clock)
         self._capacity_objects = capacity_objects(decoded)
         snapshot = state.snapshot
         others = (pod for pod, _ in (*snapshot.blocked, *snapshot.denied))
@@ -80,7 +80,7 @@ class JobEvaluator:
                 else "It has no pod to start."
             )
             return JobWhy(job=job.label, verdict=Verdict.SCHEDULED, answer=text), []
-        planned, admissions = self._planned, self._admissions(pods)
+        planned, admissions = self._planner.plan_for(pods), self._admissions(pods)
         entry = JobWhy(
             job=job.label,
             verdict=Verdict.STARTS_NOW,
@@ -94,10 +94,6 @@ class JobEvaluator:
             return self._not_starting(job, entry, unplaced)
         return self._starting(entry, pods, admissions)
 
-    @cached_property
-    def _planned(self) -> JobPlan:
-        return JobPlan(self._evaluation, self._clock)
-
     def _admissions(self, pods: Sequence[Pod]) -> list[Admission]:
         by_uid = self._state.admissions
         return list({id(item): item for pod in pods if (item := by_uid.get(pod.uid))}.values())
@@ -105,7 +101,7 @@ class JobEvaluator:
     def _starting(
         self, entry: JobWhy, pods: Sequence[Pod], admissions: Sequence[Admission]
     ) -> tuple[JobWhy, list[InputProblem]]:
-        planned, queue = self._planned, ""
+        planned, queue = self._planner.plan_for(pods), ""
         if admissions and admissions[0].state is AdmissionState.ADMITTED:
             flavors = f" with flavor {join_words(entry.flavors)}" if entry.flavors else ""
             queue = f" {admissions[0].system}'s queue {entry.queue} admits it{flavors}."
@@ -121,7 +117,7 @@ class JobEvaluator:
     def _not_starting(
         self, job: SelectedJob, entry: JobWhy, unplaced: Sequence[Pod]
     ) -> tuple[JobWhy, list[InputProblem]]:
-        planned = self._planned
+        planned = self._planner.plan_for(job.pods)
         holds = [item for item in self._admissions(unplaced) if item.holds_pods]
         for hold in holds:
             if hold.state is not AdmissionState.WAITING:
@@ -139,12 +135,11 @@ class JobEvaluator:
             )
         )
         return never or (
-            _held(entry, holds[0]) if holds else self._waiting(entry, unplaced)
+            _held(entry, holds[0]) if holds else self._waiting(planned, entry, unplaced)
         ), problems
 
-    def _waiting(self, entry: JobWhy, unplaced: Sequence[Pod]) -> JobWhy:
+    def _waiting(self, planned: JobPlan, entry: JobWhy, unplaced: Sequence[Pod]) -> JobWhy:
         """Describe a job that its queue admits, and that would fit if others ended."""
-        planned = self._planned
         waits = f"It waits for the quota of its namespace.{_partly(entry)}"
         if pod := next((pod for pod in unplaced if pod.key in planned.denied), None):
             remedy = f"Its pod {pod.name} {planned.denied[pod.key]}."
@@ -180,8 +175,9 @@ class JobEvaluator:
             return None
         pod = unplaced[0]
         if decoded.config_maps and NPU_RESOURCE.fullmatch(accelerator_request(pod.spec)[0]):
+            cause = self._planner.plan_for(job.pods).cause(pod)
             text = (
-                f"It does not fit now: {self._planned.cause(pod) or 'no node has room'}. "
+                f"It does not fit now: {cause or 'no node has room'}. "
                 "MindCluster's reports do not show which chips other jobs would free."
             )
             return replace(entry, verdict=Verdict.UNKNOWN, answer=text)

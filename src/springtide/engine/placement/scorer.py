@@ -13,11 +13,9 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
-from springtide.base.selectors import Selector
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.scoring_input import ScoringInput
 from springtide.engine.placement.tables import ClassTables
-from springtide.engine.scheduler.framework.default_selector import default_selector, selector_of
 from springtide.engine.scheduler.scoring.config import ScoringConfig
 from springtide.engine.scheduler.scoring.dynamic_resources import DynamicResourcesScore
 from springtide.engine.scheduler.scoring.pod_info import ScoringPodInfo
@@ -32,14 +30,6 @@ from springtide.model.pod_label_index import (
 )
 
 _DEFAULT_CONFIG: Final = ScoringConfig()
-_SPREAD_OWNERS: Final = frozenset({"ReplicaSet", "ReplicationController", "StatefulSet"})
-_PER_POD_LABELS: Final = frozenset(
-    {
-        "apps.kubernetes.io/pod-index",
-        "controller-revision-hash",
-        "statefulset.kubernetes.io/pod-name",
-    }
-)
 
 
 class Workload(msgspec.Struct, frozen=True, kw_only=True, eq=False):
@@ -104,7 +94,7 @@ class PodScorer:
             pod_class.info,
             namespace=pod.namespace,
             labels=select_labels(pod, None),
-            default_selector=self._default_selector(pod),
+            default_selector=self._scoring.default_selector(pod),
         )
         return Workload(
             pod_class=pod_class,
@@ -113,14 +103,6 @@ class PodScorer:
             config=self._scoring.configs.get(pod.spec.scheduler_name, _DEFAULT_CONFIG),
             pods=[],
         )
-
-    def _default_selector(self, pod: Pod) -> Selector | None:
-        selector = selector_of(pod, self._scoring.selectors)
-        if selector.is_empty and pod.owner is not None and pod.owner.kind in _SPREAD_OWNERS:
-            # The controller is not in the input. It selects the labels that its pods share.
-            shared = {key: value for key, value in pod.labels.items() if key not in _PER_POD_LABELS}
-            selector = default_selector(pod.labels, (), controller=shared)
-        return None if selector.is_empty else selector
 
     def _runner(self, workload: Workload) -> ScoreRunner:
         name = workload.info.base.spec.scheduler_name

@@ -11,6 +11,7 @@ import msgspec
 import numpy as np
 
 from springtide.base.selectors import (
+    NOTHING,
     MalformedSelectorError,
     Operator,
     Requirement,
@@ -54,36 +55,38 @@ class PodTopologySpread:
 
     def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterResult:
         """Count matching pods by domain and find the full domains."""
-        constraints = info.spec.neighbours.spread
-        default = info.default_selector if not constraints and self._defaults else None
-        if default is not None and not default.is_empty:
-            return PreFilterSuccess(
-                self._spread(self._defaults, [default] * len(self._defaults), info, ledger)
-            )
-        hard = [constraint for constraint in constraints if constraint.is_hard]
-        if not hard:
-            return SKIPPED
-        labels = dict(info.labels)
         try:
-            selectors = [spread_selector(constraint, labels) for constraint in hard]
+            constraints = self.constraints(info)
         except MalformedSelectorError as error:
             return PluginFailure(f"{MALFORMED}: {error.reason}")
-        return PreFilterSuccess(self._spread(hard, selectors, info, ledger))
+        return PreFilterSuccess(self._spread(constraints, info, ledger)) if constraints else SKIPPED
+
+    def constraints(self, info: PodInfo) -> list[tuple[SpreadConstraint, Selector]]:
+        """Return the pod's hard constraints with their selectors; raise if one is malformed."""
+        own, default = info.spec.neighbours.spread, info.default_selector
+        if not own and default is not None and not default.is_empty:
+            return [(constraint, default) for constraint in self._defaults]
+        return [(item, spread_selector(item, dict(info.labels))) for item in own if item.is_hard]
+
+    def counted(
+        self, constraints: Sequence[SpreadConstraint], info: PodInfo, ledger: Ledger
+    ) -> list[Bool]:
+        """Return for each of a pod's constraints the rows that count in its domains."""
+        labelled: Bool = np.ones(ledger.count, np.bool_)
+        for constraint in constraints:
+            labelled &= topology_domains(ledger, constraint.topology_key)[0] != 0
+        return [labelled & self.included(constraint, info, ledger) for constraint in constraints]
 
     def _spread(
         self,
-        constraints: Sequence[SpreadConstraint],
-        selectors: Sequence[Selector],
+        constraints: Sequence[tuple[SpreadConstraint, Selector]],
         info: PodInfo,
         ledger: Ledger,
     ) -> "_SpreadCheck":
-        keyed = [topology_domains(ledger, constraint.topology_key) for constraint in constraints]
-        labelled: Bool = np.ones(ledger.count, np.bool_)
-        for codes, _ in keyed:
-            labelled &= codes != 0
+        masks = self.counted([constraint for constraint, _ in constraints], info, ledger)
         spread = []
-        for constraint, selector, (codes, count) in zip(constraints, selectors, keyed, strict=True):
-            counted = np.flatnonzero(labelled & self.included(constraint, info, ledger))
+        for (constraint, selector), counted in zip(constraints, masks, strict=True):
+            codes, count = topology_domains(ledger, constraint.topology_key)
             pods = count_matching(selector, info, ledger)
             self_match = int(selector.matches(dict(info.labels)))
             full = _full_domains(
@@ -147,12 +150,15 @@ def spread_selector(constraint: SpreadConstraint, labels: Mapping[str, str]) -> 
 
 
 def count_matching(selector: Selector, info: PodInfo, ledger: Ledger) -> Int64:
-    """Count matching pods per row. As upstream, an empty selector matches none."""
+    """Count matching pods per row."""
+    return ledger.pod_index.match_counts(spread_query(selector, info))[: ledger.count]
+
+
+def spread_query(selector: Selector, info: PodInfo) -> PodQuery:
+    """Return the pods that a constraint counts. As upstream, an empty selector matches none."""
     if selector.is_empty:
-        return np.zeros(ledger.count, np.int64)
-    scope = PodScope(selector, frozenset({info.namespace}))
-    query = PodQuery((scope,), with_terminating=False)
-    return ledger.pod_index.match_counts(query)[: ledger.count]
+        return PodQuery((PodScope(NOTHING, frozenset()),))
+    return PodQuery((PodScope(selector, frozenset({info.namespace})),), with_terminating=False)
 
 
 def _full_domains(constraint: SpreadConstraint, self_match: int, counts: _DomainCounts) -> Bool:
