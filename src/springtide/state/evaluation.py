@@ -99,7 +99,7 @@ def evaluate(
     # 3. Add what the cluster has reported about the pods that admission denies.
     state = replace(state, snapshot=with_quoted_denials(decoded, state.snapshot))
     # 4. The queues decide last, because they see only the pods that were created.
-    return Evaluation(decoded, state, policies, scope=scope, queues=queues)
+    return Evaluation(decoded, state, policies, scope=scope, queues=queues, probes=len(probes))
 
 
 def _with_demand(decoded: DecodedInput, demand: Demand, scope: Scope) -> DecodedInput:
@@ -148,7 +148,9 @@ class Evaluation:
         *,
         scope: Scope | None,
         queues: Queues,
+        probes: int = 0,
     ) -> None:
+        self._probes = probes
         self.decoded = decoded
         self.policies = policies
         self.scope = scope
@@ -228,10 +230,11 @@ class Evaluation:
             *notes,
             *(extenders.notes if self.scope or scheduled else ()),
         )
+        summary = input_report(self.decoded, notes)
         return Outcome(
             is_complete=is_complete(problems),
             is_success=is_complete(problems) and is_met and not is_stopped,
             problems=problem_reports(problems),
             extenders=extenders.reports,
-            input=input_report(self.decoded, notes),
+            input=replace(summary, pods=summary.pods - self._probes),
         )
