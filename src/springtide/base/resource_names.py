@@ -24,6 +24,11 @@ _HUGE_PAGES_PREFIX: Final = "hugepages-"
 _ATTACHABLE_PREFIX: Final = "attachable-volumes-"
 
 
+def short_name(resource: str) -> str:
+    """Return a resource's name without its domain."""
+    return resource.rpartition("/")[2]
+
+
 @lru_cache(maxsize=NAME_CACHE_ENTRIES)
 def is_extended_resource(name: str) -> bool:
     """Return whether the name is an extended resource such as `nvidia.com/gpu`."""

@@ -14,6 +14,7 @@ NO_SCHEDULE: Final = "NoSchedule"
 NO_EXECUTE: Final = "NoExecute"
 PREFER_NO_SCHEDULE: Final = "PreferNoSchedule"
 BLOCKING_EFFECTS: Final = frozenset({NO_SCHEDULE, NO_EXECUTE})
+DELETION_TAINT: Final = "ToBeDeletedByClusterAutoscaler"
 
 
 class Taint(Struct, frozen=True, kw_only=True, gc=False):

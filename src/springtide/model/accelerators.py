@@ -180,8 +180,10 @@ def accelerator_evidence(node: Node, family: str) -> str:
     for resource, quantity in node.capacity:
         if quantity.nano > 0 and accelerator_family(resource) == family:
             return f"capacity {resource}: {quantity.value()}"
-    labels = (f"label {key}={value}" for key, value in node.labels.items())
-    return next((label for label in labels if _is_evidence(label, family)), "")
+    for key, value in node.labels.items():
+        if family and _labelled_family(key, value) == family:
+            return f"label {key}={value}"
+    return ""
 
 
 def labelled_count(node: Node, resource: str) -> int:
@@ -203,10 +205,12 @@ def is_device_plugin(pod: Pod, family: str) -> bool:
     )
 
 
-@lru_cache(maxsize=4096)
-def _is_evidence(label: str, family: str) -> bool:
-    patterns = _EVIDENCE_PATTERNS.get(family)
-    return bool(patterns and re.fullmatch(f"label ({'|'.join(patterns)})", label))
+@lru_cache(maxsize=16_384)
+def _labelled_family(key: str, value: str) -> str:
+    for family, patterns in _EVIDENCE_PATTERNS.items():
+        if re.fullmatch("|".join(patterns), f"{key}={value}"):
+            return family
+    return ""
 
 
 def _neuron_name(resources: Resources) -> str:

@@ -76,6 +76,11 @@ class Device(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         return dict(self.attributes).get(name, "")
 
 
+def model_name(family: str, type_name: str) -> str:
+    """Strip the family prefix that device plugins add to a type."""
+    return type_name.removeprefix(f"{family}-") or family
+
+
 class Inventory(msgspec.Struct, frozen=True, cache_hash=True, gc=False):
     """All devices of one family on one node, in registration order."""
 

@@ -74,6 +74,11 @@ class ChipGrant(msgspec.Struct, frozen=True, gc=False):
     quota: SoftQuota | None = None
 
 
+def has_npus(resources: Iterable[str]) -> bool:
+    """Return whether any of these resource names is Huawei's."""
+    return any(name.startswith("huawei.com/") for name in resources)
+
+
 def chip_mask(chips: Iterable[int]) -> int:
     """Return the bit mask of chip ids."""
     mask = 0

@@ -182,7 +182,8 @@ def test_devices_of_a_stopped_plugin_are_unusable(cli):
         in why["pods"][0]["verdicts"][0]["reason"]
     )
     assert fit_now(cli("plan", case)) == 0
-    assert cli("headroom", case)["pools"][0]["devices"] == []
+    (devices,) = cli("headroom", case)["pools"][0]["devices"]
+    assert (devices["devices"], devices["unused"], devices["unhealthy"]) == (2, 0, 2)
 
 
 @pytest.mark.parametrize(("family", "count"), [("NVIDIA", GPU), ("Mthreads", "mthreads.com/vgpu")])

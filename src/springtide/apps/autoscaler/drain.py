@@ -12,7 +12,7 @@ from typing import Final
 
 from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
 from springtide.base.errors import SpringtideError
-from springtide.base.taints import Taint
+from springtide.base.taints import DELETION_TAINT, Taint
 from springtide.edge.cluster import (
     PODS,
     REPLICA_SETS,
@@ -32,7 +32,6 @@ from springtide.edge.cluster import (
     pod_ref,
 )
 from springtide.engine.scaledown import DrainCheck, NodeRemoval, check_drain
-from springtide.engine.scaledown.drainability import DELETION_TAINT
 from springtide.engine.scaledown.eligibility import annotated_reason
 from springtide.engine.scaledown.rescheduler import pod_size
 from springtide.engine.scheduler.preemption.budgets import EvictionBudgets

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from springtide.apps.autoscaler.settings import AutoscalerSettings
 from springtide.apps.autoscaler.stored_templates import TemplateStore
-from springtide.base.taints import Taint
+from springtide.base.taints import DELETION_TAINT, Taint
 from springtide.engine.autoscaler.readiness import (
     DeviceCheck,
     check_devices,
@@ -23,7 +23,6 @@ from springtide.engine.autoscaler.readiness import (
 from springtide.engine.autoscaler.registry import DEVICE_TIMEOUT, NodeStatus
 from springtide.engine.autoscaler.stored_hashes import own_profile
 from springtide.engine.profiles.node_status import unix_s
-from springtide.engine.scaledown.drainability import DELETION_TAINT
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scheduler.dra.node_copy import slices_by_node
 from springtide.engine.templates.builder import NodeTemplate

@@ -16,7 +16,7 @@ from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEven
 from springtide.apps.autoscaler.drain import DrainError, NodeDrain
 from springtide.apps.autoscaler.nodes import is_used
 from springtide.apps.autoscaler.simulation import Simulation
-from springtide.base.taints import Taint
+from springtide.base.taints import DELETION_TAINT, Taint
 from springtide.edge.cluster import (
     ClusterError,
     ConflictError,
@@ -28,7 +28,7 @@ from springtide.edge.json_log import log_exception
 from springtide.engine.autoscaler.registry import NodeStatus
 from springtide.engine.scaledown import NodeRemoval, ScaleDownPlanner
 from springtide.engine.scaledown.backoff import BACKOFF_ANNOTATION, DrainBackoff
-from springtide.engine.scaledown.drainability import DELETION_TAINT, HANDOVER_TAINT
+from springtide.engine.scaledown.drainability import HANDOVER_TAINT
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.pod import Pod

@@ -1,13 +1,12 @@
 """Builds the headroom report from the engine's results."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 
 import msgspec
 import numpy as np
 from msgspec.structs import replace
 
 from springtide.apps.headroom import display_names
-from springtide.apps.headroom.dra_devices import NO_DRA_DEVICES, DraDevices
 from springtide.apps.headroom.limits import limits_by_pool
 from springtide.apps.headroom.occupancy import occupancy
 from springtide.apps.headroom.pools import PoolAssignment
@@ -15,10 +14,10 @@ from springtide.apps.headroom.queries import HeadroomQuery
 from springtide.apps.headroom.report import AskReport, HeadroomReport, PoolReport, PoolRoom
 from springtide.base.formatting import pluralize
 from springtide.engine.headroom import ClassHeadroom
-from springtide.model.columns import Int64
 from springtide.model.ledger import Ledger
 from springtide.state.evaluation import Outcome
 from springtide.state.reporting.sections import GangPlaces
+from springtide.state.usage.records import NodeDevices
 
 
 class HeadroomResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -35,13 +34,12 @@ def compose(
     *,
     omitted: int,
     gangs: Iterable[GangPlaces],
-    unhealthy: Mapping[str, Int64],
+    devices: Sequence[NodeDevices],
     outcome: Outcome,
-    dra: DraDevices = NO_DRA_DEVICES,
 ) -> HeadroomReport:
     """Build the report. `omitted` counts the pod shapes that were not evaluated."""
     reports = tuple(_query_report(result, ledger, pools) for result in results)
-    pool_reports = occupancy(ledger, pools, unhealthy, dra)
+    pool_reports = occupancy(devices, pools)
     return HeadroomReport(
         summary=summary(reports, pool_reports),
         pools_by=pools.by,
@@ -134,5 +132,5 @@ def _cluster(pools: Sequence[PoolReport], nodes: int) -> str:
     used = sum(report.memory_used_mib for report in types)
     memory = f", {used * 100 // total}% of device memory is in use" if total else ""
     unhealthy = sum(report.unhealthy for report in types)
-    health = f", {unhealthy} {'is' if unhealthy == 1 else 'are'} unhealthy" if unhealthy else ""
+    health = f", {unhealthy} {'is' if unhealthy == 1 else 'are'} unavailable" if unhealthy else ""
     return f"{unused} of {pluralize(count, 'device')} on {where} are unused{health}{memory}."

@@ -3,7 +3,7 @@
 from typing import Final
 
 from springtide.base.quantity import NANO, Quantity, QuantityFormat
-from springtide.base.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY
+from springtide.base.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY, short_name
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.pod import Pod, PodSpec
 
@@ -22,16 +22,6 @@ def format_requests(requests: dict[str, str]) -> str:
     return (
         " ".join(f"{short_name(name)}={amount}" for name, amount in requests.items()) or "nothing"
     )
-
-
-def short_name(resource: str) -> str:
-    """Return a resource's name without its domain."""
-    return resource.rpartition("/")[2]
-
-
-def model(family: str, type_name: str) -> str:
-    """Strip the family prefix that device plugins add to a type."""
-    return type_name.removeprefix(f"{family}-") or family
 
 
 def slug(text: str) -> str:

@@ -12,6 +12,7 @@ from springtide.apps.headroom.queries import HeadroomQuery
 from springtide.apps.headroom.synthetic_pods import SyntheticPodContext, build_query
 from springtide.base.quantity import parse
 from springtide.engine.devices.family import DevicePortion, PodResources
+from springtide.model.device import model_name
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.ledger import Ledger
 from springtide.model.rejection import Rejection
@@ -84,7 +85,7 @@ def _type_ladder(
     sizes = np.sort(columns.memory_total[matching])
     memory = int(sizes[len(sizes) // 2])
     max_count = int(matching.sum(axis=1).max())
-    title = display_names.model(columns.family, name)
+    title = model_name(columns.family, name)
     parts = [(f"1/{part}", memory // part) for part in PARTS if memory // part]
     others = tuple(other for other in context.types[columns.family] if other != name)
     restricted = DevicePortion(types=(name,), other_types=others)

@@ -1,7 +1,8 @@
 """Selects the headroom queries: explicit ones, existing pod shapes and the ladder."""
 
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
 from typing import Final, Literal
 
 import msgspec
@@ -37,7 +38,7 @@ class HeadroomRequest(msgspec.Struct, frozen=True, kw_only=True):
     policies: PlacementPolicies = PlacementPolicies()
 
 
-class QuerySources(msgspec.Struct, frozen=True, kw_only=True):
+class QuerySources(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     """The pods from which queries are derived.
 
     `manifest_uids` are the pods from `--manifest`.
@@ -51,6 +52,13 @@ class QuerySources(msgspec.Struct, frozen=True, kw_only=True):
     manifest_uids: frozenset[str] = frozenset()
     devices: DraObjects = DraObjects()
     queues_of: Callable[[Pod], Hashable] | None = None
+
+    @cached_property
+    def queryable(self) -> Collection[Pod]:
+        """Return the pods of which a copy could run, one for each name."""
+        return {
+            pod.key: pod for pod in self.pods if queries.is_queryable(pod, self.devices)
+        }.values()
 
 
 class SelectedQueries(msgspec.Struct, frozen=True, kw_only=True):
@@ -69,10 +77,7 @@ def select_queries(
     """Return the queries in the order of `request.about`."""
     has_explicit = bool(request.asks or sources.manifest_uids)
     kinds = request.about or (("given",) if has_explicit else ("pods", "ladder"))
-    ledger = sources.snapshot.ledger
-    pods = {
-        pod.key: pod for pod in sources.pods if queries.is_queryable(pod, sources.devices)
-    }.values()
+    ledger, pods = sources.snapshot.ledger, sources.queryable
     # Without a configuration, the name of HAMi's scheduler would only exclude the plain nodes.
     is_configured = sources.device_models is None or bool(sources.device_models.profiles)
     context = SyntheticPodContext(

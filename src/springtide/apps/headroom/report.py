@@ -69,8 +69,9 @@ class AskReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 class DevicesReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The devices of one type in a pool, and their usage.
 
-    `unused` are healthy and unallocated. `unhealthy` includes cordoned devices. `free_memory` is a
-    histogram of the healthy ones by free memory: none, up to 1/4, 1/2, 3/4, less than all, and all.
+    `unused` are what `usage` calls idle, and `unhealthy` what it calls unavailable: they are out of
+    order, on a node that is not ready, or free on a cordoned node. `free_memory` is a histogram of
+    the available ones by free memory: none, up to 1/4, 1/2, 3/4, less than all, and all.
     """
 
     family: str

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from springtide.apps.headroom.compose import HeadroomResult, compose
-from springtide.apps.headroom.dra_devices import dra_devices
 from springtide.apps.headroom.plain_devices import plain_devices
 from springtide.apps.headroom.pools import assign_pools
 from springtide.apps.headroom.queries import HeadroomQuery, device_claim_notes
@@ -36,6 +35,8 @@ from springtide.state.gang_policies.gang_fit import GangFitCache, find_policy_jo
 from springtide.state.queues.admission import AdmittedState
 from springtide.state.quota_admission import quota_allowance
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
+from springtide.state.usage.devices import count_devices
+from springtide.state.usage.dra_devices import dra_devices
 from springtide.wire.documents import DecodedInput
 
 if TYPE_CHECKING:
@@ -106,8 +107,7 @@ def run(
         assign_pools(snapshot.ledger, found.groups, by=request.by),
         omitted=selected.omitted,
         gangs=gangs,
-        unhealthy=jobs.unhealthy_chips if jobs else {},
-        dra=dra,
+        devices=count_devices(found, state, dra),
         outcome=outcome,
     )
     return replace(report, queues=rooms)

@@ -12,7 +12,7 @@ from springtide.apps.headroom.queries import HeadroomQuery
 from springtide.apps.headroom.report import Source
 from springtide.base.errors import SpringtideError
 from springtide.base.quantity import MalformedQuantityError, Quantity, parse
-from springtide.base.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY, NATIVE_NAMES
+from springtide.base.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY, NATIVE_NAMES, short_name
 from springtide.base.suggestions import closest_match
 from springtide.base.taints import BLOCKING_EFFECTS, Toleration
 from springtide.engine.devices.family import DeviceFamily, DevicePortion
@@ -147,14 +147,14 @@ def tolerations(ledger: Ledger, plain_rows: frozenset[int] = frozenset()) -> tup
     )
 
 
-def _resource(short_name: str, text: str, context: SyntheticPodContext) -> str:
-    if short_name in NATIVE_NAMES or "/" in short_name or short_name.startswith("hugepages-"):
-        return short_name
+def _resource(written: str, text: str, context: SyntheticPodContext) -> str:
+    if written in NATIVE_NAMES or "/" in written or written.startswith("hugepages-"):
+        return written
     managed = {name for family in context.families.values() for name in family.resource_names()}
     present = {accelerator.resource for accelerator in context.plain.units}
     present.update(resource for _, resource in context.plain.dra_units)
     known = sorted(managed | present)
-    matches = [name for name in known if display_names.short_name(name) == short_name]
+    matches = [name for name in known if short_name(name) == written]
     # Several vendors use the name `gpu`: prefer the cluster's own devices, then NVIDIA.
     in_use = {
         name for family in context.types for name in context.families[family].resource_names()
@@ -168,18 +168,18 @@ def _resource(short_name: str, text: str, context: SyntheticPodContext) -> str:
         return matches[0]
     if matches:
         raise InvalidAskError(
-            f"--requests {text}: {short_name} is ambiguous; use {' or '.join(matches)}."
+            f"--requests {text}: {written} is ambiguous; use {' or '.join(matches)}."
         )
     choices = [
         CPU,
         MEMORY,
         EPHEMERAL_STORAGE,
         TYPE,
-        *dict.fromkeys(map(display_names.short_name, known)),
+        *dict.fromkeys(map(short_name, known)),
     ]
-    close = closest_match(short_name, choices)
+    close = closest_match(written, choices)
     hint = f" Did you mean {close}?" if close else f" Known names: {', '.join(choices)}."
-    raise InvalidAskError(f"--requests {text}: unknown resource {short_name}.{hint}")
+    raise InvalidAskError(f"--requests {text}: unknown resource {written}.{hint}")
 
 
 def _amount(value: str, part: str, text: str) -> Quantity:

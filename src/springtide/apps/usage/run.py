@@ -11,11 +11,9 @@ import msgspec
 from msgspec.structs import asdict, replace
 
 from springtide.apps.usage.devices import (
-    CLAIM,
     ClusterDevices,
     DeviceCell,
     DeviceLister,
-    DeviceState,
     NodeCells,
     name_order,
 )
@@ -40,6 +38,7 @@ from springtide.state.pod_owners import workload_name
 from springtide.state.queues.admission import Queues
 from springtide.state.registry import PlacementPolicies
 from springtide.state.reporting.prices import Price, PriceList, explain_unknown, price_sources
+from springtide.state.usage.records import CLAIM, DeviceState
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION
 

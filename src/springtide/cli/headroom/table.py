@@ -17,6 +17,7 @@ from springtide.apps.headroom.report import (
 from springtide.cli.output.layout import TableStyle, paragraph, rows_table
 from springtide.cli.output.progress import CommandTimings
 from springtide.cli.plan.table import footer
+from springtide.model.device import model_name
 
 POOLS_MAX: Final = 3
 LIMITS_MAX: Final = 2
@@ -114,8 +115,7 @@ def _pool_rows(pool: PoolReport) -> list[tuple[str, ...]]:
 
 
 def model(devices: DevicesReport) -> str:
-    """Strip the family prefix that device plugins add to a type."""
-    return devices.type.removeprefix(f"{devices.family}-") or devices.family
+    return model_name(devices.family, devices.type)
 
 
 def gib(mib: int) -> str:
@@ -124,8 +124,8 @@ def gib(mib: int) -> str:
 
 
 def _unused(devices: DevicesReport) -> str:
-    unhealthy = f" ({devices.unhealthy} unhealthy)" if devices.unhealthy else ""
-    return f"{devices.unused}{unhealthy}"
+    unavailable = f" ({devices.unhealthy} unavailable)" if devices.unhealthy else ""
+    return f"{devices.unused}{unavailable}"
 
 
 def _percentage(used: int, total: int, capacity: str) -> str:

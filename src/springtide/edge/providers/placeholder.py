@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
+from springtide.base.taints import DELETION_TAINT
 from springtide.edge.cluster import PODS, NotFoundError, WatchScope, pod_ref
 from springtide.edge.kube import KubeCluster
 from springtide.edge.providers.checks import check_decrease, check_increase
@@ -29,7 +30,6 @@ from springtide.wire.providers.config import PlaceholderConfig
 from springtide.wire.providers.metadata import LiveObject
 
 SCALE_DOWN_DISABLED: Final = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
-_DELETION_TAINT: Final = "ToBeDeletedByClusterAutoscaler"
 _REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
@@ -190,6 +190,6 @@ def _host(node: Node) -> str:
 
 
 def _instance(node: Node) -> Instance:
-    is_deleting = any(taint.key == _DELETION_TAINT for taint in node.taints)
+    is_deleting = any(taint.key == DELETION_TAINT for taint in node.taints)
     state = InstanceState.DELETING if is_deleting else InstanceState.RUNNING
     return Instance(id=node.provider_id, state=state)

@@ -13,7 +13,7 @@ import msgspec
 from springtide.base.annotations import REPLICA
 from springtide.base.durations import SECOND_NS, MalformedDurationError, parse_duration_ns
 from springtide.base.kueue_keys import TOPOLOGY_ANNOTATIONS
-from springtide.base.taints import NO_SCHEDULE, Taint, tolerates
+from springtide.base.taints import DELETION_TAINT, NO_SCHEDULE, Taint, tolerates
 from springtide.engine.profiles.node_status import unix_s
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.results import BlockingReason, Unremovable, UnremovableReason
@@ -28,7 +28,6 @@ from springtide.model.workload import HASH_LABEL
 SAFE_TO_EVICT: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict"
 SAFE_VOLUMES: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
 DO_NOT_DISRUPT: Final = "karpenter.sh/do-not-disrupt"
-DELETION_TAINT: Final = "ToBeDeletedByClusterAutoscaler"
 HANDOVER_TAINT: Final = "status-taint.cluster-autoscaler.kubernetes.io/springtide-drain"
 """For nodes that another autoscaler is to remove. The prefix keeps it out of that one's templates."""
 DRAIN_TAINTS: Final = (

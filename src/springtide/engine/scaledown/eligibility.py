@@ -9,9 +9,9 @@ import numpy as np
 
 from springtide.base.annotations import PROTECTED_WITH
 from springtide.base.resource_names import CPU, MEMORY
+from springtide.base.taints import DELETION_TAINT
 from springtide.engine.placement.classes import bound_amounts
 from springtide.engine.scaledown.drainability import (
-    DELETION_TAINT,
     DO_NOT_DISRUPT,
     is_long_terminating,
     is_workload,

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from springtide.base.resource_names import CPU, PODS
 from springtide.base.selectors import Operator, Selector
+from springtide.base.taints import DELETION_TAINT
 from springtide.engine.devices.rejections import unregistered
 from springtide.engine.scheduler.dra.node_copy import are_complete, local_allocations
 from springtide.engine.templates.daemon_sets import expected_daemon_pods
@@ -34,7 +35,6 @@ from springtide.model.resource_slices import ResourceSlice
 from springtide.model.resources import lookup
 from springtide.model.workload import DaemonSet
 
-_DELETED_TAINT = "ToBeDeletedByClusterAutoscaler"
 _NOT_SERVING_CONDITIONS = ("DiskPressure", "NetworkUnavailable")
 _NOT_SERVING_TAINTS = frozenset(
     f"node.kubernetes.io/{condition}"
@@ -194,7 +194,7 @@ def _origin(members: Sequence[Node], described: Node | None) -> Node | None:
         for node in members
         if is_node_ready(node)
         and not node.is_unschedulable
-        and all(taint.key != _DELETED_TAINT for taint in node.taints)
+        and all(taint.key != DELETION_TAINT for taint in node.taints)
     )
     return next(usable, None) or described or next(iter(members), None)
 

@@ -10,13 +10,13 @@ from collections.abc import Collection, Mapping
 from msgspec.structs import replace
 
 from springtide.base.annotations import TEMPLATE_LABEL
-from springtide.base.taints import Taint
+from springtide.base.taints import DELETION_TAINT, Taint
 from springtide.model.device_profile import MISMATCH_TAINT
 from springtide.model.node import HOSTNAME_LABEL, Node
 
 REMOVED_TAINTS = frozenset(
     {
-        "ToBeDeletedByClusterAutoscaler",
+        DELETION_TAINT,
         "DeletionCandidateOfClusterAutoscaler",
         "node.kubernetes.io/not-ready",
         "node.kubernetes.io/unreachable",

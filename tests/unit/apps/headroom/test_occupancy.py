@@ -44,7 +44,7 @@ def test_capacity_less_allocatable_is_unhealthy(capacity, allocatable, replicas,
     report = headroom(replace(whole, allocatable=node(others={GPU: allocatable}).allocatable))
 
     assert counts(report) == [expected]
-    assert report.summary.endswith("unhealthy.")
+    assert report.summary.endswith("unavailable.")
 
 
 def test_a_node_that_advertises_none_of_its_devices_is_noted():

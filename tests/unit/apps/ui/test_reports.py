@@ -9,11 +9,12 @@ import pytest
 from bench import clusters
 from springtide.apps.ui import waiting
 from springtide.apps.ui.reports import ReportBuilder, encode
-from springtide.apps.usage.devices import NodeCells, PodShare
+from springtide.apps.usage.devices import NodeCells
 from springtide.base.errors import SpringtideError
 from springtide.cli.main import run
 from springtide.edge.files import read
 from springtide.state.registry import PlacementPolicies
+from springtide.state.usage.records import PodShare
 from springtide.wire.documents import DecodedInput, decode
 from springtide.wire.source import InputSource
 from tests.support.builders import manifests

@@ -2,7 +2,6 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Final
 
 import msgspec
 
@@ -20,11 +19,8 @@ from springtide.model.resource_claims import DraObjects
 class DraDevices(msgspec.Struct, frozen=True):
     """The cards by family and type, each with its row, and a problem for those not counted."""
 
-    by_type: Mapping[tuple[str, str], Sequence[tuple[int, Card]]] = {}
-    problems: Sequence[InputProblem] = ()
-
-
-NO_DRA_DEVICES: Final = DraDevices()
+    by_type: Mapping[tuple[str, str], Sequence[tuple[int, Card]]]
+    problems: Sequence[InputProblem]
 
 
 def dra_devices(ledger: Ledger, objects: DraObjects, pods: Iterable[Pod]) -> DraDevices:

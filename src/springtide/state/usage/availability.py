@@ -1,0 +1,30 @@
+"""Whether a node runs its pods and takes new ones."""
+
+from collections.abc import Container
+from typing import Final
+
+from springtide.base.taints import BLOCKING_EFFECTS, DELETION_TAINT
+from springtide.model.node import Node
+
+_DOWN_TAINTS: Final = frozenset(
+    f"node.kubernetes.io/{name}" for name in ("not-ready", "unreachable", "out-of-service")
+)
+_REMOVAL_TAINTS: Final = frozenset({DELETION_TAINT, "karpenter.sh/disrupted"})
+_CORDON_TAINTS: Final = _REMOVAL_TAINTS | {"node.kubernetes.io/unschedulable"}
+
+
+def is_down(node: Node) -> bool:
+    return not node.is_ready or _has_taint(node, _DOWN_TAINTS)
+
+
+def is_cordoned(node: Node) -> bool:
+    """Return whether a user or an autoscaler has closed the node to new pods."""
+    return node.is_unschedulable or _has_taint(node, _CORDON_TAINTS)
+
+
+def is_being_removed(node: Node) -> bool:
+    return _has_taint(node, _REMOVAL_TAINTS)
+
+
+def _has_taint(node: Node, keys: Container[str]) -> bool:
+    return any(taint.key in keys and taint.effect in BLOCKING_EFFECTS for taint in node.taints)

@@ -1,0 +1,115 @@
+"""`headroom`, `usage` and the page count the devices that a generated cluster was given."""
+
+import json
+from collections import Counter
+
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from springtide.apps import headroom
+from springtide.apps.ui.reports import ReportBuilder
+from springtide.apps.usage import run as usage
+from springtide.state.registry import PlacementPolicies
+from springtide.wire.documents import DecodedInput
+from tests.support.builders import dra_manifests as dra
+from tests.support.builders.gpu_clusters import GPU, hami_node, plain_node, stored
+from tests.support.builders.node_groups import decoded
+from tests.support.builders.scale_down import pod_on_card
+from tests.support.fakes.clock import FixedClock
+from tests.support.sampling import examples
+
+NPU = "huawei.com/Ascend910"
+DEVICES = 4
+
+
+def kubelet_node(name, resource, units, healthy_units, labels=None):
+    node = plain_node(name, {resource: units}, labels)
+    node["status"]["allocatable"] = node["status"]["capacity"] | {resource: str(healthy_units)}
+    return node
+
+
+def whole(name, used, broken, resource=GPU):
+    node = kubelet_node(name, resource, DEVICES, DEVICES - broken)
+    return [node, *(stored(f"{name}-{n}", {resource: 1}, nodeName=name) for n in range(used))]
+
+
+def time_sliced(name, used, broken):
+    node = kubelet_node(name, GPU, 3 * DEVICES, 3 * (DEVICES - broken), {f"{GPU}.replicas": "3"})
+    return [node, *whole(name, used, broken)[1:]]
+
+
+def hami(name, used, broken):
+    node = hami_node(name, DEVICES)
+    key = "hami.io/node-nvidia-register"
+    cards = json.loads(node["metadata"]["annotations"][key])
+    for card in cards[DEVICES - broken :]:
+        card["health"] = False
+    node["metadata"]["annotations"][key] = json.dumps(cards)
+    return [node, *(pod_on_card(f"{name}-{n}", name, 1000, card=n) for n in range(used))]
+
+
+def claimed(name, used, broken):
+    cards = [dra.gpu(name, index) for index in range(DEVICES)]
+    for card in cards[DEVICES - broken :]:
+        card["taints"] = [{"key": "example.com/xid", "effect": "NoSchedule"}]
+    pods = [dra.claiming_pod(f"{name}-{n}", "gpu", nodeName=name) for n in range(used)]
+    claims = [dra.allocated_claim(pod, [f"gpu-{n}"]) for n, pod in enumerate(pods)]
+    return [plain_node(name), dra.resource_slice(name, cards), *pods, *claims]
+
+
+def unnamed_chips(name, used, broken):
+    return whole(name, used, broken, NPU)
+
+
+def named_chips(name, used, broken):
+    node, *pods = whole(name, used, broken, NPU)
+    for chip, pod in enumerate(pods):
+        pod["metadata"]["annotations"] = {NPU: f"Ascend910-{chip}"}
+    return [node, *pods]
+
+
+def static_vnpus(name, used, broken):
+    node, *pods = whole(name, used, broken, f"{NPU}-2c")
+    node["metadata"]["annotations"] = {"baseDeviceInfos": '{"Ascend910-0": {}}'}
+    return [node, *pods]
+
+
+MODELS = (whole, time_sliced, hami, claimed, unnamed_chips, named_chips, static_vnpus)
+CLOSED = {
+    "cordoned": {"unschedulable": True},
+    "draining": {"taints": [{"key": "ToBeDeletedByClusterAutoscaler", "effect": "NoSchedule"}]},
+}
+NODES = st.tuples(
+    st.sampled_from(MODELS),
+    st.sampled_from(["ready", "ready", "not ready", *CLOSED]),
+    st.integers(0, 3),
+    st.integers(0, 1),
+)
+
+
+@settings(max_examples=examples(80))
+@given(st.lists(NODES, min_size=1, max_size=4))
+def test_all_reports_count_the_same_idle_and_unavailable_devices(nodes):
+    objects, allocated, idle = [], 0, 0
+    for number, (model, status, used, broken) in enumerate(nodes):
+        node, *others = model(f"node{number}", used, broken)
+        node["spec"] |= CLOSED.get(status, {})
+        if status == "not ready":
+            node["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
+        objects += [node, *others]
+        allocated += used if status != "not ready" else 0
+        idle += DEVICES - used - broken if status == "ready" else 0
+    expected = allocated, idle, DEVICES * len(nodes) - allocated - idle
+    cluster, policies = decoded(*objects), PlacementPolicies()
+
+    total = usage.run(cluster, policies).total
+    request = headroom.HeadroomRequest(about=("given",))
+    pools = headroom.run(cluster, request, clock=FixedClock()).pools
+    page = ReportBuilder(policies, group_by_label="", previous=DecodedInput()).count(cluster)
+
+    assert (total.allocated, total.idle, total.unavailable) == expected
+    rows = [row for pool in pools for row in pool.devices]
+    counts = [(sum(row.free_memory[:-1]), row.unused, row.unhealthy) for row in rows]
+    assert tuple(map(sum, zip(*counts, strict=True))) == expected
+    states = Counter(device.state for node in page["nodes"] for device in node.devices)
+    assert (states["Allocated"], states["Idle"], states["Unavailable"]) == expected
