@@ -6,18 +6,16 @@ from functools import cached_property
 
 from msgspec.structs import replace
 
-from springtide.apps.plan.gang_report import gang_report
 from springtide.apps.plan.run import PlanRequest, SolvedPlan, plan_input, solve
 from springtide.base.clock import Clock
 from springtide.edge.machine import SeededRng
 from springtide.engine.scaleup.components import split_input
-from springtide.engine.scaleup.plan_types import ConstraintKind, GangResult, ScaleUpPlan
+from springtide.engine.scaleup.plan_types import GangResult, ScaleUpPlan
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.pod import Pod
 from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_fit import find_policy_jobs
 from springtide.state.prediction import scoring_input
-from springtide.state.reporting.text import with_detail
 
 
 class JobPlanner:
@@ -98,14 +96,3 @@ class JobPlan:
             return result.obstacle
         stuck = self.plan.unschedulable
         return next((item for item in stuck if any(p.key == pod.key for p in item.pods)), None)
-
-    def cause(self, pod: Pod) -> str:
-        """Return why the plan leaves a pod out, as a clause."""
-        if result := self.short_gang(pod):
-            if result.constraint_kind is ConstraintKind.DOMAIN:
-                return f"it {result.constraint.rstrip('.')}"
-            return f"its gang is {gang_report(result).why.rstrip('.')}"
-        obstacle = self.obstacle(pod)
-        if obstacle and (rejection := dict(obstacle.on_groups).get(obstacle.closest)):
-            return f"a new node of {obstacle.closest} does not help: {with_detail(rejection)}"
-        return obstacle.message.rstrip(".") if obstacle and not obstacle.on_nodes else ""

@@ -1,0 +1,108 @@
+"""The facts behind a verdict on a job. `verdict` decides them, and `answer` words them."""
+
+from collections.abc import Mapping
+from enum import Enum, auto
+
+import msgspec
+
+from springtide.apps.why.report import Verdict
+from springtide.engine.scaleup.plan_types import GangResult
+from springtide.engine.scaleup.unschedulable import UnschedulablePods
+from springtide.model.admission import Admission
+from springtide.model.capacity_request import CapacityBuffer, Condition, ProvisioningRequest
+from springtide.model.pod import Pod
+from springtide.model.problem import InputProblem
+
+
+class RemedyKind(Enum):
+    """`POD_CHANGE` and `ADVICE` pass on the text of a pod's explanation or of a queue."""
+
+    FEWER_PODS = auto()
+    FEWER_PODS_PER_DOMAIN = auto()
+    WIDER_DOMAIN = auto()
+    LARGER_DOMAIN = auto()
+    LARGER_GROUP = auto()
+    ADD_NODES = auto()
+    POD_CHANGE = auto()
+    LOWER_MIN_RESOURCES = auto()
+    NAMESPACE_QUOTA = auto()
+    PREEMPT = auto()
+    NEW_REQUEST = auto()
+    CHECK_AUTOSCALER = auto()
+    ADVICE = auto()
+
+
+class Remedy(msgspec.Struct, frozen=True, kw_only=True):
+    """A way to start a job. `subject` is a group, a pod or a class; `count` is pods or nodes."""
+
+    kind: RemedyKind
+    subject: str = ""
+    count: int = 0
+    text: str = ""
+
+
+class CauseKind(Enum):
+    """What decides a verdict. The last three are states of a request or a buffer."""
+
+    SCHEDULED = auto()
+    HAS_ROOM = auto()
+    SCALE_UP = auto()
+    QUEUE = auto()
+    NAMESPACE_QUOTA = auto()
+    NODES_IN_USE = auto()
+    POD_NOT_EVALUATED = auto()
+    CHIP_HOLDERS_UNKNOWN = auto()
+    POD_DENIED = auto()
+    POD_FITS_NOWHERE = auto()
+    CONSTRAINT = auto()
+    TOO_LARGE = auto()
+    DELETED = auto()
+    REQUEST_ENDED = auto()
+    BUFFER_NOT_READY = auto()
+
+
+class Cause(msgspec.Struct, frozen=True, kw_only=True):
+    """Why a job starts, waits or never starts. Each kind sets the fields that it has.
+
+    - Objects: `pod` names the one that decides, and `pod_reason` why it is denied or blocked.
+    - Amounts: `added` has the new nodes by group. If nothing else ran, `unplaced` pods would be
+      left out, and there would be room for `fitting`.
+    - Evidence: the queue's `hold`, the plan's `gang` and `obstacle`, and the status `condition`.
+    - `remedies` are alternatives, in the order in which to offer them.
+    """
+
+    verdict: Verdict
+    kind: CauseKind
+    pod: str = ""
+    pod_reason: str = ""
+    added: Mapping[str, int] = {}
+    unplaced: int = 0
+    fitting: int = 0
+    hold: Admission | None = None
+    gang: GangResult | None = None
+    obstacle: UnschedulablePods | None = None
+    condition: Condition | None = None
+    remedies: tuple[Remedy, ...] = ()
+
+
+class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
+    """A job and its cause.
+
+    Its queue leaves it `size` pods, and drops `surplus` more. Of the `pending` ones, `starting`
+    start now. `capacity_object` is the request or buffer that the job is, if it is one. `doubt` is
+    the first problem that makes the result incomplete.
+    """
+
+    job: str
+    cause: Cause
+    size: int
+    surplus: int
+    pending: tuple[Pod, ...]
+    starting: int
+    admissions: tuple[Admission, ...]
+    capacity_object: ProvisioningRequest | CapacityBuffer | None
+    doubt: InputProblem | None
+
+    @property
+    def flavors(self) -> tuple[str, ...]:
+        return tuple(sorted({name for item in self.admissions for name in item.flavors}))
