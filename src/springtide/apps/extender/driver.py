@@ -18,7 +18,6 @@ from springtide.base.clock import Clock, WallClock
 from springtide.edge.cluster import ClusterError
 from springtide.edge.json_log import Log
 from springtide.edge.timeouts import SharedTimeout
-from springtide.engine.devices.reasons import parse_reasons
 from springtide.engine.extender import (
     AdmissionDecision,
     AnswerBind,
@@ -30,6 +29,7 @@ from springtide.engine.extender import (
     SubmittedPod,
 )
 from springtide.model.event import RecordEvent
+from springtide.model.rejection import parse_reasons
 from springtide.wire.extender import (
     SCORE_MAX,
     BindingArguments,

@@ -6,7 +6,7 @@ import msgspec
 import numpy as np
 
 from springtide.apps.headroom.report import LimitReport
-from springtide.engine.devices.reasons import DeviceReason, parse_reasons
+from springtide.engine.devices.reasons import DeviceReason
 from springtide.model.columns import Rows
 from springtide.model.rejection import Rejection
 
@@ -44,10 +44,7 @@ def limits_by_pool(
 
 def _reasons(rejection: Rejection) -> list[tuple[str, int]]:
     """Return the reasons of a rejection, each with its device count."""
-    counted = parse_reasons(rejection.text)
-    if counted:
-        return list(counted.items())
-    return [(reason, 0) for reason in rejection.reasons]
+    return list(rejection.device_counts.items()) or [(reason, 0) for reason in rejection.reasons]
 
 
 def _add(

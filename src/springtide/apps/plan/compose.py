@@ -43,7 +43,6 @@ from springtide.state.reporting.text import conjugate_fit, join_words, pluralize
 
 REASONS_MAX: Final = 3
 # Prefix of the engine's reason for a group that lost only the input-order tie-break.
-TIE_PREFIX: Final = "as good as "
 
 
 def compose(
@@ -339,9 +338,7 @@ def _why_not_scaled_up(
 def _expander_reason(name: str, steps: Iterable[PlanStep]) -> str:
     return next(
         (
-            f"would help equally, but {step.group.name} is listed first"
-            if why.startswith(TIE_PREFIX)
-            else f"would help, but ranks below {step.group.name} ({why})"
+            f"would help, but ranks below {step.group.name} ({why})"
             for step in steps
             for group, why in step.rejected
             if group == name

@@ -23,7 +23,7 @@ from springtide.base.suggestions import closest_match
 from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.profiles.comparison import RegisteredDevices
 from springtide.engine.templates.builder import group_nodes
-from springtide.engine.templates.homogeneity import common_inventory
+from springtide.engine.templates.homogeneity import common_devices
 from springtide.model.device import Inventory
 from springtide.model.device_profile import (
     FamilyDevices,
@@ -33,7 +33,6 @@ from springtide.model.device_profile import (
 )
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
-from springtide.model.rejection import Rejection
 from springtide.state.inputs import families_of
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.config.profile_encoder import UnrepresentableError, profile_object
@@ -241,10 +240,10 @@ def _common_devices(
         inventories = [
             (node, inventory) for node, inventory in present if isinstance(inventory, Inventory)
         ]
-        result = common_inventory(name, inventories, policy)
-        if isinstance(result, Rejection):
-            return result.text.removeprefix("device profile heterogeneous: ")
-        devices = (*devices, (family, result.devices))
+        result = common_devices(name, inventories, policy)
+        if isinstance(result, str):
+            return result
+        devices = (*devices, (family, result))
     return (
         unrepresentable_reason(devices)
         or devices

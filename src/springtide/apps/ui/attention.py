@@ -12,7 +12,7 @@ from springtide.apps.plan.compose import format_added
 from springtide.apps.ui.autoscaler import AutoscalerState
 from springtide.apps.ui.waiting import CAUSES, WaitingJob
 from springtide.apps.usage.report import NodeStatus, NodeUsage, UsageReport
-from springtide.apps.why.report import Verdict
+from springtide.apps.why.report import Verdict, without_subject
 from springtide.base.formatting import join_truncated, pluralize
 
 Severity = Literal["error", "warning", "info"]
@@ -72,7 +72,8 @@ def _jobs(jobs: Sequence[WaitingJob]) -> Iterator[AttentionItem]:
 
 
 def _about(name: str, sentence: str, others: int) -> str:
-    text = f"{name} {sentence[3:]}" if sentence.startswith("It ") else f"{name}: {sentence}"
+    rest = without_subject(sentence)
+    text = f"{name}: {sentence}" if rest == sentence else f"{name} {rest}"
     return f"For example, {text}" if others else text
 
 

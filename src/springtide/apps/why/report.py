@@ -53,6 +53,11 @@ class Verdict(StrEnum):
 STARTING: Final = frozenset({Verdict.SCHEDULED, Verdict.STARTS_NOW})
 
 
+def without_subject(answer: str) -> str:
+    """Return what follows the "It" that starts an answer, to put a name in its place."""
+    return answer.removeprefix("It ")
+
+
 class DeviceReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """A device, its free resources, and the first check that rejects it, if any."""
 

@@ -77,12 +77,13 @@ def _block(pool: PoolReport, devices: DevicesReport, top: int) -> Iterator[str]:
 
 def _bar(name: str, used: int, total: int, capacity: str, *, top: int) -> Iterator[str]:
     share = min(used / total, 1.0) if total else 0.0
-    text = f"{used * 100 // total}%{f' of {capacity}' if capacity else ''}" if total else "none"
+    percent = f"{used * 100 // total}%" if total else "none"
+    text = f"{percent} of {capacity}" if total and capacity else percent
     filled = _Box(BAR_LEFT, top, round(BAR_WIDTH * share), BAR_HEIGHT)
     yield _text(24, top + 14, name)
     yield _rect(_Box(BAR_LEFT, top, BAR_WIDTH, BAR_HEIGHT), "rest")
     yield _rect(filled, name, title=f"{name}: {text} in use")
-    yield _text(BAR_LEFT + BAR_WIDTH + 8, top + 14, text.partition(" ")[0])
+    yield _text(BAR_LEFT + BAR_WIDTH + 8, top + 14, percent)
 
 
 def _histogram(devices: DevicesReport, top: int) -> Iterator[str]:

@@ -16,6 +16,7 @@ from springtide.apps.why.report import (
     State,
     Verdict,
     WhyReport,
+    without_subject,
 )
 from springtide.cli.output.layout import TableStyle, paragraph, rows_table
 from springtide.cli.output.names import abbreviate
@@ -58,7 +59,7 @@ def render(
 
 def _job(job: JobWhy, style: TableStyle) -> list[str]:
     name = job.job.replace("/", " ", 1)
-    lines = paragraph(f"{name} {job.answer.removeprefix('It ')}", width=style.width)
+    lines = paragraph(f"{name} {without_subject(job.answer)}", width=style.width)
     # What leaves a provisional verdict open has been printed as an incomplete result.
     is_news = job.remedy and not job.provisional
     remedy = paragraph(job.remedy, width=style.width, indent=INDENT) if is_news else []
@@ -98,9 +99,7 @@ def _pod(item: PodWhy, style: TableStyle) -> Iterator[list[str]]:
 
 def _settled(items: Sequence[PodWhy], style: TableStyle) -> list[str]:
     """Return a table of the pods that are scheduled or finished."""
-    rows = [
-        (_pod_names(item, style), item.answer.removeprefix("It ").rstrip(".")) for item in items
-    ]
+    rows = [(_pod_names(item, style), without_subject(item.answer).rstrip(".")) for item in items]
     return rows_table(("POD", "STATUS"), rows, style)
 
 
@@ -110,7 +109,7 @@ def _pod_names(item: PodWhy, style: TableStyle) -> str:
 
 def _headline(item: PodWhy, style: TableStyle) -> list[str]:
     quantifier = "" if len(item.pods) == 1 else ": each"
-    headline = item.answer.removeprefix("It ")
+    headline = without_subject(item.answer)
     lines = paragraph(f"{_pod_names(item, style)}{quantifier} {headline}", width=style.width)
     return [click.style(line, bold=True) for line in lines]
 

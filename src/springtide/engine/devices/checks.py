@@ -12,8 +12,8 @@ import numpy as np
 import numpy.typing as npt
 
 from springtide.engine.devices.family import ABSENT, ACCEPTED
-from springtide.engine.devices.reasons import NODE_UNREGISTERED, DeviceReason, format_reasons
-from springtide.model.rejection import Rejection
+from springtide.engine.devices.reasons import NODE_UNREGISTERED, DeviceReason
+from springtide.model.rejection import Rejection, format_reasons
 
 OTHER_DEVICE: Final = 21
 """The pod's containers must share one device. Checked last, and never in vectorized form."""

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable, Mapping
 
-from springtide.engine.devices.reasons import parse_reasons
 from springtide.model.device import Device
 from springtide.model.rejection import Rejection
 
@@ -23,7 +22,7 @@ def describe_reasons(
 
 def reasons_in(rejection: Rejection) -> set[str]:
     """Return the reasons of a rejection without their counts."""
-    return set(parse_reasons(rejection.text)) | {
+    return set(rejection.device_counts) | {
         reason for reason in rejection.reasons if " " not in reason
     }
 

@@ -3,10 +3,8 @@
 `k/N Reason` means that k of N candidate devices were rejected. Node-level reasons have no count.
 """
 
-import re
-from collections.abc import Mapping
 from enum import StrEnum
-from typing import Final, TypeAlias
+from typing import Final
 
 
 class DeviceReason(StrEnum):
@@ -35,23 +33,3 @@ class DeviceReason(StrEnum):
 
 NODE_UNREGISTERED: Final = "node unregistered"
 """The node has no registered device of the family."""
-
-ReasonCounts: TypeAlias = Mapping[str, int] | Mapping[DeviceReason, int]
-
-_COUNTED: Final = re.compile(r"([+-]?[0-9]+)/[+-]?[0-9]+ (\S+)")
-
-
-def phrases(counts: ReasonCounts, total: int) -> tuple[str, ...]:
-    """Format each reason as `k/N Reason`, sorted as strings (`10/16` before `2/16`)."""
-    return tuple(sorted(f"{count}/{total} {reason}" for reason, count in counts.items()))
-
-
-def format_reasons(counts: ReasonCounts, total: int) -> str:
-    """Join the formatted reasons with commas."""
-    return ", ".join(phrases(counts, total))
-
-
-def parse_reasons(text: str) -> dict[str, int]:
-    """Parse the counts by reason, ignoring entries without a count."""
-    matches = (_COUNTED.match(part) for part in text.split(", "))
-    return {match[2]: int(match[1]) for match in matches if match is not None}

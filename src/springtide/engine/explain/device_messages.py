@@ -12,7 +12,7 @@ import numpy as np
 
 from springtide.base.formatting import pluralize
 from springtide.engine.devices.handshake import kubelet_count, missing_slots
-from springtide.engine.devices.reasons import NODE_UNREGISTERED, DeviceReason, parse_reasons
+from springtide.engine.devices.reasons import NODE_UNREGISTERED, DeviceReason
 from springtide.engine.devices.reducible_requests import ReducibleKind, ReducibleRequest
 from springtide.engine.devices.rejections import STOCK_PLUGIN
 from springtide.engine.explain.device_results import MaskedCells
@@ -67,10 +67,10 @@ def describe_device_rejection(
     if cells is None:
         return rejection.detail
     by_kind = {request.kind: request for request in requests}
-    counts = parse_reasons(rejection.text)
+    counts = rejection.device_counts
     if not counts:
         return _whole_node(rejection, cells, by_kind)
-    total = _total(rejection.text)
+    total = rejection.device_total
     parts = (
         (hints or {}).get(reason)
         or _describe(reason, _ReasonContext(count, total, cells.of_reason(reason), by_kind))
@@ -92,11 +92,6 @@ def describe_missing_slots(tables: ClassTables, rows: Iterable[int]) -> str:
                         f"{count}: a second device plugin runs there, or a card has just failed"
                     )
     return ""
-
-
-def _total(text: str) -> int:
-    """Return N from a `k/N Reason` message."""
-    return int(text.partition("/")[2].partition(" ")[0])
 
 
 def _describe(reason: str, context: _ReasonContext) -> str:

@@ -11,7 +11,6 @@ import numpy.typing as npt
 from msgspec.structs import replace
 
 from springtide.engine.devices.family import ABSENT, ACCEPTED, PodDeviceRequest
-from springtide.engine.devices.reasons import parse_reasons
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.table import DEVICES, DEVICES_INEXACT, EXACT, FITS, ClassTable
 from springtide.engine.placement.tables import ClassTables
@@ -144,5 +143,5 @@ def reasons_of(
         if code == ACCEPTED and fits:
             continue
         rejection = family.rejection(request, np.array([code], np.uint8))
-        reasons[code] = next(iter(parse_reasons(rejection.text)), rejection.text)
+        reasons[code] = next(iter(rejection.device_counts), rejection.text)
     return reasons

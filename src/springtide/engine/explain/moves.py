@@ -13,7 +13,6 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from springtide.base.resource_names import PODS
 from springtide.engine.explain.changes import ChangeKind, PodMove, SuggestedChange
 from springtide.engine.placement.best_fit import by_score
 from springtide.engine.placement.classes import PodClass
@@ -22,7 +21,7 @@ from springtide.engine.scaledown.device_memory import DeviceMemory
 from springtide.engine.scaledown.drainability import DO_NOT_DISRUPT, DrainRules
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.rescheduler import as_pending
-from springtide.engine.scheduler.framework.node_resources_fit import TOO_MANY_PODS, NodeResourcesFit
+from springtide.engine.scheduler.framework.node_resources_fit import NodeResourcesFit
 from springtide.model.accelerators import accelerator_family
 from springtide.model.columns import Bool, Int64, Rows
 from springtide.model.ledger import Holding, Ledger
@@ -264,8 +263,7 @@ def _relevant(
     resource, shortage = rejection.rule, 0
     if rejection.rule == NodeResourcesFit.name:
         # Extended resources are reported last, and have the fewest holders.
-        reason = rejection.reasons[-1]
-        resource = PODS if reason == TOO_MANY_PODS else reason.removeprefix("Insufficient ")
+        resource = rejection.short_resources[-1]
         shortage = dict(pod_class.amounts)[resource] - ledger.resources.free(row).get(resource, 0)
     elif rejection.rule not in ledger.devices:
         return list(pods)

@@ -13,12 +13,9 @@ from springtide.engine.scaleup.causes import constraint_cause, format_terms
 from springtide.engine.scaleup.shortage import format_amount
 from springtide.engine.scheduler.framework.inter_pod_affinity import EXISTING_ANTI_AFFINITY_MISMATCH
 from springtide.engine.scheduler.framework.node_ports import conflicts
-from springtide.engine.scheduler.framework.node_resources_fit import TOO_MANY_PODS
 from springtide.engine.scheduler.framework.pod_topology_spread import NO_LABEL
 from springtide.model.ledger import Ledger
 from springtide.model.rejection import Rejection
-
-_INSUFFICIENT: Final = "Insufficient "
 
 
 class _RejectedRows(msgspec.Struct, frozen=True):
@@ -41,12 +38,11 @@ def describe_plugin_rejection(
 
 
 def _resources(context: _RejectedRows) -> str:
-    return "; ".join(_resource(reason, context) for reason in context.rejection.reasons)
+    return "; ".join(_resource(name, context) for name in context.rejection.short_resources)
 
 
-def _resource(reason: str, context: _RejectedRows) -> str:
+def _resource(name: str, context: _RejectedRows) -> str:
     resources, rows = context.ledger.resources, list(context.rows)
-    name = PODS if reason == TOO_MANY_PODS else reason.removeprefix(_INSUFFICIENT)
     index = resources.find(name)
     if index is None:
         return f"no node has {name}"

@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from springtide.engine.devices.reasons import parse_reasons
 from springtide.model.event import RecordEvent
 from springtide.model.pod import Pod
+from springtide.model.rejection import parse_reasons
 
 FILTERING_FAILED: Final = "FilteringFailed"
 FILTERING_SUCCEED: Final = "FilteringSucceed"

@@ -15,7 +15,7 @@ from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.columns import Int64, Rows
 from springtide.model.ledger import Ledger
 from springtide.model.pod import PodSpec
-from springtide.model.rejection import Rejection
+from springtide.model.rejection import Rejection, shortage_reason
 from springtide.model.resources import AmountList
 
 RULE: Final = "Kubelet"
@@ -79,4 +79,4 @@ def overcommitted_resource(ledger: Ledger, names: Iterable[str], row: int) -> st
 
 def insufficient(resource: str) -> Rejection:
     """Reject a node in the words that kube-scheduler would use if it checked the resource."""
-    return Rejection(rule=RULE, reasons=(f"Insufficient {resource}",))
+    return Rejection(rule=RULE, reasons=(shortage_reason(resource),))

@@ -78,8 +78,7 @@ def device_holders(
     rejection: Rejection, ledger: Ledger, rows: Sequence[int], running_pods: PodsByNode
 ) -> Iterator[tuple[int, list[Pod]]]:
     """Yield, by node name, the rows that are short of devices with the pods that hold them."""
-    insufficient = {reason.removeprefix("Insufficient ") for reason in rejection.reasons}
-    insufficient = set(filter(is_extended_resource, insufficient))
+    insufficient = set(filter(is_extended_resource, rejection.short_resources))
     is_claimed = rejection.rule == DynamicResources.name
     is_in_use = not rejection.is_unresolvable and (insufficient or rejection.rule in ledger.devices)
     if not is_in_use and not is_claimed:

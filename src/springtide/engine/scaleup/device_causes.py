@@ -26,7 +26,6 @@ from springtide.model.resource_claims import DraObjects
 from springtide.model.resources import amount_list
 
 NAMED_NODES_MAX: Final = 2
-_INSUFFICIENT: Final = "Insufficient "
 _PLUGIN_OFF_LABELS: Final = (
     ("nvidia.com/gpu.deploy.device-plugin", "false"),
     ("nvidia.com/gpu.deploy.operands", "false"),
@@ -182,8 +181,7 @@ class DeviceCauses:
 
 def short_accelerators(rejection: Rejection) -> list[str]:
     """Return the accelerator resources that a rejection calls insufficient."""
-    names = (reason.removeprefix(_INSUFFICIENT) for reason in rejection.reasons)
-    return list(filter(accelerator_family, names))
+    return list(filter(accelerator_family, rejection.short_resources))
 
 
 def _unhealthy(node: Node, resource: str, count: int, capacity: int) -> DeviceFault:

@@ -3,7 +3,6 @@
 Reasons are sorted by group count, descending, then by text. Upstream's order is random.
 """
 
-import re
 from collections import Counter
 from collections.abc import Iterable
 from typing import Final
@@ -13,8 +12,6 @@ from springtide.model.rejection import Rejection
 
 TRIGGERED: Final = "TriggeredScaleUp"
 NOT_TRIGGERED: Final = "NotTriggerScaleUp"
-
-_SHARE: Final = re.compile(r"\b[0-9]+/[0-9]+ ")
 
 
 def triggered_message(scale_ups: Iterable[tuple[GroupScaleUp, int]]) -> str:
@@ -28,12 +25,7 @@ def triggered_message(scale_ups: Iterable[tuple[GroupScaleUp, int]]) -> str:
 
 def not_triggered_message(rejections: Iterable[Rejection]) -> str:
     """Return the NotTriggerScaleUp message, given one rejection per group."""
-    counts = Counter(reason for rejection in rejections for reason in _kinds(rejection))
+    counts = Counter(reason for rejection in rejections for reason in rejection.uncounted_reasons)
     ordered = sorted(counts.items(), key=lambda item: (-item[1], item[0]))
     summary = ", ".join(f"{count} {reason}" for reason, count in ordered)
     return f"pod didn't trigger scale-up: {summary}"
-
-
-def _kinds(rejection: Rejection) -> set[str]:
-    """Strip the `k/N` device counts from the reasons, because the event counts groups."""
-    return {_SHARE.sub("", reason) for reason in rejection.reasons}

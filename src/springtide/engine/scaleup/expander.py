@@ -5,7 +5,7 @@ fewest idle plain or DRA accelerators, then to input order.
 """
 
 from collections.abc import Sequence
-from typing import Protocol
+from typing import Final, Protocol
 
 import msgspec
 
@@ -15,6 +15,8 @@ from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.accelerators import plain_accelerators
 from springtide.model.node_group import NodeGroup
+
+TIE_PREFIX: Final = "tied with "
 
 
 class ExpansionOption(msgspec.Struct, frozen=True, kw_only=True):
@@ -93,7 +95,7 @@ def choose_option(options: Sequence[ExpansionOption], chain: Sequence[Expander])
 def _tie_reason(option: ExpansionOption, best: ExpansionOption) -> str:
     is_equal = _idle_accelerators(option) == _idle_accelerators(best)
     reason = "is listed first" if is_equal else "leaves fewer accelerators idle"
-    return f"tied with {best.group.name}, which {reason}"
+    return f"{TIE_PREFIX}{best.group.name}, which {reason}"
 
 
 def _idle_accelerators(option: ExpansionOption) -> float:

@@ -3,26 +3,21 @@
 from collections.abc import Mapping
 
 from springtide.base.quantity import Quantity, QuantityFormat
-from springtide.base.resource_names import CPU
+from springtide.base.resource_names import CPU, PODS
 from springtide.engine.placement.classes import PodClass
 from springtide.model.rejection import Rejection
 
-_INSUFFICIENT = "Insufficient "
 _BYTES = ("memory", "ephemeral-storage", "hugepages-")
 
 
 def describe_shortage(rejection: Rejection, pod_class: PodClass, free: Mapping[str, int]) -> str:
     """Return the requested and free amounts of each insufficient resource."""
     requested = dict(pod_class.amounts)
-    insufficient = [
-        reason.removeprefix(_INSUFFICIENT)
-        for reason in rejection.reasons
-        if reason.startswith(_INSUFFICIENT)
-    ]
     return ", ".join(
         f"{format_amount(name, requested.get(name, 0))} {name} requested, "
         f"{format_amount(name, free.get(name, 0))} free"
-        for name in insufficient
+        for name in rejection.short_resources
+        if name != PODS
     )
 
 

@@ -32,8 +32,7 @@ def common_inventory(
 ) -> Inventory | Rejection:
     """Return a new node's inventory from (node name, inventory) samples, or a rejection."""
     family = samples[0][1].family
-    normalized = [(node, reset_devices(group, inventory)) for node, inventory in samples]
-    result = _POLICIES[policy](normalized)
+    result = common_devices(group, samples, policy)
     if isinstance(result, str):
         return Rejection(
             rule=family,
@@ -41,6 +40,13 @@ def common_inventory(
             is_unresolvable=True,
         )
     return Inventory(family, result)
+
+
+def common_devices(
+    group: str, samples: Sequence[tuple[str, Inventory]], policy: Homogeneity
+) -> tuple[Device, ...] | str:
+    """Return a new node's devices, or how the samples differ."""
+    return _POLICIES[policy]([(node, reset_devices(group, item)) for node, item in samples])
 
 
 Sample = tuple[str, tuple[Device, ...]]

@@ -1,6 +1,13 @@
 """Device rejection messages."""
 
-from springtide.engine.devices.reasons import DeviceReason, format_reasons, parse_reasons, phrases
+from springtide.engine.devices.reasons import DeviceReason
+from springtide.model.rejection import (
+    Rejection,
+    format_reasons,
+    parse_reasons,
+    phrases,
+    shortage_reason,
+)
 
 
 def test_reasons_are_counted_and_sorted_as_texts() -> None:
@@ -48,3 +55,21 @@ def test_whole_node_reasons_have_no_count() -> None:
     assert parse_reasons("NodeInsufficientDevice") == {}
     assert parse_reasons("node unregistered") == {}
     assert parse_reasons("") == {}
+
+
+def test_rejection_has_the_device_counts_of_its_reasons() -> None:
+    counts = {"CardInsufficientMemory": 10, "CardTypeMismatch": 6}
+    rejection = Rejection(rule="NVIDIA", reasons=(format_reasons(counts, 16),))
+
+    assert (rejection.device_counts, rejection.device_total) == (counts, 16)
+    assert rejection.uncounted_reasons == {"CardInsufficientMemory, CardTypeMismatch"}
+    assert rejection.short_resources == []
+
+
+def test_rejection_has_the_short_resources_of_its_reasons() -> None:
+    names = ["pods", "cpu", "nvidia.com/gpu"]
+    rejection = Rejection(rule="NodeResourcesFit", reasons=tuple(map(shortage_reason, names)))
+
+    assert rejection.text == "Too many pods, Insufficient cpu, Insufficient nvidia.com/gpu"
+    assert rejection.short_resources == names
+    assert (rejection.device_counts, rejection.device_total) == ({}, 0)

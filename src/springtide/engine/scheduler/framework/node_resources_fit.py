@@ -28,9 +28,9 @@ from springtide.engine.scheduler.framework.pod_info import PodInfo
 from springtide.engine.scheduler.framework.requests import is_counted, pod_requests
 from springtide.model.columns import Bool, Int64, ResourceColumns
 from springtide.model.ledger import Ledger
+from springtide.model.rejection import shortage_reason
 
 NATIVE_ORDER: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
-TOO_MANY_PODS: Final = "Too many pods"
 BITS: Final = 64
 _ALWAYS_FITS: Final = np.iinfo(np.int64).min
 _PODS_ROW: Final = 0
@@ -160,7 +160,7 @@ class _ResourcesCheck:
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         indexed = zip(range(BITS), self._amounts, strict=False)
-        return tuple(_reason(name) for bit, (name, _) in indexed if detail >> bit & 1)
+        return tuple(shortage_reason(name) for bit, (name, _) in indexed if detail >> bit & 1)
 
 
 class _Shortages:
@@ -189,7 +189,3 @@ class _Shortages:
         for octet, weighted in self._octets.items():
             detail |= weighted.astype(np.uint64) << np.uint64(8 * octet)
         return PluginResult(rejected=detail != 0, unresolvable=self._unresolvable, detail=detail)
-
-
-def _reason(name: str) -> str:
-    return TOO_MANY_PODS if name == PODS else f"Insufficient {name}"
