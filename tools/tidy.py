@@ -34,6 +34,11 @@ CODE_SUFFIXES = SOURCE_SUFFIXES - {".md"}
 # The brackets keep this file from finding itself.
 MACHINE_PATH = re.compile(r"(?<![\w.}>/-])/(?:[w]ork|[r]oot|[t]mp|[h]ome/\w+)/")
 UNFINISHED = re.compile(r"\b(?:[T]ODO|[F]IXME|[X]XX|[H]ACK)\b")
+PARSED_SENTENCE = re.compile(
+    r"\.(?:answer|chain|remedy|sentence)"
+    r"(?:\[|\.(?:(?:starts|ends)with|remove(?:pre|suf)fix|r?partition|r?split|replace|find)\()"
+    r'|(?:startswith|removeprefix)\("Insufficient'
+)
 ISSUE = re.compile(r"#\d+")
 ADDRESS = re.compile(r"\b\w+://")
 PACKAGE = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*")
@@ -126,6 +131,15 @@ def machine_paths(root: Path) -> Iterator[Finding]:
                 yield make_finding(root, path, line, message)
 
 
+def parsed_sentences(root: Path) -> Iterator[Finding]:
+    """The sentences of a report are not taken apart, so that rewording one changes no result."""
+    for path in sorted((root / "src").rglob("*.py")):
+        for line, text in lines_of(path):
+            if PARSED_SENTENCE.search(text):
+                message = "this parses a message: keep the fact in a field, and word it last."
+                yield make_finding(root, path, line, message)
+
+
 def unfinished_work(root: Path) -> Iterator[Finding]:
     """A marker for unfinished work must cite an issue."""
     for path in sources(root, CODE_SUFFIXES):
@@ -189,6 +203,7 @@ RULES: tuple[Callable[[Path], Iterator[Finding]], ...] = (
     unexplained_dependencies,
     machine_paths,
     unfinished_work,
+    parsed_sentences,
     stale_schema,
     stale_definition,
     stale_pages,

@@ -250,6 +250,29 @@ def test_room_of_a_buffer_is_free_for_real_pods():
     assert why(objects, "cb/spare") == ("StartsNow", "It has room for its 1 pod.")
 
 
+@pytest.mark.parametrize(
+    ("condition", "verdict", "answer"),
+    [
+        ("ReadyForProvisioning", "Never", "It holds no capacity."),
+        ("Provisioning", "StartsNow", "It has room for its 1 pod."),
+    ],
+)
+def test_false_condition_of_a_buffer_is_quoted(condition, verdict, answer):
+    spare = buffer(replicas=1)
+    spare["status"] = {"conditions": [{"type": condition, "status": "False", "reason": "Full"}]}
+
+    assert why([*cluster(1), WHOLE, spare], "cb/spare") == (
+        verdict,
+        f'{answer} Its status is {condition}=False ("Full").',
+    )
+
+
+def test_request_that_is_being_deleted_never_starts():
+    deleted = request(1, deletionTimestamp="2026-03-01T11:00:00Z", **STORED)
+
+    assert why([*cluster(1), WHOLE, deleted], "provreq/train") == ("Never", "It is being deleted.")
+
+
 def test_consolidate_packs_a_buffer_onto_the_nodes_that_stay():
     busy = running_pod("busy", "a-3", {GPU: 6})
 

@@ -119,6 +119,15 @@ def test_nested_tmp_folder_is_not_machine_specific(tmp_path: Path, text: str) ->
     assert findings == []
 
 
+def test_parsing_a_sentence_is_found_and_passing_it_on_is_not(tmp_path: Path) -> None:
+    lines = ['job.answer.partition(". ")', "print(job.answer)", "job.remedy[1:]"]
+    write(tmp_path, "src/a.py", "\n".join(lines))
+
+    findings = tidy(tmp_path)
+
+    assert locations(findings) == [("src/a.py", 1), ("src/a.py", 3)]
+
+
 def test_recorded_data_may_name_any_folder(tmp_path: Path) -> None:
     write(tmp_path, "tests/golden/dump.json", f'{{"hostPath": "{FOLDER}lock"}}')
 

@@ -53,13 +53,14 @@ def check_pending(
     held = any(entry.state is not State.WAITING for entry in entries)
     rejected = _rejected_by_queues(decoded, evaluation.state.admissions) if held else set()
     manifests = {pod.key: pod for pod in decoded.manifests}
+    denials = {pod.key: reason for pod, reason in evaluation.state.snapshot.denied}
     waiting = 0
     for entry in entries:
         first = manifests.get(entry.pods[0])
         # Nobody waits for a suspended job, unless a queue holds it.
         is_wanted = entry.state is State.QUEUED or not decoded.suspended_pods.issuperset(entry.pods)
         is_blocked = _is_stuck(entry) and not (
-            first and waits_for_quota(decoded.quotas, first, entry.answer)
+            first and waits_for_quota(decoded.quotas, first, denials.get(first.key, ""))
         )
         label, others = f"Pod/{entry.pods[0]}", _also(entry.pods[1:])
         problem = next(filter(None, (problems.get(f"Pod/{key}") for key in entry.pods)), "")

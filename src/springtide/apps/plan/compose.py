@@ -29,7 +29,6 @@ from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.admission import Admission
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
-from springtide.state.checks.devices import NO_EXTENDER
 from springtide.state.checks.pods import has_hidden_request
 from springtide.state.evaluation import Evaluation, Outcome
 from springtide.state.queues.admission import HoldExplainer
@@ -51,13 +50,14 @@ def compose(
     outcome: Outcome,
     *,
     remedies: Mapping[int, str] = MappingProxyType({}),
+    without_hami: Container[int] = (),
     scheduling: SchedulingReport | UnsetType = UNSET,
     scored: Container[str] = (),
 ) -> PlanReport:
     """Build the report.
 
-    `remedies` are keyed by index in `plan.obstacles`. `scored` has the UIDs of the pods whose
-    preferences were evaluated.
+    `remedies` are keyed by index in `plan.obstacles`, as are those `without_hami`, which HAMi's
+    webhook did not mutate. `scored` has the UIDs of the pods whose preferences were evaluated.
     """
     snapshot = evaluation.plannable.snapshot
     is_reliable = scheduling is UNSET or scheduling.is_reliable
@@ -84,7 +84,7 @@ def compose(
                 or (outcome.is_complete and not (snapshot.denied or queued))
                 else "No pending pod was evaluated.",
                 *summarize_blocked_gangs(plan.gangs),
-                *_other_blockers(stuck, len(snapshot.pending)),
+                *_other_blockers(entries, without_hami, len(snapshot.pending)),
                 *_denials(len(snapshot.denied)),
                 *_queued(len(queued)),
             ]
@@ -210,12 +210,16 @@ def format_added(added: Mapping[str, int]) -> str:
     return join_words([f"{pluralize(count, 'node')} to {name}" for name, count in added.items()])
 
 
-def _other_blockers(stuck: Iterable[StuckReport], pending: int) -> list[str]:
+def _other_blockers(
+    stuck: Iterable[StuckReport], without_hami: Container[int], pending: int
+) -> list[str]:
     """Describe the pods that are blocked by something other than capacity."""
     counts: Counter[str] = Counter()
-    for item in stuck:
+    for index, item in enumerate(stuck):
         if item.remedy:
-            counts[_blocker(item)] += len(item.pods)
+            counts["HAMi's scheduler" if index in without_hami else _blocker(item)] += len(
+                item.pods
+            )
     return [
         f"{_waiting_phrase(count, pending)} for {blocker}, not for a node."
         for blocker, count in counts.items()
@@ -224,8 +228,6 @@ def _other_blockers(stuck: Iterable[StuckReport], pending: int) -> list[str]:
 
 def _blocker(item: StuckReport) -> str:
     namespaces = {quota.namespace for quota in item.quota}
-    if item.remedy.startswith(NO_EXTENDER):
-        return "HAMi's scheduler"
     if not namespaces:
         return "a scheduler configuration change"
     return f"a larger quota in namespace {namespaces.pop()}"

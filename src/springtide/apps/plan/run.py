@@ -153,12 +153,14 @@ def run(
         scheduled=snapshot.pending,
         is_met=not plan.unschedulable and all(gang.is_met for gang in plan.gangs),
     )
+    without_hami = webhook_remedies(plan.obstacles, state.device_models)
     report = compose(
         plan,
         evaluation,
         outcome,
         remedies=remedies(plan.obstacles, state.frameworks, state.families, snapshot)
-        | webhook_remedies(plan.obstacles, state.device_models),
+        | without_hami,
+        without_hami=without_hami,
         scheduling=solver.scheduling,
         scored=solver.scored,
     )

@@ -56,19 +56,21 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
     message: str
     remedy: str
 
-    def entry_for(self, selected: SelectedPod, gang: GangPlaces | None) -> PodWhy:
-        """Return the entry for one pod, with its gang if it has one."""
-        gang_sentences = [] if gang is None else [describe_gang(gang)]
-        headline = " ".join(
-            [*_state_sentences(selected), self._headline(selected.state, gang), *gang_sentences]
+    def entry_for(self, selected: SelectedPod, gang: GangPlaces | None, caveat: str = "") -> PodWhy:
+        """Return the entry for one pod, with its gang if it has one, and the caveat if it fits."""
+        is_short = gang is not None and gang.short_by > 0
+        fits = self.fits and selected.state in _SCHEDULABLE_STATES and not is_short
+        sentences = (
+            f"It {selected.reason}." if selected.reason else "",
+            self._headline(selected.state, gang),
+            describe_gang(gang) if gang else "",
+            caveat if fits else "",
         )
-        is_blocked = selected.state not in _SCHEDULABLE_STATES or (
-            gang is not None and gang.short_by > 0
-        )
+        headline = " ".join(filter(None, sentences))
         return PodWhy(
             pods=(selected.pod.key,),
             state=selected.state,
-            fits=self.fits and not is_blocked,
+            fits=fits,
             node=selected.node,
             answer=headline,
             chain=" ".join([headline, *self._reason_sentences(), *self._remedy_sentences()]),
@@ -118,11 +120,6 @@ def _nodes_phrase(nodes: Sequence[str], total: int) -> str:
     if len(nodes) == 1:
         return f"node {nodes[0]}"
     return f"all {total} nodes" if len(nodes) == total else f"{len(nodes)} nodes"
-
-
-def _state_sentences(selected: SelectedPod) -> Iterator[str]:
-    if selected.reason:
-        yield f"It {selected.reason}."
 
 
 def compose_explanation(

@@ -52,13 +52,13 @@ class PodExplainer:
         self._gangs = gangs
         self._cache: dict[tuple[PodClass, State], ClassExplanation] = {}
 
-    def explain(self, selected: SelectedPod) -> PodWhy:
-        """Evaluate an unscheduled pod against the nodes."""
+    def explain(self, selected: SelectedPod, caveat: str = "") -> PodWhy:
+        """Evaluate an unscheduled pod against the nodes. `caveat` is a sentence that follows a fit."""
         pod, gang = selected.pod, self._gangs.for_pod(selected.pod)
-        entry = self._explain_selected(selected).entry_for(selected, gang)
+        entry = self._explain_selected(selected).entry_for(selected, gang, caveat)
         if entry.fits or selected.state is not State.WAITING or not self._gangs.starts(pod):
             return entry
-        text = "It fits once the pods of its gang that it must be near are scheduled."
+        text = f"It fits once the pods of its gang that it must be near are scheduled. {caveat}".rstrip()
         return PodWhy(
             pods=entry.pods, state=entry.state, fits=True, answer=text, chain=text, gang=gang
         )

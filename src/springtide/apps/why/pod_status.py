@@ -12,7 +12,10 @@ from springtide.model.admission import Admission
 from springtide.model.device import Allocation
 from springtide.model.pod import Pod
 from springtide.state.checks.evidence import describe_reservation, quote
+from springtide.state.checks.pods import has_hidden_request
+from springtide.state.checks.scheduler_activity import is_untried
 from springtide.state.cluster_state import ClusterState
+from springtide.state.pod_owners import PodOwners
 from springtide.state.queues.admission import describe_hold
 
 
@@ -44,10 +47,13 @@ def with_hold(entry: PodWhy, hold: Admission) -> PodWhy:
     )
 
 
-def with_caveat(entry: PodWhy, text: str) -> PodWhy:
-    """Add a sentence to the headline."""
-    headline = f"{entry.answer} {text}"
-    return replace(entry, answer=headline, chain=entry.chain.replace(entry.answer, headline, 1))
+def fit_caveat(pod: Pod, owners: PodOwners) -> str:
+    """Return the sentence that qualifies a pod's fit, or ''."""
+    if has_hidden_request(pod):
+        return "That leaves out its devices, which were not evaluated."
+    if is_untried(pod) and not owners.is_manifest(pod):
+        return f'Its scheduler "{pod.spec.scheduler_name}" has not reported on it yet.'
+    return ""
 
 
 def _sentences(selected: SelectedPod, state: ClusterState) -> str:

@@ -13,7 +13,7 @@ from springtide.apps.why.job_names import job_label
 from springtide.apps.why.job_selection import SelectedJob
 from springtide.apps.why.pod_names import PodSelection
 from springtide.apps.why.pod_selection import SelectedPod, select_jobs, select_pods
-from springtide.apps.why.pod_status import describe_status, with_caveat, with_hold
+from springtide.apps.why.pod_status import describe_status, fit_caveat, with_hold
 from springtide.apps.why.report import STARTING, JobWhy, PodWhy, State, WhyReport
 from springtide.base.clock import Clock
 from springtide.base.verbosity import LogLevel, VerboseLogger
@@ -26,7 +26,6 @@ from springtide.state.checks.completeness import (
     is_complete,
 )
 from springtide.state.checks.pods import has_hidden_request
-from springtide.state.checks.scheduler_activity import is_untried
 from springtide.state.evaluation import Demand, Evaluation, evaluate
 from springtide.state.gang_policies.gang_fit import GangFitCache, find_policy_jobs
 from springtide.state.pod_owners import PodOwners
@@ -171,15 +170,10 @@ def _explain_pods(
         if selected.state not in _EVALUATED_STATES:
             entries[pod.key] = describe_status(selected, state)
             continue
-        entry = explainer.explain(selected)
-        if state.holds(pod):
-            entry = with_hold(entry, state.admissions[pod.uid])
-        elif entry.fits and has_hidden_request(pod):
-            entry = with_caveat(entry, "That leaves out its devices, which were not evaluated.")
-        elif entry.fits and is_untried(pod) and not owners.is_manifest(pod):
-            name = pod.spec.scheduler_name
-            entry = with_caveat(entry, f'Its scheduler "{name}" has not reported on it yet.')
-        entries[pod.key] = entry
+        entry = explainer.explain(selected, fit_caveat(pod, owners))
+        entries[pod.key] = (
+            with_hold(entry, state.admissions[pod.uid]) if state.holds(pod) else entry
+        )
     return entries
 
 
