@@ -41,7 +41,6 @@ from springtide.state.reporting.sections import (
 from springtide.state.reporting.text import conjugate_fit, join_words, pluralize_is, with_detail
 
 REASONS_MAX: Final = 3
-# Prefix of the engine's reason for a group that lost only the input-order tie-break.
 
 
 def compose(

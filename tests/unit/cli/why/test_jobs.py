@@ -552,3 +552,21 @@ def test_a_job_that_lacks_the_queue_that_kueue_demands_is_told_so(verdict):
     job = verdict(config, *kueue_queue(8), kueue.job("train", ""))
 
     assert job["answer"].startswith("It can never start in Kueue: it names no queue")
+
+
+def test_a_job_that_waits_for_pods_of_lower_priority_may_preempt_them(verdict):
+    job = verdict(*ETL, queue("team", 32), batch_job("train", 2, priority=10))
+
+    assert (job["verdict"], job["remedy"]) == (
+        "WaitsForNodes",
+        "It may start sooner by preempting pods of lower priority.",
+    )
+
+
+def test_a_pod_that_fits_is_told_that_its_scheduler_has_not_tried_it(command):
+    pod = api_object("v1", "Pod", "new", pod_spec(1), {"phase": "Pending"}, **STORED)
+
+    (entry,) = command("why", [pod], "new")[1]["pods"]
+
+    assert entry["answer"].endswith('Its scheduler "default-scheduler" has not reported on it yet.')
+    assert entry["chain"].startswith(entry["answer"])
