@@ -156,21 +156,21 @@ class _OrderCheck:
             for pod in pods
         ]
         self._sequence = [*self._sequence, *steps]
-        if not self._downgrade([name]) and self._holds_in_order():
+        if not self._downgrade([name]) and self._holds_in_order(name):
             self._overlay.commit()
             return tuple(pod for _, pod in steps)
         self._overlay.revert()
         self._allowed, self._sequence = before
         return ()
 
-    def _holds_in_order(self) -> bool:
+    def _holds_in_order(self, name: str) -> bool:
         bounds, classes = self._bounds, [index for index, _ in self._sequence]
         later = np.bincount(classes, minlength=len(self._classes))
         earlier = self._counts.copy()
         # Pods that are still on their nodes count for constraints, which the unordered check omits.
         if later @ ~bounds.is_local and earlier @ ~bounds.is_local:
             return False
-        if self._stranded(self._counts > 0):
+        if self._stranded(self._affected_by([name])):
             return False
         for index in classes:
             later[index] -= 1
@@ -272,7 +272,13 @@ class _OrderCheck:
         trusted = np.flatnonzero(is_open & self._is_trusted)
         is_open[trusted] = self._competing_pods(trusted) <= self._replayed_max
         indices = np.flatnonzero(is_open).tolist()
+        checked: set[PodClass] = set()
         for index in sorted(indices, key=lambda index: index != self._last_stranded):
+            if self._bounds.is_local[index]:
+                # Workloads that differ only in names and labels have the same competitors and room.
+                if (shape := self._tables.shared_class(self._classes[index])) in checked:
+                    continue
+                checked.add(shape)
             if pod := self._pod_at_risk(index, replayed):
                 self._last_stranded = index
                 ((pod_class, _),) = classify_replacements([pod], self._cluster.classifier)
