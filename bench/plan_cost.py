@@ -41,7 +41,7 @@ def measure() -> Iterator[Figure]:
     tight = (_plan(documents(*fleet(seed, cpu_milli_max=6000))) for seed in range(FLEETS))
     gaps = [100 * report["optimization"]["gap"] for report in tight]
     yield Figure("gap when CPU binds, mean", mean(gaps), "%", f"worst {max(gaps):.1f}%")
-    yield _saving("saving on openb", _plan(openb(), "--optimize-timeout", "30s"))
+    yield _saving("saving on openb", _plan(openb()))
     yield from _large()
 
 
@@ -112,8 +112,8 @@ def openb():
     ]
 
 
-def _plan(objects, *flags):
-    report = report_of("plan", objects, *OPTIMIZE, *flags)
+def _plan(objects):
+    report = report_of("plan", objects, *OPTIMIZE)
     assert report["isSatisfied"], report["summary"]
     return report
 

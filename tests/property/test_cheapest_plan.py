@@ -108,3 +108,31 @@ def test_the_plan_is_feasible_and_the_bound_is_valid(seed):
     assert sum(placed) >= greedy["pending"] - sum(len(entry["pods"]) for entry in greedy["stuck"])
     assert report["optimization"]["lowerBound"] - 1e-5 <= best <= price <= greedy.get("price", 0)
     assert price <= 1.05 * best or not greedy["isSatisfied"]
+
+
+def random_pool(rng, name):
+    """Return two instance types, and pods that select them."""
+    types = [
+        InstanceType(f"{name}{cards}", rng.randint(2, 5) * cards, cards, 12000) for cards in (1, 3)
+    ]
+    shapes = [Shape(rng.randint(1, 5), 1000 * rng.randint(3, 9)) for _ in range(3)]
+    values = [instance.name for instance in types]
+    term = {"matchExpressions": [{"key": "pool", "operator": "In", "values": values}]}
+    required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
+    return types, pending_pods(shapes, name, affinity={"nodeAffinity": required})
+
+
+@pytest.mark.parametrize("seed", sampled(range(14)))
+def test_separate_pools_cost_what_they_cost_as_one_problem(seed):
+    rng = random.Random(seed)
+    (types, pods), (other_types, other_pods) = random_pool(rng, "a"), random_pool(rng, "b")
+    objects = group_documents(types + other_types) + pods + other_pods
+
+    split = report_of("plan", objects, "--optimize=cost")
+    # A limit that is never reached joins the pools.
+    whole = report_of("plan", objects, "--optimize=cost", "--max-nodes-total=999")
+
+    assert (split["isSatisfied"], split["price"]) == (True, whole["price"])
+    assert split["optimization"]["lowerBound"] == pytest.approx(
+        whole["optimization"]["lowerBound"], rel=0.005
+    )

@@ -26,7 +26,7 @@ ResultT = TypeVar("ResultT")
 
 STDIN: Final = "-"
 REQUEST_TIMEOUT: Final = "30s"
-OPTIMIZE_S: Final = 5.0
+OPTIMIZE_S: Final = 30.0
 NODE_POLICIES: Final = ("binpack", "spread", "fragmentation")
 DEVICE_POLICIES: Final = (
     "binpack",
@@ -516,7 +516,7 @@ def optimize_options(effect: str) -> Callable[[Callable[..., ResultT]], Callable
     timeout = click.option(
         "--optimize-timeout",
         type=DurationParam(),
-        help=f"Time limit of --optimize, after which the best result so far is used.  [default: {OPTIMIZE_S:g}s]",
+        help=f"End the search of --optimize after this time, even if it has work left.  [default: {OPTIMIZE_S:g}s]",
     )
 
     def decorate(command: Callable[..., ResultT]) -> Callable[..., ResultT]:

@@ -1,7 +1,10 @@
 """`--optimize cost` of `plan` and `consolidate`."""
 
+from unittest.mock import Mock
+
 import pytest
 
+from springtide.engine.cost import planner, search
 from springtide.engine.cost.supply import MissingPriceError
 from tests.support.builders.fleets import InstanceType, Shape, group_documents, pending_pods
 from tests.support.builders.gpu_clusters import GPU, hami_node, manifest, node_groups, stored
@@ -90,20 +93,58 @@ def test_only_whole_gangs_get_nodes():
     assert [gang["gang"] for gang in report["gangs"] if gang["isMet"]] == ["default/met"]
 
 
-def test_pods_with_anti_affinity_are_placed_greedily():
+def anti_affine(shape):
     term = {
         "labelSelector": {"matchLabels": {"app": "db"}},
         "topologyKey": "kubernetes.io/hostname",
     }
     affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
-    exclusive = pending_pods([Shape(2, 500)], "db", affinity=affinity)
+    exclusive = pending_pods([shape], "db", affinity=affinity)
     for pod in exclusive:
         pod["metadata"]["labels"] = {"app": "db"}
+    return exclusive
+
+
+def test_pods_with_anti_affinity_are_placed_greedily():
+    exclusive = anti_affine(Shape(2, 500))
 
     report = report_of("plan", group_documents(TYPES) + FIVE_CARDS + exclusive, *OPTIMIZE)
 
     assert sorted(report["optimization"]["greedyPods"]) == ["default/db0-0", "default/db0-1"]
     assert (sizes(report), report["isSatisfied"]) == ([1, 1], True)
+
+
+def test_the_bound_counts_pods_with_rules_as_if_they_had_none():
+    report = report_of("plan", group_documents(TYPES) + anti_affine(Shape(4, 20000)), *OPTIMIZE)
+
+    assert (report["price"], report["optimization"]["lowerBound"]) == (4, 3)
+
+
+def test_a_group_that_some_pod_does_not_fit_is_not_planned_alone(monkeypatch):
+    def template(cards):
+        return {"capacity": {"cpu": "8", "memory": "8Gi", GPU: str(cards)}}
+
+    groups = {f"g{cards}": {"price": cards, "template": template(cards)} for cards in (1, 2, 4)}
+    pods = [stored(f"job-{index}", {GPU: gpus}) for index, gpus in enumerate((1, 1, 1, 1, 4, 4))]
+    spy = Mock(wraps=planner.plan)
+    monkeypatch.setattr(planner, "plan", spy)
+
+    report_of("plan", [node_groups(**groups), *pods], *OPTIMIZE)
+
+    open_groups = {
+        tuple(sized.group.name for sized in call.args[0].groups if not sized.blocked_by)
+        for call in spy.mock_calls
+    }
+    assert open_groups == {("g1", "g2", "g4"), ("g4",)}
+
+
+def test_a_search_without_work_left_still_finds_a_plan_and_has_not_timed_out(monkeypatch):
+    monkeypatch.setattr(search, "WORK_MAX", 1)
+
+    report = report_of("plan", group_documents(TYPES) + FIVE_CARDS, *OPTIMIZE)
+
+    assert (report["isSatisfied"], report["optimization"]["isTimedOut"]) == (True, False)
+    assert report["optimization"]["lowerBound"] == 4 <= report["price"] <= 5
 
 
 def test_pods_that_need_hints_are_counted():
@@ -157,6 +198,15 @@ def test_a_node_is_replaced_by_a_cheaper_one():
     assert report["added"] == [{"name": "small-new-1", "group": "small", "price": 1}]
     assert (removed["name"], report["saving"]) == ("big-2", 2)
     assert [move["node"] for move in removed["moves"]] == ["small-new-1"] * 3
+
+
+def test_a_search_for_replacements_that_times_out_says_so():
+    flags = ("--optimize=cost", "--optimize-timeout=1ns")
+
+    report = report_of("consolidate", one_full_and_one_sparse_node(), *flags)
+
+    assert report["added"] == []
+    assert any("reached its time limit" in note for note in report["input"]["notes"])
 
 
 @pytest.mark.parametrize(

@@ -463,6 +463,7 @@ class Simulator:
                 price=result.plan.price,
                 greedy_price=result.greedy.price,
                 lower_bound=round(result.bound, 6),
+                is_timed_out=result.is_timed_out,
             )
         return result.plan
 

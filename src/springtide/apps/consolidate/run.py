@@ -37,7 +37,7 @@ def run(
     optimize_s: float | None = None,
     reporter: Reporter = NULL_REPORTER,
 ) -> ConsolidationReport:
-    """Return the report. With `optimize_s`, search this long for cheaper replacement nodes."""
+    """Return the report. With `optimize_s`, search at most this long for cheaper replacement nodes."""
     prices, given = PriceList.of(decoded), {group.name: group for group in decoded.groups}
     decoded = replace(decoded, groups=prices.priced_groups())
     evaluation = evaluate(decoded, policies, scope=None, reporter=reporter)
@@ -47,16 +47,22 @@ def run(
     # A Job that is not in the input holds its node, so that it is reported only where it matters.
     options = replace(options, skips_unknown_jobs=False)
     left_out = () if optimize_s is None else prices.left_out(state.snapshot.groups)
+    search_notes = []
 
     def optimize(removals: Consolidation, simulator: RemovalSimulator) -> Consolidation:
         from springtide.engine.cost import replacement, search  # noqa: PLC0415 - HiGHS is slow to load
 
-        remaining_s = search.countdown(clock, clock.monotonic_s(), optimize_s or 0.0)
+        remaining_s = search.countdown(clock, optimize_s or 0.0)
         groups = state.snapshot.groups
         if left_out and all(sized.group.price is None for sized in groups):
             raise prices.missing_error(left_out)
         groups = prices.without_unpriced(groups)
-        return replacement.replace_nodes(removals, simulator, groups, remaining_s, holds.of)
+        replaced = replacement.replace_nodes(removals, simulator, groups, remaining_s, holds.of)
+        if remaining_s() <= 0:
+            search_notes.append(
+                "The search for cheaper nodes reached its time limit; a longer --optimize-timeout may save more."
+            )
+        return replaced
 
     result = consolidate(
         cluster,
@@ -82,6 +88,7 @@ def run(
     removed = [(node.group, node_prices[node.name]) for node in removable]
     notes = (
         *_notes(decoded, result),
+        *search_notes,
         *prices.notes(),
         *explain_unknown("To see the saving, give a price for group", removed),
         *prices.explain_groups("The comparison leaves out group", left_out),

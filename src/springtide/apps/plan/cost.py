@@ -7,7 +7,13 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.plan.report import OptimizationReport
-from springtide.engine.cost.planner import plan_cheapest, single_group_plans, unplaced_without_hints
+from springtide.engine.cost.planner import (
+    plan_cheapest,
+    plan_with,
+    single_group_plans,
+    unplaced_without_hints,
+    without_losses,
+)
 from springtide.engine.scaleup.expander import Expander
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, VerifiedPlan
 from springtide.engine.scaleup.planner import plan
@@ -65,19 +71,23 @@ def optimize(
     cheapest = plan_cheapest(inputs, chain, timeout_s)
     best = greedy = verify(cheapest.greedy)
     if cheapest.plan is not cheapest.greedy:
-        # A tighter packing may need more spare nodes.
-        best = min(verify(cheapest.plan), greedy, key=_rank)
+        # A tighter packing may need more spare nodes, in some components or in all.
+        packed = verify(cheapest.plan)
+        best = min(packed, greedy, key=_rank)
+        gains = without_losses(cheapest.packings, packed.plan, greedy.plan)
+        if 0 < len(gains) < len(cheapest.packings):
+            best = min(verify(plan_with(gains, inputs, chain, cheapest.greedy)), best, key=_rank)
     is_timed_out = cheapest.is_timed_out
     if best.plan.spare_nodes:
         deadline_s = inputs.clock.monotonic_s() + timeout_s
-        for packed in islice(single_group_plans(inputs, chain, cheapest.greedy), CANDIDATES_MAX):
-            if (packed.price or 0.0) >= (best.plan.price or 0.0):
+        for alone in islice(single_group_plans(inputs, chain, cheapest), CANDIDATES_MAX):
+            if (alone.price or 0.0) >= (best.plan.price or 0.0):
                 break
             if inputs.clock.monotonic_s() >= deadline_s:
                 is_timed_out = True
                 break
-            if packed.sizes not in {cheapest.plan.sizes, cheapest.greedy.sizes}:
-                best = min(best, verify(packed), key=_rank)
+            if alone.sizes not in {cheapest.plan.sizes, cheapest.greedy.sizes}:
+                best = min(best, verify(alone), key=_rank)
     price = best.plan.price or 0.0
     # The scheduler may fit more pods on the existing nodes than the bound assumes.
     bound = min(cheapest.bound, price)

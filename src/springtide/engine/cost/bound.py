@@ -27,7 +27,7 @@ def lower_bound(problem: PackingProblem, remaining_s: Callable[[], float]) -> fl
         if remaining_s() <= 0:
             return 0.0
         _add_pool(program, index, node_type, np.minimum(node_type.pods_max, problem.demand))
-    return program.solve(remaining_s() / 2).bound
+    return program.solve(remaining_s()).bound
 
 
 def _add_pool(program: FleetProgram, index: int, node: NodeType, pods_max: Floats) -> None:

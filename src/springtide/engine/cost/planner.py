@@ -1,35 +1,32 @@
 """The cheapest scale-up plan.
 
 The greedy plan decides which pods get new nodes, which settles priorities, gangs and quotas. Those
-pods are packed anew, and the ordinary planner verifies that layout and places whatever it leaves out.
-The greedy plan stands unless the result runs all of its pods for no more money.
+pods are packed anew, one component at a time, and the ordinary planner verifies the layouts and
+places whatever they leave out. A component keeps its greedy nodes unless the result runs all of its
+pods for no more money.
 """
 
-from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
-from springtide.engine.cost.bound import lower_bound
-from springtide.engine.cost.model import CostModel, with_spare_core
-from springtide.engine.cost.problem import NodeSupply, PackingProblem
-from springtide.engine.cost.search import countdown, find_packing
-from springtide.engine.cost.supply import cluster_limits, priced_templates, supply_of
+from springtide.engine.cost.component import ComponentPacking, ComponentSearch, is_ranked, price_of
+from springtide.engine.cost.search import countdown
+from springtide.engine.cost.supply import priced_templates
 from springtide.engine.placement.schedulable import fill_nodes
-from springtide.engine.scaleup.batches import PodBatch, batch_pods
+from springtide.engine.placement.scoring_input import ScoringInput
+from springtide.engine.scaleup.components import split_input
 from springtide.engine.scaleup.estimation_context import prepare_estimates
 from springtide.engine.scaleup.expander import Expander
 from springtide.engine.scaleup.plan_types import (
     PlanInput,
     PodAssignment,
     ScaleUpPlan,
-    SizedGroup,
 )
 from springtide.engine.scaleup.planner import plan
 from springtide.engine.scaleup.unschedulable import LIMIT
-from springtide.model.capacity_request import virtual_owner
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
@@ -41,6 +38,7 @@ class CheapestPlan(msgspec.Struct, frozen=True, kw_only=True):
     """No new nodes that run the same pods cost less than `bound`.
 
     `greedy_pods` were placed greedily: the model cannot express them, or the engine rejected its choice.
+    `plan` follows the `packings`. Each of the `sufficient_groups` fits every pod that needs a new node.
     """
 
     plan: ScaleUpPlan
@@ -48,6 +46,8 @@ class CheapestPlan(msgspec.Struct, frozen=True, kw_only=True):
     bound: float = 0.0
     greedy_pods: Sequence[Pod] = ()
     is_timed_out: bool = False
+    packings: Sequence[ComponentPacking] = ()
+    sufficient_groups: frozenset[str] = frozenset()
 
 
 def plan_cheapest(
@@ -57,68 +57,78 @@ def plan_cheapest(
 
     With `in_any_order`, the pods of a card fit whichever of them is scheduled first.
     """
-    usable, ledger = priced_templates(inputs.groups), inputs.tables.ledger
-    started_s = inputs.clock.monotonic_s()
+    priced_templates(inputs.groups)  # A missing price is an error even if no node is needed.
     greedy = plan(inputs, chain)
     if not greedy.price:
         return CheapestPlan(plan=greedy, greedy=greedy)
     inputs.progress.begin("Optimizing cost")
-    remaining_s = countdown(inputs.clock, started_s, timeout_s)
-    batches = list(_batches(greedy, inputs, chain))
-    pods = [pod for batch, _ in batches for pod in batch.pods]
-    templates, classes = [entry for _, entry in usable], [entry.pod_class for entry, _ in batches]
-    # The model knows no domains, so a gang with a topology constraint keeps its greedy nodes.
-    confined = {pod.uid for gang in inputs.gangs if gang.topology for pod in gang.pods}
-    if in_any_order:
-        # So do the pods of a request, which can carry no hint until they exist.
-        confined.update(pod.uid for pod in pods if virtual_owner(pod))
-    if confined:
-        batches = [
-            (replace(batch, pods=free), priority)
-            for batch, priority in batches
-            if (free := tuple(pod for pod in batch.pods if pod.uid not in confined))
-        ]
-    model = CostModel(
-        batches, prepare_estimates(templates, inputs.tables, Overlay(ledger), classes)
-    )
-    if not model.shapes:
-        return CheapestPlan(plan=greedy, greedy=greedy, greedy_pods=pods)
-    problem = PackingProblem(
-        demand=model.demand,
-        types=list(map(with_spare_core, model.types)) if in_any_order else model.types,
-        supplies=[_supply(sized, greedy, inputs) for sized, _ in usable],
-        limits=cluster_limits(usable, ledger, inputs.bounds),
-    )
-    bound = lower_bound(problem, remaining_s)
-    packing = find_packing(problem, bound, remaining_s)
+    # 1. Bound and pack each component that has pods on new nodes.
+    remaining_s = countdown(inputs.clock, timeout_s)
+    search = ComponentSearch(inputs, chain, greedy, remaining_s, in_any_order=in_any_order)
+    parts = split_input(inputs, ScoringInput())
+    results = [result for part in parts if (result := search.run(part))]
     is_timed_out = remaining_s() <= 0
-    best, modelled = greedy, {pod.uid for shape in model.shapes for pod in shape}
-    if packing is not None:
-        layout = model.layout(packing, problem.supplies)
-        verified = plan(replace(inputs, layout=layout), chain)
-        if (verified.price or 0.0) <= greedy.price and _runs_as_much(verified, greedy):
-            best = replace(verified, group_rejections=greedy.group_rejections)
-            modelled = set(verified.assigned)
+    # 2. Let the planner check the layouts, and drop those that it makes worse than the greedy nodes.
+    packings = [result for result in results if result.layout]
+    best = plan_with(packings, inputs, chain, greedy)
+    if len(gains := without_losses(packings, best, greedy)) < len(packings):
+        packings, best = gains, plan_with(gains, inputs, chain, greedy)
+    if (best.price or 0.0) > greedy.price or not _runs_as_much(best, greedy):
+        packings, best = [], greedy
+    optimized = set(best.assigned).union(
+        *(result.modelled for result in results if result not in packings)
+    )
     return CheapestPlan(
         plan=best,
         greedy=greedy,
-        bound=min(bound, best.price or 0.0),
-        greedy_pods=[pod for pod in pods if pod.uid not in modelled],
+        bound=min(search.total_bound(results), best.price or 0.0),
+        greedy_pods=[pod for result in results for pod in result.pods if pod.uid not in optimized],
         is_timed_out=is_timed_out,
+        packings=packings,
+        sufficient_groups=results[0].sufficient_groups if len(results) == 1 else frozenset(),
     )
 
 
+def plan_with(
+    packings: Sequence[ComponentPacking],
+    inputs: PlanInput,
+    chain: Sequence[Expander],
+    greedy: ScaleUpPlan,
+) -> ScaleUpPlan:
+    """Return the plan that starts from these layouts, which without any is the greedy one."""
+    if not packings:
+        return greedy
+    layout = {group: nodes for packing in packings for group, nodes in packing.layout.items()}
+    result = plan(replace(inputs, layout=layout), chain)
+    return replace(result, group_rejections=greedy.group_rejections)
+
+
+def without_losses(
+    packings: Sequence[ComponentPacking], result: ScaleUpPlan, baseline: ScaleUpPlan
+) -> list[ComponentPacking]:
+    """Return the packings whose components run the baseline's pods for no more money."""
+    lost = _placed(baseline) - _placed(result)
+    return [
+        packing
+        for packing in packings
+        if lost.isdisjoint(pod.uid for pod in packing.pods)
+        and price_of(result, packing.groups) <= price_of(baseline, packing.groups)
+    ]
+
+
 def single_group_plans(
-    inputs: PlanInput, chain: Sequence[Expander], greedy: ScaleUpPlan
+    inputs: PlanInput, chain: Sequence[Expander], cheapest: CheapestPlan
 ) -> Iterator[ScaleUpPlan]:
     """Yield the plans that run the greedy plan's pods on the nodes of one group, cheapest first.
 
     Among equal nodes the scheduler has fewer bad choices, so these often need fewer spare nodes.
     """
-    if _is_ranked(chain) or any(gang.topology for gang in inputs.gangs):
+    if is_ranked(chain) or any(gang.topology for gang in inputs.gangs):
         return
-    plans = []
-    for chosen, _ in priced_templates(inputs.groups):
+    plans, greedy = [], cheapest.greedy
+    for chosen in inputs.groups:
+        if chosen.group.name not in cheapest.sufficient_groups:
+            continue
         groups = [s if s is chosen else replace(s, blocked_by=_LEFT_OUT) for s in inputs.groups]
         alone = plan(replace(inputs, groups=groups), chain)
         if alone.steps and _runs_as_much(alone, greedy):
@@ -144,34 +154,6 @@ def unplaced_without_hints(inputs: PlanInput, result: ScaleUpPlan) -> tuple[Pod,
                 context.add(context.name(index))
         pods = [pod for pod in inputs.pending if pod.uid in planned]
         return fill_nodes(pods, inputs.tables, overlay, inputs.classifier).unplaced
-
-
-def _batches(
-    greedy: ScaleUpPlan, inputs: PlanInput, chain: Sequence[Expander]
-) -> Iterator[tuple[PodBatch, int | None]]:
-    """Yield the pods on new nodes. With the priority expander, each keeps its group's priority."""
-    is_ranked = _is_ranked(chain)
-    by_priority: dict[int | None, list[Pod]] = defaultdict(list)
-    for step in greedy.steps:
-        for node in step.nodes:
-            by_priority[step.group.priority if is_ranked else None] += node.pods
-    for priority, pods in by_priority.items():
-        yield from ((batch, priority) for batch in batch_pods(pods, inputs.classifier))
-
-
-def _is_ranked(chain: Sequence[Expander]) -> bool:
-    return any(expander.name == "priority" for expander in chain)
-
-
-def _supply(sized: SizedGroup, greedy: ScaleUpPlan, inputs: PlanInput) -> NodeSupply:
-    supply = supply_of(sized)
-    added = next(after - before for name, before, after in greedy.sizes if name == sized.group.name)
-    if not added:
-        return supply
-    # A cluster limit may have kept the group below its minimum size.
-    batch = min(supply.batch, added)
-    is_forced = inputs.options.raises_to_minimum and sized.size < sized.group.min_size
-    return replace(supply, batch=batch, min_count=batch if is_forced else 0)
 
 
 def _runs_as_much(candidate: ScaleUpPlan, greedy: ScaleUpPlan) -> bool:

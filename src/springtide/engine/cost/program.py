@@ -13,6 +13,8 @@ from springtide.model.columns import Int32
 
 GAP: Final = 0.002
 """A solution this close to its bound is not improved any further."""
+_BRANCHES_MAX: Final = 500
+"""Ends an integer search after the same work on every machine."""
 _COST_MAX: Final = 1e4
 """Keeps a prohibitive price from ruining the precision. A lowered cost leaves the bound valid."""
 
@@ -38,6 +40,7 @@ class FleetProgram:
         self._highs.setOptionValue("output_flag", False)  # noqa: FBT003
         self._highs.setOptionValue("threads", 1)
         self._highs.setOptionValue("mip_rel_gap", GAP)
+        self._highs.setOptionValue("mip_max_nodes", _BRANCHES_MAX)
         self._highs.setOptionValue("presolve", "on" if is_integer else "off")
         supplies = problem.supplies
         self._unit = median_low([supply.price for supply in supplies if supply.price] or [1.0])

@@ -2,6 +2,9 @@
 
 A dive solves the linear program over patterns, fixes the nodes that it uses wholly, and repeats for
 the remaining pods. An integer program then recombines the patterns that the dive has met.
+
+The search ends after a fixed amount of work, so one problem has one answer on any machine. Only if
+the caller's time limit comes first does the answer depend on the clock.
 """
 
 from collections import Counter
@@ -26,15 +29,14 @@ _INTEGER_SHAPES_MAX: Final = 16
 _UNPLACED_COST: Final = 100.0
 _TOLERANCE: Final = 1e-6
 _FINISH_S: Final = 1.0
-"""The limit of each small linear program, which may run after the deadline to finish a dive."""
+"""The limit of each small linear program that runs after the deadline to finish a dive."""
+WORK_MAX: Final = 6000
+"""Each round of sampling costs one unit for each shape that still has pods, or about a millisecond."""
 
 
-def countdown(clock: Clock, started_s: float, timeout_s: float) -> Callable[[], float]:
-    """Return a function that gives the seconds left for solving.
-
-    The last 40% of the limit is left for verification. Solving gets 20% even after slow preparation.
-    """
-    deadline_s = max(started_s + 0.6 * timeout_s, clock.monotonic_s() + 0.2 * timeout_s)
+def countdown(clock: Clock, timeout_s: float) -> Callable[[], float]:
+    """Return a function that gives the seconds left from now."""
+    deadline_s = clock.monotonic_s() + timeout_s
     return lambda: deadline_s - clock.monotonic_s()
 
 
@@ -51,6 +53,7 @@ class _Search:
     def __init__(self, problem: PackingProblem, remaining_s: Callable[[], float]) -> None:
         self._problem = problem
         self._remaining_s = remaining_s
+        self._work_left = WORK_MAX
         self._sampler = PatternSampler(problem.types)
         self._pool: dict[tuple[int, bytes], Pattern] = {}
         self._duals = np.zeros(len(problem.demand)), np.zeros(len(problem.types))
@@ -61,7 +64,7 @@ class _Search:
         best = self._dive([], root)
         rng = np.random.default_rng(0)
         for _ in range(_DIVES):
-            if best is None or best.price <= good_enough or self._remaining_s() <= 0:
+            if best is None or best.price <= good_enough or not self._may_go_on():
                 break
             # Repack the most wasteful nodes together with a few others.
             self._duals = root_duals
@@ -74,13 +77,16 @@ class _Search:
         self._duals = root_duals
         return _cheaper(best, self._recombine(best.nodes if best else ()))
 
+    def _may_go_on(self, reserve: int = 0) -> bool:
+        return self._work_left > reserve and self._remaining_s() > 0
+
     def _dive(self, nodes: list[Pattern], used: dict[Pattern, float]) -> Packing | None:
         """Complete these nodes to a packing, starting from the fractional solution `used`."""
         while True:
             whole = [
                 pattern for pattern, count in used.items() for _ in range(int(count + _TOLERANCE))
             ]
-            rounded_up = 1 + len(used) // (8 if self._remaining_s() > 0 else 2)
+            rounded_up = 1 + len(used) // (8 if self._may_go_on() else 2)
             before = len(nodes)
             nodes += whole
             for pattern in (
@@ -109,20 +115,21 @@ class _Search:
             *self._by_waste(list(self._pool.values()), problem.demand)[:_COLUMNS_MAX],
         ]
         patterns: list[Pattern] = []
-        # Half of the time is left to the later steps.
-        stop_s = max(0.0, self._remaining_s() / 2)
+        # Half of the work is left to the later steps.
+        reserve = max(0, self._work_left // 2)
         while True:
             _add_patterns(program, fresh, problem.demand)
             patterns += fresh
-            solution = program.solve(_FINISH_S)
+            solution = program.solve(max(_FINISH_S, self._remaining_s()))
             if solution.values is None:
                 return {}
             counts = solution.values[len(solution.values) - len(patterns) :]
             used = {patterns[index]: counts[index] for index in np.flatnonzero(counts > _TOLERANCE)}
             self._duals = solution.duals[program.demand], -solution.duals[program.supply]
-            if not rounds or (used and self._remaining_s() <= stop_s):
+            if not rounds or (used and not self._may_go_on(reserve)):
                 return used
             rounds -= 1
+            self._work_left -= np.count_nonzero(problem.demand)
             fresh = self._sampler.sample(*self._duals, problem.demand, list(used))
             if not fresh:
                 return used

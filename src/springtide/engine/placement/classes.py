@@ -99,6 +99,16 @@ def without_quota(pod_class: PodClass) -> PodClass:
     return replace(pod_class, quota_namespace="")
 
 
+def without_constraints(pod_class: PodClass, *names: str) -> PodClass:
+    """Return the class without default spreading and the named inter-pod constraints, or all."""
+    info = pod_class.info
+    if not info.has_pod_constraints:
+        return pod_class
+    dropped = dict.fromkeys(names or ("spread", "affinity", "anti_affinity"), ())
+    spec = replace(info.spec, neighbours=replace(info.spec.neighbours, **dropped))
+    return replace(pod_class, info=replace(info, spec=spec, default_selector=None))
+
+
 class PodClassifier:
     """Maps pods to interned classes.
 

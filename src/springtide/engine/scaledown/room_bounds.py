@@ -11,10 +11,9 @@ from typing import Final
 
 import msgspec
 import numpy as np
-from msgspec.structs import replace
 
 from springtide.base.selectors.index import LabelSetIndex
-from springtide.engine.placement.classes import PodClass
+from springtide.engine.placement.classes import PodClass, without_constraints
 from springtide.engine.placement.guarantee import cannot_fill
 from springtide.engine.placement.table import FITS
 from springtide.engine.placement.tables import ClassTables
@@ -51,15 +50,6 @@ class _DomainLimit(msgspec.Struct, frozen=True, kw_only=True):
         return int(np.sort(sizes)[::-1][: costs.searchsorted(self.competitors, "right")].sum())
 
 
-def _without_constraints(pod_class: PodClass, *names: str) -> PodClass:
-    """Return the class without default spreading and the named inter-pod constraints."""
-    info = pod_class.info
-    if not info.has_pod_constraints:
-        return pod_class
-    spec = replace(info.spec, neighbours=replace(info.spec.neighbours, **dict.fromkeys(names, ())))
-    return replace(pod_class, info=replace(info, spec=spec, default_selector=None))
-
-
 class RoomBounds:
     """Bounds for a fixed list of classes, which methods refer to by index.
 
@@ -77,11 +67,8 @@ class RoomBounds:
         self._spread = PodTopologySpread()
         self._matches: dict[PodScope, Bool] = {}
         self._label_index = LabelSetIndex(pod_class.info.labels for pod_class in classes)
-        self._unspread = [_without_constraints(pod_class, "spread") for pod_class in classes]
-        self.unconstrained = [
-            _without_constraints(pod_class, "spread", "affinity", "anti_affinity")
-            for pod_class in classes
-        ]
+        self._unspread = [without_constraints(pod_class, "spread") for pod_class in classes]
+        self.unconstrained = [without_constraints(pod_class) for pod_class in classes]
         cells = [
             (index, ledger.resources.index(name), amount)
             for index, pod_class in enumerate(classes)
