@@ -129,7 +129,7 @@ class _Search:
             if not rounds or (used and not self._may_go_on(reserve)):
                 return used
             rounds -= 1
-            self._work_left -= np.count_nonzero(problem.demand)
+            self._work_left -= int(np.count_nonzero(problem.demand))
             fresh = self._sampler.sample(*self._duals, problem.demand, list(used))
             if not fresh:
                 return used

@@ -124,8 +124,7 @@ class RoomBounds:
 
     def affected_by(self, rows: Sequence[int]) -> Bool:
         """Return the classes whose room can change when these rows are cordoned."""
-        affected: Bool = self._reads[:, rows].any(axis=1)
-        return affected
+        return np.asarray(self._reads[:, rows].any(axis=1), np.bool_)
 
     def always_fits(self, index: int, others: Int64, allowed: Bool) -> bool:
         """Return whether a pod is sure to find an allowed row after `others` pods of each class."""
