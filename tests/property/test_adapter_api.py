@@ -21,10 +21,9 @@ from schemathesis.specs.openapi.checks import (
 from springtide.replicas.apps.adapter.endpoints import (
     CUSTOM_ENDPOINTS,
     EXTERNAL_ENDPOINTS,
-    HEALTHZ,
-    READYZ,
     openapi,
 )
+from springtide.runtime.health import HEALTHZ, READYZ
 from springtide.wire.openapi import Endpoint
 from tests.support.fakes.prometheus_api import FakePrometheus, prometheus
 from tests.support.harness.adapter import (

@@ -20,20 +20,12 @@ from springtide.apps.simulation.access import (
 from springtide.apps.simulation.settings import AccessPolicy
 from springtide.edge.kube.service_proxy import TOKEN_HEADER
 from springtide.edge.serving import HttpRequest, HttpResponse, Route, text_response
+from springtide.runtime.health import OPENAPI, PROBES, VERSION
 from springtide.wire.config.extender import AccessEntry
 
 LOOPBACK: Final = frozenset({"127.0.0.1", "::1", "::ffff:127.0.0.1"})
 """Not all of 127.0.0.0/8: service mesh sidecars forward remote traffic from addresses such as 127.0.0.6."""
-_PUBLIC: Final = frozenset(
-    endpoint.path
-    for endpoint in (
-        endpoints.HEALTHZ,
-        endpoints.LIVEZ,
-        endpoints.READYZ,
-        endpoints.VERSION,
-        endpoints.OPENAPI,
-    )
-)
+_PUBLIC: Final = frozenset(endpoint.path for endpoint in (*PROBES, VERSION, OPENAPI))
 
 
 class RestrictedAccess:

@@ -10,14 +10,11 @@ from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.controller import AutoscalerController
 from springtide.edge.providers.port import NodeGroupProvider
 from springtide.runtime.controller import ControllerRunner
-from springtide.runtime.health import probe_routes
+from springtide.runtime.health import probe_endpoint, probe_routes
 from springtide.runtime.leader_election import LeaderElectionConfig, create_elector
 from springtide.runtime.service import Service
-from springtide.wire.openapi import Endpoint
 
-_HEALTH_CHECK: Final = Endpoint(
-    method="GET", path="/health-check", summary="Health probe", responses={}, is_public=True
-)
+_HEALTH_CHECK: Final = probe_endpoint("/health-check", "Liveness probe")
 """The liveness probe of Cluster Autoscaler's manifests."""
 
 

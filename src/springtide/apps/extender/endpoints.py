@@ -5,12 +5,11 @@ kube-scheduler reads the body only of a 200 response, so errors in its calls are
 
 from typing import Any, Final
 
-import msgspec
-
 from springtide.apps.extender.device_metrics import CONTENT_TYPE
 from springtide.apps.extender.why_handler import WhyFault
 from springtide.apps.why.report import WhyReport
 from springtide.edge.serving import CLIENT_CERT_RESPONSES, OVERLOAD_RESPONSES
+from springtide.runtime import health
 from springtide.wire.admission import api_schema as reviews
 from springtide.wire.extender import api_schema as calls
 from springtide.wire.extender.result import (
@@ -32,12 +31,6 @@ ABOUT: Final = ApiInfo(
     ),
 )
 _COMMON_ERRORS: Final = {**CLIENT_CERT_RESPONSES, **OVERLOAD_RESPONSES}
-
-
-class Version(msgspec.Struct, frozen=True):
-    """The version of the program."""
-
-    version: str
 
 
 FILTER: Final = Endpoint(
@@ -100,36 +93,8 @@ WEBHOOK: Final = Endpoint(
 )
 
 
-_FAILING: Final = {
-    503: Content(media_type=TEXT, description="The failed checks and their reasons.")
-}
-_VERBOSE: Final = (
-    Parameter(name="verbose", description="List the individual checks.", is_flag=True),
-)
-
-
-def _get_endpoint(path: str, summary: str, content: Content, *, is_probe: bool = False) -> Endpoint:
-    return Endpoint(
-        method="GET",
-        path=path,
-        summary=summary,
-        responses={200: content, **(_FAILING if is_probe else {})},
-        parameters=_VERBOSE if is_probe else (),
-        is_public=True,
-    )
-
-
-_PLAIN_TEXT: Final = Content(media_type=TEXT)
-
-HEALTHZ: Final = _get_endpoint("/healthz", "Liveness probe", _PLAIN_TEXT, is_probe=True)
-LIVEZ: Final = _get_endpoint("/livez", "Liveness probe", _PLAIN_TEXT, is_probe=True)
-READYZ: Final = _get_endpoint("/readyz", "Readiness probe", _PLAIN_TEXT, is_probe=True)
-VERSION: Final = _get_endpoint("/version", "Get the version", Content(body_type=Version))
-METRICS: Final = _get_endpoint(
+METRICS: Final = health.public_endpoint(
     "/metrics", "Get Prometheus metrics, including HAMi's", Content(media_type=CONTENT_TYPE)
-)
-OPENAPI: Final = _get_endpoint(
-    "/openapi.json", "Get this OpenAPI document", Content(body_type=dict[str, Any])
 )
 
 WHY: Final = Endpoint(
@@ -157,8 +122,17 @@ WHY: Final = Endpoint(
     is_public=True,
 )
 
-STATUS_ENDPOINTS: Final = (HEALTHZ, LIVEZ, READYZ, VERSION, METRICS)
-ENDPOINTS: Final = (FILTER, PRIORITIZE, PREEMPT, BIND, WEBHOOK, WHY, OPENAPI, *STATUS_ENDPOINTS)
+STATUS_ENDPOINTS: Final = (*health.PROBES, health.VERSION, METRICS)
+ENDPOINTS: Final = (
+    FILTER,
+    PRIORITIZE,
+    PREEMPT,
+    BIND,
+    WEBHOOK,
+    WHY,
+    health.OPENAPI,
+    *STATUS_ENDPOINTS,
+)
 
 
 def openapi() -> dict[str, Any]:

@@ -7,7 +7,6 @@ from typing import Final
 import msgspec
 from prometheus_client import CollectorRegistry, generate_latest
 
-from springtide import __version__
 from springtide.apps.extender import endpoints
 from springtide.apps.extender.device_metrics import CONTENT_TYPE, render_device_metrics
 from springtide.apps.extender.driver import (
@@ -30,7 +29,13 @@ from springtide.edge.serving import (
     text_response,
 )
 from springtide.engine.extender import AdmissionDecision, SubmittedPod
-from springtide.runtime.health import ReadinessChecks, probe_routes
+from springtide.runtime.health import (
+    OPENAPI,
+    VERSION_ROUTE,
+    ReadinessChecks,
+    json_handler,
+    probe_routes,
+)
 from springtide.wire import admission, extender
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import DecodeCache
@@ -101,15 +106,15 @@ class ExtenderHandlers:
                 refuse=_review_error,
             ),
             Route(endpoint=endpoints.WHY, answer=self._why_handler.why, refuse=_why_error),
-            Route(endpoint=endpoints.OPENAPI, answer=_openapi),
+            Route(endpoint=OPENAPI, answer=json_handler(endpoints.openapi)),
             *self.metrics_routes(),
         )
 
     def metrics_routes(self) -> tuple[Route, ...]:
         """Return the routes of probes and metrics."""
         return (
-            *probe_routes(self.readiness, (endpoints.HEALTHZ, endpoints.LIVEZ, endpoints.READYZ)),
-            Route(endpoint=endpoints.VERSION, answer=_version),
+            *probe_routes(self.readiness),
+            VERSION_ROUTE,
             Route(endpoint=endpoints.METRICS, answer=self._metrics),
         )
 
@@ -297,11 +302,3 @@ def _why_error(message: str, status: int) -> HttpResponse:
 
 def _review_error(message: str, status: int) -> HttpResponse:
     return HttpResponse(body=admission.deny_response(None, message, code=status))
-
-
-async def _version(_request: HttpRequest) -> HttpResponse:
-    return HttpResponse(body=msgspec.json.encode(endpoints.Version(__version__)))
-
-
-async def _openapi(_request: HttpRequest) -> HttpResponse:
-    return HttpResponse(body=msgspec.json.encode(endpoints.openapi()))

@@ -6,10 +6,12 @@ errors are problem details (RFC 9457).
 
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from springtide.apps.extender.device_metrics import CONTENT_TYPE
-from springtide.apps.extender.endpoints import Version
 from springtide.apps.simulation.sessions.responses import PROBLEM_JSON
-from springtide.wire.openapi import TEXT, ApiInfo, Content, Endpoint, Parameter, build_openapi
+from springtide.runtime import health
+from springtide.wire.openapi import ApiInfo, Content, Endpoint, Parameter, build_openapi
 from springtide.wire.simulation import requests
 from springtide.wire.simulation.api_schema import SimulationArgs, SimulationResult
 from springtide.wire.simulation.requests import DynamicFields
@@ -170,35 +172,19 @@ CLOSE: Final = Endpoint(
     parameters=(_ID, _TIMEOUT),
 )
 
-_FAILING: Final = Content(media_type=TEXT, description="The failed checks and their reasons.")
-_VERBOSE: Final = Parameter(name="verbose", description="List the individual checks.", is_flag=True)
+
+def _with_authentication(endpoint: Endpoint) -> Endpoint:
+    return replace(endpoint, responses={**endpoint.responses, **_ACCESS}, is_public=False)
 
 
-def _get_endpoint(
-    path: str, summary: str, content: Content, *, is_probe: bool = False, is_public: bool = False
-) -> Endpoint:
-    return Endpoint(
-        method="GET",
-        path=path,
-        summary=summary,
-        responses={200: content, **({} if is_public else _ACCESS), **({503: _FAILING} if is_probe else {})},
-        parameters=(_VERBOSE,) if is_probe else (),
-        is_public=is_public,
-    )  # fmt: skip
-
-
-_PLAIN_TEXT: Final = Content(media_type=TEXT)
-
-HEALTHZ: Final = _get_endpoint("/healthz", "Liveness probe", _PLAIN_TEXT, is_probe=True, is_public=True)  # fmt: skip
-LIVEZ: Final = _get_endpoint("/livez", "Liveness probe", _PLAIN_TEXT, is_probe=True)
-READYZ: Final = _get_endpoint("/readyz", "Readiness probe", _PLAIN_TEXT, is_probe=True)
-VERSION: Final = _get_endpoint("/version", "Get the version", Content(body_type=Version))
-METRICS: Final = _get_endpoint(
-    "/metrics", "Get Prometheus metrics", Content(media_type=CONTENT_TYPE)
+HEALTHZ: Final = health.HEALTHZ
+LIVEZ: Final = _with_authentication(health.LIVEZ)
+READYZ: Final = _with_authentication(health.READYZ)
+VERSION: Final = _with_authentication(health.VERSION)
+METRICS: Final = _with_authentication(
+    replace(health.METRICS, responses={200: Content(media_type=CONTENT_TYPE)})
 )
-OPENAPI: Final = _get_endpoint(
-    "/openapi.json", "Get this OpenAPI document", Content(body_type=dict[str, Any])
-)
+OPENAPI: Final = _with_authentication(health.OPENAPI)
 
 STATUS_ENDPOINTS: Final = (HEALTHZ, LIVEZ, READYZ, VERSION, METRICS)
 ENDPOINTS: Final = (

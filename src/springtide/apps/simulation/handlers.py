@@ -3,12 +3,9 @@
 from collections.abc import Callable
 from typing import Final
 
-import msgspec
 from prometheus_client import CollectorRegistry, generate_latest
 
-from springtide import __version__
 from springtide.apps.extender.device_metrics import CONTENT_TYPE
-from springtide.apps.extender.endpoints import Version
 from springtide.apps.simulation import endpoints
 from springtide.apps.simulation.access import SimulationClocks
 from springtide.apps.simulation.dispatch import SimulationQueues
@@ -28,7 +25,7 @@ from springtide.apps.simulation.sessions import (
 from springtide.apps.simulation.settings import SimulationServerLimits
 from springtide.edge.json_log import Log
 from springtide.edge.serving import HttpRequest, HttpResponse, Route
-from springtide.runtime.health import probe_routes
+from springtide.runtime.health import VERSION_ROUTE, json_handler, probe_routes
 from springtide.wire.simulation import ErrorClass
 from springtide.wire.simulation.requests import DynamicFields
 
@@ -77,7 +74,7 @@ class SimulationHandlers:
                 )
                 for verb, endpoint in endpoints.CHANGES.items()
             ),
-            self._middleware.status_route(endpoints.OPENAPI, _openapi),
+            self._middleware.status_route(endpoints.OPENAPI, json_handler(endpoints.openapi)),
             *self.status_routes(),
         )
 
@@ -88,7 +85,7 @@ class SimulationHandlers:
         )
         return (
             *(self._middleware.status_route(route.endpoint, route.answer) for route in probes),
-            self._middleware.status_route(endpoints.VERSION, _version),
+            self._middleware.status_route(endpoints.VERSION, VERSION_ROUTE.answer),
             self._middleware.status_route(endpoints.METRICS, self._metrics),
         )
 
@@ -143,11 +140,3 @@ class SimulationHandlers:
 
     async def _metrics(self, _request: HttpRequest) -> HttpResponse:
         return HttpResponse(body=generate_latest(self._registry), content_type=CONTENT_TYPE)
-
-
-async def _version(_request: HttpRequest) -> HttpResponse:
-    return HttpResponse(body=msgspec.json.encode(Version(__version__)))
-
-
-async def _openapi(_request: HttpRequest) -> HttpResponse:
-    return HttpResponse(body=msgspec.json.encode(endpoints.openapi()))

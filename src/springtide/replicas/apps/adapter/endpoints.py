@@ -4,10 +4,10 @@ import hashlib
 from typing import Any, Final
 
 import msgspec
-from prometheus_client import CONTENT_TYPE_LATEST
 
 from springtide.replicas.wire.metrics_api import ExternalMetricValueList, MetricValueList, Status
-from springtide.wire.openapi import TEXT, ApiInfo, Content, Endpoint, Parameter, build_openapi
+from springtide.runtime import health
+from springtide.wire.openapi import ApiInfo, Content, Endpoint, Parameter, build_openapi
 
 ABOUT: Final = ApiInfo(
     title="springtide replicas adapter",
@@ -93,40 +93,6 @@ CUSTOM_OPENAPI: Final = _discovery_endpoint(
 )
 
 
-class Version(msgspec.Struct, frozen=True):
-    """The Springtide version."""
-
-    version: str
-
-
-_PLAIN_TEXT: Final = Content(media_type=TEXT)
-_FAILING: Final = {503: Content(media_type=TEXT, description="The failed check and its reason.")}
-_VERBOSE: Final = (
-    Parameter(name="verbose", description="List the individual checks.", is_flag=True),
-)
-
-
-def _public_endpoint(
-    path: str, summary: str, content: Content, *, is_probe: bool = False
-) -> Endpoint:
-    return Endpoint(
-        method="GET",
-        path=path,
-        summary=summary,
-        responses={200: content, **(_FAILING if is_probe else {})},
-        parameters=_VERBOSE if is_probe else (),
-        is_public=True,
-    )
-
-
-HEALTHZ: Final = _public_endpoint("/healthz", "Check liveness", _PLAIN_TEXT, is_probe=True)
-LIVEZ: Final = _public_endpoint("/livez", "Check liveness", _PLAIN_TEXT, is_probe=True)
-READYZ: Final = _public_endpoint("/readyz", "Check readiness", _PLAIN_TEXT, is_probe=True)
-VERSION: Final = _public_endpoint("/version", "Get the version", Content(body_type=Version))
-METRICS: Final = _public_endpoint(
-    "/metrics", "Get Prometheus metrics", Content(media_type=CONTENT_TYPE_LATEST)
-)
-
 EXTERNAL_ENDPOINTS: Final = (
     GROUPS,
     EXTERNAL_GROUP,
@@ -152,7 +118,7 @@ def custom_openapi() -> bytes:
 
 
 def openapi() -> dict[str, Any]:
-    public_endpoints = (HEALTHZ, LIVEZ, READYZ, VERSION, METRICS)
+    public_endpoints = (*health.PROBES, health.VERSION, health.METRICS)
     return build_openapi(ABOUT, (*EXTERNAL_ENDPOINTS, *CUSTOM_ENDPOINTS, *public_endpoints))
 
 

@@ -8,10 +8,8 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final
 
-import msgspec
 from prometheus_client import CollectorRegistry
 
-from springtide import __version__
 from springtide.base.clock import Clock, WallClock
 from springtide.edge.cluster.errors import ClusterError
 from springtide.edge.json_log import Log
@@ -33,7 +31,7 @@ from springtide.replicas.engine.metrics import (
 )
 from springtide.replicas.wire import metrics_api
 from springtide.replicas.wire.metrics_api import MetricResource, MetricsApiGroup, Subject
-from springtide.runtime.health import ReadinessChecks, metrics_route, probe_routes
+from springtide.runtime.health import VERSION_ROUTE, ReadinessChecks, metrics_route, probe_routes
 from springtide.wire.delegation import AccessAttributes
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.openapi import Endpoint
@@ -104,15 +102,15 @@ class AdapterHandlers:
             ),
             self._static_route(endpoints.EXTERNAL_OPENAPI, endpoints.external_openapi()),
             *(self._custom_routes() if self._serves_custom else ()),
-            *self._probes(),
+            *probe_routes(self.readiness),
         )
 
     def metrics_routes(self) -> tuple[Route, ...]:
         """Return the routes of the metrics listener."""
         return (
-            *self._probes(),
-            Route(endpoint=endpoints.VERSION, answer=_version),
-            metrics_route(self._registry, endpoints.METRICS),
+            *probe_routes(self.readiness),
+            VERSION_ROUTE,
+            metrics_route(self._registry),
         )
 
     def _custom_routes(self) -> tuple[Route, ...]:
@@ -122,9 +120,6 @@ class AdapterHandlers:
             self._route(endpoints.CUSTOM_METRIC, self._custom_value, _custom_attributes),
             self._static_route(endpoints.CUSTOM_OPENAPI, endpoints.custom_openapi()),
         )
-
-    def _probes(self) -> tuple[Route, ...]:
-        return probe_routes(self.readiness, (endpoints.HEALTHZ, endpoints.LIVEZ, endpoints.READYZ))
 
     def _static_route(self, endpoint: Endpoint, body: bytes) -> Route:
         return self._non_resource_route(endpoint, partial(_static_response, body))
@@ -287,10 +282,6 @@ async def _groups(plain: bytes, aggregated: bytes, request: HttpRequest) -> Http
     if metrics_api.wants_aggregated(request.header("accept")):
         return HttpResponse(body=aggregated, content_type=metrics_api.AGGREGATED_TYPE)
     return HttpResponse(body=plain)
-
-
-async def _version(_request: HttpRequest) -> HttpResponse:
-    return HttpResponse(body=msgspec.json.encode(endpoints.Version(__version__)))
 
 
 def _non_resource_attributes(request: HttpRequest) -> AccessAttributes:

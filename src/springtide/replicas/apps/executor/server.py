@@ -4,7 +4,7 @@ import asyncio
 from typing import Final
 
 import msgspec
-from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry
+from prometheus_client import CollectorRegistry
 
 from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock
@@ -22,9 +22,16 @@ from springtide.replicas.apps.executor.metrics import ExecutorMetrics
 from springtide.replicas.engine.executor import ExecutionRules
 from springtide.replicas.executors import Executor
 from springtide.replicas.model.execution import MemberInstance
-from springtide.runtime.health import ReadinessChecks, metrics_route, probe_routes
+from springtide.runtime.health import (
+    HEALTHZ,
+    READYZ,
+    ReadinessChecks,
+    metrics_route,
+    probe_routes,
+    public_endpoint,
+)
 from springtide.runtime.service import Listeners, Service, serve
-from springtide.wire.openapi import TEXT, Content, Endpoint, Parameter
+from springtide.wire.openapi import Content
 
 
 class DesiredStateResponse(msgspec.Struct, frozen=True, kw_only=True):
@@ -53,38 +60,7 @@ class ExecutorStatusResponse(msgspec.Struct, frozen=True, kw_only=True, rename="
     orders: list[ActionRecord]
 
 
-_PROBE: Final = {
-    200: Content(media_type=TEXT),
-    503: Content(media_type=TEXT, description="The failed check and its reason."),
-}
-_VERBOSE: Final = (
-    Parameter(name="verbose", description="List the individual checks.", is_flag=True),
-)
-
-
-def _public_endpoint(path: str, summary: str, content: Content) -> Endpoint:
-    return Endpoint(
-        method="GET", path=path, summary=summary, responses={200: content}, is_public=True
-    )
-
-
-def _probe(path: str, summary: str) -> Endpoint:
-    return Endpoint(
-        method="GET",
-        path=path,
-        summary=summary,
-        responses=_PROBE,
-        parameters=_VERBOSE,
-        is_public=True,
-    )
-
-
-HEALTHZ: Final = _probe("/healthz", "Check liveness")
-READYZ: Final = _probe("/readyz", "Check that members can be observed")
-METRICS: Final = _public_endpoint(
-    "/metrics", "Get Prometheus metrics", Content(media_type=CONTENT_TYPE_LATEST)
-)
-STATUS: Final = _public_endpoint(
+STATUS: Final = public_endpoint(
     "/v1/status", "Explain the last decision", Content(body_type=ExecutorStatusResponse)
 )
 
@@ -104,7 +80,7 @@ class ExecutorHandlers:
     def routes(self) -> tuple[Route, ...]:
         return (
             *probe_routes(self.readiness, (HEALTHZ, READYZ)),
-            metrics_route(self._registry, METRICS),
+            metrics_route(self._registry),
             Route(endpoint=STATUS, answer=self._get_status),
         )
 

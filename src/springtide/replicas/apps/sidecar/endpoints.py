@@ -2,9 +2,6 @@
 
 from typing import Any, Final
 
-import msgspec
-
-from springtide import __version__
 from springtide.replicas.wire.sidecar_api import (
     MemberPage,
     OrderAsked,
@@ -16,6 +13,7 @@ from springtide.replicas.wire.sidecar_api import (
     StatusPage,
     ThawAsked,
 )
+from springtide.runtime import health
 from springtide.wire.openapi import TEXT, ApiInfo, Content, Endpoint, Parameter, build_openapi
 
 ABOUT: Final = ApiInfo(
@@ -26,12 +24,6 @@ ABOUT: Final = ApiInfo(
         "token file is configured, these calls require the bearer token; probes are exempt."
     ),
 )
-
-
-class Version(msgspec.Struct, frozen=True):
-    """The Springtide version."""
-
-    version: str = __version__
 
 
 _PLAIN_TEXT: Final = Content(media_type=TEXT)
@@ -113,29 +105,6 @@ RECOVERED: Final = _override_endpoint(
 )
 
 
-def _public(path: str, summary: str, content: Content = _PLAIN_TEXT) -> Endpoint:
-    failing = {503: Content(media_type=TEXT, description="The failed check and its reason.")}
-    return Endpoint(
-        method="GET",
-        path=path,
-        summary=summary,
-        responses={200: content, **failing},
-        parameters=(
-            Parameter(name="verbose", description="List the individual checks.", is_flag=True),
-        ),
-        is_public=True,
-    )
-
-
-HEALTHZ: Final = _public("/healthz", "Check liveness")
-LIVEZ: Final = _public("/livez", "Check liveness")
-READYZ: Final = _public("/readyz", "Check the connection to the store")
-VERSION: Final = _public("/version", "Get the version", Content(body_type=Version))
-METRICS: Final = _public("/metrics", "Get Prometheus metrics")
-OPENAPI: Final = _public(
-    "/openapi.json", "Get this OpenAPI document", Content(body_type=dict[str, Any])
-)
-
 ENDPOINTS: Final = (
     STATUS,
     MEMBERS,
@@ -147,12 +116,10 @@ ENDPOINTS: Final = (
     RELEASE,
     THAW,
     RECOVERED,
-    HEALTHZ,
-    LIVEZ,
-    READYZ,
-    VERSION,
-    METRICS,
-    OPENAPI,
+    *health.PROBES,
+    health.VERSION,
+    health.METRICS,
+    health.OPENAPI,
 )
 
 

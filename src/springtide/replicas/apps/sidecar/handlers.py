@@ -36,7 +36,13 @@ from springtide.replicas.wire.sidecar_api import (
     ShutdownAsked,
     ThawAsked,
 )
-from springtide.runtime.health import metrics_response, probe_routes
+from springtide.runtime.health import (
+    OPENAPI,
+    VERSION_ROUTE,
+    json_handler,
+    metrics_route,
+    probe_routes,
+)
 from springtide.wire.openapi import Endpoint
 
 BODY: Final = BodyLimits(size_max=64 << 10, time_s_max=10.0)
@@ -92,10 +98,10 @@ class SidecarHandlers:
         wants_prestop = self._prestop_on_metrics if has_prestop is None else has_prestop
         prestop = Route(endpoint=endpoints.PRESTOP, answer=self._prestop)
         return (
-            *probe_routes(self._checks, (endpoints.HEALTHZ, endpoints.LIVEZ, endpoints.READYZ)),
-            Route(endpoint=endpoints.VERSION, answer=_version),
-            Route(endpoint=endpoints.METRICS, answer=self._metrics),
-            Route(endpoint=endpoints.OPENAPI, answer=_openapi),
+            *probe_routes(self._checks),
+            VERSION_ROUTE,
+            metrics_route(self.registry),
+            Route(endpoint=OPENAPI, answer=json_handler(endpoints.openapi)),
             *((prestop,) if wants_prestop else ()),
         )
 
@@ -209,17 +215,6 @@ class SidecarHandlers:
         age_s = snapshot.status_age_s(snapshot.at_ms)
         is_stale = age_s is None or age_s > STATUS_AGE_S_MAX
         return [HealthCheck(name="store", why="the store is unavailable" if is_stale else "")]
-
-    async def _metrics(self, _request: HttpRequest) -> HttpResponse:
-        return metrics_response(self.registry)
-
-
-async def _version(_request: HttpRequest) -> HttpResponse:
-    return HttpResponse(body=msgspec.json.encode(endpoints.Version()))
-
-
-async def _openapi(_request: HttpRequest) -> HttpResponse:
-    return HttpResponse(body=msgspec.json.encode(endpoints.openapi()))
 
 
 def _query_parameter(request: HttpRequest, name: str) -> str:
