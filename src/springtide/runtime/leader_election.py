@@ -19,10 +19,10 @@ from springtide.edge.cluster import (
     ClusterError,
     Deleted,
     InformerEvent,
-    Interrupted,
     NotFoundError,
     Updated,
     WatchScope,
+    WatchStatus,
 )
 from springtide.edge.json_log import Log
 from springtide.engine.election import (
@@ -165,6 +165,7 @@ class _Candidate:
         self.lease = lease
         self._on_change = on_change
         self._log = log
+        self._watch_status = WatchStatus("leases", log=log)
         self._inbox: asyncio.Queue[ElectionEvent] = asyncio.Queue()
         self._wake_s: float | None = None
 
@@ -200,13 +201,12 @@ class _Candidate:
         return self.lease.clock.monotonic_s()
 
     async def _on_event(self, event: InformerEvent[Lease]) -> None:
+        self._watch_status.update(event)
         match event:
             case Added(record=lease) | Updated(record=lease):
                 self._observe(lease)
             case Deleted():
                 self._observe(None)
-            case Interrupted(fault=error):
-                self._log("interrupted", is_fault=True, kind="leases", message=str(error))
             case _:
                 pass
 

@@ -111,7 +111,7 @@ class ExtenderInformers:
         kinds = ["nodes", "pods", "quotas"]
         if driver.scheduler.settings.evicts:
             kinds.append("budgets")
-        self.statuses = {name: WatchStatus(name, is_optional=True) for name in kinds}
+        self.statuses = {name: WatchStatus(name, is_optional=True, log=log) for name in kinds}
         self.last_event_s: dict[str, float] = {}
         self.pods: dict[str, Pod] = {}
         self.node_listeners: list[NodeListener] = [NodeWarnings(driver.scheduler, log)]
@@ -202,21 +202,6 @@ class ExtenderInformers:
         await self._cluster.follow(kind, deliver)
 
     def _update_status(self, status: WatchStatus, event: InformerEvent[T]) -> None:
-        match event:
-            case Interrupted(fault=error, failures=failures) if status.error is None:
-                self._log(
-                    "interrupted",
-                    is_fault=True,
-                    kind=status.name,
-                    failures=failures,
-                    message=str(error),
-                )
-            case Skipped(key=key, why=message):
-                self._log("skipped", is_fault=True, kind=status.name, object=key, message=message)
-            case Resumed():
-                self._log("resumed", kind=status.name)
-            case _:
-                pass
         status.update(event)
         if not isinstance(event, Interrupted):
             self.last_event_s[status.name] = self._clock.monotonic_s()

@@ -18,10 +18,10 @@ from springtide.edge.cluster import (
     Cluster,
     Deleted,
     InformerEvent,
-    Interrupted,
     TypedResource,
     Updated,
     WatchScope,
+    WatchStatus,
 )
 from springtide.edge.json_log import Log
 from springtide.engine.extender import PatchPod
@@ -62,7 +62,7 @@ class RoleLabeler:
         self._writer = writer
         self._pod_name = pod_name
         self._scope = scope
-        self._log = log
+        self._status = WatchStatus("replicas", log=log)
         self._replicas: dict[str, _Metadata] = {}
         self._requested: dict[str, str] = {}
 
@@ -75,6 +75,7 @@ class RoleLabeler:
         raise AssertionError("watches run until cancelled")
 
     async def _on_event(self, event: InformerEvent[_Replica]) -> None:
+        self._status.update(event)
         match event:
             case Added(key=key, record=replica) | Updated(key=key, record=replica):
                 self._replicas[key] = replica.metadata
@@ -82,8 +83,6 @@ class RoleLabeler:
             case Deleted(key=key):
                 self._replicas.pop(key, None)
                 self._requested.pop(key, None)
-            case Interrupted(fault=error):
-                self._log("interrupted", is_fault=True, kind="replicas", message=str(error))
             case _:
                 pass
         self._label()

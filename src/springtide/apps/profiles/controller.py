@@ -16,11 +16,9 @@ from springtide.edge.cluster import (
     Cluster,
     Deleted,
     InformerEvent,
-    Interrupted,
-    Skipped,
-    Synced,
     TypedResource,
     Updated,
+    WatchStatus,
 )
 from springtide.edge.json_log import Log, log_exception
 from springtide.engine.devices.family import DeviceFamily
@@ -56,9 +54,8 @@ class ProfileController:
         self._cluster = cluster
         self._wall_clock = wall_clock
         self._log = log
-        self._is_synced = False
+        self._status = WatchStatus("profiles", log=log)
         self._is_active = False
-        self._is_interrupted = False
 
     async def run(self) -> Never:
         """Watch and reconcile profiles until cancelled."""
@@ -79,19 +76,12 @@ class ProfileController:
         self.verifier.cache.delete_node(name)
 
     async def _on_change(self, change: InformerEvent[StoredProfile]) -> None:
+        self._status.update(change)
         match change:
             case Added(record=profile) | Updated(record=profile):
                 self.verifier.cache.update_profile(profile)
             case Deleted(key=name):
                 self.verifier.cache.delete_profile(name)
-            case Skipped(key=key, why=why):
-                self._log("skipped", is_fault=True, kind="profiles", object=key, message=why)
-            case Interrupted(fault=error):
-                if not self._is_interrupted:
-                    self._log("interrupted", is_fault=True, kind="profiles", message=str(error))
-                self._is_interrupted = True
-            case Synced():
-                self._is_synced, self._is_interrupted = True, False
             case _:
                 pass
 
@@ -105,7 +95,7 @@ class ProfileController:
 
     async def reconcile(self) -> None:
         """Reconcile once and wait for the resulting writes."""
-        is_active = self._is_synced and self.may_act()
+        is_active = self._status.is_synced and self.may_act()
         if is_active != self._is_active:
             self._is_active = is_active
             self.verifier.set_leading(is_leading=is_active)

@@ -16,10 +16,6 @@ from springtide.edge.cluster import (
     Added,
     Deleted,
     InformerEvent,
-    Interrupted,
-    Resumed,
-    Skipped,
-    Synced,
     TypedResource,
     Updated,
     WatchStatus,
@@ -61,7 +57,7 @@ class LiveNodeCache:
         self._now_s = wall_clock.unix_s
         self._log = log
         self._lock = threading.Lock()
-        self._statuses = {kind: WatchStatus(kind) for kind in (NODES.plural, PODS.plural)}
+        self._statuses = {kind: WatchStatus(kind, log=log) for kind in (NODES.plural, PODS.plural)}
         self.synced = asyncio.Event()
 
     def checks(self) -> tuple[HealthCheck, ...]:
@@ -143,14 +139,5 @@ class LiveNodeCache:
 
     def _track_status(self, kind: str, change: InformerEvent[T]) -> None:
         self._statuses[kind].update(change)
-        match change:
-            case Synced() if all(status.is_synced for status in self._statuses.values()):
-                self.synced.set()
-            case Interrupted(fault=error):
-                self._log("interrupted", is_fault=True, kind=kind, message=str(error))
-            case Resumed():
-                self._log("resumed", kind=kind)
-            case Skipped(key=key, why=why):
-                self._log("skipped", is_fault=True, kind=kind, object=key, message=why)
-            case _:
-                pass
+        if all(status.is_synced for status in self._statuses.values()):
+            self.synced.set()

@@ -1,20 +1,17 @@
 """Watches the DeviceProfiles of a cluster. An invalid one is ignored until it is fixed."""
 
 from collections.abc import Awaitable, Callable
-from typing import Final, Never, TypeAlias, assert_never
+from typing import Final, Never, TypeAlias
 
 from springtide.edge.cluster import (
     PROFILES,
     Added,
     Deleted,
     InformerEvent,
-    Interrupted,
-    NotServedError,
-    Resumed,
     Skipped,
-    Synced,
     TypedResource,
     Updated,
+    WatchStatus,
 )
 from springtide.edge.json_log import Log
 from springtide.model.device_profile import DeviceProfile, StoredProfile
@@ -33,15 +30,15 @@ _NAME: Final = "deviceprofiles"
 
 
 class ProfileInformer:
-    """The profile cache. `error` is the current watch error, if any."""
+    """The profile cache."""
 
     def __init__(self, on_update: ProfilesCallback, *, log: Log) -> None:
         self._on_update = on_update
         self._log = log
         self._profiles: dict[str, DeviceProfile] = {}
         self._published: tuple[DeviceProfile, ...] | None = None
-        self._is_synced = False
-        self.error = ""
+        # A cluster without the CRD has no profiles.
+        self.status = WatchStatus(_NAME, is_optional=True, log=log)
 
     async def run(self, watch: WatchProfiles) -> Never:
         """Watch until cancelled."""
@@ -49,40 +46,28 @@ class ProfileInformer:
         raise AssertionError("watches run until cancelled")
 
     async def _on_change(self, change: InformerEvent[StoredProfile]) -> None:
+        self.status.update(change)
         match change:
             case Added(record=stored) | Updated(record=stored):
                 self._store(stored)
-            case Deleted(key=key):
+            case Deleted(key=key) | Skipped(key=key):
                 self._profiles.pop(key, None)
-            case Skipped(key=key, why=reason):
-                self._skip(key, reason)
-            case Interrupted(fault=error):
-                if not self.error:
-                    self._log("interrupted", is_fault=True, kind=_NAME, message=str(error))
-                self.error = str(error)
-                # A cluster without the CRD has no profiles.
-                self._is_synced |= isinstance(error, NotServedError)
-            case Synced():
-                self._is_synced, self.error = True, ""
-            case Resumed():
-                self.error = ""
             case _:
-                assert_never(change)
+                pass
         await self._publish()
 
     def _store(self, stored: StoredProfile) -> None:
         if stored.profile is None:
-            self._skip(stored.name, stored.error)
+            self._profiles.pop(stored.name, None)
+            self._log(
+                "skipped", is_fault=True, kind=_NAME, object=stored.name, message=stored.error
+            )
         else:
             self._profiles[stored.name] = stored.profile
-
-    def _skip(self, name: str, reason: str) -> None:
-        self._profiles.pop(name, None)
-        self._log("skipped", is_fault=True, kind=_NAME, object=name, message=reason)
 
     async def _publish(self) -> None:
         """Publish the profiles after the initial sync and after each effective change."""
         profiles = tuple(self._profiles[name] for name in sorted(self._profiles))
-        if self._is_synced and profiles != self._published:
+        if self.status.is_synced and profiles != self._published:
             self._published = profiles
             await self._on_update(profiles)

@@ -120,7 +120,9 @@ class SimulationServer:
         self.ready.set()
 
     def _checks(self) -> tuple[HealthCheck, ...]:
-        reason = self.profile_informer.error or "the device profiles have not been read yet"
+        reason = str(
+            self.profile_informer.status.error or "the device profiles have not been read yet"
+        )
         return (
             HealthCheck(name="profiles", why="" if self._has_profiles else reason),
             *(() if self._live_nodes is None else self._live_nodes.checks()),

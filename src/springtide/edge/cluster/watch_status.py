@@ -9,6 +9,7 @@ from springtide.edge.cluster.errors import (
     NotServedError,
     UnauthorizedError,
 )
+from springtide.edge.json_log import Log
 
 T = TypeVar("T")
 
@@ -17,16 +18,23 @@ class WatchStatus:
     """`is_synced` stays set after the first complete list, and `error` until the watch recovers.
 
     An optional kind that the cluster does not serve counts as synced and empty, and so does one
-    that `may_be_forbidden` and is.
+    that `may_be_forbidden` and is. The `log` gets skipped objects, recoveries, and each failure that
+    is of another kind than the one before.
     """
 
     def __init__(
-        self, name: str, *, is_optional: bool = False, may_be_forbidden: bool = False
+        self,
+        name: str,
+        *,
+        is_optional: bool = False,
+        may_be_forbidden: bool = False,
+        log: Log | None = None,
     ) -> None:
         self.name = name
         self.is_synced = False
         self.error: ClusterError | None = None
         self.skipped = 0
+        self._log = log
         self._is_optional = is_optional
         self._may_be_forbidden = may_be_forbidden
 
@@ -45,6 +53,8 @@ class WatchStatus:
 
     def update(self, event: InformerEvent[T]) -> None:
         """Record an event of the watch."""
+        if self._log:
+            self._report(event, self._log)
         match event:
             case Interrupted(fault=error):
                 self.error = error
@@ -55,6 +65,18 @@ class WatchStatus:
                 self.error = None
             case Skipped():
                 self.skipped += 1
+            case _:
+                pass
+
+    def _report(self, event: InformerEvent[T], log: Log) -> None:
+        kind = self.name
+        match event:
+            case Interrupted(fault=error, failures=count) if type(error) is not type(self.error):
+                log("interrupted", is_fault=True, kind=kind, failures=count, message=str(error))
+            case Skipped(key=key, why=message):
+                log("skipped", is_fault=True, kind=kind, object=key, message=message)
+            case Resumed():
+                log("resumed", kind=kind)
             case _:
                 pass
 

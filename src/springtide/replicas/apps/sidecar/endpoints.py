@@ -26,7 +26,6 @@ ABOUT: Final = ApiInfo(
 )
 
 
-_PLAIN_TEXT: Final = Content(media_type=TEXT)
 _UNAUTHORIZED: Final = {401: Content(media_type=TEXT, description="The token is missing or wrong.")}
 _OVERRIDE_RESPONSES: Final = {
     200: Content(body_type=Said),
