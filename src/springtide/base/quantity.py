@@ -78,6 +78,11 @@ class Quantity(Struct, frozen=True, kw_only=True, gc=False):
         """Return milli-units, rounded away from zero and clamped to int64."""
         return _clamp_int64(_divided_away_from_zero(self.nano, NANO // MILLI))
 
+    def whole(self) -> int | None:
+        """Return the value if it is an integer of 64 bits, in whichever notation."""
+        units, rest = divmod(self.nano, NANO)
+        return None if rest or abs(units) > INT64_MAX else units
+
     def as_int64(self) -> int | None:
         """Return the result of Kubernetes' AsInt64, which is None even for `1000m`."""
         if self.scale is None or self.scale < 0:

@@ -3,10 +3,7 @@
 import sys
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
-from operator import attrgetter
 from typing import TYPE_CHECKING
-
-from msgspec.structs import replace
 
 from springtide.base.verbosity import LogLevel
 from springtide.cli.flags import Flags
@@ -15,7 +12,7 @@ from springtide.cli.output.progress import READING, reading_message
 from springtide.edge.files import read_lazily
 from springtide.edge.machine import MachineClock
 from springtide.state.reporting.reporter import Reporter
-from springtide.wire.documents import DecodedInput, InputDecoder, admit
+from springtide.wire.documents import DecodedInput, InputDecoder, admit, in_listed_order
 from springtide.wire.source import InputSource
 
 if TYPE_CHECKING:
@@ -95,14 +92,6 @@ def read_input(
         seconds=round(clock.monotonic_s() - started_s, 3),
     )
     return decoded if keeps_order else in_listed_order(decoded)
-
-
-def in_listed_order(decoded: DecodedInput) -> DecodedInput:
-    return replace(
-        decoded,
-        nodes=tuple(sorted(decoded.nodes, key=attrgetter("name"))),
-        pods=tuple(sorted(decoded.pods, key=attrgetter("namespace", "name"))),
-    )
 
 
 def admit_to(

@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Final
 
-from springtide.base.quantity import Quantity
-from springtide.base.resource_names import CPU
+from springtide.base.quantity import NANO, Quantity, QuantityFormat
+from springtide.base.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY
 
 Resources = tuple[tuple[str, Quantity], ...]
 """Sorted by name, so that equal resource lists are equal tuples."""
@@ -26,6 +26,19 @@ LISTS_CACHE_ENTRIES: Final = 4096
 def amount(name: str, quantity: Quantity) -> int:
     """Return the quantity in the scheduler's unit for this resource."""
     return quantity.milli() if name == CPU else quantity.value()
+
+
+def format_amount(name: str, amount: int) -> str:
+    """Return an amount in the scheduler's unit as a manifest would state it: 500m, 16Gi or 24000."""
+    if name == CPU:
+        return str(Quantity(nano=amount * NANO // 1000))
+    if is_bytes(name):
+        return str(Quantity(nano=amount * NANO, format=QuantityFormat.BINARY_SI))
+    return str(amount)
+
+
+def is_bytes(name: str) -> bool:
+    return name in {MEMORY, EPHEMERAL_STORAGE} or name.startswith("hugepages-")
 
 
 def amounts(resources: Resources) -> dict[str, int]:

@@ -8,6 +8,7 @@ syntax error or an invalid Springtide document raises an error with file, line a
 import re
 from collections import deque
 from collections.abc import Mapping, Sequence
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
@@ -479,3 +480,12 @@ def _notes(ignored: Mapping[str, int]) -> tuple[str, ...]:
         return ()
     subject = "1 CronJob is" if count == 1 else f"{count} CronJobs are"
     return (f"{subject} ignored; to plan for a run, pass its Job.",)
+
+
+def in_listed_order(decoded: DecodedInput) -> DecodedInput:
+    """Order nodes and pods as the API server lists them, so that ties are always broken alike."""
+    return replace(
+        decoded,
+        nodes=tuple(sorted(decoded.nodes, key=attrgetter("name"))),
+        pods=tuple(sorted(decoded.pods, key=attrgetter("namespace", "name"))),
+    )

@@ -2,19 +2,18 @@
 
 from typing import Final
 
-from springtide.base.quantity import NANO, Quantity, QuantityFormat
 from springtide.base.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY, short_name
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.pod import Pod, PodSpec
+from springtide.model.resources import format_amount
 
-_MILLI: Final = NANO // 1000
 _LAST: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 
 
 def requests_of(spec: PodSpec) -> dict[str, str]:
     """Return a pod's effective requests as quantities, devices first."""
     requested = {name: amount for name, amount in pod_requests(spec).items() if amount}
-    return {name: _quantity(name, requested[name]) for name in sorted(requested, key=_sort_key)}
+    return {name: format_amount(name, requested[name]) for name in sorted(requested, key=_sort_key)}
 
 
 def format_requests(requests: dict[str, str]) -> str:
@@ -41,12 +40,3 @@ def workload(pod: Pod) -> str:
 
 def _sort_key(name: str) -> tuple[int, str]:
     return (_LAST.index(name) + 1 if name in _LAST else 0, name)
-
-
-def _quantity(name: str, amount: int) -> str:
-    if name == CPU:
-        return str(Quantity(nano=amount * _MILLI))
-    is_bytes = name in _LAST or name.startswith("hugepages-")
-    if not is_bytes:
-        return str(amount)
-    return str(Quantity(nano=amount * NANO, format=QuantityFormat.BINARY_SI))

@@ -4,7 +4,6 @@ import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import suppress
-from operator import attrgetter
 from typing import Final, Never, TypeVar
 
 import msgspec
@@ -21,7 +20,7 @@ from springtide.apps.ui.reports import (
     encode_sections,
 )
 from springtide.edge.json_log import Log, log_exception
-from springtide.wire.documents import DecodedInput
+from springtide.wire.documents import DecodedInput, in_listed_order
 
 HEARTBEAT_S: Final = 5.0
 """The page treats a longer silence as a lost connection."""
@@ -92,7 +91,7 @@ class ReportFeed:
     async def what_if(self, compute: Callable[[DecodedInput], T]) -> T:
         """Run a function of the latest input in a thread, one at a time."""
         async with self._what_if_lock:
-            return await asyncio.to_thread(lambda: compute(_sorted(self._decoded)))
+            return await asyncio.to_thread(lambda: compute(in_listed_order(self._decoded)))
 
     async def simulate(self, log: Log) -> Never:
         """Keep the simulations current that a browser needs."""
@@ -104,7 +103,7 @@ class ReportFeed:
                 continue
             # One round uses one input, so that its reports agree however fast the cluster changes.
             started_s, version = now_s(), self._version
-            decoded = await asyncio.to_thread(_sorted, self._decoded)
+            decoded = await asyncio.to_thread(in_listed_order, self._decoded)
             while outdated := self._outdated(version):
                 await self._run(outdated[0], decoded, version, log)
             self._subscribed.clear()
@@ -158,12 +157,3 @@ class ReportFeed:
     def _notify(self) -> None:
         self._changed.set()
         self._changed = asyncio.Event()
-
-
-def _sorted(decoded: DecodedInput) -> DecodedInput:
-    """Order nodes and pods as the commands do, so that ties are broken alike."""
-    return replace(
-        decoded,
-        nodes=tuple(sorted(decoded.nodes, key=attrgetter("name"))),
-        pods=tuple(sorted(decoded.pods, key=attrgetter("namespace", "name"))),
-    )

@@ -14,13 +14,9 @@ from springtide.replicas.apps.adapter.settings import adapter_settings
 from springtide.replicas.apps.adapter.upstream import UpstreamClient, UpstreamConfig
 from springtide.replicas.prometheus import PrometheusClient, PrometheusConfig
 from springtide.replicas.prometheus.client import prometheus_config
-from springtide.replicas.wire.config.adapter import (
-    AdapterDocument,
-    UpstreamEntry,
-    read_adapter,
-    seconds,
-)
+from springtide.replicas.wire.config.adapter import AdapterDocument, UpstreamEntry, read_adapter
 from springtide.runtime.service import open_listeners, shutdown_event
+from springtide.wire.config.sections import seconds
 from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.origin import Origin
 

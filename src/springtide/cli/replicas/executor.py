@@ -39,7 +39,6 @@ from springtide.replicas.model.workload import WorkloadIdentity
 from springtide.replicas.prometheus import PrometheusClient
 from springtide.replicas.prometheus.client import prometheus_config
 from springtide.replicas.store.etcd.store import etcd_store
-from springtide.replicas.wire.config.adapter import seconds
 from springtide.replicas.wire.config.executor import (
     ExecutorDocument,
     KubeScaleEntry,
@@ -48,6 +47,7 @@ from springtide.replicas.wire.config.executor import (
     read_executor,
 )
 from springtide.runtime.service import open_listeners, shutdown_event
+from springtide.wire.config.sections import seconds
 from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.origin import Origin
 

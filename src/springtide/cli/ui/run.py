@@ -11,7 +11,7 @@ from springtide.apps.ui.page import render_page
 from springtide.apps.ui.reports import PageStatus, ReportBuilder, Sections, encode_sections
 from springtide.apps.ui.server import LOOPBACK, serve
 from springtide.cli.flags import Flags, PolicyFlags
-from springtide.cli.input import InputFlags, file_loader, in_listed_order, read_files, read_input
+from springtide.cli.input import InputFlags, file_loader, read_files, read_input
 from springtide.cli.options import ClusterOptions
 from springtide.cli.output.progress import open_reporter
 from springtide.cli.output.stderr import write_error
@@ -22,7 +22,7 @@ from springtide.edge.json_log import Log
 from springtide.edge.machine import MachineWallClock
 from springtide.edge.serving import Listener, open_listener
 from springtide.runtime.service import shutdown_event
-from springtide.wire.documents import DecodedInput, InputDecoder
+from springtide.wire.documents import DecodedInput, InputDecoder, in_listed_order
 
 
 class UiFlags(Flags, frozen=True):

@@ -44,7 +44,7 @@ from springtide.wire.k8s.api_resources import ApiResource
 from springtide.wire.k8s.config_maps import config_map_object, data_patch, decode_config_map
 from springtide.wire.k8s.events import event_object, event_patch
 from springtide.wire.k8s.leases import decode_lease, lease_object
-from springtide.wire.k8s.nodes import node_object
+from springtide.wire.k8s.nodes import encode_taint, node_object
 from springtide.wire.k8s.scales import decode_scale
 
 T = TypeVar("T")
@@ -83,11 +83,6 @@ class NodeTaints(msgspec.Struct, frozen=True):
             if (entry.get("key"), entry.get("effect")) != (taint.key, taint.effect)
             or (is_exact and entry.get("value", "") != taint.value)
         ]
-
-
-def encode_taint(taint: Taint) -> dict[str, Any]:
-    value = {"value": taint.value} if taint.value else {}
-    return {"key": taint.key, **value, "effect": taint.effect}
 
 
 TAINTS_DECODER: Final = msgspec.json.Decoder(NodeTaints)

@@ -10,12 +10,12 @@ from springtide.base.resource_names import PODS
 from springtide.engine.placement import kubelet
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.scaleup.causes import constraint_cause, format_terms
-from springtide.engine.scaleup.shortage import format_amount
 from springtide.engine.scheduler.framework.inter_pod_affinity import EXISTING_ANTI_AFFINITY_MISMATCH
 from springtide.engine.scheduler.framework.node_ports import conflicts
 from springtide.engine.scheduler.framework.pod_topology_spread import NO_LABEL
 from springtide.model.ledger import Ledger
 from springtide.model.rejection import Rejection
+from springtide.model.resources import format_amount
 
 
 class _RejectedRows(msgspec.Struct, frozen=True):

@@ -25,13 +25,12 @@ from springtide.engine.devices.reducible_requests import (
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange
 from springtide.engine.explain.trial import PodTrial
 from springtide.engine.placement.admission import admit_pod
-from springtide.engine.scaleup.shortage import format_amount, is_bytes
 from springtide.model.columns import sorted_unique
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.ledger import Ledger
 from springtide.model.pod import Container, Pod
 from springtide.model.rejection import Rejection
-from springtide.model.resources import Resources, amount, lookup
+from springtide.model.resources import Resources, amount, format_amount, is_bytes, lookup
 
 Fits = Callable[[int], bool]
 

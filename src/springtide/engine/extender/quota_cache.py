@@ -5,13 +5,9 @@ If several quotas limit the same resource in a namespace, the last one updated w
 
 from collections.abc import Mapping
 from types import MappingProxyType
-from typing import Final
 
-from springtide.base.quantity import NANO, Quantity
 from springtide.engine.devices.family import DeviceFamily
 from springtide.model.quotas import NamespaceLimits, NamespaceQuota
-
-_INT64_MAX: Final = 2**63 - 1
 
 
 class QuotaCache:
@@ -47,14 +43,8 @@ class QuotaCache:
         limits: dict[str, dict[str, int]] = {}
         for quota in self._quotas.values():
             for resource, quantity in quota.limits:
-                amount = _whole(quantity)
+                amount = quantity.whole()  # As in HAMi, a fractional limit is ignored.
                 if amount is not None and resource in self._factors:
                     by_resource = limits.setdefault(quota.namespace, {})
                     by_resource[resource] = amount * self._factors[resource]
         return MappingProxyType(limits)
-
-
-def _whole(quantity: Quantity) -> int | None:
-    """Return an int64 limit, or None. As in HAMi, fractional limits are ignored."""
-    units, rest = divmod(quantity.nano, NANO)
-    return None if rest or not -_INT64_MAX <= units <= _INT64_MAX else units

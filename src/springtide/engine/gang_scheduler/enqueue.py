@@ -5,10 +5,10 @@ without pods it could not preempt, reclaim, hold nodes or cause a scale-up.
 """
 
 from springtide.engine.gang_scheduler.queue_tree import QueueTree
-from springtide.engine.gang_scheduler.queues import format_amount, min_resources
+from springtide.engine.gang_scheduler.queues import min_resources
 from springtide.model.gang import PodGroup
 from springtide.model.gang_job import DEFAULT_QUEUE
-from springtide.model.resources import Amounts
+from springtide.model.resources import Amounts, format_amount
 
 
 def enqueue_problem(group: PodGroup, tree: QueueTree, allocatable: Amounts) -> str:

@@ -22,7 +22,6 @@ from springtide.engine.gang_scheduler.columns import NO_FIT
 from springtide.engine.gang_scheduler.policy import InvalidJobError
 from springtide.engine.gang_scheduler.queues import (
     QueueShares,
-    format_amount,
     free_by_row,
     min_resources,
     requested,
@@ -32,7 +31,7 @@ from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.gang_job import Assignment, Job, Task, Waiting, WaitReason
 from springtide.model.ledger import Holding
-from springtide.model.resources import Amounts
+from springtide.model.resources import Amounts, format_amount
 
 Started = tuple[tuple[Assignment, ...], Waiting | None]
 

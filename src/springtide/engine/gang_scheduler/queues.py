@@ -21,7 +21,7 @@ from springtide.model.columns import Int64
 from springtide.model.gang import PodGroup
 from springtide.model.gang_job import Job, Task
 from springtide.model.queue import ROOT_QUEUE, Queue
-from springtide.model.resources import Amounts
+from springtide.model.resources import Amounts, format_amount
 
 ROUNDING: Final = 1e-6
 _QUOTA_PREFIXES: Final = ("count/", "requests.", "limits.")
@@ -85,11 +85,6 @@ def unused_minimum(job: Job) -> int:
         return 0
     resource = share_resource(job)
     return max(min_resources(job.group).get(resource, 0) - requested(job.running, resource), 0)
-
-
-def format_amount(resource: str, amount: int) -> str:
-    """Return an amount as a quantity."""
-    return f"{amount}m" if resource == CPU else str(amount)
 
 
 class QueueShares:

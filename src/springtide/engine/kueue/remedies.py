@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from springtide.base.formatting import join_truncated, pluralize
 from springtide.engine.kueue.flavors import Demand, FlavorAssigner, Mode
 from springtide.engine.kueue.scheduler import QueueState
-from springtide.engine.scaleup.shortage import format_amount
 from springtide.model.admission import QuotaShortfall
 from springtide.model.kueue import FlavorResource, PodSet
+from springtide.model.resources import format_amount
 
 
 class Obstacle(NamedTuple):

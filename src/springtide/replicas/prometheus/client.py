@@ -29,8 +29,9 @@ from springtide.replicas.prometheus.errors import (
     TooManyQueriesError,
 )
 from springtide.replicas.prometheus.vector import InstantVector, read_vector
-from springtide.replicas.wire.config.adapter import PrometheusEntry, seconds
+from springtide.replicas.wire.config.adapter import PrometheusEntry
 from springtide.replicas.wire.prometheus import read_query_result
+from springtide.wire.config.sections import seconds
 from springtide.wire.origin import Origin
 from springtide.wire.validation import FieldPath
 

@@ -5,9 +5,8 @@ initial list.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Final
 
-from springtide.base.quantity import NANO, Quantity
+from springtide.base.quantity import Quantity
 from springtide.engine.devices.family import DeviceFamily, recorded_on
 from springtide.engine.devices.requests import INT32_MAX
 from springtide.engine.placement.admission import quota_denial
@@ -17,8 +16,6 @@ from springtide.model.problem import InputProblem
 from springtide.model.quotas import LIMITS_PREFIX, NamespaceQuota, QuotaTracker
 from springtide.model.resources import AmountList
 from springtide.state.reporting.text import with_detail
-
-_INT64_MAX: Final = 2**63 - 1
 
 
 def quotas_of(
@@ -52,7 +49,7 @@ class _LimitCollector:
 
     def set_limit(self, quota: NamespaceQuota, resource: str, *, quantity: Quantity) -> None:
         """Set a limit, overriding any earlier one."""
-        amount = _as_integer(quantity)
+        amount = quantity.whole()
         if amount is None:
             self._problems.append(_not_integer(quota, resource, quantity))
             return
@@ -95,11 +92,6 @@ def denied_by_device_quota(
         pod.uid: (pod, f"would be denied at admission: {with_detail(rejection)}")
         for pod, rejection in rejected
     }
-
-
-def _as_integer(quantity: Quantity) -> int | None:
-    units, rest = divmod(quantity.nano, NANO)
-    return None if rest or not -_INT64_MAX <= units <= _INT64_MAX else units
 
 
 def _problem(quota: NamespaceQuota, resource: str, message: str) -> InputProblem:

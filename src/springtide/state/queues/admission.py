@@ -12,13 +12,14 @@ from springtide.base.selectors import NodeSelectorTerm
 from springtide.model.admission import Admission, AdmissionState, PodSetUpdate
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
+from springtide.model.resources import format_amount
 from springtide.state.assemble import queue_order
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gangs.definition import collect_gangs
 from springtide.state.pod_owners import PodOwners
 from springtide.state.pods import partition_pods
 from springtide.state.queues.kueue import kueue_decisions
-from springtide.state.reporting.text import format_quantity, format_resource, join_words
+from springtide.state.reporting.text import format_resource, join_words
 from springtide.state.snapshot import ClusterSnapshot
 from springtide.wire.documents import DecodedInput
 
@@ -148,7 +149,7 @@ def _describe_shortfalls(admission: Admission) -> str:
     amounts = [format_resource(item.resource, item.missing, "more") for item in shortfalls]
     first = shortfalls[0]
     holders = [
-        f"{job} ({format_quantity(first.resource, size)})"
+        f"{job} ({format_amount(first.resource, size)})"
         for job, size in first.holders[:HOLDERS_MAX]
     ]
     if others := len(first.holders) - len(holders):

@@ -3,10 +3,9 @@
 from collections.abc import Sequence
 
 from springtide.base.formatting import pluralize
-from springtide.base.quantity import NANO, Quantity, QuantityFormat
-from springtide.base.resource_names import CPU
 from springtide.model.prices import HOURS_PER_MONTH
 from springtide.model.rejection import Rejection
+from springtide.model.resources import format_amount
 
 
 def with_detail(rejection: Rejection) -> str:
@@ -47,15 +46,6 @@ def format_sources(sources: Sequence[str]) -> str:
     return f"Prices: {'; '.join(sources)}."
 
 
-def format_quantity(resource: str, amount: int) -> str:
-    """Return an amount in the scheduler's unit as a manifest would state it."""
-    if "/" in resource:
-        return str(amount)
-    if resource == CPU:
-        return str(Quantity(nano=amount * NANO // 1000))
-    return str(Quantity(nano=amount * NANO, format=QuantityFormat.BINARY_SI))
-
-
 def format_resource(resource: str, amount: int, adjective: str = "") -> str:
     """Return `8 nvidia.com/gpu` or `16Gi more memory`."""
-    return " ".join(filter(None, (format_quantity(resource, amount), adjective, resource)))
+    return " ".join(filter(None, (format_amount(resource, amount), adjective, resource)))

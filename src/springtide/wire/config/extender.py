@@ -9,12 +9,10 @@ from typing import Final, Literal
 
 import msgspec
 
-from springtide.base.durations import SECOND_NS, MalformedDurationError, parse_duration_ns
 from springtide.wire import strict
-from springtide.wire.config.sections import Strict
+from springtide.wire.config.sections import Strict, seconds
 from springtide.wire.config.simulation import SimulationEntry
 from springtide.wire.origin import Origin
-from springtide.wire.validation import FieldPath
 
 API_VERSION: Final = "springtide.io/v1alpha1"
 KIND: Final = "ExtenderConfiguration"
@@ -185,21 +183,14 @@ def check_access(document: ExtenderDocument, *, origin: Origin) -> None:
 def parse_timeouts(document: ExtenderDocument, *, origin: Origin) -> ExtenderTimeouts:
     """Parse all durations, or raise InvalidDocumentError."""
 
-    def seconds(path: FieldPath, text: str) -> float:
-        try:
-            duration_s = parse_duration_ns(text) / SECOND_NS
-        except MalformedDurationError as error:
-            reason = f'"{text}" is not a valid duration; use a value such as 30s, 5m or 1h.'
-            raise origin.error(path, reason) from error
-        if duration_s < 0:
-            raise origin.error(path, f'"{text}" is negative; use 0s or more.')
-        return duration_s
+    def parse(field: str, text: str) -> float:
+        return seconds(text, (field,), origin=origin)
 
     return ExtenderTimeouts(
-        node_lock_s=seconds(("nodeLockTimeout",), document.node_lock_timeout),
-        node_lock_retry_s=seconds(("nodeLockRetryTimeout",), document.node_lock_retry_timeout),
-        bind_wait_s=seconds(("bindWaitTimeout",), document.bind_wait_timeout),
-        reservation_s=seconds(("reservationTimeout",), document.reservation_timeout),
-        request_s=seconds(("requestTimeout",), document.request_timeout),
-        shutdown_delay_s=seconds(("shutdownDelay",), document.shutdown_delay),
+        node_lock_s=parse("nodeLockTimeout", document.node_lock_timeout),
+        node_lock_retry_s=parse("nodeLockRetryTimeout", document.node_lock_retry_timeout),
+        bind_wait_s=parse("bindWaitTimeout", document.bind_wait_timeout),
+        reservation_s=parse("reservationTimeout", document.reservation_timeout),
+        request_s=parse("requestTimeout", document.request_timeout),
+        shutdown_delay_s=parse("shutdownDelay", document.shutdown_delay),
     )

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from springtide.base.errors import SpringtideError
 from springtide.base.selectors import Operator, Requirement, Selector
-from springtide.model.device import Device, MigProfile
+from springtide.model.device import Device
 from springtide.model.device_profile import (
     MODES,
     FamilyDevices,
@@ -21,6 +21,7 @@ from springtide.model.device_profile import (
 )
 from springtide.wire.config.device_schema import UNKNOWN
 from springtide.wire.config.profile_schema import API_VERSION, KIND
+from springtide.wire.hami.register import encode_mig_profile
 
 Document = dict[str, Any]
 
@@ -156,7 +157,7 @@ def _fields(family: str, run: Sequence[Device]) -> Iterator[tuple[str, Any]]:
     if first.attributes:
         yield "attributes", dict(first.attributes)
     if first.mig_profiles:
-        yield "migGeometries", [_geometry(profile) for profile in first.mig_profiles]
+        yield "migGeometries", list(map(encode_mig_profile, first.mig_profiles))
     if any(device.links for device in run):
         yield "links", _table(run)
 
@@ -168,13 +169,3 @@ def _collapse(values: Sequence[int]) -> list[int]:
 
 def _table(run: Sequence[Device]) -> list[list[int]]:
     return [[dict(device.links).get(other.id, 0) for other in run] for device in run]
-
-
-def _geometry(profile: MigProfile) -> Document:
-    return {
-        "name": profile.name,
-        "memoryMB": profile.memory_mib,
-        "core": profile.cores,
-        "sliceCount": profile.slices,
-        "placements": [{"start": place.start, "size": place.size} for place in profile.placements],
-    }

@@ -139,14 +139,14 @@ def _encode_device(device: Device) -> dict[str, object]:
         "type": device.type,
         "numa": device.numa,
         "mode": device.mode,
-        "migProfiles": [_encode_profile(profile) for profile in device.mig_profiles],
+        "migProfiles": [encode_mig_profile(profile) for profile in device.mig_profiles],
         "health": device.is_healthy,
         "custominfo": {} if device.network is None else {"NetworkID": device.network},
     }
     return {key: value for key, value in values.items() if value}
 
 
-def _encode_profile(profile: MigProfile) -> dict[str, object]:
+def encode_mig_profile(profile: MigProfile) -> dict[str, object]:
     return {
         "name": profile.name,
         "memoryMB": profile.memory_mib,

@@ -52,7 +52,7 @@ def node_object(node: Node) -> dict[str, Any]:
     spec = {
         "providerID": node.provider_id,
         "unschedulable": node.is_unschedulable,
-        "taints": [_taint(taint) for taint in node.taints],
+        "taints": [encode_taint(taint) for taint in node.taints],
     }
     status = {
         "capacity": _amounts(node.capacity),
@@ -68,7 +68,7 @@ def node_object(node: Node) -> dict[str, Any]:
     }
 
 
-def _taint(taint: Taint) -> dict[str, str]:
+def encode_taint(taint: Taint) -> dict[str, str]:
     value = {"value": taint.value} if taint.value else {}
     return {"key": taint.key, **value, "effect": taint.effect}
 

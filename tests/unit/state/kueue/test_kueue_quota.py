@@ -281,7 +281,7 @@ def test_transformations_turn_memory_per_card_into_a_total(decide, is_in_config_
     queues = queue("q", {}, resourceGroups=resource_groups({"a": 5000}, "example.com/mem"))
     shared = job("j", "q", 3, 2, pod={"requests": {"nvidia.com/gpumem": 1000, "cpu": 1}})
 
-    assert "and the job needs 6k" in decide(config, queues, shared)["j"].reason
+    assert "and the job needs 6000" in decide(config, queues, shared)["j"].reason
 
 
 def test_job_is_unknown_if_other_workloads_show_a_transformation_that_is_not_in_the_input(decide):

@@ -5,12 +5,8 @@ from typing import Final
 import msgspec
 
 from springtide.replicas.engine.metrics import Aggregator, MetricDefinition, MetricRole
-from springtide.replicas.wire.config.adapter import (
-    AdapterDocument,
-    MetricEntry,
-    ObjectEntry,
-    seconds,
-)
+from springtide.replicas.wire.config.adapter import AdapterDocument, MetricEntry, ObjectEntry
+from springtide.wire.config.sections import seconds
 from springtide.wire.origin import Origin
 from springtide.wire.validation import FieldPath
 

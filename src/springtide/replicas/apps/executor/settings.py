@@ -5,12 +5,12 @@ from springtide.replicas.apps.executor.prometheus_source import SeriesSelection
 from springtide.replicas.apps.executor.server import ExecutorSettings
 from springtide.replicas.engine.executor import ExecutionRules
 from springtide.replicas.model.policy import LabelMatcher
-from springtide.replicas.wire.config.adapter import seconds
 from springtide.replicas.wire.config.executor import (
     BY_INDEX,
     ExecutorDocument,
     PrometheusSourceEntry,
 )
+from springtide.wire.config.sections import seconds
 from springtide.wire.origin import Origin
 
 OBSERVE_INTERVAL_S_MAX = 1.0

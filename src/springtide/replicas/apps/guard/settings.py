@@ -4,9 +4,9 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.replicas.apps.adapter.settings import ServedMetric, served_metric
-from springtide.replicas.wire.config.adapter import seconds
 from springtide.replicas.wire.config.guard import GuardDocument
 from springtide.replicas.wire.scale_review import ScaledWorkloadRef
+from springtide.wire.config.sections import seconds
 from springtide.wire.origin import Origin
 
 

@@ -9,9 +9,8 @@ from collections.abc import Mapping
 from typing import Final, Literal
 from urllib.parse import urlsplit
 
-from springtide.base.durations import SECOND_NS, MalformedDurationError, parse_duration_ns
 from springtide.wire import strict
-from springtide.wire.config.sections import ClientTlsEntry, Strict, TlsFilesEntry
+from springtide.wire.config.sections import ClientTlsEntry, Strict, TlsFilesEntry, seconds
 from springtide.wire.origin import Origin
 from springtide.wire.validation import FieldPath, MapKey
 
@@ -141,18 +140,6 @@ def read_adapter(value: object, *, origin: Origin) -> AdapterDocument:
         check_server(document.upstream, ("upstream",), origin)
     _check_metrics(document.metrics, origin)
     return document
-
-
-def seconds(text: str, path: FieldPath, *, origin: Origin) -> float:
-    """Parse a non-negative duration, or raise `InvalidDocumentError`."""
-    try:
-        duration_s = parse_duration_ns(text) / SECOND_NS
-    except MalformedDurationError as error:
-        reason = f'"{text}" is not a duration; use a value like 30s, 5m or 1h.'
-        raise origin.error(path, reason) from error
-    if duration_s < 0:
-        raise origin.error(path, f'"{text}" is negative; use 0s or more.')
-    return duration_s
 
 
 def check_tls(tls: TlsFilesEntry, origin: Origin) -> None:

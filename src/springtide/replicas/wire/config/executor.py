@@ -15,11 +15,10 @@ from springtide.replicas.wire.config.adapter import (
     check_headers,
     check_positive,
     check_server,
-    seconds,
 )
 from springtide.replicas.wire.config.member import EtcdEntry, check_etcd
 from springtide.wire import strict
-from springtide.wire.config.sections import ClientTlsEntry, Strict
+from springtide.wire.config.sections import ClientTlsEntry, Strict, seconds
 from springtide.wire.origin import Origin
 from springtide.wire.validation import FieldPath
 

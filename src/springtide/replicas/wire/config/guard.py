@@ -18,10 +18,9 @@ from springtide.replicas.wire.config.adapter import (
     check_positive,
     check_prometheus,
     check_tls,
-    seconds,
 )
 from springtide.wire import strict
-from springtide.wire.config.sections import Strict, TlsFilesEntry
+from springtide.wire.config.sections import Strict, TlsFilesEntry, seconds
 from springtide.wire.origin import Origin
 
 KIND: Final = "ReplicasGuardConfiguration"
