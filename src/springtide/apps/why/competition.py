@@ -11,6 +11,7 @@ from springtide.engine.gang_planning.target import ExistingNodes, trial
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
+from springtide.state.assemble import queue_order
 from springtide.state.cluster_state import ClusterState
 from springtide.wire.documents import DecodedInput
 
@@ -34,12 +35,15 @@ def find_competition(
         for pod, entry in new_pods
         if (entry.fits or pod.spec.neighbours.affinity) and not (entry.gang and entry.gang.short_by)
     ]
+    pods = queue_order(pods, pods)
     individual = {pod.key: entry for pod, entry in new_pods}
     uids = {pod.uid for pod in pods}
     gangs = [gang for gang in state.snapshot.gangs if any(pod.uid in uids for pod in gang.pods)]
     overlay = Overlay(state.tables.ledger)
     if not gangs:
-        return _replay(decoded, state, overlay, pods, individual) if pods[1:] else Competition()
+        return (
+            _replay(decoded, state, overlay, pods, individual) if len(pods) > 1 else Competition()
+        )
     members = {pod.uid for gang in gangs for pod in gang.pods}
     queue = [pod for pod in state.snapshot.pending if pod.uid in uids or pod.uid in members]
     existing = ExistingNodes(state.tables, overlay, state.classifier)
