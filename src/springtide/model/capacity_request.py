@@ -22,10 +22,6 @@ CONSUME_ANNOTATIONS: Final = (
     f"{GROUP}/consume-provisioning-request",
     "cluster-autoscaler.kubernetes.io/consume-provisioning-request",
 )
-CLASS_ANNOTATIONS: Final = (
-    f"{GROUP}/provisioning-class-name",
-    "cluster-autoscaler.kubernetes.io/provisioning-class-name",
-)
 
 
 class RequestState(StrEnum):
@@ -178,11 +174,6 @@ class CapacityBuffer(CapacityObject, frozen=True, kw_only=True, gc=False):
 def consumed_request(pod: Pod) -> str:
     """Return the name of the request, in its namespace, whose capacity a pod is meant for; or ''."""
     return next(filter(None, map(pod.annotations.get, CONSUME_ANNOTATIONS)), "")
-
-
-def consumed_class(pod: Pod) -> str:
-    """Return the provisioning class of the request that a pod consumes, or ''."""
-    return next(filter(None, map(pod.annotations.get, CLASS_ANNOTATIONS)), "")
 
 
 def virtual_owner(pod: Pod) -> str:

@@ -67,10 +67,6 @@ class DeviceMemory:
         self._read_new_rows()
         return self._kinds.values[self._codes[row]]
 
-    def is_downgrade(self, pod: Pod, row: int) -> bool:
-        """Return whether moving a bound pod to this row may leave it less device memory."""
-        return bool(self.smaller_rows(self.needed_by(pod))[row])
-
     def safe_rows(self, replicas: Sequence[Pod], rows: Bool) -> Bool:
         """Return those of the rows that downgrade none of these pods, which share one spec."""
         if _takes_whole_devices(replicas[0].spec):

@@ -121,9 +121,3 @@ class DeviceEvaluator:
             for allocation in fit.allocations
             for name, text in self.families[allocation.family].encode(allocation).items()
         }
-
-    def annotation_keys(self) -> frozenset[str]:
-        """Return the annotation keys that record allocations."""
-        return frozenset().union(
-            *(family.written_annotations() for family in self.families.values())
-        )
