@@ -182,6 +182,8 @@ class LiveCluster(RuleBasedStateMachine):
 
     def rebuilt_with_reservations(self) -> DeviceScheduler:
         fresh, live = self.rebuilt(), self.cluster.scheduler
+        # Which nodes are slow is learned over time, and is not in the stored objects.
+        fresh.picker.congested = live.picker.congested
         for uid, reserved in live.pods.reservations.items():
             allocation = live.allocations.get(uid)
             if reserved.is_unwritten and allocation is not None:

@@ -1,15 +1,18 @@
 """Seeded faults around the live scheduler: slow and failing requests, watch lag, repeated filters,
-abandoned binds, pods that bypass the scheduler, forced deletions and paused device plugins.
+abandoned binds, pods that bypass the scheduler, forced deletions, reused pod names, and device
+plugins and kubelets that stall or restart.
 
-Safety: no card is ever overcommitted, each scheduled container receives its own devices, and an
-unexpected Allocate call fails at most one pod. Liveness: once the faults stop, every bind has a response, every
-pod that fits is bound, and nothing else is reserved. A rejected pod is retried only if it is woken.
+Safety: no card is given out twice, each scheduled container receives its own devices, and an
+unexpected Allocate call or a restart fails at most one pod. Liveness: each event takes a bounded
+number of steps. Once the faults stop, every bind has a response, every pod that fits is bound, and
+nothing else is reserved. A rejected pod is retried only if it is woken.
 """
 
 import random
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable
 from functools import partial
+from typing import Any
 
 import pytest
 from msgspec.structs import replace
@@ -24,11 +27,12 @@ from springtide.engine.extender import (
     CreateBinding,
     DeviceSchedulerSettings,
     PatchPod,
+    binding,
 )
 from springtide.model.event import RecordEvent
-from springtide.model.pod import Pod
+from springtide.model.pod import Pod, StatusReason
 from springtide.wire.hami import containers
-from tests.support.builders.records import card, pod
+from tests.support.builders.records import card, pod, resources
 from tests.support.fakes.kubernetes.device_plugin import (
     NVIDIA,
     PENDING,
@@ -48,8 +52,12 @@ from tests.support.harness.device_scheduler import (
 NODES = ("n1", "n2")
 MEMORY = 1000
 ALLOCATED = "hami.io/vgpu-devices-allocated"
-PAUSE_MAX_S = 8
-"""With the longest step of the clock, a pause is shorter than the wait for the kubelet."""
+NAMES = tuple(f"p{index}" for index in range(7))
+OUTAGES_S = (1, 3, 8, 26, 60)
+NODE_STATUS_S = 10
+"""How often a kubelet reports its devices."""
+STEPS_MAX = 5 * len(NAMES)
+REJECTED = StatusReason(reason="UnexpectedAdmissionError")
 MODES = {
     "write-at-filter": DeviceSchedulerSettings(),
     "write-at-bind": DeviceSchedulerSettings(writes_at_bind=True),
@@ -72,8 +80,13 @@ class FaultyCluster(SchedulerCluster):
         self.rejected: dict[str, str | None] = {}
         self.add(*(gpu_node(name, card(name, memory=MEMORY)) for name in NODES))
         self.paused_until_s: dict[str, float] = {}
+        self.plugin_down_until_s = dict.fromkeys(NODES, 0.0)
+        self.reported_s = dict.fromkeys(NODES, self.now_s)
         self.strays: set[str] = set()
-        self.unexpected_calls = self.failed_pods = 0
+        self.received_mib: dict[str, int] = {}
+        self.may_fail: set[str] = set()
+        """The restarts that have failed no pod yet, and the pods whose call another has taken."""
+        self.steps = 0
         for name in NODES:
             daemon = replace(pod(f"daemon-{name}"), node_name=name, phase="Running")
             self.scheduler.update_pod(daemon, now_s=self.now_s)
@@ -101,7 +114,12 @@ class FaultyCluster(SchedulerCluster):
         del self.pods[uid]
         self.deliver("pods", partial(self.scheduler.delete_pod, uid))
 
+    def count_step(self) -> None:
+        self.steps += 1
+        assert self.steps <= STEPS_MAX, "one event keeps the binds busy"
+
     def execute_all(self, commands: Commands) -> None:
+        self.steps = 0
         for command in commands:
             if isinstance(command, AnswerBind):
                 self.binding.remove(command.uid)
@@ -124,28 +142,64 @@ class FaultyCluster(SchedulerCluster):
             self.channels[patch.uid].popleft()()
         return super()._try_patch(patch)
 
-    def advance(self, steps: int, only: str = "") -> None:
+    def advance(self, steps: int, only: str = "") -> bool:
+        """Return whether the channels ran empty within this many steps."""
         for _ in range(steps):
             busy = [
                 channel
                 for name, channel in self.channels.items()
-                if channel
-                and self.paused_until_s.get(name, 0) <= self.now_s
-                and name.startswith(only)
+                if channel and not self.is_paused(name) and name.startswith(only)
             ]
             if not busy:
-                return
+                return True
             self.rng.choice(busy).popleft()()
+        return False
+
+    def is_paused(self, channel: str) -> bool:
+        return self.now_s < self.paused_until_s.get(channel, 0)
+
+    def is_plugin_down(self, node: str) -> bool:
+        return self.now_s < self.plugin_down_until_s[node]
 
     def wait(self, seconds: float) -> None:
         if seconds > 1:
             self.advance(10_000, only="kubelet")
-        super().wait(seconds)
+        self.now_s += seconds
+        for node in NODES:
+            is_due = self.reported_s[node] + NODE_STATUS_S <= self.now_s
+            if is_due and not self.is_paused(f"kubelet status of {node}"):
+                self.report_devices(node)
+        super().wait(0)
 
-    def pause_plugin(self, node: str) -> None:
-        channel = f"kubelet of {node}"
-        if self.paused_until_s.get(channel, 0) + PAUSE_MAX_S * 2 < self.now_s:
-            self.paused_until_s[channel] = self.now_s + self.rng.randint(1, PAUSE_MAX_S)
+    def report_devices(self, node: str) -> None:
+        self.reported_s[node] = self.now_s
+        allocatable = gpu_node(node, card(node, memory=MEMORY)).allocatable
+        if self.is_plugin_down(node):
+            allocatable = resources({"nvidia.com/gpu": 0})
+        if allocatable != self.nodes[node].allocatable:
+            self.add(replace(self.nodes[node], allocatable=allocatable))
+            # A restart costs one pod only if this event takes less than the node's first pause.
+            self.advance(10_000, only="nodes")
+
+    def stall_plugin(self, node: str) -> None:
+        self.paused_until_s[f"kubelet of {node}"] = self.now_s + self.rng.choice(OUTAGES_S)
+
+    def stall_kubelet(self, node: str) -> None:
+        self.stall_plugin(node)
+        self.paused_until_s[f"kubelet status of {node}"] = self.paused_until_s[f"kubelet of {node}"]
+
+    def restart_plugin(self, node: str) -> None:
+        self.take_plugin_down(node, until_s=self.now_s + self.rng.choice(OUTAGES_S))
+
+    def restart_kubelet(self, node: str) -> None:
+        """The new kubelet admits pods before the plugin has registered with it."""
+        self.stall_kubelet(node)
+        back_s = self.paused_until_s[f"kubelet of {node}"]
+        self.take_plugin_down(node, until_s=back_s + self.rng.randrange(5))
+
+    def take_plugin_down(self, node: str, *, until_s: float) -> None:
+        self.plugin_down_until_s[node] = until_s
+        self.may_fail.add(f"{node} until {until_s}")
 
     def submit_stray(self, node: str) -> None:
         stray = stored(pod(f"stray{len(self.strays)}", gpu=1, gpumem=100))
@@ -163,31 +217,47 @@ class FaultyCluster(SchedulerCluster):
     def admit(self, uid: str, node: str) -> None:
         """Call Allocate, even for a pod that has been deleted, and report the result later."""
         is_expected = uid in self.pods and uid not in self.strays
-        self.unexpected_calls += not is_expected
-        grants = self.serve_lock_owner(node)
+        is_down = self.is_plugin_down(node)
+        owner, grants = ("", ()) if is_down else self.serve_lock_owner(node)
+        if not is_expected:
+            self.may_fail.add(owner)
         if is_expected and grants:
             assert (grants,) == tuple(
                 filter(None, containers.entries(self.pods[uid].annotations[ALLOCATED]))
             )
-        self.failed_pods += is_expected and not grants
-        assert self.failed_pods <= self.unexpected_calls
-        phase = "Running" if grants else "Failed"
-        self.channels[f"kubelet status of {node}"].append(
-            lambda: uid in self.pods and self.update_pod(uid, phase=phase)
-        )
+        if grants:
+            # A lock that was left behind may name a pod whose card is on another node.
+            (grant,) = grants
+            self.received_mib[uid] = grant.memory_mib if grant.device_id == node else 0
+        here = (other for other, current in self.pods.items() if current.node_name == node)
+        assert sum(self.received_mib.get(other, 0) for other in here) <= MEMORY
+        cause = f"{node} until {self.plugin_down_until_s[node]}" if is_down else uid
+        self.channels[f"kubelet status of {node}"].append(partial(self.report, uid, cause))
 
-    def serve_lock_owner(self, node: str) -> Grants:
+    def report(self, uid: str, cause: str) -> None:
+        if uid not in self.pods:
+            return
+        if uid in self.received_mib:
+            self.update_pod(uid, phase="Running")
+            return
+        if uid not in self.strays:
+            assert cause in self.may_fail
+            self.may_fail.remove(cause)
+        self.update_pod(uid, phase="Failed", status_reason=REJECTED)
+
+    def serve_lock_owner(self, node: str) -> tuple[str, Grants]:
         """Act as the device plugin, which is not told for which pod it is called."""
         lock = self.nodes[node].annotations.get(NODE_LOCK)
+        by_key = {current.key: current for current in self.pods.values()}
         waiting = (
-            uid
-            for uid, current in sorted(self.pods.items())
+            key
+            for key, current in sorted(by_key.items())
             if (current.node_name, current.phase) == (node, "Pending")
             and current.annotations.get(BIND_PHASE) in PENDING
         )
-        owner = self.pods.get("/".join(lock.split(",")[1:]) if lock else next(waiting, ""))
+        owner = by_key.get("/".join(lock.split(",")[1:]) if lock else next(waiting, ""))
         if owner is None:
-            return ()
+            return "", ()
         try:
             grants, rest = pop_container(owner.annotations.get(NVIDIA.to_allocate, ""), 1)
             updates = {NVIDIA.to_allocate: rest, BIND_PHASE: "success"}
@@ -195,12 +265,25 @@ class FaultyCluster(SchedulerCluster):
             grants, updates = (), {BIND_PHASE: "failed"}
         self.update_pod(owner.uid, annotations=merged(owner.annotations, updates))
         self.annotate(node, {NODE_LOCK: None})
-        return grants
+        return owner.uid, grants
 
-    def submit(self) -> None:
+    def submit(self, name: str) -> None:
         memory, priority = self.rng.choice([200, 400, 700]), self.rng.randrange(3)
-        new = stored(pod(f"p{len(self.requests)}", gpu=1, gpumem=memory, priority=priority))
+        new = stored(pod(name, gpu=1, gpumem=memory, priority=priority))
+        new = replace(new, uid=f"{name}-{len(self.requests)}")
         self.requests[new.uid] = self.create(new), memory
+
+    def free_names(self) -> list[str]:
+        return sorted(set(NAMES) - {current.name for current in self.pods.values()})
+
+    def force_delete(self) -> None:
+        """Delete a bound pod, if possible an unadmitted one. A StatefulSet may replace it at once."""
+        placed = [current for current in self.pods.values() if current.node_name]
+        if placed:
+            victim = min(placed, key=lambda current: current.phase != "Pending")
+            self.delete(victim.uid)
+            if victim.name in NAMES and self.rng.randrange(2):
+                self.submit(victim.name)
 
     def schedule(self, uid: str) -> None:
         """Run one cycle of kube-scheduler, whose cache may be stale and which may skip the bind."""
@@ -217,13 +300,18 @@ class FaultyCluster(SchedulerCluster):
         elif not result.error and not self.is_unlucky():
             assert uid not in self.binding, "the earlier bind got no response"
             self.binding.add(uid)
-            self.bind(uid, result.node or self.rng.choice(result.nodes))
+            node = result.node or self.rng.choice(result.nodes)
+            self.execute_all(
+                self.scheduler.bind(
+                    uid=uid, namespace=sent.namespace, name=sent.name, node=node, now_s=self.now_s
+                )
+            )
 
     def run_peers(self) -> None:
         """Let kube-scheduler act once, and remove the pods that have ended."""
         for uid, current in list(self.pods.items()):
-            is_running_stray = uid in self.strays and current.phase == "Running"
-            if current.is_terminating or current.is_finished or is_running_stray:
+            has_exited = uid in self.strays and current.phase == "Running" and not self.fault_rate
+            if current.is_terminating or current.is_finished or has_exited:
                 self.delete(uid)
             elif not current.node_name and uid not in self.binding:
                 is_asleep = self.rejected.get(uid, "awake") == current.annotations.get(RETRY_AT)
@@ -243,21 +331,37 @@ class FaultyCluster(SchedulerCluster):
 
 
 @pytest.mark.parametrize("mode", MODES)
-@pytest.mark.parametrize("seed", range(4))
-def test_scheduling_converges_once_faults_stop(mode: str, seed: int) -> None:
+@pytest.mark.parametrize(
+    "seed", [*range(4), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(4, 90))]
+)
+def test_scheduling_converges_once_faults_stop(
+    mode: str, seed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
     cluster = FaultyCluster(MODES[mode], seed)
-    rng = cluster.rng
-    for _ in range(60):
-        if len(cluster.pods) < 7:
-            cluster.submit()
+    rng, step = cluster.rng, binding.step
+
+    def counted_step(*args: Any, now_s: float) -> binding.BindStep:
+        cluster.count_step()
+        return step(*args, now_s=now_s)
+
+    monkeypatch.setattr(binding, "step", counted_step)
+    outages = [
+        cluster.stall_plugin,
+        cluster.stall_kubelet,
+        cluster.restart_plugin,
+        cluster.restart_kubelet,
+    ]
+    for _ in range(120):
+        if names := cluster.free_names():
+            cluster.submit(rng.choice(names))
         elif cluster.is_unlucky():
             cluster.delete(rng.choice(list(cluster.pods)))
         if cluster.is_unlucky():
-            rng.choice([cluster.submit_stray, cluster.pause_plugin])(rng.choice(NODES))
-        if cluster.is_unlucky() and (placed := [p for p in cluster.pods.values() if p.node_name]):
-            cluster.delete(min(placed, key=lambda current: current.phase != "Pending").uid)
+            rng.choice([cluster.submit_stray, rng.choice(outages)])(rng.choice(NODES))
+        if cluster.is_unlucky():
+            cluster.force_delete()
         cluster.schedule(rng.choice(list(cluster.requests)))
-        cluster.advance(rng.randrange(20))
+        cluster.advance(rng.randrange(60))
         if rng.randrange(2):
             cluster.run_peers()
         cluster.wait(rng.choice([0, 0, 1, 1, 10]))
@@ -266,7 +370,7 @@ def test_scheduling_converges_once_faults_stop(mode: str, seed: int) -> None:
     cluster.fault_rate = 0
     # Longer than a lock that could not be released lasts, and shorter than a reservation.
     for _ in range(40):
-        cluster.advance(10_000)
+        assert cluster.advance(10_000)
         cluster.run_peers()
         cluster.wait(10)
 

@@ -14,6 +14,7 @@ RESERVED_AT: Final = "hami.io/vgpu-time"
 BIND_PHASE: Final = "hami.io/bind-phase"
 BIND_TIME: Final = "hami.io/bind-time"
 BIND_ALLOCATING: Final = "allocating"
+BIND_SUCCESS: Final = "success"
 BIND_FAILED: Final = "failed"
 
 NODE_LOCK: Final = "hami.io/mutex.lock"

@@ -205,8 +205,13 @@ def test_pod_deleted_while_its_bind_is_queued_releases_its_devices(
 
 @pytest.mark.parametrize(
     "failure",
-    [{RUN_S: "0", EXIT_CODE: "3"}, {ALLOCATES: PluginBehavior.FAILS.value}],
-    ids=["run", "allocation"],
+    [
+        pytest.param({RUN_S: "0", EXIT_CODE: "3"}, id="run"),
+        # Each failed allocation pauses the node.
+        pytest.param(
+            {ALLOCATES: PluginBehavior.FAILS.value}, id="allocation", marks=pytest.mark.soak
+        ),
+    ],
 )
 def test_failed_pod_releases_its_devices(
     failure: dict[str, str], plane: ControlPlane, extender: ExtenderReplica

@@ -201,8 +201,8 @@ class SchedulerCluster:
                 return self._patch_pod(command)
             case ReadNode(name=name):
                 return self._read_node(name)
-            case ReadPod(namespace=namespace, name=name):
-                return self._read_pod(namespace, name)
+            case ReadPod():
+                return self._read_pod(command)
             case CreateBinding():
                 return self._bind_pod(command)
             case EvictPod():
@@ -250,11 +250,11 @@ class SchedulerCluster:
         node = self.nodes[name]
         return NodeRead(annotations=node.annotations, version=str(self.versions[name]))
 
-    def _read_pod(self, namespace: str, name: str) -> CommandResult:
+    def _read_pod(self, command: ReadPod) -> CommandResult:
         for pod in self.pods.values():
-            if (pod.namespace, pod.name) == (namespace, name):
+            if pod.key == f"{command.namespace}/{command.name}" and command.uid in {"", pod.uid}:
                 return PodRead(is_finished=pod.is_finished, node=pod.node_name)
-        return not_found("pod", name)
+        return not_found("pod", command.name)
 
     def _bind_pod(self, command: CreateBinding) -> CommandResult:
         pod = self.pods.get(command.uid)

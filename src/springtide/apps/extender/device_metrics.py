@@ -217,6 +217,8 @@ def _instance(node: str, card: Device, instance: MigReservation) -> str:
 def _add_quotas(exposition: _Exposition, scheduler: DeviceScheduler) -> None:
     used: dict[tuple[str, str], int] = {}
     for holder in scheduler.allocations.all():
+        if not holder.namespace:
+            continue
         for resource, amount in scheduler.allocations.charges(holder.allocations):
             key = holder.namespace, resource
             used[key] = used.get(key, 0) + amount

@@ -55,6 +55,7 @@ class ExtenderStatusCollector(Collector):
         leaked = sum(
             holder.uid not in pods and holder.uid not in tracking.pending
             for holder in scheduler.allocations.all()
+            if holder.namespace
         )
         held = len(tracking.reservations)
         yield _gauge("reservations_held", "Device reservations of unbound pods.", held)

@@ -29,7 +29,7 @@ class PodAllocation(msgspec.Struct, frozen=True, kw_only=True):
     """One pod's allocations. Without a node, they count only against its quota.
 
     `amounts` are the device requests that the node's kubelet counts. A pod on a node with a stock
-    device plugin has only those.
+    device plugin has only those. Devices that a stray pod has taken have no namespace.
     """
 
     uid: str
@@ -98,6 +98,11 @@ class AllocationStore:
                 del self._by_node[entry.node]
             self._uncharge(entry)
         return entry
+
+    def has_usable_node(self, uid: str) -> bool:
+        """Return whether a pod's node has usable devices of each family in its allocation."""
+        entry, holding = self._by_uid[uid], self.ledger.holdings.get(uid)
+        return holding is not None and len(holding.shares) == len(entry.allocations)
 
     def overcommitted_device(self, uid: str) -> str:
         """Return the ID or the resource of an overcommitted device of the pod, or ''."""

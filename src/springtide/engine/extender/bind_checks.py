@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 from springtide.engine.extender.allocations import AllocationStore
 from springtide.engine.extender.reservations import PodTracker
+from springtide.engine.extender.stray_grants import is_consumed
 from springtide.model.pod import Pod
 
 
@@ -43,10 +44,15 @@ class BindChecks:
         return ""
 
     def check_still_valid(self, uid: str) -> str:
-        """Return an error if an unwritten reservation is no longer valid."""
+        """Return an error if a reservation is no longer valid."""
         reserved = self._pods.reservations.get(uid)
-        if reserved is None or not reserved.is_unwritten:
+        if reserved is None:
             return ""
+        if not self._allocations.has_usable_node(uid):
+            return f"node {reserved.node} has lost its devices; the pod will be rescheduled"
+        if not reserved.is_unwritten:
+            error = "the pod's devices were given to another pod; the pod will be rescheduled"
+            return error if is_consumed(self._pods.pending[uid]) else ""
         if not self._is_leader():
             return "this replica is no longer the leader; the pod will be rescheduled"
         device_id = self._allocations.overcommitted_device(uid)

@@ -3,6 +3,7 @@
 A node's device plugin serves one pod at a time. Its backlog is the binds in its queue and the pods
 that its kubelet has yet to admit. Shorter delays are accepted, so that `binpack` still packs.
 A plugin that fails every pod leaves its node free, so each replacement would otherwise return there.
+After each failure the node is paused, for longer each time, and then one pod tries it.
 """
 
 from math import inf
@@ -11,6 +12,7 @@ from typing import Final
 import msgspec
 
 from springtide.base.annotations import NODE_LOCK
+from springtide.base.backoff import backoff_delay
 from springtide.engine.extender import node_lock
 from springtide.engine.extender.bind_queues import BindQueues
 from springtide.engine.extender.binding import BindState
@@ -29,9 +31,12 @@ BACKLOG_SHARE: Final = 0.75
 STALL_SHARE: Final = 0.2
 """The share of the bind timeout after which a node that makes no progress counts as hung."""
 FAILURES_MIN: Final = 3
-"""The failed allocations in a row that count as a broken plugin. One stray pod can cause two."""
+"""The failed allocations in a row that count as a broken plugin."""
 FAILURE_BACKOFF_S: Final = 300.0
 """How long such a node counts as hung after each further failure."""
+FIRST_PAUSE_S: Final = 15.0
+"""The kubelet updates its node every 10 s. By then a plugin is back, or the node shows no devices."""
+PAUSE_MAX_S: Final = 120.0
 
 
 class _Pace(msgspec.Struct, kw_only=True):
@@ -43,6 +48,7 @@ class _Pace(msgspec.Struct, kw_only=True):
     run: int = 0
     failures: int = 0
     failed_s: float = -inf
+    paused_until_s: float = -inf
 
 
 class BindDelays:
@@ -72,13 +78,17 @@ class BindDelays:
         pace.bound_s, pace.cost = now_s, _cost(bind)
 
     def on_admitted(self, pod: Pod, *, now_s: float) -> None:
-        """Handle the kubelet's report on a device pod."""
+        """Handle the kubelet's report on a pod that has an allocation."""
         pace = self._paces.setdefault(pod.node_name, _Pace())
         if pod.has_failed_allocation:
+            pace.paused_until_s = now_s + backoff_delay(pace.failures, FIRST_PAUSE_S, PAUSE_MAX_S)
             pace.failures, pace.failed_s = pace.failures + 1, now_s
         elif pod.phase != "Failed":
             pace.failures = 0
-        self.refresh(pod.node_name, now_s=now_s)
+
+    def is_paused(self, node: str, now_s: float) -> bool:
+        """Return whether binds must wait, because an allocation has just failed on the node."""
+        return node in self._paces and now_s < self._paces[node].paused_until_s
 
     def forget_node(self, name: str) -> None:
         self._paces.pop(name, None)
@@ -93,7 +103,8 @@ class BindDelays:
         waiting_s = max(binds[0].started_s, pace.bound_s) if binds else inf
         backlog = sum(map(_cost, binds)) + (pace.cost if unadmitted_s < inf else 0.0)
         is_broken = pace.failures >= FAILURES_MIN and now_s < pace.failed_s + FAILURE_BACKOFF_S
-        if is_broken or now_s - min(unadmitted_s, waiting_s) > self._timeout_s * STALL_SHARE:
+        is_stalled = now_s - min(unadmitted_s, waiting_s) > self._timeout_s * STALL_SHARE
+        if is_broken or is_stalled or self.is_paused(node, now_s):
             self.congested[node] = inf
         elif backlog * pace.pod_s > self._timeout_s * BACKLOG_SHARE:
             self.congested[node] = backlog * pace.pod_s

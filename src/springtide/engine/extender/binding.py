@@ -66,11 +66,13 @@ class BindPolicy(msgspec.Struct, frozen=True, kw_only=True):
     """The lock timeout, and callbacks into scheduler state.
 
     - `is_alive`: a lock owner exists and may still need the node.
-    - `is_reserved_elsewhere`: an unbound owner has a reservation on another node.
+    - `is_reserved_elsewhere`: an unbound owner has a reservation on another node, or only the name
+      of the pod that took the lock.
     - `is_allocating`: an owner is bound to the node and waits for the device plugin.
     - `bind_error`: why the pod with this UID must not be bound; called once the node is locked.
     - `pod_version`: the precondition of a Binding with annotations; empty to patch separately.
     - `awaited_pod`: a pod that the kubelet of this node has yet to admit at this time, if any.
+    - `is_paused`: this node takes no pod at this time, because an allocation has failed.
     """
 
     lock_timeout_s: float
@@ -80,6 +82,7 @@ class BindPolicy(msgspec.Struct, frozen=True, kw_only=True):
     bind_error: Callable[[str], str]
     pod_version: Callable[[str], str] = lambda _uid: ""
     awaited_pod: Callable[[str, float], str] = lambda _node, _now_s: ""
+    is_paused: Callable[[str, float], bool] = lambda _node, _now_s: False
 
 
 class BindState(msgspec.Struct, frozen=True, kw_only=True):
@@ -225,7 +228,11 @@ def _on_contention(
     """Wait for the owner, or check whether it still exists. An ownerless lock must expire."""
     if now_s >= bind.deadline_s:
         return _fail(bind, _contention_error(bind, policy, now_s))
-    if lock.owner is None or policy.is_alive(lock.owner, bind.node):
+    if (
+        lock.owner is None
+        or policy.is_alive(lock.owner, bind.node)
+        or policy.is_paused(bind.node, now_s)
+    ):
         return _wait(bind)
     namespace, name = lock.owner
     probing = replace(bind, phase=BindPhase.PROBING)
@@ -246,6 +253,8 @@ def _contention_error(bind: BindState, policy: BindPolicy, now_s: float) -> str:
     waited = _go_duration(bind.deadline_s - bind.started_s)
     if bind.awaited:
         return f"timed out after {waited} waiting for node {bind.node} to admit pod {bind.awaited}"
+    if policy.is_paused(bind.node, now_s):
+        return f"timed out after {waited}: node {bind.node} is paused after a failed allocation"
     if now_s > bind.started_s:
         return f"timed out after {waited} waiting for node {bind.node} to be unlocked: {CONTENTION}"
     for spec in bind.locks:
@@ -297,7 +306,7 @@ def _on_owner_missing(bind: BindState, policy: BindPolicy, *, now_s: float) -> B
 def _lock_when_admitted(bind: BindState, policy: BindPolicy, *, now_s: float) -> BindStep:
     """Take the lock, unless another pod's Allocate call could receive this pod's devices."""
     bind = replace(bind, awaited=policy.awaited_pod(bind.node, now_s))
-    if not bind.awaited:
+    if not bind.awaited and not policy.is_paused(bind.node, now_s):
         return _lock(bind, now_s)
     if now_s >= bind.deadline_s:
         return _fail(bind, _contention_error(bind, policy, now_s))

@@ -15,7 +15,9 @@ import msgspec
 from springtide.model.pod import Pod
 
 ADMISSION_TIMEOUT_S: Final = 20.0
-"""How long binds wait for the kubelet's report on a pod, once the node lock is free."""
+"""How long binds wait for the kubelet's report on a stray pod, whose call would fail one pod."""
+ALLOCATED_TIMEOUT_S: Final = 1200.0
+"""The same for a pod with an allocation, once its lock is free. It would run on another's devices."""
 FIRST_REPORT_TIMEOUT_S: Final = 5.0
 """The same on a node that has never reported a pod. After that it counts as having no kubelet."""
 DELETION_GRACE_S: Final = 10.0
@@ -25,6 +27,7 @@ DELETION_GRACE_S: Final = 10.0
 class _Unadmitted(msgspec.Struct, kw_only=True):
     key: str
     since_s: float
+    timeout_s: float
     until_s: float = inf
 
 
@@ -57,11 +60,13 @@ class KubeletAdmissions:
         """Return whether the node has ever reported a pod."""
         return self._has_kubelet.get(node, False)
 
-    def expect(self, uid: str, key: str, node: str, *, now_s: float) -> None:
+    def expect(self, pod: Pod, node: str, *, has_allocation: bool, now_s: float) -> None:
         """Record a pod for which the kubelet will call Allocate."""
-        if uid not in self._node_by_uid:
-            self._node_by_uid[uid] = node
-            self._by_node.setdefault(node, {})[uid] = _Unadmitted(key=key, since_s=now_s)
+        if pod.uid not in self._node_by_uid:
+            timeout_s = ALLOCATED_TIMEOUT_S if has_allocation else ADMISSION_TIMEOUT_S
+            entry = _Unadmitted(key=pod.key, since_s=now_s, timeout_s=timeout_s)
+            self._node_by_uid[pod.uid] = node
+            self._by_node.setdefault(node, {})[pod.uid] = entry
 
     def on_admitted(self, pod: Pod) -> bool:
         """Handle any admitted pod, and return whether it was expected."""
@@ -92,11 +97,10 @@ class KubeletAdmissions:
         has_kubelet = self._has_kubelet.get(node)
         if has_kubelet is False:
             return ""
-        timeout_s = ADMISSION_TIMEOUT_S if has_kubelet else FIRST_REPORT_TIMEOUT_S
         awaited = ""
         for uid, entry in self._by_node.get(node, {}).items():
             if entry.until_s == inf:
-                entry.until_s = now_s + timeout_s
+                entry.until_s = now_s + (entry.timeout_s if has_kubelet else FIRST_REPORT_TIMEOUT_S)
             if now_s < entry.until_s:
                 awaited = awaited or entry.key
             elif uid not in self._deleted:

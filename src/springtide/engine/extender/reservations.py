@@ -143,7 +143,7 @@ class PodTracker:
             return
         # A pod bound to another node than its allocation holds no devices.
         node = pod.node_name if assigned_node == pod.node_name else ""
-        entry = None if assigned_node is None else self._decode(pod, node=node)
+        entry = None if assigned_node is None else self.decode(pod, node=node)
         before = self._allocations.get(uid) if uid in self.bound else None
         if before and entry and not entry.blocked and _app_grants(entry) < _app_grants(before):
             # Emptying an annotation takes no device away from a running container.
@@ -176,13 +176,13 @@ class PodTracker:
         since_s = written_s or (now_s if reservation is None else reservation.since_s)
         self._drop(uid)
         is_late = now_s - since_s > self._settings.reservation_timeout_s
-        entry = None if assigned_node is None or is_late else self._decode(pod, node=assigned_node)
+        entry = None if assigned_node is None or is_late else self.decode(pod, node=assigned_node)
         if entry is not None:
             self._allocations.hold(entry)
             self.reservations[uid] = Reservation(node=entry.node, stamp=stamp, since_s=since_s)
         return ()
 
-    def _decode(self, pod: Pod, *, node: str) -> PodAllocation | None:
+    def decode(self, pod: Pod, *, node: str) -> PodAllocation | None:
         """Decode a pod's allocation annotations; None if it has none."""
         results = [
             (name, family.decode(pod)) for name, family in recorded_on(pod, self._families).items()
@@ -284,6 +284,9 @@ class PodTracker:
         if entry is None or not is_due:
             return None
         self._marked.add(uid)
+        if not reservation.is_unwritten and not self._settings.leaves_choice:
+            # Writing it again would restore devices that a stray pod has taken since the filter.
+            return None
         pod = self.pending[uid]
         return self._patches.reserve(pod, entry.node, entry.allocations, at_s=reservation.stamp)
 

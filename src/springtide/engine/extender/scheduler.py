@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from springtide._compat.families import adapt_families
 from springtide._compat.members import deprecated_aliases
-from springtide.base.annotations import NODE
+from springtide.base.annotations import NODE, NODE_LOCK
 from springtide.engine.devices.family import DeviceFamily, NodeLockSpec
 from springtide.engine.devices.stock_plugins import hami_plugin_family
 from springtide.engine.extender import admission, events
@@ -29,7 +29,7 @@ from springtide.engine.extender.eviction_policy import EvictionPolicy
 from springtide.engine.extender.filter import DeviceFilter
 from springtide.engine.extender.kubelet_admissions import KubeletAdmissions, is_admitted
 from springtide.engine.extender.node_cache import CachedNode, NodeCache
-from springtide.engine.extender.node_lock import LockOwner
+from springtide.engine.extender.node_lock import LockOwner, is_own
 from springtide.engine.extender.node_selection import NodePicker
 from springtide.engine.extender.nominations import Nominations
 from springtide.engine.extender.preemption import EVICTION, DevicePreemption
@@ -38,6 +38,7 @@ from springtide.engine.extender.reservations import LOOKUP, PodTracker
 from springtide.engine.extender.results import AdmissionDecision, FilterDecision, SubmittedPod
 from springtide.engine.extender.retries import PodRetries
 from springtide.engine.extender.settings import DeviceSchedulerSettings
+from springtide.engine.extender.stray_grants import StrayGrants
 from springtide.engine.extender.unsupported import unsupported_error
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.device_classes import DeviceClassifier
@@ -98,6 +99,7 @@ class DeviceScheduler:
         self.ledger = Ledger()
         self.allocations = AllocationStore(self.ledger, families)
         self.pods = PodTracker(families, settings, self.allocations)
+        self._stray_grants = StrayGrants(self.pods, self.allocations)
         self.nodes = NodeCache(families, settings, self.allocations)
         self.picker = NodePicker(self.ledger, families, policies)
         self._candidates = NodeCandidates(self.picker, self.pods)
@@ -126,6 +128,7 @@ class DeviceScheduler:
         )
         self._uid_by_key: dict[LockOwner, str] = {}
         self._key_by_uid: dict[str, LockOwner] = {}
+        self._left_locks: dict[str, str] = {}
         self._checks = BindChecks(self.pods, self.allocations, is_leader=self._may_write)
         self._combined = CombinedBindings(
             is_enabled=settings.annotates_in_binding and settings.writes_at_bind
@@ -139,6 +142,7 @@ class DeviceScheduler:
             bind_error=self._checks.check_still_valid,
             pod_version=self._combined_version,
             awaited_pod=self.admissions.awaited,
+            is_paused=self._is_paused,
         )
         self._queues = BindQueues(self.nodes, policy, self._on_bound)
         self._delays = BindDelays(
@@ -158,21 +162,28 @@ class DeviceScheduler:
         self.nodes.forget(name)
         self.admissions.forget_node(name)
         self._delays.forget_node(name)
+        self._left_locks.pop(name, None)
         return self._advance_binds(self._queues.on_lock_change(name, now_s=now_s))
 
     def update_pod(self, pod: Pod, *, now_s: float, version: str = "") -> Commands:
         if not pod.node_name:
             return self._update_pod(pod, version, now_s=now_s)
         warnings = self._expect_admission(pod, now_s=now_s)
+        # A failure pauses the node before the pod's end can start the next bind.
+        is_report = is_admitted(pod) and self.admissions.on_admitted(pod)
+        returned = self._on_admitted(pod, now_s=now_s) if is_report else ()
         commands = self._update_pod(pod, version, now_s=now_s)
-        if is_admitted(pod) and self.admissions.on_admitted(pod):
+        if is_report:
             commands += self._advance_binds(self._queues.on_lock_change(pod.node_name, now_s=now_s))
-            self._delays.on_admitted(pod, now_s=now_s)
-        return (*warnings, *commands)
+            self._delays.refresh(pod.node_name, now_s=now_s)
+        return (*warnings, *returned, *commands)
 
     def _update_pod(self, pod: Pod, version: str, *, now_s: float) -> Commands:
         is_new = pod.uid not in self.allocations
+        if pod.is_finished:
+            self._record_left_lock(pod.uid)
         commands = self.pods.update(pod, now_s=now_s)
+        self._stray_grants.on_updated(pod)
         if is_new and pod.uid in self.pods.bound:
             # After a restart, and in a follower, policies learn the demand from bound pods.
             self.picker.observe(self.class_of(pod))
@@ -189,7 +200,10 @@ class DeviceScheduler:
 
     def delete_pod(self, uid: str, *, now_s: float) -> Commands:
         """Handle a pod that was deleted or is missing from a relist."""
+        bound = self.pods.bound.get(uid)
+        self._record_left_lock(uid)
         self.pods.forget(uid)
+        self._stray_grants.on_deleted(uid, bound, was_admitted=uid not in self.admissions)
         self.admissions.on_deleted(uid, now_s=now_s)
         self.nodes.set_plugin(uid, "", "")
         return self._on_pod_ended(uid, now_s=now_s)
@@ -359,7 +373,9 @@ class DeviceScheduler:
     # Binding
 
     def _is_reserved_elsewhere(self, owner: LockOwner, node: str) -> bool:
-        """Return whether an unbound pod has a reservation on another node."""
+        """Return whether an unbound pod has no use for the node lock that names it."""
+        if node in self._left_locks and self._left_locks[node] == self._lock_on(node):
+            return True
         reserved = self.pods.reservations.get(self._uid_by_key.get(owner, ""))
         return reserved is not None and reserved.node != node
 
@@ -374,11 +390,24 @@ class DeviceScheduler:
     def _is_allocating(self, owner: LockOwner, node: str) -> bool:
         return self.pods.is_allocating(self._uid_by_key.get(owner, ""), node)
 
+    def _is_paused(self, node: str, now_s: float) -> bool:
+        return self._delays.is_paused(node, now_s)
+
+    def _lock_on(self, node: str) -> str:
+        cached = self.nodes.get(node)
+        return cached.locks.get(NODE_LOCK, "") if cached else ""
+
+    def _record_left_lock(self, uid: str) -> None:
+        """Remember the lock of a pod that ends, so that no later pod of its name inherits it."""
+        entry, key = self.allocations.get(uid), self._key_by_uid.get(uid)
+        if entry and key and is_own(lock := self._lock_on(entry.node), key):
+            self._left_locks[entry.node] = lock
+
     def _on_bound(self, bind: BindState, now_s: float) -> None:
         """Expect the pod's admission now: the lock's release may be seen before the bound pod."""
         pod = self.pods.pending.get(bind.uid)
         if pod is not None and bind.locks:
-            self.admissions.expect(pod.uid, pod.key, bind.node, now_s=now_s)
+            self.admissions.expect(pod, bind.node, has_allocation=True, now_s=now_s)
         if bind.locks:
             self._delays.on_bound(bind, now_s=now_s)
 
@@ -386,14 +415,32 @@ class DeviceScheduler:
         """Expect a bound pod's admission, and warn once if it has no allocation."""
         if is_admitted(pod) or pod.uid in self.admissions or not self._requests_devices(pod):
             return ()
-        self.admissions.expect(pod.uid, pod.key, pod.node_name, now_s=now_s)
+        has_allocation = NODE in pod.annotations
+        self.admissions.expect(pod, pod.node_name, has_allocation=has_allocation, now_s=now_s)
         # A pod with a reservation gets a more specific warning from the tracker.
         is_stray = (
-            NODE not in pod.annotations
+            not has_allocation
             and pod.uid not in self.pods.reservations
             and self.picker.has_devices(pod.node_name)
         )
         return self._if_leading((events.bound_without_allocation(pod),)) if is_stray else ()
+
+    def _on_admitted(self, pod: Pod, *, now_s: float) -> Commands:
+        """Handle the kubelet's first report on a pod; a failed allocation returns the queued binds."""
+        if NODE not in pod.annotations:
+            # A stray pod fails on a healthy node too.
+            return ()
+        self._delays.on_admitted(pod, now_s=now_s)
+        if not pod.has_failed_allocation:
+            return ()
+        error = (
+            f"an allocation has just failed on node {pod.node_name}; the pod will be rescheduled"
+        )
+        return tuple(
+            command
+            for bind in reversed(self._queues.queued(pod.node_name))
+            for command in self._advance_binds(self._queues.cancel(bind.uid, error, now_s=now_s))
+        )
 
     def _grants_of(self, uid: str) -> list[tuple[DeviceGrant, ...]]:
         """Return a pod's grants for each family and container."""

@@ -241,7 +241,7 @@ async def test_node_whose_plugin_fails_every_pod_is_avoided_and_later_tried_agai
         await cluster.fleet.set_behavior("n0", NodeBehavior(allocates=PluginBehavior.FAILS))
         for size_mib in range(100, 106):
             await cluster.submit(size_mib)
-            await asyncio.sleep(3)
+            await asyncio.sleep(40)
         assert (cluster.admitted(), set(picker.congested)) == ({"n1": 3}, {"n0"})
 
         await asyncio.sleep(300)
@@ -251,10 +251,33 @@ async def test_node_whose_plugin_fails_every_pod_is_avoided_and_later_tried_agai
 async def test_only_node_gets_pods_despite_failures_and_recovers_with_the_first_success() -> None:
     async with gpu_cluster(behavior=NodeBehavior(allocates=PluginBehavior.FAILS)) as cluster:
         await cluster.submit(100, 101, 102)
-        await asyncio.sleep(10)
+        await asyncio.sleep(200)
         await cluster.fleet.set_behavior("n0", THROTTLED)
         await cluster.submit(103)
         await asyncio.sleep(3)
 
     assert cluster.received_mib() == {"103": 103}
     assert not cluster.server.driver.scheduler.picker.congested
+
+
+@pytest.mark.parametrize(("outage_s", "lost"), [(8, 1), (20, 2), (50, 3)])
+async def test_failing_plugin_costs_one_queued_pod_for_each_growing_pause(
+    outage_s: int, lost: int
+) -> None:
+    async with gpu_cluster(behavior=NodeBehavior(allocates=PluginBehavior.FAILS)) as cluster:
+        await cluster.submit(*range(100, 107))
+        await asyncio.sleep(outage_s)
+        await cluster.fleet.set_behavior("n0", THROTTLED)
+        await asyncio.sleep(90)
+
+    assert cluster.received_mib().items() <= own_sizes(range(100, 107)).items()
+    assert cluster.admitted() == {"n0": 7 - lost}
+
+
+async def test_pods_queued_behind_a_failed_allocation_move_at_once() -> None:
+    async with gpu_cluster(2) as cluster:
+        await cluster.fleet.set_behavior("n0", PAUSED)
+        await cluster.submit(100, 101, 102)
+        await cluster.fleet.set_behavior("n0", NodeBehavior(allocates=PluginBehavior.FAILS))
+        await asyncio.sleep(5)
+        assert cluster.admitted() == {"n1": 2}

@@ -7,6 +7,7 @@ from springtide.base.annotations import NODE_LOCK
 from springtide.engine.extender import DeviceSchedulerSettings
 from springtide.engine.extender.kubelet_admissions import (
     ADMISSION_TIMEOUT_S,
+    ALLOCATED_TIMEOUT_S,
     DELETION_GRACE_S,
     FIRST_REPORT_TIMEOUT_S,
 )
@@ -60,12 +61,12 @@ def test_next_bind_waits_for_the_kubelet_although_the_lock_is_free(
 
 
 def test_time_spent_holding_the_lock_does_not_shorten_the_wait_for_the_kubelet() -> None:
-    cluster = one_node(wait_s=600)
+    cluster = one_node(wait_s=2000)
     schedule(cluster, "ab")
     cluster.wait(100)
     release_lock(cluster)
 
-    cluster.wait(ADMISSION_TIMEOUT_S - 1)
+    cluster.wait(ALLOCATED_TIMEOUT_S - 1)
     before = bound(cluster)
     cluster.wait(1)
 
@@ -119,7 +120,7 @@ def test_pod_that_returns_under_its_name_waits_for_the_deleted_one(uids: list[st
 
 @pytest.mark.parametrize("is_deleted", [False, True])
 def test_restarted_scheduler_waits_for_the_pod_of_its_predecessor(*, is_deleted: bool) -> None:
-    cluster = one_node()
+    cluster = one_node(wait_s=2000)
     schedule(cluster, "a")
     if is_deleted:
         cluster.delete("default/a")
@@ -129,7 +130,7 @@ def test_restarted_scheduler_waits_for_the_pod_of_its_predecessor(*, is_deleted:
 
     schedule(cluster, "b")
     before = bound(cluster)
-    cluster.wait(ADMISSION_TIMEOUT_S)
+    cluster.wait(DELETION_GRACE_S if is_deleted else ALLOCATED_TIMEOUT_S)
 
     assert (before, bound(cluster)) == ("a", "ab")
 
@@ -146,6 +147,16 @@ def test_stray_device_pod_is_reported_once_and_delays_binds_until_it_is_rejected
 
     assert warning.startswith("BindingFailed: the pod was bound to node n1 without a device")
     assert (before, bound(cluster)) == ("", "a")
+
+
+def test_stray_pod_that_is_never_reported_delays_binds_only_briefly() -> None:
+    cluster = one_node()
+    cluster.create(gpu_pod("stray", "n1"))
+    schedule(cluster, "a")
+
+    cluster.wait(ADMISSION_TIMEOUT_S)
+
+    assert bound(cluster) == "a"
 
 
 def test_pods_without_devices_or_on_other_nodes_neither_delay_binds_nor_are_reported() -> None:
