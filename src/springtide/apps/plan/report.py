@@ -159,6 +159,8 @@ class SchedulingReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"
 
     Without the plan's `spare_nodes`, the pods `at_risk` can stay pending. If the plan is not
     `is_reliable`, they still can, or the check `is_cut_off` at its limit. `message` gives the remedy.
+    The plan held in `share_held` (0 to 1) of the `orders` of arrival that were replayed. With 0
+    orders, none was needed or the check was cut off.
     """
 
     pods: int
@@ -167,6 +169,8 @@ class SchedulingReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"
     spare_nodes: int
     at_risk: tuple[str, ...]
     message: str
+    orders: int = 0
+    share_held: float = 1.0
 
 
 class AdmissionReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

@@ -1,6 +1,7 @@
 """The part of `plan` that explains what kube-scheduler makes of a plan."""
 
 from collections.abc import Sequence
+from math import floor
 from typing import Final
 
 from springtide.apps.plan.compose import format_added
@@ -24,7 +25,18 @@ def scheduling_report(verified: VerifiedPlan, verifier: PlanVerifier) -> Schedul
         is_cut_off=verified.is_cut_off,
         spare_nodes=verified.plan.spare_nodes,
         at_risk=tuple(pod.key for pod in verified.at_risk),
-        message=_message(verified, verifier),
+        message=" ".join(filter(None, (_message(verified, verifier), _share(verified)))),
+        orders=verified.orders,
+        share_held=round(verified.share_held, 4),
+    )
+
+
+def _share(verified: VerifiedPlan) -> str:
+    if not verified.pending_max:
+        return ""
+    return (
+        f"The plan held in {floor(100 * verified.share_held)}% of {verified.orders} replayed orders "
+        f"of arrival; the others left up to {pluralize(verified.pending_max, 'pod')} pending."
     )
 
 
@@ -45,7 +57,7 @@ def _message(verified: VerifiedPlan, verifier: PlanVerifier) -> str:
             "the limit of this check" if verified.is_cut_off else "the limits of the node groups"
         )
         cause = f"kube-scheduler {risk}, and no scale-up within {limit} prevents that."
-    if verifier.fits_with_bin_packing(verified.packed):
+    if verifier.fits_with_bin_packing(verified):
         effect = "no spare node is needed" if verified.is_reliable else "all pods fit"
         return f"{cause} With {_BIN_PACKING}, {effect}; {_CONFIGURE} to the input."
     return (
@@ -60,7 +72,7 @@ def _packed_phrase(verified: VerifiedPlan) -> str:
     added = {name: after - before for name, before, after in packed.sizes if after > before}
     price = f", at {format_price(packed.price)} per hour" if packed.price else ""
     more = sum(new[2] - old[2] for new, old in zip(plan.sizes, packed.sizes, strict=True))
-    if more == plan.spare_nodes:
+    if more and more == plan.spare_nodes:
         return f"Without the {pluralize(more, 'spare node')}{price}"
     return f"If you add {format_added(added)} instead{price}"
 

@@ -27,7 +27,7 @@ from springtide.edge.machine import (
     random_seed,
 )
 from springtide.engine.autoscaler.registry import RegistryOptions
-from springtide.engine.scaleup.inputs import ScaleUpLimits, ScaleUpOptions
+from springtide.engine.scaleup.inputs import AUTOSCALER_STEP_S, ScaleUpLimits, ScaleUpOptions
 from springtide.engine.scaleup.quotas import CapacityQuota
 from springtide.engine.scaleup.similarity import GroupSimilarity
 from springtide.policies.expanders.price import PriceModel
@@ -227,7 +227,11 @@ def _settings(flags: AutoscalerFlags) -> AutoscalerSettings:
         startup_taints=flags.startup_taint,
         status_taints=flags.status_taint,
         expanders=flags.expander,
-        limits=ScaleUpLimits(nodes_total_max=flags.max_nodes_total, quotas=quotas),
+        limits=ScaleUpLimits(
+            nodes_total_max=flags.max_nodes_total,
+            quotas=quotas,
+            step_duration_s_max=AUTOSCALER_STEP_S,
+        ),
         scale_up=ScaleUpOptions(
             raises_to_minimum=flags.enforce_node_group_min_size,
             similarity=similarity if flags.balance_similar_node_groups else None,

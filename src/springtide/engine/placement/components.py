@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from springtide.base.selectors import MalformedSelectorError, Selector, compile_selector
+from springtide.base.selectors import MalformedSelectorError
 from springtide.base.selectors.index import LabelSetIndex
 from springtide.engine.placement.classes import PodClass, PodClassifier
 from springtide.engine.placement.scoring_input import ScoringInput
@@ -151,7 +151,7 @@ def _linked_by_rules(
     members = [*kinds.items(), *((row, pod) for row, pods in new_nodes.items() for pod in pods)]
     index = LabelSetIndex(pod.labels.items() for _, pod in members)
     for owner, pod in members:
-        for selector, namespaces in _rules(pod, scoring):
+        for selector, namespaces in scoring.rule_selectors(pod):
             candidates = (members[position] for position in index.candidates(selector))
             selected = [
                 member
@@ -161,20 +161,3 @@ def _linked_by_rules(
                 and selector.matches(other.labels)
             ]
             yield [owner, *selected]
-
-
-def _rules(pod: Pod, scoring: ScoringInput) -> Iterator[tuple[Selector, Sequence[str] | None]]:
-    """Yield the selectors of a pod's rules, with their namespaces, or None if those may be any."""
-    rules, preferences, own = pod.spec.neighbours, pod.preferences, (pod.namespace,)
-    if not rules.spread and (default := scoring.default_selector(pod)):
-        yield default, own
-    preferred = (weighted.term for weighted in (*preferences.near, *preferences.away))
-    scopes = [
-        (term.selector, None if term.namespace_selector is not None else term.namespaces or own)
-        for term in (*rules.affinity, *rules.anti_affinity, *preferred)
-    ]
-    for selector, namespaces in (*scopes, *((spread.selector, own) for spread in rules.spread)):
-        try:
-            yield compile_selector(selector), namespaces
-        except MalformedSelectorError:
-            continue

@@ -4,11 +4,14 @@ The scheduler takes one pod at a time and never revises a choice, so pods that c
 still stay pending. The outcome depends on the order in which pods and new nodes arrive, and on ties,
 which it breaks at random. Unless `always_fit` settles the question, scheduling is replayed: first in
 the orders that tend to fail, then in random ones. The seed is fixed, so results are repeatable.
+
+`lockstep` replays many orders at once. For what it does not model, `_Replay` runs the plugins
+themselves, one order at a time.
 """
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from enum import Enum, auto
+from functools import partial
 from itertools import islice
 from typing import Final
 
@@ -18,6 +21,10 @@ import numpy as np
 from springtide.engine.placement.best_fit import by_score
 from springtide.engine.placement.classes import PodClass, PodClassifier
 from springtide.engine.placement.guarantee import always_fit, is_resource_only, never_fit
+from springtide.engine.placement.lockstep.counters import NotModelledError
+from springtide.engine.placement.lockstep.orders import FIXED_ORDERS, JoinTiming, draw_orders
+from springtide.engine.placement.lockstep.problem import JOINS_MAX, Problem
+from springtide.engine.placement.lockstep.replay import PENDING, Outcomes, replay_orders
 from springtide.engine.placement.result import Placement, holding_of
 from springtide.engine.placement.scorer import PodScorer, Workload
 from springtide.engine.placement.scoring_input import ScoringInput
@@ -33,7 +40,7 @@ from springtide.model.pod_label_index import PodLabelIndex
 CYCLES_MAX: Final = 40_000
 """The scheduling cycles of one predictor, at about 0.5 ms each."""
 CHECK_CYCLES: Final = 4_000
-"""After this many cycles, a check starts no further random replay."""
+"""After this many cycles, a check starts no further random replay with the plugins."""
 REPLAYS_MAX: Final = 100
 REPLAYS_PER_POD: Final = 64
 """Few pods have few orders."""
@@ -41,8 +48,11 @@ QUICK_REPLAYS: Final = 32
 """For searches with few outcomes, and those whose miss does not end in a false success."""
 BATCHES_MAX: Final = 128
 """With more pods than this, replicas arrive in batches, which go to tied nodes in one cycle."""
-JOINS_MAX: Final = 16
-"""With more new nodes than this, several join at a time."""
+CELLS_PER_CYCLE: Final = 50_000
+"""In lockstep, this many pairs of an order and a node cost as much as a cycle."""
+_CELLS_PER_POD: Final = 100
+LOCKSTEP_CYCLES: Final = 12_000
+"""A check in lockstep that would cost more has fewer orders, down to `QUICK_REPLAYS`."""
 
 AddNode = Callable[[], object]
 """Adds one new node to the overlay."""
@@ -65,16 +75,26 @@ class Prediction(msgspec.Struct, frozen=True, kw_only=True):
         return self.is_complete and not self.pending
 
 
-class _JoinTiming(Enum):
-    """When the new nodes join."""
+class Replays(msgspec.Struct, frozen=True, kw_only=True):
+    """How many orders were replayed and how many failed, with the `worst` outcome of those.
 
-    BEFORE = auto()
-    AFTER = auto()
-    """All at once, when no more pods fit the existing nodes."""
-    GRADUALLY = auto()
-    """Each one when no more pods fit."""
-    MEANWHILE = auto()
-    """At random times while the pods arrive."""
+    No order is replayed if all are known to hold. If the cycles ran out, `worst` is incomplete.
+    """
+
+    orders: int = 0
+    failed: int = 0
+    worst: Prediction | None = None
+
+    @property
+    def share_held(self) -> float:
+        return 1 - self.failed / self.orders if self.orders else 1.0
+
+
+class _Batched(msgspec.Struct, frozen=True):
+    """Some orders: how many pods each leaves pending, and the outcome of one by its position."""
+
+    pending: Sequence[int]
+    outcome: Callable[[int], Prediction]
 
 
 class SchedulerPredictor:
@@ -115,25 +135,47 @@ class SchedulerPredictor:
         """Return the likely outcome: workloads go in order, and the first of tied nodes wins."""
         workloads = self._workloads(pods)
         replay = _Replay(self, workloads, allowed, new_nodes)
-        return replay.run(_batches(workloads, len(pods)), _JoinTiming.AFTER, None)
+        return replay.run(_batches(workloads, len(pods)), JoinTiming.AFTER, None)
 
     def find_failure(
         self, pods: Sequence[Pod], *, allowed: Bool | None = None, new_nodes: Sequence[AddNode] = ()
     ) -> Prediction | None:
         """Return an outcome that leaves pods pending or is incomplete, or None if all pods fit."""
-        if not pods or self._check(always_fit, pods, allowed, new_nodes):
-            return None
-        outcomes = islice(self._replays(pods, allowed, new_nodes), self._replays_max)
-        return next((outcome for outcome in outcomes if not outcome.fits), None)
+        return self.check(pods, allowed=allowed, new_nodes=new_nodes).worst
+
+    def check(
+        self,
+        pods: Sequence[Pod],
+        *,
+        allowed: Bool | None = None,
+        new_nodes: Sequence[AddNode] = (),
+        tolerance: float = 0.0,
+    ) -> Replays:
+        """Replay orders until more than this share of the most that are replayed has failed."""
+        if not pods or self._holds(always_fit, pods, allowed, new_nodes):
+            return Replays()
+        orders, failed, worst = 0, 0, None
+        for batch in self._batched(pods, allowed, new_nodes, self._replays_max):
+            if batch is None:
+                return Replays(orders=orders, failed=failed, worst=Prediction(is_complete=False))
+            orders += len(batch.pending)
+            failed += sum(count > 0 for count in batch.pending)
+            if (most := max(batch.pending)) > (len(worst.pending) if worst else 0):
+                worst = batch.outcome(batch.pending.index(most))
+            if failed > tolerance * self._replays_max:
+                break
+        return Replays(orders=orders, failed=failed, worst=worst)
 
     def find_success(
         self, pods: Sequence[Pod], *, allowed: Bool | None = None, new_nodes: Sequence[AddNode] = ()
     ) -> Prediction | None:
         """Return an outcome in which every pod gets a node, or None if a short search finds none."""
-        if self._check(never_fit, pods, allowed, new_nodes):
+        if self._holds(never_fit, pods, allowed, new_nodes):
             return None
-        outcomes = islice(self._replays(pods, allowed, new_nodes), QUICK_REPLAYS)
-        return next((outcome for outcome in outcomes if outcome.fits), None)
+        for batch in self._batched(pods, allowed, new_nodes, QUICK_REPLAYS):
+            if batch is not None and 0 in batch.pending:
+                return batch.outcome(batch.pending.index(0))
+        return None
 
     def fits_in_order(
         self, first: Sequence[Pod], sequence: Sequence[Pod], *, allowed: Bool | None = None
@@ -144,34 +186,89 @@ class SchedulerPredictor:
         replay, rng = _Replay(self, workloads, allowed, ()), np.random.RandomState(0)
         for _ in range(min(QUICK_REPLAYS * (1 + len(first)), self._replays_max)):
             pods = (*(first[index] for index in rng.permutation(len(first))), *sequence)
-            if not replay.run([batches[pod.uid] for pod in pods], _JoinTiming.BEFORE, rng).fits:
+            if not replay.run([batches[pod.uid] for pod in pods], JoinTiming.BEFORE, rng).fits:
                 return False
         return True
 
-    def _replays(
-        self, pods: Sequence[Pod], allowed: Bool | None, new_nodes: Sequence[AddNode]
+    def _batched(
+        self, pods: Sequence[Pod], allowed: Bool | None, new_nodes: Sequence[AddNode], limit: int
+    ) -> Iterator[_Batched | None]:
+        """Replay at most `limit` orders. A None at the end means that the cycles ran out."""
+        workloads = self._workloads(pods)
+        # The pods of a single workload differ only in ties, and in when the nodes join.
+        count = REPLAYS_PER_POD * (len(pods) - 1)
+        count = count if len(workloads) > 1 else min(count, QUICK_REPLAYS)
+        if problem := self._compile(workloads, allowed, new_nodes):
+            yield from self._in_lockstep(problem, workloads, min(FIXED_ORDERS + count, limit))
+            return
+        for outcome in islice(self._one_by_one(workloads, allowed, new_nodes, count), limit):
+            if not outcome.is_complete:
+                yield None
+                return
+            yield _Batched([len(outcome.pending)], (outcome,).__getitem__)
+
+    def _compile(
+        self, workloads: Sequence[Workload], allowed: Bool | None, new_nodes: Sequence[AddNode]
+    ) -> Problem | None:
+        existing, mask = self.overlay.ledger.count, _row_mask(self.overlay, allowed, len(new_nodes))
+        with self.overlay.trial():
+            _join([new_nodes])
+            try:
+                return Problem(workloads, self.tables, self.scorer, allowed=mask, existing=existing)
+            except NotModelledError:
+                return None
+
+    def _in_lockstep(
+        self, problem: Problem, workloads: Sequence[Workload], count: int
+    ) -> Iterator[_Batched | None]:
+        rng, pods = np.random.RandomState(0), len(problem.pods)
+        position = {workload: number for number, workload in enumerate(_small_first(workloads))}
+        sizes = np.array([position[workload] for workload in workloads])
+        ranks = np.array(list(_queue_ranks(workloads).values()))
+        cycles_per_order = pods * (len(problem.names) + _CELLS_PER_POD) / CELLS_PER_CYCLE
+        count = min(count, max(QUICK_REPLAYS, int(LOCKSTEP_CYCLES / cycles_per_order)))
+        self.cycles_left -= 4 * len(workloads) + problem.new_nodes
+        # Most checks that fail do so in the first orders, so those come alone.
+        numbers, size = np.arange(count), QUICK_REPLAYS if count > 2 * QUICK_REPLAYS else count
+        while len(numbers):
+            batch, numbers = np.split(numbers, [min(size, problem.orders_max)])
+            self.cycles_left -= int(len(batch) * cycles_per_order)
+            if self.cycles_left < pods:
+                self.cycles_left = 0
+                yield None
+                return
+            orders = draw_orders(problem, batch, sizes=sizes, ranks=ranks, rng=rng)
+            outcomes, size = replay_orders(problem, orders, rng), count
+            self.cycles_left -= outcomes.steps
+            pending = (outcomes.nodes == PENDING).sum(axis=1).tolist()
+            yield _Batched(pending, partial(_prediction, problem, outcomes))
+
+    def _one_by_one(
+        self,
+        workloads: Sequence[Workload],
+        allowed: Bool | None,
+        new_nodes: Sequence[AddNode],
+        random_orders: int,
     ) -> Iterator[Prediction]:
-        workloads, cycles_before = self._workloads(pods), self.cycles_left
+        total, cycles_before = sum(len(workload.pods) for workload in workloads), self.cycles_left
         replay = _Replay(self, workloads, allowed, new_nodes)
         rng = np.random.RandomState(0)
-        timings = list(_JoinTiming) if new_nodes else [_JoinTiming.BEFORE]
+        timings = list(JoinTiming) if new_nodes else [JoinTiming.BEFORE]
         small_first = _small_first(workloads)
         for order in (small_first, small_first[::-1])[: len(workloads)]:
             for timing in timings:
-                if timing is not _JoinTiming.MEANWHILE:
-                    yield replay.run(_batches(order, len(pods)), timing, rng)
-        # The pods of a single workload differ only in ties, and in when the nodes join.
-        count = REPLAYS_PER_POD * (len(pods) - 1)
-        for number in range(count if len(workloads) > 1 else min(count, QUICK_REPLAYS)):
+                if timing is not JoinTiming.MEANWHILE:
+                    yield replay.run(_batches(order, total), timing, rng)
+        for number in range(random_orders):
             if cycles_before - self.cycles_left > CHECK_CYCLES:
                 return
-            batches = _random_order(small_first, len(pods), number, rng)
+            batches = _random_order(small_first, total, number, rng)
             yield replay.run(batches, timings[number % len(timings)], rng)
 
     def _workloads(self, pods: Sequence[Pod]) -> list[Workload]:
         return self.scorer.workloads((pod, self._classifier.classify(pod)) for pod in pods)
 
-    def _check(
+    def _holds(
         self,
         condition: Callable[[Mapping[PodClass, int], ClassTables, Bool], bool],
         pods: Sequence[Pod],
@@ -206,13 +303,13 @@ class _Replay:
         self._indexed = 0
 
     def run(
-        self, batches: Sequence[_Batch], timing: _JoinTiming, rng: "np.random.RandomState | None"
+        self, batches: Sequence[_Batch], timing: JoinTiming, rng: "np.random.RandomState | None"
     ) -> Prediction:
         """Schedule the batches, and retry the pods that do not fit until nothing changes."""
         joins = self._joins(timing, rng)
         queue = self._sorted(batches)
         with self._overlay.trial():
-            if joins and timing in {_JoinTiming.BEFORE, _JoinTiming.MEANWHILE}:
+            if joins and timing in {JoinTiming.BEFORE, JoinTiming.MEANWHILE}:
                 # A node takes minutes to join, so the pods that already exist are tried first.
                 queue = [
                     retry
@@ -221,14 +318,14 @@ class _Replay:
                         self._run_pass([batch], [], rng) if batch[1][0].created else [batch]
                     )
                 ]
-            if timing is _JoinTiming.BEFORE:
+            if timing is JoinTiming.BEFORE:
                 _join(joins)
             while queue and self._predictor.cycles_left > 0:
                 state = (len(self._placed), len(joins))
-                queue = self._run_pass(queue, joins if timing is _JoinTiming.MEANWHILE else [], rng)
+                queue = self._run_pass(queue, joins if timing is JoinTiming.MEANWHILE else [], rng)
                 if state == (len(self._placed), len(joins)) and not _join(joins):
                     break
-                if rng is not None and timing is _JoinTiming.MEANWHILE:
+                if rng is not None and timing is JoinTiming.MEANWHILE:
                     # Backoff changes the order of the retries.
                     queue = self._sorted(queue[index] for index in rng.permutation(len(queue)))
             names = self._overlay.ledger.names
@@ -242,12 +339,12 @@ class _Replay:
         return sorted(batches, key=lambda batch: -self._ranks[batch[0]])
 
     def _joins(
-        self, timing: _JoinTiming, rng: "np.random.RandomState | None"
+        self, timing: JoinTiming, rng: "np.random.RandomState | None"
     ) -> list[Sequence[AddNode]]:
         nodes = self._new_nodes
         if rng is not None:
             nodes = [nodes[index] for index in rng.permutation(len(nodes))]
-        is_at_once = timing in {_JoinTiming.BEFORE, _JoinTiming.AFTER}
+        is_at_once = timing in {JoinTiming.BEFORE, JoinTiming.AFTER}
         size = max(1, len(nodes) if is_at_once else -(-len(nodes) // JOINS_MAX))
         return [nodes[start : start + size] for start in range(0, len(nodes), size)]
 
@@ -325,6 +422,17 @@ class _Replay:
             for workload, _, row in self._placed[: self._indexed]:
                 self._index.count(row, workload.indexed_pod, sign=-1)
         self._placed, self._indexed = [], 0
+
+
+def _prediction(problem: Problem, outcomes: Outcomes, order: int) -> Prediction:
+    nodes, pods = outcomes.nodes[order].tolist(), problem.pods
+    in_turn = np.argsort(outcomes.placed_at[order], kind="stable").tolist()
+    return Prediction(
+        placed=tuple(
+            (pods[at], problem.names[nodes[at]]) for at in in_turn if nodes[at] != PENDING
+        ),
+        pending=tuple(pods[at] for at in in_turn if nodes[at] == PENDING),
+    )
 
 
 def _queue_ranks(workloads: Sequence[Workload]) -> dict[Workload, int]:

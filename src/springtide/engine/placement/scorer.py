@@ -5,7 +5,7 @@ their own, which holds only the running pods that can affect the pods being scor
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable
 from functools import cached_property
 from typing import Final
 
@@ -13,13 +13,16 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
+from springtide.base.selectors import compile_selector
+from springtide.base.selectors.index import LabelSetIndex, SelectorIndex
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.scoring_input import ScoringInput
 from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scheduler.scoring.config import ScoringConfig
 from springtide.engine.scheduler.scoring.dynamic_resources import DynamicResourcesScore
 from springtide.engine.scheduler.scoring.pod_info import ScoringPodInfo
-from springtide.engine.scheduler.scoring.runner import ScoreRunner
+from springtide.engine.scheduler.scoring.runner import NodeScores, ScoreRunner
+from springtide.model.affinity_terms import resolve_weighted_terms
 from springtide.model.columns import Int64, Rows
 from springtide.model.pod import Pod
 from springtide.model.pod_label_index import (
@@ -49,7 +52,6 @@ class PodScorer:
         self._tables = tables
         self._scoring = scoring
         self._runners: dict[str, ScoreRunner] = {}
-        self._indexed_pods: dict[str, IndexedPod] = {}
 
     def workloads(self, pods: Iterable[tuple[Pod, PodClass]]) -> list[Workload]:
         """Group pods by class and controller, in the order of their first pods."""
@@ -64,30 +66,33 @@ class PodScorer:
 
     def index(self, workloads: Iterable[Workload], rows_max: int) -> PodLabelIndex:
         """Index the running pods that affect the scores of these workloads."""
-        by_namespace, with_terms = self._running_pods
-        namespaces: set[str] = set()
+        running, related = self._running_pods, set[int]()
         excluded: set[str] = set()
         for workload in workloads:
             excluded.update(pod.uid for pod in workload.pods)
-            namespaces.update(_counted_namespaces(workload, by_namespace))
-        pods = (*with_terms, *(pod for name in namespaces for pod in by_namespace.get(name, ())))
+            related.update(running.that_may_select(workload.pods[0]))
+            for selector, _ in self._scoring.rule_selectors(workload.pods[0]):
+                related.update(running.labels.candidates(selector))
         index, holdings = PodLabelIndex(rows_max), self._tables.ledger.holdings
-        for pod in pods:
-            if pod.uid in holdings and pod.uid not in excluded:
-                if pod.uid not in self._indexed_pods:
-                    self._indexed_pods[pod.uid] = to_indexed_pod(pod, with_weighted_terms=True)
-                index.count(holdings[pod.uid].row, self._indexed_pods[pod.uid])
+        for replicas in (running.replicas[number] for number in sorted(related)):
+            indexed_pod = to_indexed_pod(replicas[0], with_weighted_terms=True)
+            for pod in replicas:
+                if pod.uid in holdings and pod.uid not in excluded:
+                    index.count(holdings[pod.uid].row, indexed_pod)
         return index
 
     def scores(self, workload: Workload, rows: Rows, index: PodLabelIndex) -> Int64:
         """Return the total score of each feasible row; all are equal if a plugin fails."""
+        scores = self.plugin_scores(workload, rows, index)
+        return np.zeros(len(rows), np.int64) if scores.error else scores.totals
+
+    def plugin_scores(self, workload: Workload, rows: Rows, index: PodLabelIndex) -> NodeScores:
         ledger = self._tables.ledger
         filter_index, ledger.pod_index = ledger.pod_index, index
         try:
-            scores = self._runner(workload).score(workload.info, ledger, rows)
+            return self._runner(workload).score(workload.info, ledger, rows)
         finally:
             ledger.pod_index = filter_index
-        return np.zeros(len(rows), np.int64) if scores.error else scores.totals
 
     def _workload(self, pod: Pod, pod_class: PodClass) -> Workload:
         info = replace(
@@ -115,26 +120,26 @@ class PodScorer:
         return self._runners[name]
 
     @cached_property
-    def _running_pods(self) -> tuple[Mapping[str, list[Pod]], list[Pod]]:
-        """Return the running pods without scoring terms by namespace, and those with such terms."""
-        by_namespace: dict[str, list[Pod]] = defaultdict(list)
-        with_terms: list[Pod] = []
-        for row in range(self._tables.ledger.count):
-            for pod in self._scoring.running_pods.on(row):
-                if pod.preferences.near or pod.preferences.away or pod.spec.neighbours.affinity:
-                    with_terms.append(pod)
-                else:
-                    by_namespace[pod.namespace].append(pod)
-        return by_namespace, with_terms
+    def _running_pods(self) -> "_RunningPods":
+        rows = range(self._tables.ledger.count)
+        return _RunningPods(pod for row in rows for pod in self._scoring.running_pods.on(row))
 
 
-def _counted_namespaces(workload: Workload, namespaces: Iterable[str]) -> Iterator[str]:
-    """Yield the namespaces whose pods the workload's spreading and preferred terms may count."""
-    pod, preferences = workload.info.base, workload.info.preferences
-    if pod.default_selector is not None or pod.spec.neighbours.spread:
-        yield pod.namespace
-    for preferred in (*preferences.near, *preferences.away):
-        term = preferred.term
-        yield from (
-            (term.namespaces or (pod.namespace,)) if term.namespace_selector is None else namespaces
-        )
+class _RunningPods:
+    """The running pods in numbered sets of `replicas`, found by their labels or by their terms."""
+
+    def __init__(self, pods: Iterable[Pod]) -> None:
+        replicas: dict[tuple[object, ...], list[Pod]] = defaultdict(list)
+        for pod in pods:
+            key = (pod.namespace, pod.is_terminating, pod.preferences, pod.spec.neighbours)
+            replicas[(*key, *pod.labels.items())].append(pod)
+        self.replicas = list(replicas.values())
+        self.labels = LabelSetIndex(first.labels.items() for first, *_ in self.replicas)
+        self._selectors, self._owners = SelectorIndex(), list[int]()
+        for number, (pod, *_) in enumerate(self.replicas):
+            for term in resolve_weighted_terms(pod.spec.neighbours, pod.preferences, pod.namespace):
+                self._selectors.add(compile_selector(term.selector))
+                self._owners.append(number)
+
+    def that_may_select(self, pod: Pod) -> list[int]:
+        return [self._owners[term] for term in self._selectors.candidates(pod.labels.items())]

@@ -1,11 +1,13 @@
 """Splits the input of a plan into parts that share no pod, node, group or limit."""
 
+from collections.abc import Iterable
+
 from msgspec.structs import replace
 
 from springtide.engine.placement.components import split_pods
 from springtide.engine.placement.scoring_input import ScoringInput
 from springtide.engine.scaleup.estimation_context import prepare_estimates
-from springtide.engine.scaleup.plan_types import PlanInput
+from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan
 from springtide.engine.scaleup.quotas import shared_quotas
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.overlay import Overlay
@@ -49,3 +51,51 @@ def split_input(inputs: PlanInput, scoring: ScoringInput) -> list[PlanInput]:
             )
         )
     return parts
+
+
+def part_of(whole: ScaleUpPlan, part: PlanInput) -> ScaleUpPlan:
+    """Return what a plan says about one component."""
+    uids, names = {pod.uid for pod in part.pending}, {sized.group.name for sized in part.groups}
+    return ScaleUpPlan(
+        on_existing=tuple(pair for pair in whole.on_existing if pair[0].uid in uids),
+        steps=tuple(step for step in whole.steps if step.group.name in names),
+        unschedulable=tuple(
+            replace(entry, pods=pods)
+            for entry in whole.unschedulable
+            if (pods := tuple(pod for pod in entry.pods if pod.uid in uids))
+        ),
+        group_rejections=(),
+        sizes=tuple(entry for entry in whole.sizes if entry[0] in names),
+        gangs=tuple(item for item in whole.gangs if any(p.uid in uids for p in item.gang.pods)),
+        assigned={uid: devices for uid, devices in whole.assigned.items() if uid in uids},
+    )
+
+
+def with_parts(whole: ScaleUpPlan, parts: Iterable[tuple[PlanInput, ScaleUpPlan]]) -> ScaleUpPlan:
+    """Return the plan with other nodes and placements for some of its components."""
+    on_existing = {pair[0].uid: pair for pair in whole.on_existing}
+    steps, sizes = list(whole.steps), {entry[0]: entry for entry in whole.sizes}
+    placed: set[str] = set()
+    for inputs, part in parts:
+        fitting = {pair[0].uid: pair for pair in part.on_existing}
+        for pod in inputs.pending:
+            if pod.uid not in fitting:
+                on_existing.pop(pod.uid, None)
+        on_existing |= fitting
+        placed.update(pod.uid for pod, _ in part.placements)
+        sizes |= {entry[0]: entry for entry in part.sizes}
+        # The component's steps take the places of its earlier ones, and further ones come last.
+        names, own = {sized.group.name for sized in inputs.groups}, iter(part.steps)
+        merged = [next(own, None) if step.group.name in names else step for step in steps]
+        steps = [*filter(None, merged), *own]
+    return replace(
+        whole,
+        on_existing=tuple(on_existing.values()),
+        steps=tuple(steps),
+        sizes=tuple(sizes.values()),
+        unschedulable=tuple(
+            replace(entry, pods=pods)
+            for entry in whole.unschedulable
+            if (pods := tuple(pod for pod in entry.pods if pod.uid not in placed))
+        ),
+    )

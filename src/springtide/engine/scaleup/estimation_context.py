@@ -18,6 +18,7 @@ from springtide.engine.scheduler.framework.dynamic_resources import DynamicResou
 from springtide.engine.scheduler.framework.node_affinity import NodeAffinity
 from springtide.engine.scheduler.framework.node_resources_fit import NodeResourcesFit
 from springtide.engine.scheduler.framework.pod_info import has_inter_pod_constraints
+from springtide.engine.scheduler.framework.taint_toleration import TaintToleration
 from springtide.engine.scheduler.framework.volume_binding import VolumeBinding
 from springtide.engine.scheduler.framework.volume_zone import VolumeZone
 from springtide.engine.templates.builder import NodeTemplate
@@ -29,6 +30,8 @@ from springtide.model.rejection import Rejection
 from springtide.model.resource_claims import HeldClaim
 
 _LABEL_RULES: Final = frozenset({NodeAffinity.name, VolumeBinding.name, VolumeZone.name})
+_TEMPLATE_RULES: Final = frozenset({TaintToleration.name, NodeAffinity.name, NodeResourcesFit.name})
+"""The filters whose rejections of an empty node depend on nothing but its template."""
 
 
 class DeviceTotals(msgspec.Struct, frozen=True, kw_only=True):
@@ -86,16 +89,19 @@ def prepare_estimates(
     tables: ClassTables,
     overlay: Overlay,
     classes: Iterable[PodClass],
+    *,
+    needs_pod_index: bool = False,
 ) -> list[EstimationContext]:
     """Evaluate every class on an empty copy of each template.
 
-    All copies are added at once, unless inter-pod constraints would let them affect each other.
+    `needs_pod_index` is for callers with further classes, which have inter-pod constraints.
     """
     pod_classes = list(classes)
-    template_specs = [pod.spec for template in templates for pod in template.pods]
-    needs_pod_index = any(
-        pod_class.info.has_pod_constraints for pod_class in pod_classes
-    ) or has_inter_pod_constraints(template_specs)
+    needs_pod_index = (
+        needs_pod_index
+        or any(pod_class.info.has_pod_constraints for pod_class in pod_classes)
+        or has_constrained_pods(templates)
+    )
     cache: DeviceStateCache = {}
     contexts = [
         EstimationContext(
@@ -108,31 +114,51 @@ def prepare_estimates(
         )
         for template in templates
     ]
-    if needs_pod_index:
-        return [_evaluate_templates([context], pod_classes)[0] for context in contexts]
-    return _evaluate_templates(contexts, pod_classes)
+    return with_rejections(contexts, pod_classes)
+
+
+def has_constrained_pods(templates: Iterable[NodeTemplate]) -> bool:
+    return has_inter_pod_constraints(pod.spec for template in templates for pod in template.pods)
+
+
+def with_rejections(
+    contexts: Sequence[EstimationContext], classes: Sequence[PodClass]
+) -> list[EstimationContext]:
+    """Bring the results of these classes up to date, except those that no placement can change."""
+    is_shared = has_constrained_pods(context.template for context in contexts)
+    constrained = dict.fromkeys(c for c in classes if is_shared or c.info.has_pod_constraints)
+    # 1. All copies are added at once, which is much faster.
+    known = contexts[0].rejections if contexts else {}
+    contexts = _evaluate_templates(
+        contexts, [item for item in classes if item not in constrained or item not in known]
+    )
+    # 2. Under inter-pod constraints the copies affect each other, so each is added alone.
+    for index, context in enumerate(contexts):
+        if unsettled := [item for item in constrained if not _is_settled(context, item)]:
+            (contexts[index],) = _evaluate_templates([context], unsettled)
+    return contexts
+
+
+def _is_settled(context: EstimationContext, pod_class: PodClass) -> bool:
+    rejection = context.rejections.get(pod_class)
+    return rejection is not None and rejection.rule in _TEMPLATE_RULES
 
 
 def _evaluate_templates(
     contexts: Sequence[EstimationContext], classes: Sequence[PodClass]
 ) -> list[EstimationContext]:
     """Add one node per template and return the contexts with their filter results."""
-    if not contexts:
-        return []
+    if not contexts or (not classes and contexts[0].rejections):
+        return list(contexts)
+    results: list[dict[PodClass, Rejection | None]] = [{} for _ in contexts]
     with contexts[0].overlay.trial():
         rows = [context.add(context.template.node.name) for context in contexts]
         contexts[0].tables.prefetch(classes)
-        evaluated = [
-            [
-                (pod_class, _rejection(context, pod_class, row))
-                for context, row in zip(contexts, rows, strict=True)
-            ]
-            for pod_class in classes
-        ]
-    return [
-        _with_guarantees(context, dict(results[index] for results in evaluated))
-        for index, context in enumerate(contexts)
-    ]
+        for pod_class in classes:
+            for context, row, own in zip(contexts, rows, results, strict=True):
+                if not _is_settled(context, pod_class):
+                    own[pod_class] = _rejection(context, pod_class, row)
+    return [_with_guarantees(*pair) for pair in zip(contexts, results, strict=True)]
 
 
 def _with_guarantees(
@@ -164,7 +190,7 @@ def _with_guarantees(
                 result = context.tables.place(pod_class, row)
                 if isinstance(result, Rejection) and result.rule in _LABEL_RULES:
                     rejections[pod_class] = replace(result, detail=detail)
-    return replace(context, rejections=rejections)
+    return replace(context, rejections={**context.rejections, **rejections})
 
 
 def _template_holdings(template: NodeTemplate, *, needs_pod_index: bool) -> tuple[Holding, ...]:

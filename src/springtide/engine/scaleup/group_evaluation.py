@@ -17,7 +17,12 @@ from springtide.engine.scaleup.batches import PodBatch
 from springtide.engine.scaleup.causes import constraint_cause, holder_cause
 from springtide.engine.scaleup.decision import skip_reason
 from springtide.engine.scaleup.device_causes import DeviceCauses
-from springtide.engine.scaleup.estimation_context import EstimationContext, prepare_estimates
+from springtide.engine.scaleup.estimation_context import (
+    EstimationContext,
+    has_constrained_pods,
+    prepare_estimates,
+    with_rejections,
+)
 from springtide.engine.scaleup.estimator import NodeEstimate, estimate
 from springtide.engine.scaleup.failed_scheduling import ExistingRows, failed_scheduling_message
 from springtide.engine.scaleup.inputs import CandidateGroup, ScaleUpInput, build_limiter
@@ -33,7 +38,6 @@ from springtide.engine.scaleup.unschedulable import (
     explain_unschedulable,
 )
 from springtide.engine.scaleup.volume_causes import volume_cause
-from springtide.engine.scheduler.framework.pod_info import has_inter_pod_constraints
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
@@ -56,9 +60,13 @@ class GroupEvaluator:
         self.contexts: dict[str, EstimationContext] = {}
         self._estimates: dict[tuple[object, ...], NodeEstimate] = {}
         classes = Counter(map(inputs.classifier.classify, inputs.pending))
-        self.has_cross_node_effects = _any_inter_pod_constraints(
-            inputs, classes
-        ) or self._share_devices(classes)
+        self._templates = [
+            s.template for s in inputs.groups if isinstance(s.template, NodeTemplate)
+        ]
+        self._has_constraints = has_constrained_pods(self._templates) or any(
+            pod_class.info.has_pod_constraints for pod_class in classes
+        )
+        self.has_cross_node_effects = self._has_constraints or self._share_devices(classes)
         """Whether one round's placements can change filter results for the remaining pods."""
         self._limited = {
             pod_class: count for pod_class, count in classes.items() if pod_class.quota_namespace
@@ -77,24 +85,33 @@ class GroupEvaluator:
     def evaluate(self, pods: Iterable[Pod]) -> None:
         """Evaluate the pods on each group's template node, unless the results are cached."""
         classes = dict.fromkeys(map(self._inputs.classifier.classify, pods))
-        if self.contexts and not (self.has_cross_node_effects or self.is_quota_limited):
-            cached = next(iter(self.contexts.values())).rejections
-            classes = dict.fromkeys(pod_class for pod_class in classes if pod_class not in cached)
-            if not classes:
-                return
-        templates = [
-            sized.template
-            for sized in self._inputs.groups
-            if isinstance(sized.template, NodeTemplate)
-        ]
-        contexts = prepare_estimates(templates, self._tables, self._overlay, list(classes))
-        if self.is_quota_limited and not self.contexts:
+        if self.contexts:
+            contexts = list(self.contexts.values())
+            stale = [c for c in classes if c not in contexts[0].rejections or self._is_volatile(c)]
+            contexts = with_rejections(contexts, stale)
+        else:
+            contexts = prepare_estimates(
+                self._templates,
+                self._tables,
+                self._overlay,
+                classes,
+                needs_pod_index=self._has_constraints,
+            )
             # The device sizes of new nodes are known only at this point.
             self.is_quota_limited = self._tables.may_exceed_quota(self._limited.items())
-        for context in contexts:
-            name = context.template.group.name
-            previous = self.contexts[name].rejections if name in self.contexts else {}
-            self.contexts[name] = replace(context, rejections={**previous, **context.rejections})
+        self.contexts.update((context.template.group.name, context) for context in contexts)
+
+    def _is_volatile(self, pod_class: PodClass) -> bool:
+        """Return whether placements on other nodes can change what a new node does for the class."""
+        info = pod_class.info
+        if self.is_quota_limited and pod_class.quota_namespace:
+            return True
+        return self.has_cross_node_effects and bool(
+            info.has_pod_constraints
+            or pod_class.claims
+            or self._tables.reads_other_nodes(pod_class)
+            or self._overlay.ledger.anti_affinity_against(info.namespace, info.labels)
+        )
 
     def _rejection(self, sized: SizedGroup, pod_class: PodClass) -> Rejection | None:
         if isinstance(sized.template, Rejection):
@@ -182,10 +199,9 @@ class GroupEvaluator:
             *((batch.first.uid, len(batch.pods)) for batch in batches),
         )
         cached = self._estimates.get(key)
-        is_cacheable = not (
-            bounds.nodes_total_max or self.has_cross_node_effects or self.is_quota_limited
-        )
-        if cached is not None and is_cacheable:
+        if cached is not None and not (
+            bounds.nodes_total_max or any(self._is_volatile(batch.pod_class) for batch in batches)
+        ):
             return cached
         count = self._node_count()
         limiter = build_limiter(
@@ -283,13 +299,3 @@ class GroupEvaluator:
         elif candidate.group.name in self._state.rejected:
             reason = self._state.rejected[candidate.group.name]
         return Rejection(rule=LIMIT, reasons=(reason,))
-
-
-def _any_inter_pod_constraints(inputs: PlanInput, classes: Iterable[PodClass]) -> bool:
-    """Return whether any pending or template pod has inter-pod constraints."""
-    templates = [
-        sized.template for sized in inputs.groups if isinstance(sized.template, NodeTemplate)
-    ]
-    return any(
-        pod_class.info.has_pod_constraints for pod_class in classes
-    ) or has_inter_pod_constraints(pod.spec for template in templates for pod in template.pods)

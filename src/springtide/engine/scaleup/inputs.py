@@ -1,6 +1,7 @@
 """Inputs of one scale-up decision."""
 
 from collections.abc import Callable, Mapping, Sequence
+from typing import Final
 
 import msgspec
 
@@ -20,13 +21,20 @@ from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.node_group import NodeGroup
 from springtide.model.rejection import Rejection
 
+AUTOSCALER_STEP_S: Final = 10.0
+"""Cluster Autoscaler's time limit for one estimate."""
+
 
 class ScaleUpLimits(msgspec.Struct, frozen=True, kw_only=True):
-    """Limits of a plan; 0 means unlimited. The defaults are Cluster Autoscaler's."""
+    """Limits of a plan; 0 means unlimited.
+
+    An estimate's work is bounded by its nodes. Only a controller, which must keep to its loop, also
+    limits the time, so that a report has one answer for one input.
+    """
 
     nodes_per_step_max: int = 1000
     nodes_total_max: int = 0
-    step_duration_s_max: float = 10.0
+    step_duration_s_max: float = 0.0
     quotas: tuple[CapacityQuota, ...] = ()
 
 

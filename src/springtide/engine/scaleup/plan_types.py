@@ -169,7 +169,8 @@ class VerifiedPlan(msgspec.Struct, frozen=True, kw_only=True):
 
     `at_risk` can stay pending on the nodes of the `packed` plan. If `is_reliable`, `plan` has spare
     nodes that prevent this; otherwise it is the packed plan. `is_cut_off` means that the check
-    reached its limit.
+    reached its limit. Each component was replayed in at least `orders` orders, or none needed it.
+    `plan` held in `share_held` of them, and left at most `pending_max` pods pending in the others.
     """
 
     plan: ScaleUpPlan
@@ -178,3 +179,6 @@ class VerifiedPlan(msgspec.Struct, frozen=True, kw_only=True):
     at_risk: Sequence[Pod] = ()
     is_reliable: bool = True
     is_cut_off: bool = False
+    orders: int = 0
+    share_held: float = 1.0
+    pending_max: int = 0

@@ -108,6 +108,8 @@ class _Planner:
         self.below_min: tuple[tuple[str, Rejection], ...] = ()
         self.evaluator = GroupEvaluator(inputs, self.overlay, self.state)
         self.has_cross_node_effects = self.evaluator.has_cross_node_effects
+        self.component_of = _components(inputs) if self.has_cross_node_effects else {}
+        """By pod UID. Without cross-node effects all results are cached, and one component does."""
         templates = [s.template for s in inputs.groups if isinstance(s.template, NodeTemplate)]
         self.domain_index = cache(lambda: DomainIndex(self.ledger, templates, self._cost))
 
@@ -186,20 +188,35 @@ class _Planner:
                 (batch, self.evaluator.group_results(batch.pod_class, {})) for batch in batches
             ]
             self.group_rejections = count_rejections(evaluated)
+        # 4. Scale up for each component in turn, so that a round revisits only its own pods.
+        components: dict[int, list[Pod]] = {}
+        for pod in unplaced:
+            components.setdefault(self.component_of.get(pod.uid, 0), []).append(pod)
+        left: set[str] = set()
+        placed = len(pods) - len(unplaced)
+        for own in components.values():
+            rest = self._in_rounds(own, domain, placed=placed, total=len(pods))
+            left.update(pod.uid for pod in rest)
+            placed += len(own) - len(rest)
+        return tuple(pod for pod in unplaced if pod.uid in left)
+
+    def _in_rounds(
+        self, pods: Sequence[Pod], domain: TopologyDomain | None, *, placed: int, total: int
+    ) -> Sequence[Pod]:
+        """Scale up until no group helps, and return the unplaced pods. The counts are for progress."""
+        unplaced = pods
         for round_number in range(ROUNDS_MAX):
             self.progress.begin(f"Planning: step {round_number + 1}")
-            self.progress.placed(len(pods) - len(unplaced), len(pods))
-            # 4. Revisit what the last round may have changed: its pods can satisfy or break the
+            self.progress.placed(placed + len(pods) - len(unplaced), total)
+            # Revisit what the last round may have changed: its pods can satisfy or break the
             # affinity and topology spread constraints of the others, and use up their quota.
             if round_number and self.has_cross_node_effects:
                 unplaced = self._fill(unplaced, domain)
             if round_number and (self.has_cross_node_effects or self.evaluator.is_quota_limited):
                 self.evaluator.evaluate(unplaced)
-            # 5. Apply one scale-up. It changes the pods and limits that are left for the other
+            # Apply one scale-up. It changes the pods and limits that are left for the other
             # groups, so they are estimated again in the next round.
-            done = self._scale_up(
-                batch_pods(unplaced, classifier) if round_number else batches, domain
-            )
+            done = self._scale_up(batch_pods(unplaced, self.inputs.classifier), domain)
             if done is None:
                 return unplaced
             unplaced = tuple(pod for pod in unplaced if pod.uid not in done)
@@ -258,9 +275,8 @@ class _Planner:
         decision = decide(inputs, chain)
         choice = decision.choice
         if choice is None or choice.option is None or not decision.scale_ups:
-            self.state.rejected = {
-                o.group.name: reason for o, reason in (choice.rejected if choice else ())
-            }
+            reasons = {o.group.name: reason for o, reason in (choice.rejected if choice else ())}
+            self.state.rejected = {**self.state.rejected, **reasons}
             return None
         best = choice.option.group.name
         # Fill the estimated group before similar ones.
@@ -276,9 +292,8 @@ class _Planner:
         )
         if not applied.moved and not any(applied.placed.values()):
             self.overlay.revert()
-            self.state.rejected = {
-                option.group.name: NO_FIT_TOGETHER for option in decision.options
-            }
+            reasons = {option.group.name: NO_FIT_TOGETHER for option in decision.options}
+            self.state.rejected = {**self.state.rejected, **reasons}
             return None
         self.overlay.commit()
         rejected = tuple((option.group.name, reason) for option, reason in choice.rejected)
@@ -456,6 +471,15 @@ class _Planner:
         allowed = self.state.sizes[name] - sizes[name]
         needed = allowed + extra.node_count if not extra.unplaced else 0
         return replace(result, nodes_needed=needed, nodes_allowed=allowed if needed else 0)
+
+
+def _components(inputs: PlanInput) -> dict[str, int]:
+    # Imported late to keep start-up fast.
+    from springtide.engine.placement.scoring_input import ScoringInput  # noqa: PLC0415
+    from springtide.engine.scaleup.components import split_input  # noqa: PLC0415
+
+    parts = enumerate(split_input(inputs, ScoringInput()))
+    return {pod.uid: number for number, part in parts for pod in part.pending}
 
 
 def _with_nodes(

@@ -17,18 +17,23 @@ Check = Callable[[ScaleUpPlan], ScaleUpPlan | None]
 
 
 def trim(
-    current: ScaleUpPlan, movable: Container[str], options: ScaleUpOptions, check: Check
+    current: ScaleUpPlan,
+    movable: Container[str],
+    options: ScaleUpOptions,
+    check: Check,
+    *,
+    at_once: int | None = None,
 ) -> ScaleUpPlan:
     """Remove the nodes that the plan holds without, the most expensive first.
 
-    Only pods with a UID in `movable` may lose their nodes.
+    Only pods with a UID in `movable` may lose their nodes. `at_once` limits the nodes of one try.
     """
     groups = {step.group.name: step.group.price or 0.0 for step in current.steps}
     # A node can also do harm, by drawing a pod to it, so each removal reopens the other groups.
     settled: set[str] = set()
     while open_groups := [name for name in groups if name not in settled]:
         group = max(open_groups, key=groups.__getitem__)
-        count = len(removable_nodes(current, group, movable))
+        count = len(removable_nodes(current, group, movable)[:at_once])
         while count:
             names = removable_nodes(current, group, movable)[:count]
             smaller = without_nodes(current, names, options) if names else None

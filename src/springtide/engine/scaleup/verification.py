@@ -3,12 +3,14 @@
 The planner packs pods, but nothing makes the scheduler follow it. Whenever a replay leaves pods
 pending, the planner runs again from that state, as an autoscaler would, and the larger plan is
 checked anew. Spare nodes can draw pods away from other new nodes, so the plan that holds is trimmed.
-Pods that something else places keep their planned nodes.
+Pods that something else places keep their planned nodes. Each component is checked alone.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Mapping, Sequence
+from enum import Enum, auto
 from functools import partial
+from math import prod
 from typing import Final
 
 from msgspec.structs import replace
@@ -18,10 +20,13 @@ from springtide.engine.placement.prediction import (
     QUICK_REPLAYS,
     AddNode,
     Prediction,
+    Replays,
     SchedulerPredictor,
 )
 from springtide.engine.placement.result import Placement, holding_of
 from springtide.engine.placement.scoring_input import ScoringInput
+from springtide.engine.scaleup.balanced_mix import balanced_mixes, expense
+from springtide.engine.scaleup.components import part_of, split_input, with_parts
 from springtide.engine.scaleup.estimation_context import prepare_estimates
 from springtide.engine.scaleup.estimator import NewNode
 from springtide.engine.scaleup.expander import Expander
@@ -40,7 +45,11 @@ from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 
 PLAN_REPLAYS: Final = 320
-TRIM_CYCLES: Final = 10_000
+TOLERANCE: Final = 0.01
+"""The share of orders that may fail. Many pods always have some order that defeats a fair plan."""
+TOLERANCE_PODS_MIN: Final = 16
+"""A component with fewer pods must hold in every order that is replayed."""
+TRIM_CYCLES: Final = 1_500
 """Proving a smaller plan costs as much as the first proof, so large plans get only a few tries."""
 ROUNDS_MAX: Final = 64
 SPARE_NODES_MIN: Final = 4
@@ -60,35 +69,141 @@ class PlanVerifier:
         plain: frozenset[str],
     ) -> None:
         self._inputs = inputs
-        self._chain = chain
         self._scoring = scoring
-        self._plain = plain
         self._overlay = Overlay(inputs.tables.ledger)
-        templates = [
-            sized.template for sized in inputs.groups if isinstance(sized.template, NodeTemplate)
+        predictor = self._predictor(scoring, PLAN_REPLAYS)
+        self._components = [
+            _ComponentVerifier(part, chain, predictor, plain)
+            for part in split_input(inputs, scoring)
+            if any(pod.uid in plain for pod in part.pending)
         ]
-        # One class with inter-pod constraints is enough to have the templates' pods indexed.
-        classes = map(inputs.classifier.classify, inputs.pending)
-        readers = [pod_class for pod_class in classes if pod_class.info.has_pod_constraints][:1]
-        contexts = prepare_estimates(templates, inputs.tables, self._overlay, readers)
-        self._templates = {context.template.group.name: context for context in contexts}
 
     def verify(self, packed: ScaleUpPlan) -> VerifiedPlan:
         """Return the plan that holds when kube-scheduler places the pods, if one is found."""
-        packed = self._with_unschedulable(packed)
-        pods, predictor = self._plain_pods(packed), self._predictor(self._scoring)
+        results = [item.verify(part_of(packed, item.inputs)) for item in self._components]
+        parts = [item.inputs for item in self._components]
+        unreliable = [result for result in results if not result.is_reliable]
+        orders = [result.orders for result in results if result.orders]
+        return VerifiedPlan(
+            plan=with_parts(packed, zip(parts, (result.plan for result in results), strict=True)),
+            packed=with_parts(packed, zip(parts, (item.packed for item in results), strict=True)),
+            pods=[pod for result in results for pod in result.pods],
+            at_risk=[pod for result in unreliable or results for pod in result.at_risk],
+            is_reliable=not unreliable,
+            is_cut_off=any(result.is_cut_off for result in results),
+            orders=min(orders, default=0),
+            share_held=prod(result.share_held for result in results),
+            pending_max=sum(result.pending_max for result in results),
+        )
+
+    def fits_with_bin_packing(self, verified: VerifiedPlan) -> bool:
+        """Return whether the pods at risk fit the packed plan under MostAllocated, unspread."""
+        configs, at_risk = self._scoring.configs, {pod.uid for pod in verified.at_risk}
+        names = {pod.spec.scheduler_name for pod in verified.pods}
+        packing = {name: with_bin_packing(configs.get(name, ScoringConfig())) for name in names}
+        predictor = self._predictor(replace(self._scoring, configs=packing), QUICK_REPLAYS)
+        return all(
+            item.fits(part_of(verified.packed, item.inputs), predictor)
+            for item in self._components
+            if any(pod.uid in at_risk for pod in item.inputs.pending)
+        )
+
+    def _predictor(self, scoring: ScoringInput, replays_max: int) -> SchedulerPredictor:
+        tables, classifier = self._inputs.tables, self._inputs.classifier
+        return SchedulerPredictor(
+            tables, classifier, self._overlay, scoring, replays_max=replays_max
+        )
+
+
+class _Failure(Enum):
+    """Why no plan was found."""
+
+    AT_LIMIT = auto()
+    CUT_OFF = auto()
+
+
+class _ComponentVerifier:
+    """Verifies the plans of one component, each once."""
+
+    def __init__(
+        self,
+        inputs: PlanInput,
+        chain: Sequence[Expander],
+        predictor: SchedulerPredictor,
+        plain: frozenset[str],
+    ) -> None:
+        self.inputs = inputs
+        self._chain = chain
+        self._predictor = predictor
+        self._cycles_max = predictor.cycles_left
+        self._plain = plain
+        self._overlay = predictor.overlay
+        self._verified: list[tuple[ScaleUpPlan, VerifiedPlan]] = []
+        self._replays: dict[Hashable, Replays] = {}
+        """The last check of each set of group sizes."""
+        templates = [
+            sized.template for sized in inputs.groups if isinstance(sized.template, NodeTemplate)
+        ]
+        classes = map(inputs.classifier.classify, inputs.pending)
+        has_constraints = any(pod_class.info.has_pod_constraints for pod_class in classes)
+        contexts = prepare_estimates(
+            templates, inputs.tables, self._overlay, (), needs_pod_index=has_constraints
+        )
+        self._templates = {context.template.group.name: context for context in contexts}
+
+    def verify(self, packed: ScaleUpPlan) -> VerifiedPlan:
+        result = next((result for known, result in self._verified if known == packed), None)
+        if result is None:
+            self._predictor.cycles_left = self._cycles_max
+            result = self._with_share(self._verify(self._with_unschedulable(packed)))
+            self._verified.append((packed, result))
+        return result
+
+    def fits(self, packed: ScaleUpPlan, predictor: SchedulerPredictor) -> bool:
+        pods = self._plain_pods(packed)
+        with self._overlay.trial():
+            return not predictor.find_failure(pods, new_nodes=self._prepare(packed))
+
+    def _verify(self, packed: ScaleUpPlan) -> VerifiedPlan:
+        pods = self._plain_pods(packed)
         result = VerifiedPlan(plan=packed, packed=packed, pods=pods)
+        outcome = self._predict(packed, pods)
+        if outcome.fits:
+            return replace(result, plan=self._with_placements(packed, outcome))
+        result = replace(result, at_risk=outcome.pending)
+        balanced = self._balanced(packed, pods) if outcome.is_complete else None
+        found = self._with_spare_nodes(packed, outcome, pods, rival=balanced)
+        best = found if isinstance(found, ScaleUpPlan) else balanced
+        if best is None:
+            return replace(result, is_reliable=False, is_cut_off=found is _Failure.CUT_OFF)
+        best = _with_dropped_groups(best, packed)
+        return replace(result, plan=best, at_risk=result.at_risk if best.spare_nodes else ())
+
+    def _with_share(self, result: VerifiedPlan) -> VerifiedPlan:
+        """Add how often the plan held. The check of one that fails has stopped early."""
+        replays = self._replays[result.plan.sizes]
+        if not result.is_reliable and result.at_risk:
+            self._predictor.cycles_left = self._cycles_max
+            with self._overlay.trial():
+                new_nodes = self._prepare(result.plan)
+                replays = self._predictor.check(result.pods, new_nodes=new_nodes, tolerance=1)
+        pending_max = len(replays.worst.pending) if replays.worst else 0
+        return replace(
+            result, orders=replays.orders, share_held=replays.share_held, pending_max=pending_max
+        )
+
+    def _with_spare_nodes(
+        self,
+        packed: ScaleUpPlan,
+        outcome: Prediction,
+        pods: Sequence[Pod],
+        *,
+        rival: ScaleUpPlan | None,
+    ) -> ScaleUpPlan | _Failure:
+        """Add nodes until the plan holds, as long as it costs no more than the `rival`."""
         current, copies, stalled = packed, 0, set[object]()
         spare_max = max(SPARE_NODES_MIN, sum(after - size for _, size, after in packed.sizes))
         for _ in range(ROUNDS_MAX):
-            outcome = self._predict(current, pods, predictor)
-            if outcome.fits:
-                current = self._with_placements(current, outcome)
-                if current.steps != packed.steps:
-                    current = _with_dropped_groups(self._trim(current, outcome, pods), packed)
-                at_risk = result.at_risk if current.spare_nodes else ()
-                return replace(result, plan=current, at_risk=at_risk)
-            result = replace(result, at_risk=result.at_risk or outcome.pending)
             if not outcome.is_complete:
                 break
             count = max(1, copies // GROWTH_DIVISOR)
@@ -99,19 +214,25 @@ class PlanVerifier:
                 current, outcome = self._without_idle(current, outcome)
                 steps = self._spare_steps(current, outcome, count)
             if not steps:
-                return replace(result, is_reliable=False)
+                return _Failure.AT_LIMIT
             current, copies = _with_steps(current, steps), copies + count
-            if current.spare_nodes > spare_max:
+            is_dearer = rival and expense(current, self.inputs) > expense(rival, self.inputs)
+            if is_dearer or current.spare_nodes > spare_max:
                 break
-        return replace(result, is_reliable=False, is_cut_off=True)
+            outcome = self._predict(current, pods)
+            if outcome.fits:
+                return self._trim(self._with_placements(current, outcome), outcome, pods)
+        return _Failure.CUT_OFF
 
-    def fits_with_bin_packing(self, packed: ScaleUpPlan) -> bool:
-        """Return whether the plan would hold under MostAllocated and without default spreading."""
-        pods, configs = self._plain_pods(packed), self._scoring.configs
-        names = {pod.spec.scheduler_name for pod in pods}
-        packing = {name: with_bin_packing(configs.get(name, ScoringConfig())) for name in names}
-        predictor = self._predictor(replace(self._scoring, configs=packing), QUICK_REPLAYS)
-        return self._predict(packed, pods, predictor).fits
+    def _balanced(self, packed: ScaleUpPlan, pods: Sequence[Pod]) -> ScaleUpPlan | None:
+        """Return a plan that holds with equal nodes in the zones that the pods spread over."""
+        for candidate in balanced_mixes(packed, self.inputs, self._plain):
+            if (outcome := self._predict(candidate, pods)).fits:
+                # The last mix was too small, so few nodes can go.
+                return self._trim(
+                    self._with_placements(candidate, outcome), outcome, pods, at_once=1
+                )
+        return None
 
     def _with_unschedulable(self, packed: ScaleUpPlan) -> ScaleUpPlan:
         """Include the pods that the planner left out, if the scheduler may find room for them all."""
@@ -119,47 +240,51 @@ class PlanVerifier:
         if not unplaced or packed.gangs or any(pod.uid not in self._plain for pod in unplaced):
             return packed
         with self._overlay.trial():
-            success = self._predictor(self._scoring).find_success(
+            success = self._predictor.find_success(
                 [*self._plain_pods(packed), *unplaced], new_nodes=self._prepare(packed)
             )
         if success is None:
             return packed
         return replace(self._with_placements(packed, success), unschedulable=())
 
-    def _trim(self, current: ScaleUpPlan, likely: Prediction, pods: Sequence[Pod]) -> ScaleUpPlan:
+    def _trim(
+        self,
+        current: ScaleUpPlan,
+        likely: Prediction,
+        pods: Sequence[Pod],
+        *,
+        at_once: int | None = None,
+    ) -> ScaleUpPlan:
         """Remove the idle nodes at once, and then others while the cycles last."""
-        predictor = self._predictor(self._scoring)
-        predictor.cycles_left = TRIM_CYCLES
+        predictor = self._predictor
+        cycles_min = predictor.cycles_left - TRIM_CYCLES
 
         def check(smaller: ScaleUpPlan) -> ScaleUpPlan | None:
-            outcome = self._predict(smaller, pods, predictor)
+            if predictor.cycles_left <= cycles_min:
+                return None
+            outcome = self._predict(smaller, pods)
             return self._with_placements(smaller, outcome) if outcome.fits else None
 
         used, _ = self._without_idle(current, likely)
         if used.sizes != current.sizes:
             current = check(used) or current
-        return trim(current, self._plain, self._inputs.options, check)
+        return trim(current, self._plain, self.inputs.options, check, at_once=at_once)
 
     def _plain_pods(self, packed: ScaleUpPlan) -> list[Pod]:
         planned = self._plain.intersection(pod.uid for pod, _ in packed.placements)
-        return [pod for pod in self._inputs.pending if pod.uid in planned]
+        return [pod for pod in self.inputs.pending if pod.uid in planned]
 
-    def _predictor(
-        self, scoring: ScoringInput, replays_max: int = PLAN_REPLAYS
-    ) -> SchedulerPredictor:
-        inputs = self._inputs
-        return SchedulerPredictor(
-            inputs.tables, inputs.classifier, self._overlay, scoring, replays_max=replays_max
-        )
-
-    def _predict(
-        self, current: ScaleUpPlan, pods: Sequence[Pod], predictor: SchedulerPredictor
-    ) -> Prediction:
+    def _predict(self, current: ScaleUpPlan, pods: Sequence[Pod]) -> Prediction:
         """Return a failure, or else the likely placements if the plan does not tell them."""
+        predictor, tolerance = self._predictor, TOLERANCE if len(pods) >= TOLERANCE_PODS_MIN else 0
         with self._overlay.trial():
             new_nodes = self._prepare(current)
-            if failure := predictor.find_failure(pods, new_nodes=new_nodes):
-                return failure
+            replays = predictor.check(pods, new_nodes=new_nodes, tolerance=tolerance)
+            self._replays[current.sizes] = replays
+            if (worst := replays.worst) and (
+                not worst.is_complete or replays.failed > tolerance * replays.orders
+            ):
+                return worst
             planned = sum(pod.uid in self._plain for pod, _ in current.placements)
             uses_existing = any(pod.uid in self._plain for pod, _ in current.on_existing)
             if current.spare_nodes or uses_existing or planned < len(pods):
@@ -186,9 +311,9 @@ class PlanVerifier:
         ]
 
     def _hold(self, placements: Iterable[tuple[Pod, str]], current: ScaleUpPlan) -> None:
-        tables = self._inputs.tables
+        tables = self.inputs.tables
         for pod, node in placements:
-            pod_class, row = self._inputs.classifier.classify(pod), tables.ledger.rows[node]
+            pod_class, row = self.inputs.classifier.classify(pod), tables.ledger.rows[node]
             placement = tables.allocate(pod_class, row, current.assigned.get(pod.uid, ()))
             if not isinstance(placement, Placement):
                 # Another order may exhaust a quota earlier, but the pod's requests still count.
@@ -206,13 +331,13 @@ class PlanVerifier:
             for pod in failure.pending
         ]
         inputs = PlanInput(
-            tables=self._inputs.tables,
-            classifier=self._inputs.classifier,
+            tables=self.inputs.tables,
+            classifier=self.inputs.classifier,
             pending=pending,
-            groups=[_after(sized, current) for sized in self._inputs.groups],
-            clock=self._inputs.clock,
-            bounds=self._inputs.bounds,
-            options=replace(self._inputs.options, raises_to_minimum=False),
+            groups=[_after(sized, current) for sized in self.inputs.groups],
+            clock=self.inputs.clock,
+            bounds=self.inputs.bounds,
+            options=replace(self.inputs.options, raises_to_minimum=False),
         )
         with self._overlay.trial():
             for add_node in self._prepare(current):
@@ -228,7 +353,7 @@ class PlanVerifier:
         for group, _, _ in current.sizes:
             used = {node for _, node in replay.placed}
             idle = set(removable_nodes(current, group, self._plain)) - used
-            if smaller := without_nodes(current, idle, self._inputs.options):
+            if smaller := without_nodes(current, idle, self.inputs.options):
                 kept = (name for name in _new_nodes(current) if name not in idle)
                 renamed = dict(zip(kept, _new_nodes(smaller), strict=True))
                 placed = tuple((pod, renamed.get(node, node)) for pod, node in replay.placed)
@@ -264,7 +389,7 @@ class PlanVerifier:
         self, planned: Sequence[tuple[Pod, str]], likely: Sequence[tuple[Pod, str]]
     ) -> bool:
         """Return whether the planned pods of the new nodes are valid beside the likely ones."""
-        inputs = self._inputs
+        inputs = self.inputs
         return planned == likely or (
             [pod.uid for pod, _ in planned] == [pod.uid for pod, _ in likely]
             and all(

@@ -72,6 +72,8 @@ def test_a_plan_fails_if_the_group_has_no_room_for_spare_nodes(options: PlanRequ
     (problem,) = report.problems
     assert problem.is_blocking
     assert "MostAllocated" in problem.message
+    assert f"held in {int(100 * scheduling(report).share_held)}% of 320" in problem.message
+    assert 0 < scheduling(report).share_held < 1
     assert "lets all of them run" not in report.summary
     assert "placement hints" not in text(report)
 
@@ -260,3 +262,62 @@ def test_pods_without_room_are_stuck_and_not_incomplete() -> None:
 
     assert report.stuck
     assert report.problems == ()
+
+
+ZONE = "topology.kubernetes.io/zone"
+
+
+def labelled(group: Json, labels: dict[str, str]) -> Json:
+    return group | {"template": group["template"] | {"labels": labels}}
+
+
+def spread(name: str, replicas: int) -> Json:
+    rule = {"maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": "DoNotSchedule"}
+    rule |= {"labelSelector": {"matchLabels": {"app": name}}}
+    return deployment(name, replicas, 1, topologySpreadConstraints=[rule])
+
+
+def zonal(*, max_size: int = 100) -> list[Json]:
+    """Return a group and a full node in each of three zones."""
+    groups = (labelled(gpu_group(zone, 4, max_size=max_size), {ZONE: zone}) for zone in "abc")
+    return [node_groups(*groups), *(gpu_node(zone, 0, **{ZONE: zone}) for zone in "abc")]
+
+
+def test_pods_that_spread_over_zones_get_equal_nodes_in_each() -> None:
+    report = plan(*zonal(), spread("web", 12), deployment("batch", 48, 1))
+
+    assert report.is_satisfied
+    assert max(sizes(report).values()) - min(sizes(report).values()) <= 1
+    assert sum(len(node.pods) for group in report.groups for node in group.nodes) == 60
+
+
+def test_a_balanced_mix_keeps_to_the_limits() -> None:
+    options = PlanRequest(bounds=ScaleUpLimits(nodes_total_max=3 + 15))
+    workloads = (spread("web", 12), deployment("batch", 48, 1))
+
+    assert sum(sizes(plan(*zonal(), *workloads, options=options)).values()) <= 15
+    assert max(sizes(plan(*zonal(max_size=5), *workloads)).values()) <= 5
+
+
+@pytest.mark.parametrize("replicas", [3, 90])
+def test_a_large_plan_is_replayed_in_as_many_orders_as_a_small_one(replicas: int) -> None:
+    report = plan(*zonal(), spread("a", replicas), spread("b", replicas))
+
+    assert (report.is_satisfied, scheduling(report).orders) == (True, verification.PLAN_REPLAYS)
+
+
+def test_a_pool_gets_its_spare_nodes_although_another_pool_has_no_room_for_any() -> None:
+    groups = [
+        labelled(gpu_group(pool, 4, max_size=size), {"pool": pool})
+        for pool, size in (("tight", 5), ("roomy", 6))
+    ]
+    workloads = [
+        deployment(f"{pool}-{gpus}", replicas, gpus, nodeSelector={"pool": pool})
+        for pool in ("tight", "roomy")
+        for replicas, gpus in ((4, 1), (2, 4))
+    ]
+
+    report = plan(node_groups(*groups), *workloads)
+
+    assert (report.is_satisfied, sizes(report)) == (False, {"tight": 3, "roomy": 6})
+    assert all("tight" in pod for pod in scheduling(report).at_risk)

@@ -269,8 +269,14 @@ class FastClock:
         return self.reads * 3600.0
 
 
+def test_a_plan_does_not_depend_on_the_clock() -> None:
+    assert not run_plan([pod("p")], [sized("g", SMALL)], clock=FastClock()).unschedulable
+
+
 def test_estimation_timeout_is_reported() -> None:
-    result = run_plan([pod("p")], [sized("g", SMALL)], clock=FastClock())
+    bounds = ScaleUpLimits(step_duration_s_max=10)
+
+    result = run_plan([pod("p")], [sized("g", SMALL)], clock=FastClock(), bounds=bounds)
 
     assert result.unschedulable[0].on_groups[0][1].text == "estimation time limit reached"
 

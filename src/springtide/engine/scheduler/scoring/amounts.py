@@ -22,7 +22,7 @@ class ScoredResource(msgspec.Struct, frozen=True, kw_only=True):
 
     allocatable: Int64
     used: Int64
-    requested: int
+    requested: int | Int64
     weight: int
 
 

@@ -39,10 +39,13 @@ class BalancedAllocation:
         if not any(requested.get(resource.name) for resource in self._resources):
             return UNSCORED
         amounts = list(actual_amounts(self._resources, requested, ledger, selected))
-        rows = len(selected.rows)
-        after = _balance([amount.used + amount.requested for amount in amounts], amounts, rows)
-        before = _balance([amount.used for amount in amounts], amounts, rows)
-        return unnormalized(HALF + (HALF + after - before) // 2)
+        return unnormalized(balance_scores(amounts, len(selected.rows)))
+
+
+def balance_scores(amounts: Sequence[ScoredResource], rows: int) -> Int64:
+    after = _balance([amount.used + amount.requested for amount in amounts], amounts, rows)
+    before = _balance([amount.used for amount in amounts], amounts, rows)
+    return HALF + (HALF + after - before) // 2
 
 
 def _balance(used: Sequence[Int64], amounts: Sequence[ScoredResource], rows: int) -> Int64:

@@ -4,7 +4,7 @@ Each image's size is scaled by the fraction of nodes that have it, so that a rar
 not attract all its pods to a few nodes.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from typing import Final
 
@@ -35,19 +35,23 @@ class ImageLocality:
     name = "ImageLocality"
 
     def score(self, info: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
-        """Sum the scaled image sizes once per distinct image set."""
-        images = info.preferences.images
-        totals: Int64 = np.zeros(len(ledger.imagesets), np.int64)
-        index = _image_index(ledger.imagesets)
-        nodes = np.bincount(ledger.imageset[: ledger.count], minlength=len(ledger.imagesets))
-        for name in images:
-            sets, sizes = index.lookup(_full_name(name))
-            if len(sets):
-                spread = int(nodes[sets].sum()) / ledger.count
-                totals[sets] += (sizes * spread).astype(np.int64)
-        highest = BYTES_MAX * max(len(images), 1)
-        scores = SCORE_MAX * (np.clip(totals, BYTES_MIN, highest) - BYTES_MIN)
-        return unnormalized((scores // (highest - BYTES_MIN)).take(ledger.imageset[selected.cells]))
+        scores = image_scores(info.preferences.images, ledger, ledger.count)
+        return unnormalized(scores.take(ledger.imageset[selected.cells]))
+
+
+def image_scores(images: Sequence[str], ledger: Ledger, node_count: int) -> Int64:
+    """Return the score of each distinct image set in a cluster of this size."""
+    totals: Int64 = np.zeros(len(ledger.imagesets), np.int64)
+    index = _image_index(ledger.imagesets)
+    nodes = np.bincount(ledger.imageset[: ledger.count], minlength=len(ledger.imagesets))
+    for name in images:
+        sets, sizes = index.lookup(_full_name(name))
+        if len(sets):
+            spread = int(nodes[sets].sum()) / node_count
+            totals[sets] += (sizes * spread).astype(np.int64)
+    highest = BYTES_MAX * max(len(images), 1)
+    scores: Int64 = SCORE_MAX * (np.clip(totals, BYTES_MIN, highest) - BYTES_MIN)
+    return scores // (highest - BYTES_MIN)
 
 
 def has_largest_image(images: Iterable[str], ledger: Ledger) -> Bool:

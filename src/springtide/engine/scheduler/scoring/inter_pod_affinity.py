@@ -44,7 +44,7 @@ class InterPodAffinityScore:
         sums = _Sums(ledger, selected)
         _add_own_terms(preferences, info.base, ledger, sums)
         for key, table in ledger.pod_index.affinity_scores.scores(
-            _incoming_pod(info.base, ledger)
+            incoming_pod(info.base, ledger)
         ).items():
             active = table[:, : ledger.count]
             weights, terms = active[WEIGHT], active[PREFERRED_COUNT]
@@ -84,7 +84,7 @@ def _add_own_terms(preferences: Preferences, pod: PodInfo, ledger: Ledger, sums:
             sums.add(weighted.term.topology_key, sign * weighted.weight * pods, pods)
 
 
-def _incoming_pod(pod: PodInfo, ledger: Ledger) -> IncomingPod:
+def incoming_pod(pod: PodInfo, ledger: Ledger) -> IncomingPod:
     labels = ledger.namespaces.get(pod.namespace, {})
     return IncomingPod(
         namespace=pod.namespace,

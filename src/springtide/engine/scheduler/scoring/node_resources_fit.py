@@ -32,7 +32,7 @@ class NodeResourcesFitScore:
 
     def __init__(self, strategy: ScoringStrategy) -> None:
         self._resources = strategy.resources
-        self._score_function = _scorer(strategy)
+        self._score_function = resource_scorer(strategy)
 
     def score(self, info: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
         requested = nonzero_requests(info.base.spec)
@@ -40,7 +40,7 @@ class NodeResourcesFitScore:
         return unnormalized(self._score_function(amounts, len(selected.rows)))
 
 
-def _scorer(strategy: ScoringStrategy) -> ResourceScorer:
+def resource_scorer(strategy: ScoringStrategy) -> ResourceScorer:
     if strategy.type == RATIO:
         curve = PiecewiseLinear((strategy.requested_to_capacity_ratio or CapacityRatio()).shape)
         return lambda amounts, rows: _by_curve(curve, amounts, rows)

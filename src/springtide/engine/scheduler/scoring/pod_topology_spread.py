@@ -51,20 +51,14 @@ class PodTopologySpreadScore:
 
     def score(self, info: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
         pod = info.base
-        explicit = pod.spec.neighbours.spread
         try:
-            soft = (
-                _soft_constraints(explicit, dict(pod.labels))
-                if explicit
-                else self._default_constraints(pod)
-            )
+            soft = self.constraints(pod)
         except MalformedSelectorError as error:
             return PluginFailure(f"{MALFORMED}: {error.reason}")
         if not soft or not ledger.count:
             return UNSCORED
-        is_lenient = self._is_lenient and not explicit
         spread = _SpreadDomains(
-            [entry for entry, _ in soft], ledger, selected, is_lenient=is_lenient
+            [entry for entry, _ in soft], ledger, selected, is_lenient=self.is_lenient(pod)
         )
         sums: Float64 = np.zeros(len(selected.rows))
         for index, (constraint, selector) in enumerate(soft):
@@ -73,7 +67,13 @@ class PodTopologySpreadScore:
             sums += spread.scores(index, np.where(counted, pods, 0), pods)
         return _normalize(round_half_up(np.where(spread.ignored, 0.0, sums)), spread.ignored)
 
-    def _default_constraints(self, pod: PodInfo) -> list[tuple[SpreadConstraint, Selector]]:
+    def is_lenient(self, pod: PodInfo) -> bool:
+        return self._is_lenient and not pod.spec.neighbours.spread
+
+    def constraints(self, pod: PodInfo) -> list[tuple[SpreadConstraint, Selector]]:
+        """Return the pod's soft constraints with their selectors; raise if one is malformed."""
+        if explicit := pod.spec.neighbours.spread:
+            return _soft_constraints(explicit, dict(pod.labels))
         selector = pod.default_selector
         if selector is None or selector.is_empty:
             return []

@@ -1,0 +1,125 @@
+"""Compiles pods and the nodes that they may use to arrays, or declines."""
+
+from collections.abc import Sequence
+from typing import Final
+
+import numpy as np
+from msgspec.structs import replace
+
+from springtide.engine.placement.classes import PodClass
+from springtide.engine.placement.lockstep.counters import NotModelledError
+from springtide.engine.placement.lockstep.filters import Filters
+from springtide.engine.placement.lockstep.resources import Resources
+from springtide.engine.placement.lockstep.scope import Scope
+from springtide.engine.placement.lockstep.scores import Scores
+from springtide.engine.placement.scorer import PodScorer, Workload
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.framework.filter_results import FIRST_PLUGIN, PASSES
+from springtide.engine.scheduler.scoring.sampling import nodes_to_find
+from springtide.model.columns import Bool, Rows
+
+JOINS_MAX: Final = 16
+"""With more new nodes than this, several join at a time."""
+CELLS_MAX: Final = 4_000_000
+"""Bounds the memory: orders times workloads times nodes, at up to about 20 bytes each."""
+_ORDERS_MIN: Final = 8
+_MODELLED: Final = frozenset(
+    {
+        "DynamicResources",
+        "InterPodAffinity",
+        "NodeAffinity",
+        "NodeDeclaredFeatures",
+        "NodeName",
+        "NodePorts",
+        "NodeResourcesFit",
+        "NodeUnschedulable",
+        "NodeVolumeLimits",
+        "PodTopologySpread",
+        "TaintToleration",
+        "VolumeBinding",
+        "VolumeRestrictions",
+        "VolumeZone",
+    }
+)
+"""The filters, all of which must be enabled. Those without arrays give results that never change."""
+
+
+class Problem:
+    """Pods, and the nodes among those `allowed` that some of them fit, followed by all new nodes.
+
+    The ledger must have the new nodes, from row `existing` on, and is not needed afterwards. They
+    come in `joins` groups of `join_size`. Raises `NotModelledError`.
+    """
+
+    def __init__(
+        self,
+        workloads: Sequence[Workload],
+        tables: ClassTables,
+        scorer: PodScorer,
+        *,
+        allowed: Bool,
+        existing: int,
+    ) -> None:
+        ledger, configs = tables.ledger, {workload.config for workload in workloads}
+        if len(configs) != 1 or not all(_is_modelled(w.pod_class, tables) for w in workloads):
+            raise NotModelledError
+        classes = [tables.shared_class(workload.pod_class) for workload in workloads]
+        by_class = {item: _usable_rows(item, tables) & allowed for item in dict.fromkeys(classes)}
+        usable = np.array([by_class[pod_class] for pod_class in classes])
+        rows = np.flatnonzero(usable.any(axis=0) | (np.arange(ledger.count) >= existing))
+        self.orders_max = CELLS_MAX // max(1, len(workloads) * len(rows))
+        """How many orders may be replayed at once."""
+        if not len(rows) or self.orders_max < _ORDERS_MIN:
+            raise NotModelledError
+        self.pods = [pod for workload in workloads for pod in workload.pods]
+        counts = [len(workload.pods) for workload in workloads]
+        self.workload_of: Rows = np.repeat(np.arange(len(workloads)), counts)
+        self.names = [ledger.names[row] for row in rows.tolist()]
+        self.new_nodes = ledger.count - existing
+        self.join_size = max(1, -(-self.new_nodes // JOINS_MAX))
+        sizes = [*range(existing, ledger.count, self.join_size), ledger.count]
+        self.joins = len(sizes) - 1
+        percentage = configs.pop().percentage
+        self.samples = np.array([nodes_to_find(n, percentage=percentage) for n in sizes])
+        """How many feasible nodes the scheduler looks for, after each join."""
+        scope = Scope(tables, workloads, rows, existing)
+        self.resources = Resources(scope, usable[:, rows])
+        self.filters = Filters(scope)
+        self.scores = Scores(scope, scorer, sizes)
+
+
+def _is_modelled(pod_class: PodClass, tables: ClassTables) -> bool:
+    info, framework = pod_class.info, tables.framework_of(pod_class)
+    by_node = framework.dra_plugin.delegated.union(dict(info.device_model.per_node))
+    return (
+        not (pod_class.device_requests or pod_class.rejection or pod_class.extender_key)
+        and not (pod_class.disks or info.spec.device_claims or tables.claims_devices(pod_class))
+        and by_node.isdisjoint(dict(pod_class.amounts))
+        and all(
+            plugin.name in _MODELLED
+            and framework.is_filter_enabled(plugin.name)
+            and framework.is_pre_filter_enabled(plugin.name)
+            for plugin in framework.plugins
+        )
+    )
+
+
+def _usable_rows(pod_class: PodClass, tables: ClassTables) -> Bool:
+    """Return the rows that pass all filters but the two that placed pods can satisfy."""
+    ledger, framework, info = tables.ledger, tables.framework_of(pod_class), pod_class.info
+    prepared = framework.prepare(info, ledger)
+    if not prepared.is_row_local or prepared.rejection or prepared.error:
+        raise NotModelledError
+    if info.spec.neighbours.affinity:
+        spec = replace(info.spec, neighbours=replace(info.spec.neighbours, affinity=()))
+        prepared = framework.prepare(replace(info, spec=spec), ledger)
+    checks = tuple(
+        (code, check)
+        for code, check in prepared.cluster_checks
+        if framework.plugins[code - FIRST_PLUGIN].name != "PodTopologySpread"
+    )
+    rows = np.arange(ledger.count)
+    usable: Bool = (
+        framework.evaluate(replace(prepared, cluster_checks=checks), ledger, rows).rule == PASSES
+    )
+    return usable

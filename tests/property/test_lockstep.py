@@ -1,0 +1,133 @@
+"""Every choice of the lockstep replay is one that the scheduler's plugins could have made."""
+
+import numpy as np
+import pytest
+
+from springtide.engine.placement.lockstep.counters import NotModelledError
+from springtide.engine.placement.lockstep.orders import draw_orders
+from springtide.engine.placement.lockstep.problem import Problem
+from springtide.engine.placement.lockstep.replay import PENDING, Outcomes, replay_orders
+from springtide.engine.placement.result import Placement, holding_of
+from springtide.engine.placement.scorer import PodScorer
+from springtide.engine.scaleup.estimation_context import prepare_estimates
+from springtide.engine.templates.builder import NodeTemplate
+from springtide.model.overlay import Overlay
+from springtide.state.cluster_state import build_cluster_state
+from springtide.state.prediction import scoring_input
+from tests.property.pool_clusters import pool_cluster
+from tests.support.builders.plain_pods import (
+    HOSTNAME,
+    Json,
+    decoded,
+    deployment,
+    gpu_group,
+    gpu_node,
+    node_groups,
+)
+from tests.support.sampling import sampled
+
+ORDERS = 12
+
+
+class Cluster:
+    """The pending pods of an input, and new nodes of each of its groups."""
+
+    def __init__(self, *documents: Json, per_group: int = 1) -> None:
+        objects = decoded(*documents)
+        state = build_cluster_state(objects)
+        self.tables, self.overlay = state.tables, Overlay(state.snapshot.ledger)
+        self.scorer = PodScorer(state.tables, scoring_input(objects, state))
+        classes = [(pod, state.classifier.classify(pod)) for pod in state.snapshot.pending]
+        self.workloads = self.scorer.workloads(classes)
+        groups = state.snapshot.groups
+        templates = [sized.template for sized in groups if isinstance(sized.template, NodeTemplate)]
+        contexts = prepare_estimates(
+            templates, self.tables, self.overlay, (item for _, item in classes)
+        )
+        self.new_nodes = list(enumerate(contexts * per_group))
+
+    def compile(self) -> Problem:
+        ledger, existing = self.overlay.ledger, self.overlay.ledger.count
+        with self.overlay.trial():
+            for number, context in self.new_nodes:
+                context.add(f"new-{number}")
+            allowed = np.ones(ledger.count, np.bool_)
+            return Problem(
+                self.workloads, self.tables, self.scorer, allowed=allowed, existing=existing
+            )
+
+    def follow(self, problem: Problem, outcomes: Outcomes, order: int) -> None:
+        """Assert that each pod got a best node at its time, and that no pending pod fits."""
+        ledger, joining = self.overlay.ledger, dict(self.new_nodes)
+        index = self.scorer.index(self.workloads, ledger.count + len(joining))
+        nodes, placed_at = outcomes.nodes[order], outcomes.placed_at[order]
+        for pod in np.argsort(np.where(nodes == PENDING, outcomes.steps + 1, placed_at)):
+            for number in list(joining):
+                if nodes[pod] == PENDING or outcomes.joined_at[order, number] < placed_at[pod]:
+                    joining.pop(number).add(f"new-{number}")
+            workload = self.workloads[problem.workload_of[pod]]
+            rows = self.tables.candidates(workload.pod_class)
+            if nodes[pod] == PENDING:
+                assert not len(rows)
+                continue
+            row, scores = (
+                ledger.rows[problem.names[nodes[pod]]],
+                self.scorer.scores(workload, rows, index),
+            )
+            assert row in rows[scores == scores.max()]
+            self.overlay.hold(holding_of(str(pod), workload.pod_class, Placement(row=row)))
+            index.count(row, workload.indexed_pod)
+
+
+def replay(problem: Problem, workloads: int, seed: int) -> Outcomes:
+    rng, sizes = np.random.RandomState(seed), np.arange(workloads)
+    orders = draw_orders(problem, np.arange(ORDERS) + 4, sizes=sizes, ranks=sizes % 2, rng=rng)
+    return replay_orders(problem, orders, rng)
+
+
+@pytest.mark.parametrize("seed", sampled(range(210)))
+def test_each_pod_gets_a_best_node_and_stays_pending_only_without_one(seed: int) -> None:
+    documents = pool_cluster(seed, pools=1 + seed % 2, apps=6)
+    cluster = Cluster(*documents, per_group=(0, 1, 1, 3)[seed % 4])
+    problem = cluster.compile()
+
+    outcomes = replay(problem, len(cluster.workloads), seed)
+
+    for order in range(ORDERS):
+        with cluster.overlay.trial():
+            cluster.follow(problem, outcomes, order)
+
+
+def test_in_a_large_cluster_the_search_may_miss_the_best_node() -> None:
+    nodes = [gpu_node(f"n{number}", 8 if number == 150 else 1) for number in range(300)]
+    problem = Cluster(*nodes, deployment("a", 1, 1)).compile()
+
+    chosen = replay(problem, 1, 0).nodes[:, 0]
+
+    assert 0 < np.count_nonzero(chosen == 150) < ORDERS
+
+
+DISK = {"volumes": [{"name": "a", "awsElasticBlockStore": {"volumeID": "a"}}]}
+AGENT = deployment("agent", 1, 0) | {"kind": "DaemonSet"}
+
+
+def avoiding_agents(key: str) -> Json:
+    term = {"topologyKey": key, "labelSelector": {"matchLabels": {"app": "agent"}}}
+    rule = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    return deployment("a", 2, 1, affinity=rule)
+
+
+@pytest.mark.parametrize(
+    "documents",
+    [[deployment("a", 2, 1, **DISK)], [AGENT, avoiding_agents("kubernetes.io/os")]],
+    ids=["inline disk", "a new node's pod affects other nodes"],
+)
+def test_what_the_arrays_do_not_model_is_declined(documents: list[Json]) -> None:
+    with pytest.raises(NotModelledError):
+        Cluster(gpu_node("a", 4), node_groups(gpu_group("four", 4)), *documents).compile()
+
+
+def test_the_pods_of_a_new_node_keep_others_off_that_node() -> None:
+    cluster = Cluster(node_groups(gpu_group("four", 4)), AGENT, avoiding_agents(HOSTNAME))
+
+    assert (replay(cluster.compile(), 1, 0).nodes == PENDING).all()
