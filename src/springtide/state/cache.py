@@ -7,7 +7,6 @@ no work for bound pods that have not changed. The cache does no I/O; `informers`
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, nullcontext
-from functools import partial
 from typing import Final
 
 import msgspec
@@ -34,13 +33,13 @@ from springtide.model.pod_affinity import NO_INTER_POD_CONSTRAINTS
 from springtide.model.rejection import Rejection
 from springtide.model.storage import StorageObjects
 from springtide.state.assemble import indexed_pod_of, queue_order
-from springtide.state.cluster_state import ClusterState, build_cluster_state, with_assigned_capacity
+from springtide.state.cluster_state import ClusterState, StateBuilder, with_assigned_capacity
 from springtide.state.devices.dra_groups import default_driver
 from springtide.state.devices.models import DeviceModelSelector
 from springtide.state.devices.namespace_quotas import charges_of, quotas_of
 from springtide.state.devices.registrations import without_stale_registrations
 from springtide.state.extenders.call_budget import ExtenderCallOptions
-from springtide.state.extenders.clients import open_extenders
+from springtide.state.extenders.clients import ExtenderClients, open_extenders
 from springtide.state.gangs.definition import collect_gangs, with_implied_groups
 from springtide.state.inputs import families_of
 from springtide.state.node_groups import Registered, registered_on, sized_groups, usable_profiles
@@ -211,22 +210,23 @@ class ClusterCache:
         # Of all pods, only HAMi's device plugins decide a device model.
         plugins = self._plugin_pods.values() if self.objects.has_own_extender else ()
         decoded = self._input(self.nodes.values(), plugins)
+        described = replace(decoded, groups=tuple(sized.group for sized in groups))
         with ExitStack() as stack:
+
+            def connect(
+                _: DecodedInput, snapshot: ClusterSnapshot, families: Mapping[str, DeviceFamily]
+            ) -> ExtenderClients:
+                # Scale-down also asks extenders about bound pods.
+                full_input = self.input() if calls else replace(decoded, pods=())
+                snapshot = replace(snapshot, pending=full_input.pods or snapshot.pending)
+                clients = open_extenders(full_input, snapshot, families, options=calls, clock=clock)
+                return stack.enter_context(clients)
+
             try:
-                state = build_cluster_state(
-                    replace(decoded, groups=tuple(sized.group for sized in groups)),
-                    policies=self._policies,
-                    take_snapshot=partial(self._snapshot, groups),
-                    connect=lambda _, snapshot, families: stack.enter_context(
-                        # Scale-down also asks extenders about bound pods.
-                        open_extenders(
-                            full_input := self.input() if calls else replace(decoded, pods=()),
-                            replace(snapshot, pending=full_input.pods or snapshot.pending),
-                            families,
-                            options=calls,
-                            clock=clock,
-                        )
-                    ),
+                builder = StateBuilder(described, self._policies)
+                spread = builder.frameworks.default_spread_schedulers
+                state = builder.build(
+                    self._snapshot(groups, spread, builder.device_models), connect
                 )
                 overlay = Overlay(self._ledger)
                 with overlay.trial() if decoded.kueue else nullcontext():

@@ -16,7 +16,6 @@ from springtide.engine.placement.tables import ClassTables
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
-from springtide.state import validation
 from springtide.state.assemble import assemble
 from springtide.state.capacity.bookings import hold_bookings, with_booked
 from springtide.state.devices.annotations import annotation_notes
@@ -32,7 +31,11 @@ from springtide.state.registry import POLICIES, PlacementPolicies, policy_table
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter, describe_input
 from springtide.state.schedulers import ClaimObjects, SchedulerFrameworks, build_schedulers
 from springtide.state.snapshot import ClusterSnapshot
-from springtide.state.validation import missing_geometries, validate_device_selectors
+from springtide.state.validation import (
+    missing_geometries,
+    validate_device_selectors,
+    validate_input,
+)
 from springtide.wire.cel import CelEvaluator
 from springtide.wire.documents import DecodedInput
 from springtide.wire.hami import keys
@@ -73,99 +76,117 @@ def build_cluster_state(
     probes: frozenset[str] = frozenset(),
     with_preferences: bool = False,
     connect: ConnectExtenders = assume_extenders_agree,
-    take_snapshot: Callable[[frozenset[str], DeviceModelSelector], ClusterSnapshot] | None = None,
 ) -> ClusterState:
     """Build the cluster state from model records, whatever their source. Does no I/O itself.
 
     `namespace` restricts the pending pods. `probes` are the UIDs of hypothetical pods, which use no
     quota. `with_preferences` also indexes the pod labels and affinity terms that score plugins read.
-    `take_snapshot` replaces `assemble` for a caller that maintains its own ledger, and that
-    applies `with_assigned_capacity` itself.
+    Raises the errors of `StateBuilder`.
+    """
+    builder = StateBuilder(decoded, policies)
+    snapshot = assemble(
+        decoded,
+        builder.families,
+        default_spread_schedulers=builder.frameworks.default_spread_schedulers,
+        selector=builder.device_models,
+        probes=probes,
+        with_preferences=with_preferences,
+    )
+    state = builder.build(snapshot, connect, namespace=namespace)
+    state = with_assigned_capacity(decoded, state, Overlay(snapshot.ledger))
+    # The bookings of all namespaces take capacity.
+    booked = hold_bookings(decoded, snapshot, state.tables, state.classifier)
+    return replace(state, snapshot=with_booked(state.snapshot, booked)) if booked else state
+
+
+class StateBuilder:
+    """Reads the configuration that a snapshot is taken with, and then builds the state around it.
+
     Raises `InvalidInputError` or `InvalidDocumentError` for an invalid device or scheduler configuration.
     """
-    families = families_of(decoded, policies)
-    selectors = CelEvaluator()
-    claim_objects = ClaimObjects(
-        storage=decoded.storage, devices=decoded.device_objects, selectors=selectors
-    )
-    frameworks = build_schedulers(decoded.scheduler, families, claim_objects)
-    device_models = DeviceModelSelector(decoded, families, policies.device_model)
-    snapshot = (
-        take_snapshot(frameworks.default_spread_schedulers, device_models)
-        if take_snapshot
-        else assemble(
-            decoded,
-            families,
-            default_spread_schedulers=frameworks.default_spread_schedulers,
-            selector=device_models,
-            probes=probes,
-            with_preferences=with_preferences,
+
+    def __init__(self, decoded: DecodedInput, policies: PlacementPolicies) -> None:
+        self._decoded = decoded
+        self._policies = policies
+        self._selectors = CelEvaluator()
+        claim_objects = ClaimObjects(
+            storage=decoded.storage, devices=decoded.device_objects, selectors=self._selectors
         )
-    )
-    notes: tuple[str, ...] = ()
-    unrestricted = snapshot
-    if namespace:
-        snapshot, notes = restrict_to_namespace(snapshot, namespace)
-    workloads = (
-        entry for key, entry in decoded.workloads.items() if namespace in {"", key.namespace}
-    )
-    notes += tuple(annotation_notes(snapshot.pending, workloads, families))
-    problems = decoded.problems
-    if decoded.custom_objects:
-        # Imported late to keep start-up fast.
-        from springtide.wire.k8s.unknown_workloads import unknown_manifests  # noqa: PLC0415
+        self.families = families_of(decoded, policies)
+        self.frameworks = build_schedulers(decoded.scheduler, self.families, claim_objects)
+        self.device_models = DeviceModelSelector(decoded, self.families, policies.device_model)
 
-        unknown, assumed = unknown_manifests(decoded.custom_objects, {p.object for p in problems})
-        problems, notes = (*problems, *unknown), (*notes, *assumed)
-    if decoded.hyper_nodes:
-        from springtide.state.gangs.hyper_nodes import hyper_node_problems  # noqa: PLC0415 - as above
-
-        problems = (*problems, *hyper_node_problems(decoded))
-    clients = connect(decoded, snapshot, families)
-    table = policy_table(families, policies)
-    seed_policies(table, snapshot, families, policies)
-    state = ClusterState(
-        families=families,
-        device_models=device_models,
-        snapshot=snapshot,
-        frameworks=frameworks,
-        extenders=clients,
-        tables=ClassTables(
-            snapshot.ledger,
-            frameworks.framework,
-            families,
-            by_scheduler=frameworks.by_name,
-            extenders=clients.chain,
+    def build(
+        self, snapshot: ClusterSnapshot, connect: ConnectExtenders, *, namespace: str = ""
+    ) -> ClusterState:
+        """Return the state, in which no capacity is held for Kueue's assignments or for bookings."""
+        decoded, families, frameworks = self._decoded, self.families, self.frameworks
+        snapshot, omitted = (
+            restrict_to_namespace(snapshot, namespace) if namespace else (snapshot, ())
+        )
+        workloads = (
+            entry for key, entry in decoded.workloads.items() if namespace in {"", key.namespace}
+        )
+        problems, assumed = self._check_input()
+        clients = connect(decoded, snapshot, families)
+        table = policy_table(families, self._policies)
+        seed_policies(table, snapshot, families, self._policies)
+        return ClusterState(
+            families=families,
+            device_models=self.device_models,
+            snapshot=snapshot,
+            frameworks=frameworks,
+            extenders=clients,
+            tables=ClassTables(
+                snapshot.ledger,
+                frameworks.framework,
+                families,
+                by_scheduler=frameworks.by_name,
+                extenders=clients.chain,
+                policies=table,
+                is_strict=self._policies.is_strict,
+            ),
+            classifier=PodClassifier(
+                families,
+                keys=snapshot.label_keys,
+                extender_key=clients.pod_key,
+                devices=decoded.device_objects,
+                defaults=snapshot.defaults,
+                quotas=snapshot.ledger.quotas,
+                device_model=self.device_models.select,
+                checks_kubelet=True,
+            ),
+            problems=(
+                *problems,
+                *missing_geometries(decoded, snapshot.ledger),
+                *snapshot.problems,
+                *frameworks.problems,
+                *clients.problems,
+            ),
+            notes=(*omitted, *annotation_notes(snapshot.pending, workloads, families), *assumed),
             policies=table,
-            is_strict=policies.is_strict,
-        ),
-        classifier=PodClassifier(
-            families,
-            keys=snapshot.label_keys,
-            extender_key=clients.pod_key,
-            devices=decoded.device_objects,
-            defaults=snapshot.defaults,
-            quotas=snapshot.ledger.quotas,
-            device_model=device_models.select,
-            checks_kubelet=True,
-        ),
-        problems=(
-            *problems,
-            *validation.validate_input(decoded),
-            *validate_device_selectors(decoded, selectors),
-            *missing_geometries(decoded, snapshot.ledger),
-            *snapshot.problems,
-            *frameworks.problems,
-            *clients.problems,
-        ),
-        notes=notes,
-        policies=table,
-    )
-    if take_snapshot:
-        return state
-    state = with_assigned_capacity(decoded, state, Overlay(snapshot.ledger))
-    booked = hold_bookings(decoded, unrestricted, state.tables, state.classifier)
-    return replace(state, snapshot=with_booked(state.snapshot, booked)) if booked else state
+        )
+
+    def _check_input(self) -> tuple[list[InputProblem], Iterable[str]]:
+        """Return the problems of the objects themselves, and notes on what is assumed of them."""
+        decoded = self._decoded
+        problems = list(decoded.problems)
+        assumed: Iterable[str] = ()
+        if decoded.custom_objects:
+            # Imported late to keep start-up fast.
+            from springtide.wire.k8s.unknown_workloads import unknown_manifests  # noqa: PLC0415
+
+            unknown, assumed = unknown_manifests(
+                decoded.custom_objects, {p.object for p in problems}
+            )
+            problems += unknown
+        if decoded.hyper_nodes:
+            from springtide.state.gangs.hyper_nodes import hyper_node_problems  # noqa: PLC0415 - as above
+
+            problems += hyper_node_problems(decoded)
+        problems += validate_input(decoded)
+        problems += validate_device_selectors(decoded, self._selectors)
+        return problems, assumed
 
 
 def with_assigned_capacity(

@@ -37,7 +37,7 @@ from springtide.wire.ascend.keys import is_gang_config_map
 from springtide.wire.custom_resources import GROUP, KINDS, CustomResourceCollector
 from springtide.wire.errors import MalformedDocumentError, MalformedObjectError
 from springtide.wire.k8s import pool_kinds
-from springtide.wire.k8s.admission_input import Admission, DryRunResult, ManifestTemplate
+from springtide.wire.k8s.admission_input import ApiAdmission, DryRunResult, ManifestTemplate
 from springtide.wire.k8s.config_maps import decode_config_map
 from springtide.wire.k8s.custom_objects import CustomObject
 from springtide.wire.k8s.decode_cache import decode_untyped, is_present
@@ -78,7 +78,7 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[Node, ...] = ()
     pods: tuple[Pod, ...] = ()
     manifests: tuple[Pod, ...] = ()
-    admission: Admission = Admission()
+    admission: ApiAdmission = ApiAdmission()
     daemon_sets: tuple[DaemonSet, ...] = ()
     workloads: Mapping[WorkloadKey, WorkloadEntry] = {}
     custom_objects: tuple[CustomObject, ...] = ()

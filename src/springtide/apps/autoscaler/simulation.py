@@ -5,7 +5,7 @@ Both run on the cache's ledger and leave it unchanged. The only I/O is calls of 
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import islice
 from math import inf
@@ -67,6 +67,9 @@ REUSE_S_MAX: Final = 60.0
 UNSEEN_S_MAX: Final = 300.0
 """A pod that no scheduler has tried reserves capacity until it is this old."""
 
+Reasons = Sequence[tuple[Sequence[Pod], str]]
+"""Pods that get no node, and why."""
+
 _NO_PLAN: Final = ScaleUpPlan(
     on_existing=(), steps=(), unschedulable=(), group_rejections=(), sizes=()
 )
@@ -107,7 +110,7 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     increases: Sequence[GroupIncrease] = ()
-    unhelped: Sequence[tuple[Sequence[Pod], str]] = ()
+    unhelped: Reasons = ()
     hints: Sequence[tuple[Pod, str | None]] = ()
     unneeded: Mapping[str, str] = {}
     unremovable: Mapping[str, int] = {}
@@ -122,6 +125,31 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     """The next state of ProvisioningRequests, by UID."""
     rooms: Mapping[str, BufferRoom] = {}
     """What each CapacityBuffer has got, by label."""
+
+
+class _Loop(msgspec.Struct, kw_only=True):
+    """What the phases of one simulation share and update. `pending` are the pods to plan for."""
+
+    inputs: SimulationInput
+    now_s: float
+    state: ClusterState
+    overlay: Overlay
+    requests: RequestPlanner
+    buffers: BufferPlanner
+    expires_s: float
+    pending: list[Pod] = []
+    held: Reasons = ()
+
+    def hold_back(self, held: Reasons) -> None:
+        """Leave these pods out of the plan, with the rest of their gangs."""
+        if not held:
+            return
+        uids = {pod.uid for pods, _ in held for pod in pods}
+        for gang in self.state.snapshot.gangs:
+            if any(pod.uid in uids for pod in gang.pods):
+                uids.update(pod.uid for pod in gang.pods)
+        self.pending = [pod for pod in self.pending if pod.uid not in uids]
+        self.held = [*self.held, *held]
 
 
 def gang_id(gang: Gang) -> str:
@@ -158,82 +186,121 @@ class Simulator:
 
     def run(self, inputs: SimulationInput, now_s: float) -> Simulation:
         """Plan on the cache, which must not change meanwhile."""
-        context = self._context
+        context, settings = self._context, self._context.settings
+        with self._open(inputs, now_s) as loop:
+            # 1. Choose the pods that may get nodes. Those of requests and buffers come last, so
+            #    that they get what the real pods leave.
+            queued = self._choose_pods(loop)
+
+            # 2. Check the nodes that have started before planning, so that one that did not help
+            #    is not bought again. This corrects templates, and holds back the pods in doubt.
+            check_input = self._check_input(loop)
+            check = self.checker.before_plan(check_input, loop.pending)
+            loop.hold_back(check.held)
+            loop.inputs = replace(inputs, groups=check.groups)
+            if check_input.started:
+                # Until the scheduler has filled the new nodes, they must hold their plan.
+                loop.pending = largest_first(loop.pending, loop.state.classifier)
+
+            # 3. Hold what is promised, to bookings and by earlier plans, before others can take it.
+            #    Pods that are being drained leave their nodes, but cause no scale-up.
+            fit = partial(self._fit_existing, inputs, loop.overlay)
+            loop.requests.hold_bookings(loop.state, loop.overlay, fit)
+            self._reserve_hinted(loop)
+            displaced = self._displace(inputs.draining, loop.overlay)
+
+            # 4. Plan the scale-up, and remember it for the next loop's hints and checks.
+            with context.metrics.duration.labels("scaleUp").time():
+                result = self._plan_scale_up(loop, check_input)
+            self._hints.adopt(result, now_s, settings.registry.provision_s)
+            self._hints.forget(loop.requests.pod_uids)  # A hint would hide them from the next plan.
+            loop.requests.decide_atomic(result, loop.held)
+            if not settings.is_dry_run:
+                self.checker.after_plan(check_input, result)
+
+            # 5. Describe the result while the pods that will arrive take no room yet.
+            unseen, overlooked = self._unseen(loop.state, now_s)
+            unhelped = [*_unhelped(result), *_explain([*queued, *loop.held, *overlooked])]
+            simulation = self._describe(loop, result, unhelped, displaced)
+            simulation = replace(simulation, groups=check.groups)
+
+            # 6. Look for unneeded nodes last, in what is left by arriving pods, then by requests
+            #    that only check for capacity, and then by buffers.
+            with context.metrics.duration.labels("findUnneeded").time():
+                remaining = self._reserve(loop, result, unseen=unseen, displaced=displaced)
+                remaining = self._keep_doubted(remaining, check.doubted)
+                loop.requests.decide_checks(loop.state, loop.overlay, fit)
+                remaining = loop.requests.keep_booked(remaining)
+                remaining = loop.buffers.hold(loop.state, loop.overlay, remaining)
+                simulation = self._find_unneeded(remaining, simulation, now_s)
+        return replace(
+            simulation,
+            verdicts=loop.requests.verdicts,
+            rooms=loop.buffers.rooms(unhelped),
+            # A booking may also lie on nodes that only the other autoscaler manages.
+            protected=loop.requests.booked.union(simulation.protected),
+            expires_s=min(simulation.expires_s, loop.requests.retry_s),
+        )
+
+    @contextmanager
+    def _open(self, inputs: SimulationInput, now_s: float) -> Iterator[_Loop]:
+        """Yield a new loop. Afterwards, revert what it holds and report its problems."""
+        context, cache = self._context, self._cache
         calls = context.settings.extender_calls if context.informers.keeps_raws else None
         self._request_memory.refresh(inputs.requests, inputs.groups, now_s)
         # What is free on a node with an unreadable pod is unknown.
         unusable = inputs.unusable.union(context.informers.unreadable_pods.values())
-        requests = RequestPlanner(inputs.requests, self._request_memory, self._cache, unusable)
-        buffers = BufferPlanner(
-            inputs.buffers, self._cache, inputs.unusable, self.scale_down.unneeded
-        )
-        with self._cache.open(clock=context.clock, groups=inputs.groups, calls=calls) as opened:
-            state, queued = self._admit(requests.withdraw(buffers.withdraw(opened)))
-            pending, due_s = self._pending(state, now_s)
-            context.metrics.pending.labels("unschedulable").set(len(pending))
-            state, pending = requests.add_atomic(state, pending)
-            pending = [*pending, *buffers.pods]
-            overlay = Overlay(state.snapshot.ledger)
-            fit = partial(self._fit_existing, inputs, overlay)
-            with overlay.trial():
-                check_input = self._check_input(state, inputs, overlay, now_s)
-                check = self.checker.before_plan(check_input, pending)
-                pending = _without_held(state, pending, check.held)
-                if check_input.started:
-                    # Until the scheduler has filled the new nodes, they must hold their plan.
-                    pending = largest_first(pending, state.classifier)
-                inputs = replace(inputs, groups=check.groups)
-                requests.hold_bookings(state, overlay, fit)
-                inputs = self._reserve_hinted(state, inputs, overlay, now_s)
-                displaced = self._displace(inputs.draining, overlay)
-                with context.metrics.duration.labels("scaleUp").time():
-                    pending = buffers.without_fitting(state, overlay, pending)
-                    result = self._plan_and_steer(state, inputs, pending, overlay)
-                    if waiting := list(await_trial_nodes(result, check_input, self._cache.nodes)):
-                        check = replace(check, held=[*check.held, *waiting])
-                        pending = _without_held(state, pending, waiting)
-                        result = self._plan_and_steer(state, inputs, pending, overlay)
-                result = buffers.take(result)
-                self._hints.adopt(result, now_s, context.settings.registry.provision_s)
-                self._hints.forget(requests.pod_uids)  # A hint would hide them from the next plan.
-                requests.decide_atomic(result, check.held)
-                if not context.settings.is_dry_run:
-                    self.checker.after_plan(check_input, result)
-                unseen, overlooked = self._unseen(state, now_s)
-                due_s = min(due_s, self.checker.deadline_s, now_s + REUSE_S_MAX)
-                unhelped = [*_unhelped(result), *_explain([*queued, *check.held, *overlooked])]
-                simulation = Simulation(
-                    hints=self._hints.patches(state.snapshot.pending),
-                    increases=_increases(result),
-                    unhelped=[entry for entry in unhelped if not virtual_owner(entry[0][0])],
-                    stranded=_stranded(displaced, state),
-                    # An extender may change its mind although no object changes.
-                    expires_s=now_s if calls else due_s,
-                    groups=check.groups,
-                    waiting_gangs=set(map(gang_id, state.snapshot.gangs)),
-                    booked_gangs={gang_id(item.gang) for item in inputs.requests if item.is_booked},
-                )
-                with context.metrics.duration.labels("findUnneeded").time():
-                    scale_down_input = self._reserve(
-                        state, inputs, result, overlay, unseen=unseen, displaced=displaced
-                    )
-                    scale_down_input = self._keep_doubted(scale_down_input, check.doubted)
-                    requests.decide_checks(state, overlay, fit)
-                    scale_down_input = buffers.hold(
-                        state, overlay, requests.keep_booked(scale_down_input)
-                    )
-                    simulation = self._find_unneeded(scale_down_input, simulation, now_s)
-            self._report(state, inputs)
-        return replace(
-            simulation,
-            verdicts=requests.verdicts,
-            rooms=buffers.rooms(unhelped),
-            # A booking may also lie on nodes that only the other autoscaler manages.
-            protected=requests.booked.union(simulation.protected),
-            expires_s=min(simulation.expires_s, requests.retry_s),
+        with cache.open(clock=context.clock, groups=inputs.groups, calls=calls) as state:
+            loop = _Loop(
+                inputs=inputs,
+                now_s=now_s,
+                state=state,
+                overlay=Overlay(state.snapshot.ledger),
+                requests=RequestPlanner(inputs.requests, self._request_memory, cache, unusable),
+                buffers=BufferPlanner(
+                    inputs.buffers, cache, inputs.unusable, self.scale_down.unneeded
+                ),
+                # An extender may change its mind although no object changes.
+                expires_s=now_s if calls else now_s + REUSE_S_MAX,
+            )
+            with loop.overlay.trial():
+                yield loop
+            self._report(loop.state, inputs)
+
+    def _choose_pods(self, loop: _Loop) -> Reasons:
+        """Set the loop's pending pods, and return those that their queues hold back."""
+        state, queued = self._admit(loop.requests.withdraw(loop.buffers.withdraw(loop.state)))
+        real, due_s = self._pending(state, loop.now_s)
+        self._context.metrics.pending.labels("unschedulable").set(len(real))
+        loop.state, with_requests = loop.requests.add_atomic(state, real)
+        loop.pending = [*with_requests, *loop.buffers.pods]
+        loop.expires_s = min(loop.expires_s, due_s)
+        return queued
+
+    def _plan_scale_up(self, loop: _Loop, check_input: CheckInput) -> ScaleUpPlan:
+        """Plan, and do so again without the pods that have to wait for a trial node."""
+        loop.pending = loop.buffers.without_fitting(loop.state, loop.overlay, loop.pending)
+        result = self._plan_and_steer(loop)
+        if waiting := list(await_trial_nodes(result, check_input, self._cache.nodes)):
+            loop.hold_back(waiting)
+            result = self._plan_and_steer(loop)
+        return loop.buffers.take(result)
+
+    def _describe(
+        self, loop: _Loop, result: ScaleUpPlan, unhelped: Reasons, displaced: Sequence[Pod]
+    ) -> Simulation:
+        snapshot = loop.state.snapshot
+        return Simulation(
+            hints=self._hints.patches(snapshot.pending),
+            increases=_increases(result),
+            unhelped=[entry for entry in unhelped if not virtual_owner(entry[0][0])],
+            stranded=_stranded(displaced, loop.state),
+            expires_s=min(loop.expires_s, self.checker.deadline_s),
+            waiting_gangs=set(map(gang_id, snapshot.gangs)),
+            booked_gangs={gang_id(item.gang) for item in loop.inputs.requests if item.is_booked},
         )
 
-    def _admit(self, state: ClusterState) -> tuple[ClusterState, list[tuple[Sequence[Pod], str]]]:
+    def _admit(self, state: ClusterState) -> tuple[ClusterState, Reasons]:
         """Return the state without the pods that their queues hold back, and those by reason."""
         if not state.snapshot.pending:
             return state, []
@@ -272,9 +339,7 @@ class Simulator:
                 uids.update(members)
         return [pod for pod in all_pending if pod.uid in uids], next_s
 
-    def _unseen(
-        self, state: ClusterState, now_s: float
-    ) -> tuple[list[Pod], list[tuple[Sequence[Pod], str]]]:
+    def _unseen(self, state: ClusterState, now_s: float) -> tuple[list[Pod], Reasons]:
         """Return the pods that a scheduler is about to try, and those that it has overlooked."""
         oldest, recent, overlooked = format_timestamp(now_s - UNSEEN_S_MAX), [], defaultdict(list)
         for pod in state.snapshot.pending:
@@ -289,31 +354,37 @@ class Simulator:
             for name, pods in overlooked.items()
         ]
 
-    def _check_input(
-        self, state: ClusterState, inputs: SimulationInput, overlay: Overlay, now_s: float
-    ) -> CheckInput:
-        nodes, watched = self._cache.nodes, self.checker.watched_groups
-        oldest, started = format_timestamp(now_s - self.checker.recent_s), defaultdict(list)
-        unusable = inputs.unusable
-        for name, group in inputs.group_of.items() if watched else ():
-            if group in watched and (node := nodes[name]).created > oldest and name not in unusable:
-                created_s, pods = unix_s(node.created) or 0.0, self._cache.pods_on(name)
-                started[group].append(StartedNode(node=node, created_s=created_s, pods=pods))
+    def _check_input(self, loop: _Loop) -> CheckInput:
+        inputs, state, now_s, nodes = loop.inputs, loop.state, loop.now_s, self._cache.nodes
         starting_s: dict[str, float] = {}
         for name in inputs.starting:
             group, created_s = inputs.group_of[name], unix_s(nodes[name].created) or now_s
             starting_s[group] = min(created_s, starting_s.get(group, inf))
         return CheckInput(
             groups={sized.group.name: sized for sized in inputs.groups},
-            started=started,
+            started=self._started_nodes(inputs, now_s),
             starting_s=starting_s,
             template_before=partial(self._template_before, inputs),
             profiles=self._cache.objects.profiles,
             tables=state.tables,
             classifier=state.classifier,
-            overlay=overlay,
+            overlay=loop.overlay,
             now_s=now_s,
         )
+
+    def _started_nodes(self, inputs: SimulationInput, now_s: float) -> dict[str, list[StartedNode]]:
+        """Return the new, usable nodes of the groups that the checker watches."""
+        watched = self.checker.watched_groups
+        if not watched:
+            return {}
+        oldest, unusable = format_timestamp(now_s - self.checker.recent_s), inputs.unusable
+        started = defaultdict(list)
+        for name, group in inputs.group_of.items():
+            node = self._cache.nodes[name]
+            if group in watched and node.created > oldest and name not in unusable:
+                created_s, pods = unix_s(node.created) or 0.0, self._cache.pods_on(name)
+                started[group].append(StartedNode(node=node, created_s=created_s, pods=pods))
+        return started
 
     def _template_before(
         self, inputs: SimulationInput, name: str, time_s: float
@@ -329,12 +400,11 @@ class Simulator:
         template = self._cache.sized_groups([group], older)[0].template
         return template if isinstance(template, NodeTemplate) else current.template
 
-    def _reserve_hinted(
-        self, state: ClusterState, inputs: SimulationInput, overlay: Overlay, now_s: float
-    ) -> SimulationInput:
-        """Hold the capacity that earlier optimized plans gave to pods, and return what is left."""
+    def _reserve_hinted(self, loop: _Loop) -> None:
+        """Hold the capacity that earlier optimized plans gave to pods, also of upcoming nodes."""
         if self._context.settings.optimize_s is None:
-            return inputs
+            return
+        inputs, state, overlay = loop.inputs, loop.state, loop.overlay
         unusable = inputs.unusable
         ready = {name: group for name, group in inputs.group_of.items() if name not in unusable}
         templates = [
@@ -347,8 +417,10 @@ class Simulator:
             classifier=state.classifier,
             estimation_contexts={start.template.group.name: start for start in starts},
         )
-        groups = self._hints.reserve(state.snapshot.pending, inputs.groups, ready, context, now_s)
-        return replace(inputs, groups=groups)
+        groups = self._hints.reserve(
+            state.snapshot.pending, inputs.groups, ready, context, loop.now_s
+        )
+        loop.inputs = replace(inputs, groups=groups)
 
     def _displace(self, draining: Collection[str], overlay: Overlay) -> list[Pod]:
         """Release and return the pods that are still to be evicted. They cause no scale-up."""
@@ -363,10 +435,9 @@ class Simulator:
         overlay.release_all([pod.uid for pod in pods])
         return pods
 
-    def _plan_and_steer(
-        self, state: ClusterState, inputs: SimulationInput, pending: Sequence[Pod], overlay: Overlay
-    ) -> ScaleUpPlan:
+    def _plan_and_steer(self, loop: _Loop) -> ScaleUpPlan:
         """Plan around the nominations to nodes that have started, and renew the others."""
+        inputs, state, overlay, pending = loop.inputs, loop.state, loop.overlay, loop.pending
         previous, unusable = self.nominations, inputs.unusable
         nominated = [
             (pod, node)
@@ -468,16 +539,10 @@ class Simulator:
         return result.plan
 
     def _reserve(
-        self,
-        state: ClusterState,
-        inputs: SimulationInput,
-        result: ScaleUpPlan,
-        overlay: Overlay,
-        *,
-        unseen: Sequence[Pod],
-        displaced: Sequence[Pod],
+        self, loop: _Loop, result: ScaleUpPlan, *, unseen: Sequence[Pod], displaced: Sequence[Pod]
     ) -> ScaleDownInput:
         """Hold the capacity that pods are about to take, so that scale-down does not count on it."""
+        inputs, state, overlay = loop.inputs, loop.state, loop.overlay
         arriving = {pod.uid: pod for pod, _ in result.on_existing}
         arriving |= {pod.uid: pod for pod in unseen}
         # A gang cannot use other nodes than its own, which must not be kept for it either.
@@ -607,20 +672,7 @@ def _group_warnings(groups: Sequence[SizedGroup], entries: Sequence[NodeGroup]) 
             )
 
 
-def _without_held(
-    state: ClusterState, pending: list[Pod], held: Sequence[tuple[Sequence[Pod], str]]
-) -> list[Pod]:
-    """Leave out the held pods, and the rest of their gangs."""
-    uids = {pod.uid for pods, _ in held for pod in pods}
-    for gang in state.snapshot.gangs if uids else ():
-        if not uids.isdisjoint(members := [pod.uid for pod in gang.pods]):
-            uids.update(members)
-    return [pod for pod in pending if pod.uid not in uids] if uids else pending
-
-
-def _explain(
-    reasons: Sequence[tuple[Sequence[Pod], str]],
-) -> list[tuple[Sequence[Pod], str]]:
+def _explain(reasons: Reasons) -> Reasons:
     return [(pods, f"pod didn't trigger scale-up: {reason}") for pods, reason in reasons]
 
 
@@ -659,7 +711,7 @@ def _increases(result: ScaleUpPlan) -> list[GroupIncrease]:
     ]
 
 
-def _unhelped(result: ScaleUpPlan) -> list[tuple[Sequence[Pod], str]]:
+def _unhelped(result: ScaleUpPlan) -> Reasons:
     unhelped: list[tuple[Sequence[Pod], str]] = [
         (
             stuck.pods,

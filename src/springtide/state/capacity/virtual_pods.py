@@ -43,7 +43,7 @@ from springtide.state.quota_admission import denied_by_quota
 from springtide.wire.documents import DecodedInput, admit
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
-from springtide.wire.k8s.admission_input import Admission, ManifestTemplate
+from springtide.wire.k8s.admission_input import ApiAdmission, ManifestTemplate
 from springtide.wire.k8s.capacity_requests import SCALABLE_GROUPS, check_pod_count
 from springtide.wire.k8s.decode_cache import DecodeCache, decode_typed
 from springtide.wire.k8s.pod_admission.templates import pod_template
@@ -165,7 +165,7 @@ class PodProjector:
         submitted = replace(
             cluster,
             manifests=tuple(pod for pod, _ in pods),
-            admission=Admission(
+            admission=ApiAdmission(
                 objects=cluster.admission.objects,
                 templates={pod.key: template for pod, template in pods},
             ),

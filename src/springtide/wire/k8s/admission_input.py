@@ -86,8 +86,8 @@ class DryRunResult(msgspec.Struct, frozen=True):
     rejection: str = ""
 
 
-class Admission(msgspec.Struct, frozen=True, kw_only=True):
-    """The input and the outcome of admission. Pods are keyed by `namespace/name`.
+class ApiAdmission(msgspec.Struct, frozen=True, kw_only=True):
+    """The input and outcome of the API server's admission. Pods are keyed by `namespace/name`.
 
     `ordinals` are those of StatefulSet pods with claim templates. `server_admitted` pods have been
     through the cluster's own plugins and webhooks.

@@ -31,7 +31,7 @@ from springtide.model.workload import DaemonSet
 from springtide.wire.errors import InvalidDocumentError, MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.admission_collector import AdmissionCollector
-from springtide.wire.k8s.admission_input import Admission, ManifestTemplate
+from springtide.wire.k8s.admission_input import ApiAdmission, ManifestTemplate
 from springtide.wire.k8s.capacity_requests import SCALABLE_GROUPS, workload_template
 from springtide.wire.k8s.class_admission import apply_classes, resolve_priority
 from springtide.wire.k8s.custom_objects import CustomObject, to_custom_object
@@ -297,11 +297,11 @@ class ObjectCollector:
         return tuple((name, entry.value) for name, entry in self._admission.priorities.items())
 
     @property
-    def admission(self) -> Admission:
+    def admission(self) -> ApiAdmission:
         """Return what admission needs; `manifests` are the pods as they are submitted."""
         sources = (self.sources[f"Node/{name}"] for name in self.nodes)
         objects = self._admission.objects(self.nodes.values(), sources, self.quotas.values())
-        return Admission(objects=objects, templates=self._templates, ordinals=self._ordinals)
+        return ApiAdmission(objects=objects, templates=self._templates, ordinals=self._ordinals)
 
     @property
     def workloads(self) -> Mapping[WorkloadKey, WorkloadEntry]:

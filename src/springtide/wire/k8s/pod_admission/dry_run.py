@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from springtide.model.pod import Pod
 from springtide.wire.k8s import platforms, schema
-from springtide.wire.k8s.admission_input import Admission, DryRunResult, ManifestTemplate
+from springtide.wire.k8s.admission_input import ApiAdmission, DryRunResult, ManifestTemplate
 from springtide.wire.k8s.decode_cache import DecodeCache, decode_typed
 from springtide.wire.k8s.kinds import DECODERS
 from springtide.wire.k8s.pod_admission.field_validation import is_dns_label
@@ -20,7 +20,7 @@ _CONSTRAINT_SUBJECT: Final = "security.openshift.io/validated-scc-subject-type"
 
 
 def dry_run_requests(
-    manifests: Iterable[Pod], admission: Admission, namespace: str
+    manifests: Iterable[Pod], admission: ApiAdmission, namespace: str
 ) -> dict[ManifestTemplate, dict[str, Any]]:
     """Return the Pod to submit for each template of the namespace, or of all if it is empty."""
     requests = {}

@@ -11,7 +11,7 @@ from springtide.model.storage import StorageObjects, VolumeClaim
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.admission_input import (
     DENIED,
-    Admission,
+    ApiAdmission,
     DryRunResult,
     ManifestTemplate,
     object_of,
@@ -23,12 +23,12 @@ from springtide.wire.k8s.pod_admission.volume_claims import ClaimCreator, epheme
 
 def admit_manifests(
     manifests: Sequence[Pod],
-    admission: Admission,
+    admission: ApiAdmission,
     *,
     stored_pods: Sequence[Pod],
     storage: StorageObjects,
     dry_runs: Mapping[ManifestTemplate, DryRunResult],
-) -> tuple[tuple[Pod, ...], Admission, StorageObjects]:
+) -> tuple[tuple[Pod, ...], ApiAdmission, StorageObjects]:
     """Return the mutated pods, the outcome, and the storage with the claims of the admitted pods.
 
     It starts from the templates, so it can be repeated once more is known.
@@ -92,7 +92,7 @@ def _admit(
         return replace(outcome, denial=str(error).removesuffix(".")), ()
 
 
-def _admission_notes(offline: Sequence[AdmittedTemplate], admission: Admission) -> Iterator[str]:
+def _admission_notes(offline: Sequence[AdmittedTemplate], admission: ApiAdmission) -> Iterator[str]:
     admitted = [outcome for outcome in offline if not outcome.denial]
     if not admitted:
         return
