@@ -1,12 +1,15 @@
 """Reads the price file and the discounts that a command is given."""
 
 import sys
+from typing import Final
 
 from msgspec.structs import replace
 
 from springtide.cli.flags import Flags
-from springtide.edge.files import read
+from springtide.edge.files import read_small_file
 from springtide.model.prices import PriceSettings
+
+PRICES_MIB_MAX: Final = 4
 
 
 class PriceFlags(Flags, frozen=True):
@@ -22,6 +25,6 @@ class PriceFlags(Flags, frozen=True):
         if self.prices is not None:
             from springtide.wire.config.price_file import read_price_file  # noqa: PLC0415 - rarely needed
 
-            (source,) = read((self.prices,), sys.stdin.buffer)
+            source = read_small_file(self.prices, sys.stdin.buffer, mib_max=PRICES_MIB_MAX)
             settings = read_price_file(source)
         return replace(settings, discount=self.discount, spot_discount=self.spot_discount)

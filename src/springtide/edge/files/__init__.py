@@ -9,7 +9,13 @@ from springtide.edge.files.errors import (
     FileUnreadableError,
     FileUnwritableError,
 )
-from springtide.edge.files.reader import SOURCE_BYTES_MAX, read, read_lazily, read_one_document
+from springtide.edge.files.reader import (
+    SOURCE_BYTES_MAX,
+    read,
+    read_lazily,
+    read_one_document,
+    read_small_file,
+)
 from springtide.edge.files.writer import check_writable, make_folder, write, write_parts
 
 __all__ = [
@@ -26,6 +32,7 @@ __all__ = [
     "read",
     "read_lazily",
     "read_one_document",
+    "read_small_file",
     "write",
     "write_parts",
 ]

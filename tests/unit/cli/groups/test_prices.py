@@ -1,11 +1,13 @@
 """List prices, price files and discounts in `plan` and `consolidate`."""
 
+import gzip
 import json
 import subprocess
 import sys
 
 import pytest
 
+from springtide.cli.main import run
 from springtide.model.node_labels import (
     EKS_CAPACITY_TYPE,
     EKS_POOL,
@@ -259,3 +261,18 @@ def test_plan_without_instance_types_does_not_load_the_catalog(tmp_path):
     output = subprocess.check_output([sys.executable, "-c", code, "plan", path], text=True)
     assert "Adding 1 node" in output
     assert "springtide.wire.catalog" not in output
+
+
+@pytest.mark.parametrize(
+    ("name", "message"),
+    [("large.csv", "larger than 4 MiB"), ("large.gz", "larger than 4 MiB"), ("", "a directory")],
+)
+def test_what_cannot_be_a_price_file_is_a_usage_error(tmp_path, capsys, name, message):
+    cluster = tmp_path / "cluster.json"
+    cluster.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": pool()}))
+    rows = b"group,price\n" + b"gpu,1\n" * 700_000
+    (tmp_path / "large.csv").write_bytes(rows)
+    (tmp_path / "large.gz").write_bytes(gzip.compress(rows))
+
+    assert run(["usage", str(cluster), "--prices", str(tmp_path / name)]) == 2
+    assert message in capsys.readouterr().err
