@@ -49,6 +49,13 @@ def test_an_old_name_is_the_same_object_and_warns_at_the_callers_line(old, new):
     assert "<string>:2" not in result.stderr
 
 
+@pytest.mark.parametrize("before", ["", "import springtide.apps.planner.run"])
+def test_an_exported_function_is_not_hidden_by_its_old_module(before):
+    program = f"{before}\nfrom springtide.apps.planner import run\nprint(type(run).__name__)"
+
+    assert run_python(program).stdout == "function\n"
+
+
 def test_patching_through_an_old_path_reaches_the_new_module():
     program = """
 from unittest import mock

@@ -36,6 +36,8 @@ class MovedModule(ModuleType):
         return resolve(self.__name__, name, stacklevel=3)
 
     def __setattr__(self, name: str, value: object) -> None:
+        if isinstance(value, MovedModule) and name in ALIASES[self.__name__][1]:
+            return  # Importing a submodule must not hide the export of the same name.
         if name.startswith("__") or isinstance(value, MovedModule):
             super().__setattr__(name, value)
         else:
