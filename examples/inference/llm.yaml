@@ -14,6 +14,7 @@ application:
     url: http://127.0.0.1:8000/metrics
     health: http://127.0.0.1:8000/health
     gauges: ["vllm:num_requests_running", "vllm:num_requests_waiting"]
+    quietTime: 35s # Longer than a prefill pod's KV lease.
 policies:
   custom:
     - metric: hpa_inflight_requests

@@ -136,8 +136,8 @@ def test_inference_recipe_scales_on_its_queue_and_cuts_off_no_stream(stack: Full
     for pod in ("llm-1", "llm-2"):
         llm.server(pod).load()
     endpoints = eventually(llm.endpoints, lambda pods: len(pods) == 3)
-    eventually(llm.valid_inputs, ["hpa_inflight_requests", "vllm:kv_cache_usage_perc"].__eq__)
     streams = {pod: Stream(endpoints[pod]) for pod in ("llm-1", "llm-2")}
+    eventually(llm.valid_inputs, ["hpa_inflight_requests", "vllm:kv_cache_usage_perc"].__eq__)
     completed.extend(stream.finish() for stream in burst)
     eventually(lambda: serve_and_get(llm.endpoints), lambda pods: list(pods) == ["llm-0"])
     # A sidecar that is killed while it drains comes back above the desired count.

@@ -1,47 +1,111 @@
 """A server with vLLM's request gauges, whose responses stream until the test ends them.
 
 The names and labels are those of `vllm/v1/metrics/loggers.py`. Like vLLM, it accepts no connection
-until it has loaded, and exiting cuts off its streams.
+until it has loaded, and exiting cuts off its streams. `prometheus_client` makes the page, in
+multiprocess mode as with `--data-parallel-size` above 1, or for a single process.
 """
 
+import os
+import tempfile
 import threading
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Final
+from unittest import mock
 
-from prometheus_client import CollectorRegistry, Gauge, Histogram, generate_latest
+from prometheus_client import CollectorRegistry, Gauge, Histogram, generate_latest, values
+from prometheus_client.multiprocess import MultiProcessCollector
 
 RUNNING: Final = "vllm:num_requests_running"
 WAITING: Final = "vllm:num_requests_waiting"
+CACHE: Final = "vllm:kv_cache_usage_perc"
+STEP: Final = "vllm:iteration_tokens_total"
 DONE: Final = b"data: [DONE]\n\n"
 ENGINES: Final = 2
+_VALUE_CLASS_LOCK: Final = threading.Lock()
+
+
+class _Metrics:
+    """The gauges of each engine. In multiprocess mode, each engine has an API process of its own."""
+
+    def __init__(self, *, is_multiprocess: bool) -> None:
+        self.registry = CollectorRegistry()
+        self._lock = threading.Lock()
+        self._counts = [dict.fromkeys((RUNNING, WAITING), 0) for _ in range(ENGINES)]
+        self._cleanup = ExitStack()
+        self._is_closed = False
+        if not is_multiprocess:
+            with _VALUE_CLASS_LOCK:
+                metrics = _declare(self.registry)
+                self._engines = [_of_engine(metrics, engine) for engine in range(ENGINES)]
+            return
+        folder = self._cleanup.enter_context(tempfile.TemporaryDirectory())
+        MultiProcessCollector(self.registry, folder)
+        self._engines = []
+        for process in range(ENGINES):
+            value_class = values.MultiProcessValue(lambda process=process: process)
+            self._cleanup.callback(value_class.close_all_files)
+            # The library chooses its mode once, when it is imported.
+            with (
+                _VALUE_CLASS_LOCK,
+                mock.patch.object(values, "ValueClass", value_class),
+                mock.patch.dict(os.environ, PROMETHEUS_MULTIPROC_DIR=folder),
+            ):
+                metrics = _declare(None)
+                self._engines.append([_of_engine(metrics, e) for e in range(ENGINES)][process])
+
+    @contextmanager
+    def tracking(self, engine: int, gauge: str) -> Iterator[None]:
+        self._step(engine, gauge, 1)
+        try:
+            yield
+        finally:
+            self._step(engine, gauge, -1)
+
+    def _step(self, engine: int, gauge: str, change: int) -> None:
+        """Like vLLM, set an engine's gauges only when it has output."""
+        counts, metrics = self._counts[engine], self._engines[engine]
+        with self._lock:
+            counts[gauge] += change
+            if not self._is_closed:
+                for name, count in counts.items():
+                    metrics[name].set(count)
+                metrics[CACHE].set(0.01 * counts[RUNNING])
+                metrics[STEP].observe(1)
+
+    def close(self) -> None:
+        with self._lock:
+            self._is_closed = True
+            self._cleanup.close()
+
+
+def _declare(registry: CollectorRegistry | None) -> dict:
+    labels = ["model_name", "engine"]
+    gauges = {
+        name: Gauge(name, "Scheduler.", labels, registry=registry, multiprocess_mode="mostrecent")
+        for name in (RUNNING, WAITING, CACHE)
+    }
+    return {**gauges, STEP: Histogram(STEP, "Tokens per step.", labels, registry=registry)}
+
+
+def _of_engine(metrics: dict, engine: int) -> dict:
+    return {name: metric.labels("Qwen/Qwen3-0.6B", str(engine)) for name, metric in metrics.items()}
 
 
 class InferenceServer:
     """Runs `slots` requests at a time, spread over two data-parallel engines, and queues the rest."""
 
-    def __init__(self, host: str, port: int, *, slots: int = 8) -> None:
+    def __init__(
+        self, host: str, port: int, *, slots: int = 8, is_multiprocess: bool = False
+    ) -> None:
         self.address = (host, port)
         self.is_closed = False
         self._slots = threading.Semaphore(slots)
-        self._registry = CollectorRegistry()
+        self._metrics = _Metrics(is_multiprocess=is_multiprocess)
         self._server: ThreadingHTTPServer | None = None
         self._requests = 0
-        labels = ["model_name", "engine"]
-        running, waiting = (
-            Gauge(name, "Requests.", labels, registry=self._registry) for name in (RUNNING, WAITING)
-        )
-        latency = Histogram("vllm:e2e_request_latency_seconds", "", labels, registry=self._registry)
-        cache = Gauge("vllm:kv_cache_usage_perc", "", labels, registry=self._registry)
-        cache.labels("Qwen/Qwen3-0.6B", "0").set(0.1)
-        self._engines = [
-            [
-                metric.labels("Qwen/Qwen3-0.6B", str(engine))
-                for metric in (running, waiting, latency)
-            ]
-            for engine in range(ENGINES)
-        ]
 
     def load(self) -> None:
         """Finish loading the model, and start listening."""
@@ -51,7 +115,7 @@ class InferenceServer:
             def do_GET(self):
                 self.send_response(200 if self.path in {"/metrics", "/health"} else 404)
                 self.end_headers()
-                self.wfile.write(generate_latest(outer._registry))
+                self.wfile.write(generate_latest(outer._metrics.registry))
 
             def do_POST(self):
                 with suppress(OSError):
@@ -65,13 +129,13 @@ class InferenceServer:
 
     def _generate(self, handler: BaseHTTPRequestHandler) -> None:
         self._requests += 1
-        running, waiting, latency = self._engines[self._requests % ENGINES]
-        with waiting.track_inprogress():
+        engine = self._requests % ENGINES
+        with self._metrics.tracking(engine, WAITING):
             handler.send_response(200)
             handler.end_headers()
             self._slots.acquire()
         try:
-            with running.track_inprogress(), latency.time():
+            with self._metrics.tracking(engine, RUNNING):
                 handler.rfile.read(1)  # The client sends the body when the response is to end.
                 if not self.is_closed:
                     handler.wfile.write(DONE)
@@ -83,6 +147,7 @@ class InferenceServer:
         if self._server is not None:
             self._server.shutdown()
             self._server.server_close()
+        self._metrics.close()
 
 
 class Stream:

@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import Final
 from urllib.parse import quote
@@ -39,6 +39,8 @@ def guide_block(position: int) -> Object:
 
 class InferenceWorkload(StackWorkload):
     """The first pod has its model at once; the test loads those of the others."""
+
+    multiprocess_pods: Collection[str] = ("llm-0", "llm-2")
 
     def server(self, pod: str) -> InferenceServer:
         return self.application(pod)
@@ -77,6 +79,7 @@ class InferenceWorkload(StackWorkload):
         document |= {key: quick[key] for key in ("metrics", "prometheus", "scaleUp")}
         document["controller"]["initWait"] = "1s"
         document["schedule"]["period"] = "1s"
+        document["application"]["requests"]["quietTime"] = "500ms"
         document["scaleDown"]["window"] = "2s"
         document["policies"]["custom"][0]["thresholds"] = {"up": SLOTS, "down": SLOTS - 2}
         document["policies"]["custom"].append(guide_block(2))
@@ -96,7 +99,9 @@ class InferenceWorkload(StackWorkload):
         return path
 
     def _application(self, pod: str, address: str) -> InferenceServer:
-        server = InferenceServer(address, PORT, slots=SLOTS)
+        server = InferenceServer(
+            address, PORT, slots=SLOTS, is_multiprocess=pod in self.multiprocess_pods
+        )
         if pod.endswith("-0"):
             server.load()
         return server

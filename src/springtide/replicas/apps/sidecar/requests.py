@@ -1,7 +1,8 @@
 """Counts the requests of an unmodified server from its own Prometheus metrics.
 
 The count is the member's load and its stateful check. A server that refuses connections has no
-requests; any other failure leaves the count unknown.
+requests; any other failure leaves the count unknown. A server is idle once every reading for the
+quiet time has been 0.
 """
 
 import asyncio
@@ -17,6 +18,7 @@ from springtide.edge.http import CallbackClient, HttpError
 from springtide.edge.http.errors import HttpStatusError, MalformedHttpResponseError
 from springtide.replicas import ReplicaController, StoreFault
 from springtide.replicas.wire.config.member import RequestsEntry, parse_gauge
+from springtide.wire.origin import Origin
 
 METRIC: Final = "hpa_inflight_requests"
 POLL_S: Final = 1.0
@@ -37,6 +39,8 @@ class RequestCounter:
     def __init__(self, entry: RequestsEntry, client: CallbackClient) -> None:
         self._entry = entry
         self._client = client
+        self._quiet_s = entry.quiet_ms(Origin(source="application")) / 1000
+        self._empty_since_s: float | None = None
         self.load: float | None = None
 
     async def require_gauges(self) -> None:
@@ -53,12 +57,16 @@ class RequestCounter:
                 raise UnhealthyServerError(str(error)) from error
 
     async def has_requests(self) -> bool:
-        """Return whether a request is running or queued now; raise HttpError if unknown."""
-        count, _ = await self._count()
-        return count > 0
+        """Return whether the server is busy, or was within the quiet time; raise HttpError if unknown."""
+        await self._count()
+        return not self._is_idle()
+
+    def _is_idle(self) -> bool:
+        since_s = self._empty_since_s
+        return since_s is not None and asyncio.get_running_loop().time() >= since_s + self._quiet_s
 
     async def wait_until_idle(self) -> None:
-        """Wait until the server is known to have no requests."""
+        """Wait until the server is known to be idle."""
         while True:
             with suppress(HttpError):
                 if not await self.has_requests():
@@ -69,10 +77,8 @@ class RequestCounter:
         """Keep `load` current until cancelled, and report each new problem."""
         reported = ""
         while True:
-            count = None
             try:
-                count, problem = await self._count()
-                self.load = count
+                self.load, problem = await self._count()
             except HttpError as error:
                 # Some servers respond with 503 while they load. Until the member is Ready it gets no
                 # traffic, so it must not make the total of the others unknown. Its record stays.
@@ -81,7 +87,7 @@ class RequestCounter:
             if problem and problem != reported and not controller.snapshot().is_stopping:
                 await controller.report(f"The server's requests cannot be read: {problem}.")
             reported = problem
-            if count == 0:
+            if self._is_idle():
                 await self._release(controller)
             await asyncio.sleep(POLL_S)
 
@@ -100,8 +106,13 @@ class RequestCounter:
                 count += await self._read(url)
             except HttpError as error:
                 if not _is_refused(error):
+                    self._empty_since_s = None
                     raise
                 refusal = str(error)
+        if count > 0:
+            self._empty_since_s = None
+        elif self._empty_since_s is None:
+            self._empty_since_s = asyncio.get_running_loop().time()
         return count, refusal
 
     async def _read(self, url: str) -> float:
@@ -122,7 +133,12 @@ def _total(lines: list[str], gauge: str, url: str) -> float:
         raise MalformedHttpResponseError(
             url, f"{name} only ever grows; list gauges in application.requests"
         )
-    own = "\n".join(line for line in lines if line.startswith((f"{name}{{", f"{name} ")))
+    # A sample that is missed here would count as 0, so this accepts every spelling of the format.
+    is_sample = re.compile(rf'\s*{re.escape(name)}[\s{{]|\s*{{(.*,)?\s*"{re.escape(name)}"').match
+    own = "\n".join(line for line in lines if name in line and is_sample(line))
+    if not own and _is_declared_gauge(lines, name):
+        # In multiprocess mode, prometheus_client prints no sample of a gauge before it is first set.
+        return 0.0
     try:
         families = text_string_to_metric_families(own)
         values = [
@@ -142,12 +158,16 @@ def _total(lines: list[str], gauge: str, url: str) -> float:
     return sum(values)
 
 
+def _is_declared_gauge(lines: list[str], name: str) -> bool:
+    return f"# TYPE {name} gauge" in lines
+
+
 def _is_cumulative(lines: list[str], name: str) -> bool:
     """Return whether the page declares the series as part of a counter, histogram or summary."""
     families = {name, _CUMULATIVE_SUFFIX.sub("", name)}
     kinds = ("counter", "histogram", "summary")
     declarations = {f"# TYPE {family} {kind}" for family in families for kind in kinds}
-    return f"# TYPE {name} gauge" not in lines and not declarations.isdisjoint(lines)
+    return not _is_declared_gauge(lines, name) and not declarations.isdisjoint(lines)
 
 
 def _is_unavailable(error: HttpError) -> bool:

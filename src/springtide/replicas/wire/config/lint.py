@@ -55,13 +55,15 @@ def _lint_windows(document: ReplicasDocument, origin: Origin) -> Iterator[tuple[
 
 
 def _lint_stop_grace(document: ReplicasDocument, origin: Origin) -> Iterator[tuple[FieldPath, str]]:
-    grace = document.controller.stop_grace
-    if not grace:
+    grace, requests = document.controller.stop_grace, document.application.requests
+    quiet_ms = 0 if requests is None else requests.quiet_ms(origin)
+    if not grace and not quiet_ms:
         return
     entry = document.schedule
     path: FieldPath = ("controller", "stopGrace")
     needed_ms = parse_ms(entry.start_delay, origin, path) + parse_ms(entry.period, origin, path)
-    if parse_ms(grace, origin, path) < needed_ms:
+    needed_ms += quiet_ms
+    if parse_ms(grace or "0s", origin, path) < needed_ms:
         yield (
             path,
             f"A member would be killed before it has drained; use {needed_ms / 1000:g}s or more.",

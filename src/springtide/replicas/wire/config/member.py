@@ -80,6 +80,11 @@ class RequestsEntry(Strict, frozen=True, kw_only=True):
     """Gauges that add up to its running and queued requests. `name{label="value"}` selects series."""
     health: str = ""
     """URL that returns 2xx while the server can take requests."""
+    quiet_time: str = "0s"
+    """How long a drain waits after the last request, for work that the gauges do not show."""
+
+    def quiet_ms(self, origin: Origin) -> int:
+        return parse_ms(self.quiet_time, origin, ("application", "requests", "quietTime"))
 
     @property
     def urls(self) -> tuple[str, ...]:
@@ -227,6 +232,7 @@ def _check_requests(entry: RequestsEntry, origin: Origin) -> None:
         check_address(
             entry.health, (*path, "health"), origin, example="http://127.0.0.1:8000/health"
         )
+    entry.quiet_ms(origin)
     if not entry.gauges:
         reason = "no gauge is listed; name those of the running and the queued requests."
         raise origin.error((*path, "gauges"), reason)

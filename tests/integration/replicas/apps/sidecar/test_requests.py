@@ -50,6 +50,8 @@ async def test_loading_server_has_no_requests_and_is_not_ready(host):
             ScriptedReply(body=f"# TYPE {RUNNING} counter\n{RUNNING} 0\n".encode()),
             "only ever grows",
         ),
+        (ScriptedReply(body=f"# TYPE {RUNNING} gauge\n".encode()), f"has no {WAITING};"),
+        (ScriptedReply(body=f"# TYPE {RUNNING} untyped\n".encode()), f"has no {RUNNING};"),
         (ScriptedReply(body=b"[]"), "is JSON"),
         (ScriptedReply(body=b'\n{"running": 0}'), "is JSON"),
         (ScriptedReply(body=f'"{RUNNING} 0\\n{WAITING} 0\\n"'.encode()), "is JSON"),
@@ -63,6 +65,8 @@ async def test_loading_server_has_no_requests_and_is_not_ready(host):
         "timeout",
         "redirect",
         "counter",
+        "one gauge undeclared",
+        "not declared as a gauge",
         "JSON list",
         "JSON object",
         "page quoted as JSON",
@@ -76,6 +80,25 @@ async def test_unreadable_page_never_counts_as_idle(reply, message):
 
 
 IDLE = ScriptedReply(body=f"{RUNNING} 0\n{WAITING} 0\n".encode())
+
+
+BOTH_PAGES = pytest.mark.parametrize("is_multiprocess", [False, True], ids=["single", "multi"])
+
+
+@BOTH_PAGES
+async def test_server_is_ready_and_idle_before_its_first_request(is_multiprocess):
+    with closing(
+        InferenceServer("127.0.0.1", free_port(), is_multiprocess=is_multiprocess)
+    ) as server:
+        server.load()
+        async with CallbackClient(timeout_s=10) as client:
+            url = f"http://127.0.0.1:{server.address[1]}"
+            page = (await client.get(f"{url}/metrics")).decode()
+            requests = counter(url, client)
+            await requests.require_gauges()
+
+            assert (f"{RUNNING}{{" not in page) == is_multiprocess
+            assert await first_poll(requests, is_ready=True) == (0, False)
 
 
 async def first_poll(requests, *, is_ready):
@@ -165,8 +188,11 @@ class DrainedController:
         pass
 
 
-async def test_prestop_of_a_drained_member_waits_for_a_late_request():
-    with closing(InferenceServer("127.0.0.1", free_port())) as server:
+@BOTH_PAGES
+async def test_prestop_of_a_drained_member_waits_for_a_late_request(is_multiprocess):
+    with closing(
+        InferenceServer("127.0.0.1", free_port(), is_multiprocess=is_multiprocess)
+    ) as server:
         server.load()
         async with CallbackClient(timeout_s=10) as client:
             requests = counter(f"http://127.0.0.1:{server.address[1]}", client)

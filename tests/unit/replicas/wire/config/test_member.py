@@ -33,6 +33,7 @@ def test_invalid_url_is_reported_with_its_field(url: str) -> None:
         ("http://127.0.0.1:8000/metrics", "[]", r"requests.url.*page once"),
         ("http://127.0.0.1:8000/metrics", "[http://a, http://a]", r"requests.url.*page once"),
         ("http://127.0.0.1:8000/health", "/health", r"requests.health.*not a valid URL"),
+        ("quietTime: 35s", "quietTime: -1s", r"requests.quietTime.*too short"),
         ("  requests:", "  tls: {caFile: ca.crt}\n  requests:", "no URL uses https"),
         ("  requests:", "  stateful: http://127.0.0.1:1\n  requests:", "remove one of the two"),
     ],

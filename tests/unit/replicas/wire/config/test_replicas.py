@@ -402,6 +402,14 @@ LINT_CASES: dict[str, tuple[dict[str, Any], str, str]] = {
         "controller.stopGrace",
         "use 120s or more",
     ),
+    "a quiet time without a grace": (
+        {
+            "application": {"requests": {"url": "http://a", "gauges": ["a"], "quietTime": "35s"}},
+            "schedule": {"startDelay": "60s", "period": "65s"},
+        },
+        "controller.stopGrace",
+        "use 160s or more",
+    ),
     "a status that is old before it is confirmed": (
         {
             "store": {"etcd": {"endpoints": ["http://etcd:2379"]}},
