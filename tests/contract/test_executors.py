@@ -210,16 +210,24 @@ class ScaleApi:
         self.spec = self.status = replicas
         self.version = 1
         self.code = 200
+        self.pods_code = 403
+        self.pod_statuses: list[dict[str, Any]] = []
+        self.lists = 0
 
     async def send(self, request: ApiRequest) -> ApiResponse:
-        """Read or write the scale."""
+        """Read or write the scale, or list its pods."""
+        if request.path == "/api/v1/namespaces/game/pods":
+            assert request.query == (("labelSelector", "app=chat"),)
+            self.lists += 1
+            pods = {"items": [{"status": status} for status in self.pod_statuses]}
+            return ApiResponse(status=self.pods_code, body=json.dumps(pods).encode())
         assert request.path == "/apis/apps/v1/namespaces/game/statefulsets/chat/scale"
         if request.method == "PATCH":
             return self._patched(dict(request.body or {}))
         document = {
             "metadata": {"resourceVersion": str(self.version)},
             "spec": {"replicas": self.spec},
-            "status": {"replicas": self.status},
+            "status": {"replicas": self.status, "selector": "app=chat"},
         }
         return ApiResponse(status=200, body=json.dumps(document).encode())
 
@@ -418,6 +426,44 @@ def test_scale_subresource_reports_starting_and_stopping_pods() -> None:
         InstanceState.STOPPING,
     ]
     assert [member.state for member in up.members][2:] == [InstanceState.STARTING]
+
+
+WAITING = {"state": {"waiting": {"reason": "ImagePullBackOff"}}}
+
+
+@pytest.mark.parametrize(
+    ("status", "unstarted"),
+    [
+        (None, 1),
+        ({"phase": "Pending"}, 1),
+        ({"phase": "Pending", "containerStatuses": [WAITING]}, 1),
+        ({"phase": "Pending", "containerStatuses": [WAITING, {"state": {"running": {}}}]}, 0),
+        ({"phase": "Pending", "initContainerStatuses": [{**WAITING, "restartCount": 1}]}, 0),
+        ({"phase": "Unknown"}, 0),
+        ({}, 0),
+    ],
+)
+def test_only_a_pod_in_which_nothing_ever_ran_is_unstarted(status, unstarted) -> None:
+    harness = ScaleHarness()
+    harness.api.pods_code = 200
+    harness.api.pod_statuses = [{"phase": "Running"}, *([] if status is None else [status])]
+
+    assert harness.run(lambda executor: executor.observe()).unstarted == unstarted
+
+
+@pytest.mark.parametrize(("code", "lists"), [(200, 2), (403, 2), (500, 3)])
+def test_pods_are_listed_again_only_after_a_change_or_a_failure(code, lists) -> None:
+    harness = ScaleHarness()
+    harness.api.pods_code = code
+    harness.api.pod_statuses = [{"phase": "Running" if code == 200 else "Pending"}] * 2
+
+    async def work(executor: CountExecutor) -> list[int]:
+        observations = [await executor.observe(), await executor.observe()]
+        harness.api.version += 1
+        return [item.unstarted for item in (*observations, await executor.observe())]
+
+    assert harness.run(work) == [0, 0, 0]
+    assert harness.api.lists == lists
 
 
 def test_member_starts_with_default_signal_dispositions(tmp_path: Path) -> None:

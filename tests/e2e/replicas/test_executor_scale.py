@@ -91,3 +91,22 @@ def test_missing_scale_target_is_reported(
 
         assert "statefulsets nobody" in status["why"]
         assert b"members failed" in executor.get("/readyz")
+
+
+def test_pods_that_found_no_node_do_not_block_a_scale_down(
+    plane: ControlPlane, tmp_path: Path, api: FakePrometheus
+) -> None:
+    workload = stateful_set("llm")
+    workload["spec"]["replicas"] = 3
+    plane.create(SETS, workload)
+    publish_metrics(api, expect=1, generation=1, members=1, serving={1})
+    scale: dict[str, object] = {
+        "k8sScale": {
+            "namespace": "default", "name": "llm", "kubeconfig": str(plane.kubeconfig("admin")),
+        }
+    }  # fmt: skip
+    with ExecutorProcess(tmp_path, api, scale, callTimeout="10s") as executor:
+        executor.start()
+        executor.wait_for_status(phase="Steady", observed=1)
+
+        assert [entry["number"] for entry in executor.events("scale")] == [2, 1]

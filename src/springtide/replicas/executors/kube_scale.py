@@ -1,4 +1,4 @@
-"""Executor that patches the scale subresource, for clusters whose HPA cannot be exact.
+"""Executor that patches the scale subresource, which needs neither an HPA nor a metrics API.
 
 The patch carries the observed resourceVersion, so a concurrent change fails it and causes a new
 decision.
@@ -9,7 +9,12 @@ from urllib.parse import quote
 
 import msgspec
 
-from springtide.edge.cluster.errors import ApiServerError, ClusterError, ClusterUnreachableError
+from springtide.edge.cluster.errors import (
+    ApiServerError,
+    ClusterError,
+    ClusterUnreachableError,
+    ForbiddenError,
+)
 from springtide.edge.kube.status_errors import object_error
 from springtide.edge.kube.transport import MERGE_PATCH, ApiRequest, ApiResponse, ApiTransport
 from springtide.replicas.executors.errors import (
@@ -48,6 +53,7 @@ class _Metadata(msgspec.Struct, frozen=True, rename="camel"):
 
 class _Count(msgspec.Struct, frozen=True):
     replicas: int = 0
+    selector: str = ""
 
 
 class _Scale(msgspec.Struct, frozen=True):
@@ -56,7 +62,27 @@ class _Scale(msgspec.Struct, frozen=True):
     status: _Count = _Count()
 
 
+class _Container(msgspec.Struct, frozen=True, rename="camel"):
+    restart_count: int = 0
+    state: dict[str, msgspec.Raw] = {}
+
+
+class _PodStatus(msgspec.Struct, frozen=True, rename="camel"):
+    phase: str = ""
+    container_statuses: tuple[_Container, ...] = ()
+    init_container_statuses: tuple[_Container, ...] = ()
+
+
+class _Pod(msgspec.Struct, frozen=True):
+    status: _PodStatus = _PodStatus()
+
+
+class _Pods(msgspec.Struct, frozen=True):
+    items: tuple[_Pod, ...]
+
+
 _SCALE: Final = msgspec.json.Decoder(_Scale)
+_PODS: Final = msgspec.json.Decoder(_Pods)
 
 
 class KubeScaleExecutor:
@@ -64,6 +90,7 @@ class KubeScaleExecutor:
         self._api = api
         self._target = place
         self._version = ""
+        self._all_started_version = ""
 
     async def observe(self) -> MemberObservation:
         """Derive the members and their states from `spec.replicas` and `status.replicas`."""
@@ -86,7 +113,31 @@ class KubeScaleExecutor:
             )
             for index in range(1, max(desired, current) + 1)
         )
-        return MemberObservation(replicas=len(nodes), nodes=nodes)
+        return MemberObservation(
+            replicas=len(nodes), nodes=nodes, unstarted=await self._unstarted(scale)
+        )
+
+    async def _unstarted(self, scale: _Scale) -> int:
+        """Count the pods that never ran. Otherwise one that finds no GPU would block scale-down.
+
+        0 is always safe. It is kept until the StatefulSet changes, as it does when a pod is lost.
+        """
+        if self._version == self._all_started_version or not scale.status.selector:
+            return 0
+        path = f"/api/v1/namespaces/{quote(self._target.namespace, safe='')}/pods"
+        request = ApiRequest(
+            method="GET", path=path, query=(("labelSelector", scale.status.selector),)
+        )
+        try:
+            pods = _PODS.decode((await self._send(request)).body).items
+            unstarted = max(0, scale.spec.replicas - sum(map(_has_started, pods)))
+        except ForbiddenError:
+            unstarted = 0
+        except (ClusterError, msgspec.DecodeError):
+            return 0
+        if not unstarted:
+            self._all_started_version = self._version
+        return unstarted
 
     async def scale(self, order: ScaleRequest) -> None:
         body = {
@@ -109,6 +160,15 @@ class KubeScaleExecutor:
             subject = f"the scale of {self._target.resource} {self._target.name}"
             raise object_error(response, subject)
         return response
+
+
+def _has_started(pod: _Pod) -> bool:
+    """A pod is Pending until its last container starts, so the member may already run in it."""
+    status = pod.status
+    return status.phase != "Pending" or any(
+        container.restart_count or container.state.keys() - {"waiting"}
+        for container in (*status.container_statuses, *status.init_container_statuses)
+    )
 
 
 def _state(index: int, desired: int, current: int) -> InstanceState:

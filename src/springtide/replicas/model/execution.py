@@ -22,10 +22,14 @@ class MemberInstance(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class MemberObservation(msgspec.Struct, frozen=True, kw_only=True):
-    """If `nodes` is empty, the indexes are assumed to be 1 to `replicas`."""
+    """If `nodes` is empty, the indexes are assumed to be 1 to `replicas`.
+
+    `unstarted` members are known never to have run, so they hold no state and cannot report.
+    """
 
     replicas: int
     nodes: tuple[MemberInstance, ...] = ()
+    unstarted: int = 0
 
     @property
     def members(self) -> tuple[MemberInstance, ...]:

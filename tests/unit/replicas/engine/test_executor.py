@@ -293,6 +293,17 @@ def test_floor_counts_only_if_all_members_have_reported() -> None:
     assert actions(all_reported) == actions(without_check) == [("StopGracefully", 4)]
 
 
+@pytest.mark.parametrize(("reporting", "expected"), [(2, [("ScaleTo", 3)]), (1, [])])
+def test_member_that_never_started_need_not_report(reporting, expected) -> None:
+    observation = replace(members(1, 2, 3, 4), unstarted=2)
+
+    commands = Executor(BY_NUMBER).decide(
+        desired(2, 2, reporting=reporting), observation, later_s=1
+    )
+
+    assert actions(commands) == expected
+
+
 def test_desired_state_expires_without_updates() -> None:
     executor = Executor()
     executor.set_desired(desired(5))

@@ -136,6 +136,7 @@ def apply_observation(
     return replace(
         state if rules.by_number else _track_unmanaged(state, frozenset(present)),
         nodes=nodes,
+        unstarted=event.observation.unstarted,
         grown_ms=event.now_ms if _has_new_members(state, present) else state.grown_ms,
         stops=tuple(stop for stop in state.stops if stop.index in present),
         attempts=_unsettled(rules, state, steady | ended, len(nodes)),

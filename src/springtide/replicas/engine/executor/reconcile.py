@@ -164,7 +164,7 @@ def _reason_to_keep(
     if node.index in target.ready:
         return messages.serving(node.index)
     active = sum(member.state is not InstanceState.STOPPING for member in nodes)
-    active += len(state.unmanaged)
+    active += len(state.unmanaged) - state.unstarted
     if rules.checks_members and target.spoken is not None and target.spoken < active:
         return messages.reports_missing(target.spoken, active)
     if state.wished_ms <= state.grown_ms:

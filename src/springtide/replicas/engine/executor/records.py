@@ -86,6 +86,7 @@ class ExecutorState(msgspec.Struct, frozen=True, kw_only=True):
       `recovering_until_ms`, so that the members can declare their state.
     - `managed`: indexes that were observed and have not left the source since.
     - `unmanaged`: indexes that only the source sees, such as members started by hand.
+    - `unstarted`: how many of the `nodes` have never run, such as pods that wait for a node.
     """
 
     phase: ExecutorPhase = ExecutorPhase.STEADY
@@ -107,6 +108,7 @@ class ExecutorState(msgspec.Struct, frozen=True, kw_only=True):
     recovering_until_ms: int = 0
     managed: frozenset[int] = frozenset()
     unmanaged: frozenset[int] = frozenset()
+    unstarted: int = 0
 
 
 class DesiredStateRead(msgspec.Struct, frozen=True, kw_only=True, tag=True):
