@@ -56,7 +56,7 @@ def test_promtool_accepts_every_rule(scope: AlertScope, promtool: str, tmp_path:
 
     output = run_promtool(promtool, "check", "rules", str(path))
 
-    assert "SUCCESS: 11 rules found" in output
+    assert "SUCCESS: 12 rules found" in output
 
 
 GOOD: Final[Series] = {
@@ -83,6 +83,10 @@ BAD: Final[dict[str, tuple[Series, set[str]]]] = {
     "an unknown input": (
         {f'hpa_policy_valid{{{MEMBER},policy="cpu",direction="down"}}': "0x60"},
         {"InputUnknown"},
+    ),
+    "a query without coverage": (
+        {f'hpa_policy_never_scales_down{{{MEMBER},policy="queue"}}': "1x60"},
+        {"NeverScalesDown"},
     ),
     "an old status": ({f"hpa_status_age_seconds{{{MEMBER}}}": "121x60"}, {"StatusOld"}),
     "no leader": ({LEADER_SERIES.format(WORKLOAD, 0): "0x60"}, {"NoLeader"}),

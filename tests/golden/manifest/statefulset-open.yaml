@@ -141,6 +141,13 @@ spec:
       annotations:
         summary: The metric {{ $labels.policy }} of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} is unknown.
         description: This metric cannot trigger a scale-{{ $labels.direction }}, and an unknown required metric blocks all scale-down. Check hpa_policy_unknown_total for the reason, and that Prometheus is up and scrapes all members.
+    - alert: SpringtideReplicasNeverScalesDown
+      expr: max by (k8s_namespace_name, hpa_target_name, policy) (hpa_policy_never_scales_down{k8s_namespace_name="game",hpa_target_name="chat"}) == 1
+      labels:
+        severity: warning
+      annotations:
+        summary: The policy {{ $labels.policy }} of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} never allows a scale-down.
+        description: The total of its query may lack members. Check that it covers all of them with coverageQuery, or accept a partial total with validity.sparse.
     - alert: SpringtideReplicasStatusOld
       expr: max by (k8s_namespace_name, hpa_target_name) (hpa_status_age_seconds{k8s_namespace_name="game",hpa_target_name="chat"}) > 120
       labels:
@@ -185,7 +192,7 @@ spec:
         severity: warning
       annotations:
         summary: '{{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} has not reached its desired {{ $value }} replicas.'
-        description: Check the HPA's conditions and the adapter, and whether a member with a higher hpa_stateful_index blocks the scale-down.
+        description: Check the HPA's conditions and the adapter, or the executor's log, and whether a member with a higher hpa_stateful_index blocks the scale-down.
     - alert: SpringtideReplicasNumberMissing
       expr: count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (up{k8s_namespace_name="game",hpa_target_name="chat"})) unless on (k8s_namespace_name, hpa_target_name) hpa_expect_replicas{k8s_namespace_name="game",hpa_target_name="chat"}
       for: 5m

@@ -22,6 +22,7 @@ def status_lines(status: StatusPage, *, now_s: float, width: int | None) -> list
         *_round(status, now_s),
         *_numbers(status),
         *_labeled_paragraph("Store", status.store_fault, width, is_error=True),
+        *_labeled_paragraph("Config", _policy_problem(status.inputs), width, is_error=True),
         *_reason(status, width),
     ]
     if status.inputs:
@@ -117,6 +118,16 @@ def _numbers(status: StatusPage) -> list[str]:
         parts.append(click.style("no stateful check: state is unprotected", fg="yellow"))
     lines.append("Status    " + "   ".join(parts))
     return lines
+
+
+def _policy_problem(inputs: Sequence[InputPage]) -> str:
+    names = ", ".join(metric.policy for metric in inputs if metric.never_scales_down)
+    if not names:
+        return ""
+    return (
+        f"The query of {names} never allows a scale-down, because its total may lack members. "
+        "Set coverageQuery, or validity.sparse."
+    )
 
 
 def _reason(status: StatusPage, width: int | None) -> list[str]:

@@ -217,8 +217,7 @@ def _check_coverage(
     if policy.checks_coverage and (count < needed or has_no_members):
         message = f"{count} of {expected} members report; {needed} are needed."
         yield UnknownValue(UnknownReason.COVERAGE, f"{message} {_counted_by(policy, context)}")
-    lowers_count = not is_up and policy.down_per_replica > 0
-    if lowers_count and not policy.checks_coverage and not _may_be_partial(validity):
+    if not is_up and policy.never_scales_down:
         message = (
             "The query's total may lack members; set coverageQuery, or validity.sparse to scale "
             "down on a partial total."
@@ -228,10 +227,6 @@ def _check_coverage(
     if rows.warnings and warnings_block:
         message = f"Prometheus warns that data may be missing: {rows.warnings[0]}."
         yield UnknownValue(UnknownReason.WARNING, message)
-
-
-def _may_be_partial(validity: Validity) -> bool:
-    return validity.is_sparse or validity.is_empty_zero
 
 
 def _counted_by(policy: MetricPolicy, context: ValidityContext) -> str:

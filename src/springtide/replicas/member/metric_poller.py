@@ -144,6 +144,7 @@ class PolicyPull:
             up_per_replica=policy.up_per_replica,
             down_per_replica=policy.down_per_replica,
             unknown_counts=dict(self.unknown_counts),
+            never_scales_down=policy.never_scales_down,
         )
 
 

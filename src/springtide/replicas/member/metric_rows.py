@@ -92,6 +92,12 @@ def checked(inputs: CollectionInput) -> Iterator[Row]:
         yield (policy.name,), float(policy.is_checked)
 
 
+def never_scales_down(inputs: CollectionInput) -> Iterator[Row]:
+    for policy in inputs.snapshot.policies:
+        if policy.never_scales_down:
+            yield (policy.name,), 1
+
+
 def unknown(inputs: CollectionInput) -> Iterator[Row]:
     for policy in inputs.snapshot.policies:
         for reason, count in policy.unknown_counts.items():

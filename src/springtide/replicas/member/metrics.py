@@ -142,6 +142,12 @@ MEMBER_METRICS: Final = (
         labels=("policy",),
     ),
     MemberMetric(
+        name="hpa_policy_never_scales_down",
+        text="1 for a policy whose query needs coverageQuery or validity.sparse to scale down.",
+        rows=metric_rows.never_scales_down,
+        labels=("policy",),
+    ),
+    MemberMetric(
         name="hpa_policy_unknown_total",
         text="Polls with an unusable value, by reason.",
         rows=metric_rows.unknown,

@@ -26,6 +26,7 @@ class PolicySnapshot(msgspec.Struct, frozen=True, kw_only=True):
     up_per_replica: float = 0
     down_per_replica: float = 0
     unknown_counts: dict[str, int] = {}
+    never_scales_down: bool = False
 
 
 class MemberCounters(msgspec.Struct, frozen=True, kw_only=True):

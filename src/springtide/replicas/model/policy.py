@@ -152,6 +152,12 @@ class MetricPolicy(msgspec.Struct, frozen=True, kw_only=True):
         return not self.query or bool(self.coverage_query)
 
     @property
+    def never_scales_down(self) -> bool:
+        """Whether it has a scale-down threshold, but no way to tell a partial total from less load."""
+        may_be_partial = self.validity.is_sparse or self.validity.is_empty_zero
+        return self.down_per_replica > 0 and not self.checks_coverage and not may_be_partial
+
+    @property
     def checks_age(self) -> bool:
         """Whether data age can be checked; a custom query needs `age_query`."""
         return not self.query or bool(self.age_query)

@@ -43,6 +43,7 @@ class InputPage(_Page, frozen=True, kw_only=True):
     down_unknown: str = ""
     why: str = ""
     is_checked: bool = True
+    never_scales_down: bool = False
 
 
 class MemberPage(_Page, frozen=True, kw_only=True):

@@ -4,7 +4,7 @@ import click
 from msgspec.structs import replace
 
 from springtide.cli.replicas.table import status_lines
-from springtide.replicas.wire.sidecar_api import StatusPage
+from springtide.replicas.wire.sidecar_api import InputPage, StatusPage
 
 STATUS = StatusPage(
     name="chat-0",
@@ -34,3 +34,13 @@ def test_unreachable_store_is_shown_with_the_error() -> None:
     assert f"Store     {error}" in unreachable
     store_lines = [line for line in narrow if line.startswith("Store     etcd")]
     assert narrow[narrow.index(store_lines[0]) + 1].startswith(" " * 10)
+
+
+def test_follower_shows_a_policy_that_never_scales_down() -> None:
+    inputs = (InputPage(policy="cpu"), InputPage(policy="queue", never_scales_down=True))
+
+    (line,) = (line for line in lines(replace(STATUS, inputs=inputs)) if line.startswith("Config"))
+
+    assert "The query of queue never allows a scale-down" in line
+    assert "coverageQuery" in line
+    assert not any(line.startswith("Config") for line in lines(replace(STATUS, inputs=inputs[:1])))

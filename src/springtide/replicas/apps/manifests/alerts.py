@@ -105,6 +105,13 @@ def _decision_alerts(scope: AlertScope) -> Iterator[Alert]:
         "the reason, and that Prometheus is up and scrapes all members.",
     )
     yield Alert(
+        name="SpringtideReplicasNeverScalesDown",
+        expression=f"max by ({WORKLOAD_LABELS}, policy) ({scope.member_selector('hpa_policy_never_scales_down')}) == 1",
+        summary=f"The policy {{{{ $labels.policy }}}} of {_WORKLOAD} never allows a scale-down.",
+        description="The total of its query may lack members. Check that it covers all of them "
+        "with coverageQuery, or accept a partial total with validity.sparse.",
+    )
+    yield Alert(
         name="SpringtideReplicasStatusOld",
         expression=f"max by ({WORKLOAD_LABELS}) ({scope.member_selector('hpa_status_age_seconds')}) > {STATUS_AGE_S_MAX}",
         summary=f"A member of {_WORKLOAD} has not seen the status for {{{{ $value | humanizeDuration }}}}.",
@@ -164,8 +171,8 @@ def _scaling_alerts(scope: AlertScope) -> Iterator[Alert]:
         expression=f"{desired} {operator} on ({WORKLOAD_LABELS}) {scope.kube_state_query(metric, label)}",
         for_s=NOT_FOLLOWED_S,
         summary=f"{_WORKLOAD} has not reached its desired {{{{ $value }}}} replicas.",
-        description="Check the HPA's conditions and the adapter, and whether a member with a "
-        "higher hpa_stateful_index blocks the scale-down.",
+        description="Check the HPA's conditions and the adapter, or the executor's log, and whether "
+        "a member with a higher hpa_stateful_index blocks the scale-down.",
     )
 
 

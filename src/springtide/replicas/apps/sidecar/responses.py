@@ -90,6 +90,7 @@ def _input(policy: PolicySnapshot) -> InputPage:
         down_unknown=policy.down_unknown,
         why=policy.words,
         is_checked=policy.is_checked,
+        never_scales_down=policy.never_scales_down,
     )
 
 

@@ -19,10 +19,11 @@ KNOWN_METRICS = {
     "hpa_clock_offset_seconds", "hpa_drain_overdue_seconds", "hpa_expect_replicas", "hpa_leader",
     "hpa_policy_valid", "hpa_stateful_index", "hpa_status_age_seconds", "up",
     "kube_horizontalpodautoscaler_spec_max_replicas", "kube_statefulset_replicas",
-    "springtide_adapter_answers_total",
+    "springtide_adapter_answers_total", "hpa_policy_never_scales_down",
 }  # fmt: skip
 EXPECTED_ALERTS = {
     "input unknown": "SpringtideReplicasInputUnknown",
+    "never scales down": "SpringtideReplicasNeverScalesDown",
     "status age": "SpringtideReplicasStatusOld",
     "no leader": "SpringtideReplicasNoLeader",
     "two leaders": "SpringtideReplicasTwoLeaders",
