@@ -16,6 +16,7 @@ from springtide.apps.extender.setup import DEVICE_POLICIES, NODE_POLICIES
 from springtide.cli.main import springtide
 from springtide.cli.syntax import is_boolean
 from springtide.replicas.wire.config.adapter import AdapterDocument
+from springtide.replicas.wire.config.executor import REPLICAS_MAX, ExecutorDocument
 from springtide.replicas.wire.config.guard import GuardDocument
 from springtide.state.informers import gang_workload_resources, watched_resources
 from springtide.state.registry import default_device_config
@@ -100,12 +101,25 @@ def values_schema():
             "pattern": f"^(({'|'.join(DEVICE_POLICIES)})(,|$))+$",
         },
     }
+    executor = config_schema(ExecutorDocument)
+    for key in ("workload", "bounds", "executor", "stateDirectory", "forceAfter"):
+        del executor["properties"][key]
+    count = {"type": "integer", "minimum": 1, "maximum": REPLICAS_MAX}
+    bounds = closed({"min": count, "max": count}) | {"required": ["max"]}
+    workload = closed({"namespace": name, "name": name, "bounds": bounds})
     providers = ["", "aws", "clusterapi", "externalgrpc", "karpenter", "kwok", "placeholder"]
     overrides = {
         "extender.config": extender,
         "simulation.config": config_schema(SimulationEntry),
         "replicasAdapter.config": config_schema(AdapterDocument),
         "replicasGuard.config": config_schema(GuardDocument),
+        "replicasExecutor.config": executor,
+        "replicasExecutor.workloads": {
+            "type": "object",
+            # With its prefix and suffix, a key must fit into the name of a Service.
+            "propertyNames": name | {"maxLength": 26},
+            "additionalProperties": workload | {"required": ["namespace", "bounds"]},
+        },
         "autoscaler.flags": flags_schema(springtide.commands["autoscaler"]),
         "autoscaler.cloudProvider": {"enum": providers},
         "certificates.mode": {"enum": ["selfSigned", "certManager", "existing"]},
@@ -142,6 +156,7 @@ def values_schema():
         return closed(fields)
 
     schema = infer(values)
+    del schema["properties"]["replicasExecutor"]["properties"]["replicas"]
     # For the `condition` of a parent chart, whose value Helm also validates here.
     schema["properties"]["enabled"] = {"type": "boolean"}
     return schema

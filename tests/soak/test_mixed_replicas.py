@@ -10,7 +10,7 @@ from examples.rooms import demo
 from examples.rooms.process_manager import ROOT, ProcessManager
 from tests.support.harness.etcd import MISSING, program
 
-RELEASES = ("b7ea037", "a459451d")
+RELEASES = ("b7ea037", "a459451d", "c36da886")
 
 pytestmark = [pytest.mark.skipif(not program(), reason=MISSING), pytest.mark.timeout(400)]
 

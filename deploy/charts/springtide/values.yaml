@@ -133,9 +133,10 @@ gang:
   resources:
     requests: {cpu: 100m, memory: 256Mi}
 
+# Serves the counts of stateful replicas to HPAs. Beside KEDA or prometheus-adapter, use replicasExecutor instead.
 replicasAdapter:
   enabled: false
-  # Register external.metrics.k8s.io. If KEDA owns it, turn this off and set config.servesCustomMetrics.
+  # Register external.metrics.k8s.io. The chart refuses an API that another server has.
   externalMetrics: true
   port: 6443
   config:
@@ -145,6 +146,19 @@ replicasAdapter:
       - {name: hpa_stateful_index, role: index}
   resources:
     requests: {cpu: 100m, memory: 128Mi}
+    limits: {memory: 256Mi}
+
+# Scales StatefulSets directly, without an HPA or a metrics API. Each workload gets one pod and a Role in its namespace.
+replicasExecutor:
+  enabled: false
+  # Such as {chat: {namespace: game, bounds: {min: 2, max: 12}}}. A key has up to 26 characters, and is the
+  # StatefulSet's name unless you set `name`.
+  workloads: {}
+  config:
+    source:
+      prometheus: {url: "http://prometheus.monitoring:9090"}
+  resources:
+    requests: {cpu: 20m, memory: 96Mi}
     limits: {memory: 256Mi}
 
 # Workloads in kube-system and in the release's namespace are not guarded.

@@ -9,12 +9,14 @@ from collections import defaultdict
 import httpx2
 import pytest
 
+from springtide.replicas.apps.manifests.compose import build_api_service
 from tests.e2e.support.allocations import cards
 from tests.e2e.support.extender_process import shared_gpu_pod
 from tests.e2e.support.gpu_cluster import node_of
 from tests.e2e.support.helm_cluster import CORE, DEPLOYMENTS, NAMESPACE, doctor, helm_cluster
 from tests.e2e.support.node_fleet import running_fleet
 from tests.e2e.support.objects import NODES, PODS, a_pod, phases
+from tests.e2e.support.replicas.autoscaling import APISERVICES, HPAS, hpa
 from tests.e2e.support.replicas.monitoring_crds import (
     DEFINITIONS,
     definition,
@@ -75,6 +77,40 @@ def test_the_api_server_accepts_the_plain_manifests(cluster):
     result = kubectl(cluster, "admin", "apply", "--dry-run=server", *folders)
 
     assert result.returncode == 0, result.stderr
+
+
+@pytest.mark.parametrize(
+    ("group", "values"),
+    [("external", "externalMetrics=true"), ("custom", "config.servesCustomMetrics=true")],
+)
+def test_the_chart_refuses_the_metrics_api_of_another_server(cluster, group, values):
+    registration = build_api_service(b"")
+    registration["metadata"]["name"] = name = f"v1beta1.{group}.metrics.k8s.io"
+    registration["spec"] |= {"group": f"{group}.metrics.k8s.io", "insecureSkipTLSVerify": True}
+    registration["spec"]["service"]["name"] = "other"
+    cluster.plane.create(APISERVICES, registration)
+
+    error = refusal(cluster, f"--set=replicasAdapter.enabled=true,replicasAdapter.{values}")
+    cluster.plane.request("DELETE", f"{APISERVICES}/{name}")
+
+    assert f"take {group}.metrics.k8s.io from the Service kube-system/other" in error
+    assert "use replicasExecutor" in error
+
+
+def test_the_chart_refuses_an_executor_beside_an_hpa(cluster):
+    cluster.plane.create(HPAS, hpa("chat", "queue"))
+
+    error = refusal(cluster, f"--values={CHART}/ci/executor-values.yaml")
+    cluster.plane.request("DELETE", f"{HPAS}/chat")
+
+    assert "default/chat already scales the StatefulSet chat" in error
+
+
+def refusal(cluster, values):
+    arguments = ("install", "refused", CHART, "--set=image.repository=x", values)
+    result = cluster.helm(*arguments, check=False)
+    assert result.returncode
+    return result.stderr
 
 
 def kubectl(cluster, user, *arguments):

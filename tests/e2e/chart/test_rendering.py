@@ -6,12 +6,14 @@ import pytest
 import yaml
 
 from springtide import __version__
+from springtide.replicas.wire.config.executor import read_executor
 from springtide.state.registry import PlacementPolicies, build_families, default_device_config
+from springtide.wire.origin import Origin
 from tests.e2e.support.helm_cluster import helm
 from tools.chart import CHART, generated_files
 
 pytestmark = pytest.mark.e2e
-ALL = f"--values={CHART}/ci/all-values.yaml"
+ALL = f"--values={CHART}/ci/all-values.yaml,{CHART}/ci/executor-values.yaml"
 
 
 def render(*arguments):
@@ -55,6 +57,11 @@ def test_lint_passes():
         "gang.schedulerName=A B",
         "replicasAdapter.config.prometheus.uri=x",
         "replicasGuard.failurePolicy=fail",
+        "replicasExecutor.replicas=2",
+        "replicasExecutor.config.stateDirectory=/x",
+        "replicasExecutor.workloads.chat.bounds.min=13",
+        "replicasExecutor.workloads.chat.bounds.max=0",
+        "replicasExecutor.workloads.chat.namespace=A B",
         "certificates.mode=acme",
         "vendors={voodoo}",
     ],
@@ -205,3 +212,39 @@ def test_cert_manager_gives_kube_scheduler_an_issuer_of_its_own():
     issuer = objects["Certificate", "extender-client"]["spec"]["issuerRef"]["name"]
 
     assert objects["Issuer", issuer.removeprefix("springtide-")]["spec"] == {"selfSigned": {}}
+
+
+def test_each_executor_may_scale_only_its_workload_and_restarts_alone():
+    second = '--set-json=replicasExecutor.workloads.b={"namespace": "ml", "name": "%s", "bounds": {"max": 2}}'
+    objects = render(second % "llm")
+
+    name = "replicas-executor-b"
+    (document,) = yaml.safe_load_all(objects["ConfigMap", name]["data"]["executor.yaml"])
+    target = read_executor(document, origin=Origin(source=name)).executor.k8s_scale
+    scale, pods = objects["Role", name]["rules"]
+    assert (target.namespace, target.name) == ("ml", "llm")
+    assert objects["Role", name]["metadata"]["namespace"] == "ml"
+    assert (scale["resourceNames"], scale["verbs"]) == (["llm"], ["get", "patch"])
+    assert (pods["resources"], pods["verbs"]) == (["pods"], ["list"])
+    assert ("ClusterRoleBinding", name) not in objects
+    assert objects["Deployment", name]["spec"]["replicas"] == 1
+    first = ("Deployment", "replicas-executor-chat")
+    assert objects[first] == render()[first]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        (
+            ['--set-json=replicasExecutor.workloads.b={"namespace": "default", "name": "chat", "bounds": {"max": 2}}'],
+            "the same StatefulSet",
+        ),
+        (["--set=replicasExecutor.workloads=null"], "list the StatefulSets"),
+        (
+            ["--set=replicasAdapter.config.servesCustomMetrics=true", "--api-versions=custom.metrics.k8s.io/v1beta1"],
+            "would take custom.metrics.k8s.io from another server",
+        ),
+    ],
+)  # fmt: skip
+def test_a_conflict_fails_with_its_remedy(arguments, message):
+    assert message in helm("template", CHART, ALL, *arguments, check=False).stderr

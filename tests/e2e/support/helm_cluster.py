@@ -54,10 +54,9 @@ class HelmCluster:
         self.ports = defaultdict(free_port)
         """Local ports by pod name and container port."""
 
-    def helm(self, *arguments):
-        return helm(
-            *arguments, "-n", self.namespace, "--kubeconfig", self.plane.kubeconfig("admin")
-        )
+    def helm(self, *arguments, check=True):
+        access = ("--kubeconfig", self.plane.kubeconfig("admin"))
+        return helm(*arguments, "-n", self.namespace, *access, check=check)
 
     def get(self, path):
         return self.plane.request("GET", path)
@@ -156,6 +155,8 @@ class HelmCluster:
             cluster={"certificate-authority": str(layout.file("ca.pem"))},
         )
         for path, text in files.items():
+            if text is None:
+                continue  # The program creates this directory.
             # kube-scheduler ignores KUBECONFIG.
             client = f"\nclientConnection: {{kubeconfig: {access}}}" * ("KubeScheduler" in text)
             target = Path(f"{root}{path}")
@@ -188,6 +189,9 @@ class HelmCluster:
                 case {"secret": {"secretName": name}}:
                     encoded = self.get(f"{self.core}/secrets/{name}")["data"]
                     data = {key: base64.b64decode(value).decode() for key, value in encoded.items()}
+                case {"name": "state"}:
+                    yield mount["mountPath"], None
+                    continue
                 case _:
                     continue
             if "subPath" in mount:

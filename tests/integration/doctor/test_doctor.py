@@ -12,12 +12,14 @@ import trustme
 
 from springtide.apps.doctor.probes import ClusterProbes
 from springtide.apps.doctor.run import diagnose
+from springtide.base.annotations import REPLICA
 from springtide.cli.main import run
 from springtide.edge.kube import ApiBackoff, ApiResponse
 from springtide.edge.machine import MachineClock, SeededRng
 from springtide.wire.documents import decode
 from springtide.wire.errors import DocumentError
 from springtide.wire.source import InputSource
+from tests.support.builders.replica_manifests import configuration
 from tests.support.fakes.list_server import kubeconfig
 from tests.support.harness.deploy_extender import documents
 
@@ -50,6 +52,7 @@ class Cluster:
         self.client = self.mutatingwebhookconfigurations[0]["webhooks"][0]["clientConfig"]
         self.client["caBundle"] = BUNDLE
         self.others, self.forbidden = [], set()
+        self.files = {}
         self.add_pod("first")
 
     def add_pod(self, name, allocation="GPU-a,NVIDIA,10000,10:;"):
@@ -95,6 +98,12 @@ class Cluster:
         if request.path.endswith("/subjectaccessreviews"):
             name = request.body["spec"]["resourceAttributes"].get("name")
             return respond({"status": {"allowed": name not in self.forbidden}})
+        *_, plural, name = request.path.split("/")
+        if plural == "pods":
+            return respond(next(pod for pod in self.pods if pod["metadata"]["name"] == name))
+        if plural == "configmaps":
+            missing = ApiResponse(status=404, body=b"{}")
+            return respond({"data": self.files[name]}) if name in self.files else missing
         assert (request.method, request.path) == ("GET", "/version")
         return respond({"gitVersion": self.version})
 
@@ -478,3 +487,109 @@ def test_an_unreachable_cluster_exits_with_3(tmp_path, capsys):
 
         assert run(["doctor", "--kubeconfig", path]) == 3
     assert "cannot be reached" in capsys.readouterr().err
+
+
+EXTERNAL, CUSTOM = "v1beta1.external.metrics.k8s.io", "v1beta2.custom.metrics.k8s.io"
+ADAPTER = "springtide-replicas-adapter"
+
+
+def register(cluster, name, service, **metadata):
+    spec = {"service": {"name": service, "namespace": "ops"}, "caBundle": BUNDLE}
+    cluster.apiservices.append({"metadata": {"name": name, **metadata}, "spec": spec})
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+def test_two_servers_of_one_metrics_api_are_reported(is_running):
+    cluster = Cluster()
+    if is_running:
+        cluster.add_deployment(ADAPTER)
+    register(cluster, CUSTOM, ADAPTER)
+    register(cluster, EXTERNAL, "keda")
+    assert not cluster.report().findings
+
+    register(cluster, "v1beta1.custom.metrics.k8s.io", "prometheus-adapter")
+
+    (finding,) = cluster.report().findings
+    assert finding.object == f"APIService/{CUSTOM}"
+    assert "ops/prometheus-adapter also serves custom.metrics.k8s.io" in finding.message
+    assert "replicasExecutor" in finding.remedy
+
+
+@pytest.mark.parametrize("upstream", ["", "upstream: {url: https://keda}"])
+@pytest.mark.parametrize("evidence", ["keda-metrics-apiserver", "release"])
+def test_an_overwritten_api_service_is_reported_unless_the_adapter_forwards(evidence, upstream):
+    cluster = Cluster()
+    cluster.add_deployment(ADAPTER)
+    cluster.deployments[-1]["spec"]["template"]["spec"]["volumes"] = [{"configMap": {"name": "a"}}]
+    cluster.files["a"] = {"adapter.yaml": f"kind: ReplicasAdapterConfiguration\n{upstream}"}
+    cluster.add_deployment(evidence)
+    annotations = {"meta.helm.sh/release-name": "keda"} if evidence == "release" else {}
+    register(cluster, EXTERNAL, ADAPTER, annotations=annotations)
+
+    messages = [finding.message for finding in cluster.report().findings]
+
+    assert ["keda" in message for message in messages] == ([] if upstream else [True])
+
+
+def test_executor_that_may_not_scale_its_workload_is_reported():
+    cluster = Cluster()
+    cluster.add_deployment("springtide-replicas-executor-chat")
+    cluster.deployments[-1]["metadata"]["annotations"] = {"springtide.io/scale-target": "game/chat"}
+    register(cluster, EXTERNAL, "keda")
+    healthy = cluster.report()
+
+    cluster.forbidden.add("chat")
+
+    assert (healthy.findings, healthy.notes) == ((), ())
+    assert "replicas-executor" in healthy.components
+    (finding,) = cluster.report().findings
+    assert "patch statefulsets.apps/scale of game/chat" in finding.message
+
+
+def add_member(cluster, policy, volume):
+    cluster.pods.append({
+        "metadata": {"name": "chat-0", "namespace": "game", "annotations": {REPLICA: ""}},
+        "spec": {"nodeName": "a", "containers": [{"name": "c"}], "volumes": [{"name": "v", **volume}]},
+        "status": {"phase": "Running"},
+    })  # fmt: skip
+    policy = {"metric": "queue", "query": "sum(queue)", "thresholds": {"up": 9, "down": 5}} | policy
+    document = json.dumps(configuration(policies={"custom": [policy]}))
+    cluster.files["chat"] = {"chat.yaml": document, "notes": "ReplicasConfiguration: ["}
+
+
+MOUNTED = {"configMap": {"name": "chat"}}
+
+
+@pytest.mark.parametrize("volume", [MOUNTED, {"projected": {"sources": [MOUNTED]}}])
+@pytest.mark.parametrize(
+    ("policy", "count"),
+    [
+        ({}, 1),
+        ({"coverageQuery": "count(queue)"}, 0),
+        ({"validity": {"sparse": True}}, 0),
+        ({"thresholds": {"up": 9}}, 0),
+    ],
+)
+def test_policy_that_never_scales_down_is_reported(policy, count, volume):
+    cluster = Cluster()
+    add_member(cluster, policy, volume)
+
+    report = cluster.report()
+
+    assert [finding.object for finding in report.findings] == ["ConfigMap/game/chat"] * count
+    assert all("queue of chat never allows" in finding.message for finding in report.findings)
+    assert not report.notes
+
+
+@pytest.mark.parametrize(
+    ("policy", "volume"),
+    [({}, {"secret": {}}), ({}, {"configMap": {"name": "gone"}}), ({"newField": 1}, MOUNTED)],
+)
+def test_member_without_a_readable_configuration_is_noted(policy, volume):
+    cluster = Cluster()
+    add_member(cluster, policy, volume)
+
+    report = cluster.report()
+
+    assert not report.findings
+    assert "Pod/game/chat-0, so its policies were not checked" in report.notes[0]

@@ -12,6 +12,12 @@ After `helm upgrade --reuse-values`, a value that the installed chart lacked is 
   "replicasAdapter" (dict "httpsPort" 6443 "servicePort" 443 "metricsPort" 9396)
   "replicasGuard" (dict "httpsPort" 8443 "servicePort" 443 "metricsPort" 9397)
 }}
+{{- $values := dict }}
+{{- range $key, $_ := $all }}{{ $_ := set $values $key (get $.Values $key) }}{{ end }}
+{{- range $key, $executor := include "springtide.executors" . | fromYaml }}
+  {{- $_ := set $values $key $executor }}
+  {{- $_ := set $all $key dict }}
+{{- end }}
 {{- $release := dict
   "namespace" .Release.Namespace
   "release" .Release.Name
@@ -23,7 +29,7 @@ After `helm upgrade --reuse-values`, a value that the installed chart lacked is 
 {{- $accounts := dict }}
 {{- range $key, $component := $all }}
   {{- $names := dict "name" (print "springtide-" (kebabcase $key)) "container" (trimPrefix "replicas-" (kebabcase $key)) }}
-  {{- range list $.Values.common (get $.Values $key) $release $names }}
+  {{- range list $.Values.common $release $names (get $values $key) }}
     {{- range $field, $value := . }}{{ $_ := set $component $field $value }}{{ end }}
   {{- end }}
   {{- with $component.port }}{{ $_ := set $component "httpsPort" . }}{{ end }}
@@ -39,6 +45,51 @@ After `helm upgrade --reuse-values`, a value that the installed chart lacked is 
   {{- end }}
 {{- end }}
 {{- toYaml $all }}
+{{- end }}
+
+{{/*
+One component for each workload of replicasExecutor, as YAML. An executor has no leader election, so it has one
+replica. Its state only saves it from older data, so it may be lost with the pod.
+*/}}
+{{- define "springtide.executors" -}}
+{{- $executors := dict }}
+{{- $shared := .Values.replicasExecutor | default dict }}
+{{- if $shared.enabled }}
+  {{- if not $shared.workloads }}{{ fail "replicasExecutor.workloads is empty: list the StatefulSets to scale" }}{{ end }}
+  {{- if not ($shared.config).source }}{{ fail "replicasExecutor.config.source is required: set its prometheus.url" }}{{ end }}
+  {{- range $key, $workload := $shared.workloads }}
+    {{- $target := dict "namespace" .namespace "name" (.name | default $key) }}
+    {{- range $other, $executor := $executors }}
+      {{- if deepEqual $executor.target $target }}
+        {{- fail (printf "replicasExecutor.workloads.%s is the same StatefulSet as %s: remove one" $key $other) }}
+      {{- end }}
+    {{- end }}
+    {{- if gt (int .bounds.min) (int .bounds.max) }}
+      {{- fail (printf "replicasExecutor.workloads.%s.bounds.min is above bounds.max: lower it" $key) }}
+    {{- end }}
+    {{- $config := dict
+      "apiVersion" "springtide.io/v1alpha1"
+      "kind" "ReplicasExecutorConfiguration"
+      "workload" $target.name
+      "namespace" $target.namespace
+      "bounds" .bounds
+      "executor" (dict "k8sScale" $target)
+      "stateDirectory" "/state"
+      "bindAddress" ":9397"
+    }}
+    {{- $executor := dict
+      "name" (print "springtide-replicas-executor-" $key)
+      "container" "executor"
+      "metricsPort" 9397
+      "replicas" 1
+      "target" $target
+      "config" (merge $config (deepCopy $shared.config))
+    }}
+    {{- range $field, $value := omit $shared "config" "workloads" "replicas" }}{{ $_ := set $executor $field $value }}{{ end }}
+    {{- $_ := set $executors (print "replicasExecutor.workloads." $key) $executor }}
+  {{- end }}
+{{- end }}
+{{- toYaml $executors }}
 {{- end }}
 
 {{/* Takes the root context, the key of an image's values, its repository and its tag. */}}

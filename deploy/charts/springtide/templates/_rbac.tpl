@@ -16,8 +16,7 @@ subjects:
   - {kind: ServiceAccount, name: {{ quote $component.account }}, namespace: {{ quote $component.namespace }}}
 {{- end }}
 
-{{/* A ServiceAccount and its ClusterRole. The caller appends the rules. */}}
-{{- define "springtide.clusterRole" -}}
+{{- define "springtide.serviceAccount" -}}
 {{- if ne (toString (.serviceAccount).create) "false" -}}
 apiVersion: v1
 kind: ServiceAccount
@@ -27,6 +26,11 @@ kind: ServiceAccount
     {{- toYaml . | nindent 4 }}
   {{- end }}
 {{- end }}
+{{- end }}
+
+{{/* A ServiceAccount and its ClusterRole. The caller appends the rules. */}}
+{{- define "springtide.clusterRole" -}}
+{{ include "springtide.serviceAccount" . }}
 {{ include "springtide.binding" (list . "" .name "") }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -4,13 +4,20 @@
 {{- $args := index . 2 }}
 {{- with index . 1 -}}
 {{- $clients := include "springtide.clientSecret" . -}}
-{{- $configuration := include (print (dir $root.Template.Name) "/configuration.yaml") $root -}}
+{{- $configuration := toYaml .config -}}
+{{- /* The executors share a template, and a change to one must not restart the others. */ -}}
+{{- if not .target }}{{ $configuration = include (print (dir $root.Template.Name) "/configuration.yaml") $root }}{{ end -}}
 apiVersion: apps/v1
 kind: Deployment
 {{ include "springtide.metadata" . }}
+  {{- with .target }}
+  annotations: {springtide.io/scale-target: {{ printf "%s/%s" .namespace .name | quote }}}
+  {{- end }}
 spec:
   replicas: {{ .replicas }}
-  {{- if .hostNetwork }}
+  {{- if .target }}
+  strategy: {type: Recreate}
+  {{- else if .hostNetwork }}
   # A surge pod would wait for a node whose ports are free.
   strategy:
     rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
@@ -56,7 +63,7 @@ spec:
             {{- end }}
             - {name: metrics, containerPort: {{ .metricsPort }}}
           livenessProbe:
-            httpGet: {path: /livez, port: metrics}
+            httpGet: {path: {{ empty .target | ternary "/livez" "/healthz" }}, port: metrics}
             timeoutSeconds: 5
             failureThreshold: 9
           readinessProbe:
@@ -67,6 +74,9 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /config}
             - {name: tmp, mountPath: /tmp}
+            {{- if .target }}
+            - {name: state, mountPath: /state}
+            {{- end }}
             {{- if .httpsPort }}
             - {name: tls, mountPath: /tls, readOnly: true}
             {{- end }}
@@ -101,6 +111,10 @@ spec:
           configMap: {name: {{ .name }}}
         - name: tmp
           emptyDir: {medium: Memory, sizeLimit: 16Mi}
+        {{- if .target }}
+        - name: state
+          emptyDir: {medium: Memory, sizeLimit: 1Mi}
+        {{- end }}
         {{- if .httpsPort }}
         - name: tls
           secret: {secretName: {{ .name }}-tls}

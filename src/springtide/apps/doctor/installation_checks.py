@@ -11,11 +11,10 @@ from springtide.apps.doctor.report import Finding
 from springtide.model.pod import Pod
 from springtide.wire import volcano
 from springtide.wire.documents import DecodedInput
-from springtide.wire.k8s.installation import ApiService, ClientConfig, Deployment
+from springtide.wire.k8s.installation import ClientConfig, Deployment
 
 SUPPORTED_MINORS: Final = range(30, 38)
 EXPIRY_WARNING_S: Final = 30 * 86_400
-EXTERNAL_METRICS: Final = "v1beta1.external.metrics.k8s.io"
 _VERSION: Final = re.compile(r"(?:^|:)v1\.(\d{1,3})\.\d+")
 _AUTOSCALER_IMAGE: Final = re.compile(r"(^|/)(cluster-autoscaler|karpenter)(?![-\w])")
 _VOLCANO_IMAGE: Final = re.compile(r"(?:^|/)vc-scheduler:v?(\d{1,3})\.(\d{1,3})")
@@ -133,29 +132,3 @@ def check_autoscalers(deployments: Sequence[Deployment], notes: list[str]) -> It
                 message = f"It competes with {autoscaler.label} for pending pods and nodes."
                 remedy = "Stop it, or set autoscaler.cloudProvider to karpenter or placeholder."
                 yield Finding("autoscaler", other.label, message, remedy)
-
-
-def check_metrics_adapter(
-    services: Sequence[ApiService], installed: Sequence[Deployment], now_s: float, notes: list[str]
-) -> Iterator[Finding]:
-    adapters = {d.metadata.name: d for d in installed if d.component == "replicas-adapter"}
-    adapter_services = [s for s in services if s.spec.service and s.spec.service.name in adapters]
-    for service in adapter_services:
-        label = f"APIService/{service.metadata.name}"
-        yield from check_certificate(label, service.spec, now_s)
-        for condition in service.status.conditions:
-            if condition.type == "Available" and condition.status != "True":
-                message = f"It is unavailable: {condition.message}."
-                remedy = "Check that the adapter is ready and that the API server can reach it."
-                yield Finding("metrics-adapter", label, message, remedy)
-    if adapter_services:
-        return
-    owner = next((s.spec.service for s in services if s.metadata.name == EXTERNAL_METRICS), None)
-    message, remedy = "No APIService points to it.", "Set replicasAdapter.externalMetrics=true."
-    if owner is not None:
-        message = f"The Service {owner.namespace}/{owner.name} serves external metrics."
-        remedy = "To use the replicas adapter too, configure its upstream or servesCustomMetrics."
-        if not adapters:
-            notes.append(f"{message} {remedy}")
-    for adapter in adapters.values():
-        yield Finding("metrics-adapter", adapter.label, message, remedy)

@@ -1,9 +1,10 @@
-"""The doctor's API requests: lists, access reviews and one dry run. None of them stores anything."""
+"""The doctor's API requests: reads, access reviews and one dry run. None of them stores anything."""
 
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from http import HTTPStatus
 from typing import Final, TypeVar
+from urllib.parse import quote
 
 import msgspec
 
@@ -20,6 +21,8 @@ from springtide.wire.k8s.api_resources import ApiResource
 T = TypeVar("T")
 
 HAMI_WEBHOOK: Final = "vgpu.hami.io"
+SCALE_TARGET: Final = "springtide.io/scale-target"
+"""The chart's annotation on an executor: the `namespace/name` of its StatefulSet."""
 _WATCH: Final = ("list nodes", "watch nodes", "list pods", "watch pods")
 _SCHEDULE: Final = (*_WATCH, "patch pods", "create pods/binding", "create events")
 _RENEW_LEASE: Final = "update leases.coordination.k8s.io"
@@ -34,7 +37,10 @@ CORE_PERMISSIONS: Final = {
         "create subjectaccessreviews.authorization.k8s.io",
     ),
     "replicas-guard": ("list pods", "get statefulsets.apps", "get statefulsets.apps/scale"),
+    "replicas-executor": (),
 }
+"""What each component needs in the whole cluster."""
+_SCALE: Final = ("get statefulsets.apps/scale", "patch statefulsets.apps/scale")
 
 
 class ClusterProbes:
@@ -66,6 +72,23 @@ class ClusterProbes:
             return None
         return [item for page in pages for item in _decode(page, page_type).items or ()]
 
+    async def read(self, namespace: str, plural: str, name: str, body_type: type[T]) -> T | None:
+        """Return an object of the core API, or None if it is gone or forbidden."""
+        path = f"/api/v1/namespaces/{quote(namespace, safe='')}/{plural}/{quote(name, safe='')}"
+        with self._requiring(f"get {plural}"), suppress(errors.NotFoundError):
+            return await self._send(ApiRequest(method="GET", path=path), body_type)
+        return None
+
+    async def mounted_files(
+        self, namespace: str, pod: installation.PodTemplate
+    ) -> list[tuple[str, str]]:
+        """Return the text of each file in the pod's ConfigMaps, after the ConfigMap's label."""
+        files: list[tuple[str, str]] = []
+        for name in pod.config_maps:
+            if found := await self.read(namespace, "configmaps", name, installation.ConfigMapData):
+                files += ((f"ConfigMap/{namespace}/{name}", text) for text in found.data.values())
+        return files
+
     async def check_permissions(self, deployment: installation.Deployment, lease: str) -> None:
         """Check the core permissions, and that to renew the `lease` in its namespace, if any."""
         namespace = deployment.metadata.namespace
@@ -76,8 +99,15 @@ class ClusterProbes:
                 for permission in CORE_PERMISSIONS[deployment.component]
                 if not await self._is_allowed(namespace, account, permission)
             ]
-            if lease and not await self._is_allowed(namespace, account, _RENEW_LEASE, name=lease):
-                missing.append(f"update the Lease {namespace}/{lease}, so no replica can lead")
+            own_lease = f"{namespace}/{lease}"
+            if lease and not await self._is_allowed(namespace, account, _RENEW_LEASE, on=own_lease):
+                missing.append(f"update the Lease {own_lease}, so no replica can lead")
+            if target := deployment.metadata.annotations.get(SCALE_TARGET):
+                missing += [
+                    f"{permission} of {target}"
+                    for permission in _SCALE
+                    if not await self._is_allowed(namespace, account, permission, on=target)
+                ]
             if missing:
                 message = f"Its service account {account} may not {', '.join(missing)}."
                 remedy = "Restore its roles and bindings, for example with helm upgrade."
@@ -112,8 +142,10 @@ class ClusterProbes:
         self.findings.append(Finding("webhook", f"Webhook/{HAMI_WEBHOOK}", message, remedy))
 
     async def _is_allowed(
-        self, namespace: str, account: str, permission: str, *, name: str = ""
+        self, namespace: str, account: str, permission: str, *, on: str = ""
     ) -> bool:
+        """Ask for a permission in the whole cluster, or `on` the object `namespace/name`."""
+        object_namespace, _, name = on.partition("/")
         verb, target = permission.split()
         qualified, _, subresource = target.partition("/")
         resource, _, group = qualified.partition(".")
@@ -126,7 +158,7 @@ class ClusterProbes:
                 "group": group,
                 "resource": resource,
                 "subresource": subresource,
-                **({"namespace": namespace, "name": name} if name else {}),
+                **({"namespace": object_namespace, "name": name} if name else {}),
             },
         }
         path = "/apis/authorization.k8s.io/v1/subjectaccessreviews"

@@ -11,6 +11,7 @@ from springtide.apps.doctor.pending_checks import check_pending
 from springtide.apps.doctor.plugin_checks import check_plugins
 from springtide.apps.doctor.pod_checks import check_plugin_pods
 from springtide.apps.doctor.probes import CORE_PERMISSIONS, HAMI_WEBHOOK, ClusterProbes
+from springtide.apps.doctor.replicas_checks import check_member_policies, check_metrics_apis
 from springtide.apps.doctor.report import DoctorReport, Finding
 from springtide.base.clock import Clock
 from springtide.state.inputs import InvalidInputError, families_of
@@ -61,7 +62,8 @@ async def diagnose(
     findings += checks.check_autoscalers(deployments, notes)
     services = await probes.items(api.API_SERVICES, api.ListPage[api.ApiService])
     if services is not None and listed is not None:
-        findings += checks.check_metrics_adapter(services, installed, now_s, notes)
+        await check_metrics_apis(probes, services, deployments, now_s, notes)
+    await check_member_policies(probes, decoded.pods, notes)
     for deployment in installed:
         await probes.check_permissions(deployment, checks.lease_of(deployment, decoded))
     webhooks = await _check_webhooks(probes, components, now_s)

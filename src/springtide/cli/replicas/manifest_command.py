@@ -90,10 +90,11 @@ REPLICAS_MAX: Final = 2**31 - 1
 )
 @click.option(
     "--metrics-api",
-    type=SuggestingChoice(("external", "custom")),
+    type=SuggestingChoice(("external", "custom", "none")),
     default="external",
     show_default=True,
-    help="The metrics API of the HPA. Use custom beside KEDA.",
+    help="The metrics API of the HPA. With none, there is no HPA, and an executor scales the "
+    "workload: use it beside KEDA or prometheus-adapter.",
 )
 @click.option(
     "--ordinals-start",

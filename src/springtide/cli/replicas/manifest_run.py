@@ -61,6 +61,8 @@ def run(flags: Mapping[str, Any]) -> None:
     options = resolve_options(_manifest_options(flags, config), settings, target)
     validate_settings(settings, options, origin=origin)
     _print_warnings(config)
+    if not flags["patch"]:
+        _warn_of_takeover(options, flags["without"])
     findings = lint(objects, settings, options, target=target, origin=origin)
     _report_findings(findings, _output_kind(flags))
     if not flags["check"]:
@@ -96,7 +98,9 @@ def _read_one(path: str) -> Sequence[InputSource]:
 
 
 def _manifest_options(flags: Mapping[str, Any], config: ManifestInput) -> ManifestOptions:
-    fallback = flags["tolerance_fallback"]
+    fallback = "executor" if flags["metrics_api"] == "none" else flags["tolerance_fallback"]
+    if flags["metrics_api"] == "none" and flags["ca_bundle"]:
+        raise CommandError("--metrics-api none registers no API; remove --ca-bundle.", USAGE)
     store, process = config.document.store, config.document.process
     cluster = None if store is None else store.kubernetes
     uses_etcd = store is not None and cluster is None
@@ -178,6 +182,19 @@ def _read_ca_bundle(path: str) -> bytes:
 def _print_warnings(config: ManifestInput) -> None:
     for warning in config.warnings:
         write_error(f"Warning: {config.origin.source}: {warning.field}: {warning.message}")
+
+
+def _warn_of_takeover(options: ManifestOptions, without: Sequence[str]) -> None:
+    """This command reads no cluster, so it cannot tell whether the API is free."""
+    is_registered = options.ca_bundle and "APIService" not in without
+    if is_registered or options.uses_custom_metrics:
+        api = "custom" if options.uses_custom_metrics else "external"
+        write_error(
+            f"Warning: the adapter's APIService takes {api}.metrics.k8s.io from any other server, "
+            "such as KEDA or prometheus-adapter, and that server's HPAs stop. If `kubectl get "
+            "apiservices` lists one for this API, pass --metrics-api none and use the chart's "
+            "replicasExecutor."
+        )
 
 
 def _report_findings(findings: Iterable[LintFinding], output: ManifestOutput) -> None:

@@ -35,6 +35,7 @@ class _Metadata(_Object, frozen=True):
     name: str = ""
     namespace: str = ""
     labels: dict[str, str] = msgspec.field(default_factory=dict)
+    annotations: dict[str, str] = msgspec.field(default_factory=dict)
 
 
 class _Container(_Object, frozen=True):
@@ -44,14 +45,41 @@ class _Container(_Object, frozen=True):
     args: tuple[str, ...] = ()
 
 
+class _VolumeSource(_Object, frozen=True):
+    config_map: _Metadata | None = None
+
+
+class _Projected(_Object, frozen=True):
+    sources: tuple[_VolumeSource, ...] | None = None
+
+
+class _Volume(_VolumeSource, frozen=True):
+    projected: _Projected = _Projected()
+
+
 class _PodSpec(_Object, frozen=True):
     containers: tuple[_Container, ...] = ()
+    volumes: tuple[_Volume, ...] = ()
     service_account_name: str = "default"
     scheduler_name: str = ""
 
 
 class PodTemplate(_Object, frozen=True):
     spec: _PodSpec
+
+    @property
+    def config_maps(self) -> list[str]:
+        """Return the names of the ConfigMaps in its volumes."""
+        volumes = self.spec.volumes
+        sources = (
+            *volumes,
+            *(item for volume in volumes for item in volume.projected.sources or ()),
+        )
+        return sorted({source.config_map.name for source in sources if source.config_map})
+
+
+class ConfigMapData(_Object, frozen=True):
+    data: dict[str, str] = msgspec.field(default_factory=dict)
 
 
 class _Condition(_Object, frozen=True):
@@ -105,7 +133,9 @@ class Deployment(_Object, frozen=True):
         labels = self.metadata.labels
         if labels.get("app.kubernetes.io/component") == "hami-scheduler":
             return "extender"
-        return labels.get("app.kubernetes.io/name", "").partition("springtide-")[2]
+        name = labels.get("app.kubernetes.io/name", "").partition("springtide-")[2]
+        # Each workload has an executor of its own.
+        return "replicas-executor" if name.startswith("replicas-executor-") else name
 
 
 class ClientConfig(_Object, frozen=True):
@@ -127,3 +157,17 @@ class ApiService(_Object, frozen=True):
     metadata: _Metadata
     spec: ClientConfig
     status: _Status = _Status()
+
+    @property
+    def label(self) -> str:
+        return f"APIService/{self.metadata.name}"
+
+    @property
+    def group(self) -> str:
+        return self.metadata.name.partition(".")[2]
+
+    @property
+    def server(self) -> str:
+        """Return what serves the API, as the subject of a sentence."""
+        service = self.spec.service
+        return f"The Service {service.namespace}/{service.name}" if service else "The API server"

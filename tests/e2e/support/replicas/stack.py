@@ -70,11 +70,14 @@ class FullStack(StackBase):
             self.kubelet.register()
             stack.callback(self.kubelet.close)
             self._start_prometheus()
-            self._start_adapter()
-            self._start_guard()
+            self.start_servers()
             self.watch = stack.enter_context(watching(self.plane))
             self.watch.listeners.append(self.kubelet.on_event)
             yield
+
+    def start_servers(self) -> None:
+        self._start_adapter()
+        self._start_guard()
 
     def _start_prometheus(self) -> None:
         program = shutil.which("prometheus")
@@ -116,14 +119,18 @@ class FullStack(StackBase):
 
 @contextmanager
 def full_stack(
-    planes: PlaneFactory, folder: Path, **workloads: dict[str, Any]
+    planes: PlaneFactory,
+    folder: Path,
+    kind: type[FullStack] = FullStack,
+    /,
+    **workloads: dict[str, Any],
 ) -> Iterator[FullStack]:
     """Run the stack and assert that no component logs an unexpected exception."""
     if shutil.which("prometheus") is None:
         pytest.skip("There is no prometheus: install it.")
     if find_kubectl() is None:
         pytest.skip(KUBECTL_MISSING)
-    stack = FullStack(_plane(planes), folder)
+    stack = kind(_plane(planes), folder)
     for subnet, (name, fields) in enumerate(workloads.items(), start=21):
         stack.workloads[name] = fields.pop("factory", StackWorkload)(
             stack, StackIdentity(name=name, **fields), subnet=subnet

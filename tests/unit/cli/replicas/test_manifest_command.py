@@ -353,3 +353,36 @@ def test_the_custom_metrics_setup_leaves_external_metrics_alone(tmp_path, capsys
     assert "v1beta2.custom.metrics.k8s.io" in printed
     assert "external" not in printed.lower()
     assert run_manifest(tmp_path, *workload_flags, f"--hpa={objects}", "--check") == 0
+
+
+@pytest.mark.parametrize(
+    ("arguments", "api"),
+    [
+        (["--ca-bundle=ca.pem"], "external"),
+        (["--metrics-api=custom"], "custom"),
+        (["--ca-bundle=ca.pem", "--without=APIService"], ""),
+        (["--metrics-api=custom", "--patch", "--container=chat"], ""),
+    ],
+)
+def test_output_that_could_take_a_metrics_api_warns(tmp_path, capsys, monkeypatch, arguments, api):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "ca.pem").write_text(CA_BUNDLE)
+
+    assert run_manifest(tmp_path, "-n", "game", "-l", "app=chat", *arguments) == 0
+
+    warning = capsys.readouterr().err
+    assert f"takes {api}.metrics.k8s.io from any other server" in warning if api else not warning
+
+
+@pytest.mark.parametrize("version", ["1.30", "1.33", "1.37"])
+def test_without_a_metrics_api_there_is_no_hpa(tmp_path, capsys, workload_flags, version):
+    flags = [*workload_flags, "--metrics-api=none", f"--kubernetes-version={version}"]
+
+    code = run_manifest(tmp_path, *flags)
+
+    printed = capsys.readouterr()
+    kinds = {item["kind"] for item in yaml.safe_load_all(printed.out)}
+    assert (code, printed.err) == (0, "")
+    assert set(KINDS) - kinds == {"APIService", "HorizontalPodAutoscaler"}
+    assert run_manifest(tmp_path, *flags, "--ca-bundle=ca.pem") == 2
+    assert "remove --ca-bundle" in capsys.readouterr().err

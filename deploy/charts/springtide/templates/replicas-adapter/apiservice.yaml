@@ -4,9 +4,26 @@
 {{- if not .externalMetrics }}{{ $versions = dict }}{{ end }}
 {{- if .config.servesCustomMetrics }}{{ $_ := set $versions "custom.metrics.k8s.io" "v1beta2" }}{{ end }}
 {{- range $group, $version := $versions }}
+{{- /* Helm sees no conflict with another version of the group, but the HPA controller asks only one. */}}
+{{- $other := "" }}
+{{- $installed := (lookup "apiregistration.k8s.io/v1" "APIService" "" "").items }}
+{{- range $installed }}
+  {{- $service := .spec.service | default dict }}
+  {{- if and (eq (toString .spec.group) $group) (ne (toString $service.name) $component.name) }}
+    {{- $other = printf "the APIService %s" .metadata.name }}
+    {{- with $service }}{{ $other = printf "the Service %s/%s" .namespace .name }}{{ end }}
+  {{- end }}
+{{- end }}
+{{- /* Argo CD allows no lookup, but passes the cluster's API versions. */}}
+{{- if and (not $installed) (eq $version "v1beta2") ($.Capabilities.APIVersions.Has (print $group "/v1beta1")) }}
+  {{- $other = "another server" }}
+{{- end }}
+{{- if $other }}
+  {{- fail (printf "replicasAdapter would take %s from %s, whose HPAs would stop. Set replicasAdapter.enabled=false and use replicasExecutor, which registers no API: see docs/guides/replicas-executors.md" $group $other) }}
+{{- end }}
 ---
-# A cluster has only one server for this API. If KEDA or another one owns it, read
-# docs/guides/replicas-adapter.md first.
+# A cluster has only one server for this API. If KEDA or another one owns it, do not apply this:
+# that server's HPAs would stop. See docs/guides/replicas-adapter.md.
 apiVersion: apiregistration.k8s.io/v1
 kind: APIService
 metadata:

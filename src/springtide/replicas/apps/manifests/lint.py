@@ -10,6 +10,7 @@ from springtide.replicas.apps.manifests.options import (
     NAMESPACE_LABEL,
     TOLERANCE_ON_SINCE,
     ManifestOptions,
+    ToleranceFallback,
 )
 from springtide.replicas.model.behavior import ControllerMode
 from springtide.replicas.model.settings import ReplicaSettings
@@ -96,7 +97,8 @@ def _lint_configuration(
             "this to true."
         )
         yield lint_warning(origin, LintRule.REACH, ("process", "prestopOnMetrics"), reason)
-    if options.has_tolerance and options.kubernetes < TOLERANCE_ON_SINCE:
+    has_hpa = options.fallback is not ToleranceFallback.EXECUTOR
+    if has_hpa and options.has_tolerance and options.kubernetes < TOLERANCE_ON_SINCE:
         version = ".".join(map(str, options.kubernetes))
         yield lint_warning(
             origin,

@@ -1,0 +1,11 @@
+{{- range include "springtide.components" . | fromYaml }}
+{{- if .target }}
+---
+apiVersion: v1
+kind: ConfigMap
+{{ include "springtide.metadata" . }}
+data:
+  executor.yaml: |
+    {{- toYaml .config | nindent 4 }}
+{{- end }}
+{{- end }}

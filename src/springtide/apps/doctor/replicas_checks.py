@@ -1,0 +1,159 @@
+"""Checks of stateful replicas: who serves the metrics APIs, and the members' policies."""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from springtide.apps.doctor.installation_checks import check_certificate
+from springtide.apps.doctor.probes import ClusterProbes
+from springtide.apps.doctor.report import Finding
+from springtide.base.annotations import REPLICA
+from springtide.model.pod import Pod
+from springtide.replicas.model.settings import ReplicaSettings
+from springtide.replicas.wire.config.replicas import KIND, read_replicas
+from springtide.wire import yaml
+from springtide.wire.errors import DocumentError
+from springtide.wire.k8s.installation import ApiService, Deployment, PodTemplate
+from springtide.wire.origin import Origin
+
+ADAPTER: Final = "springtide-replicas-adapter"
+EXTERNAL_METRICS: Final = "external.metrics.k8s.io"
+CUSTOM_METRICS: Final = "custom.metrics.k8s.io"
+USE_EXECUTOR: Final = "scale with the chart's replicasExecutor, which registers no API"
+_RELEASE: Final = "meta.helm.sh/release-name"
+_KEDA_IMAGE: Final = re.compile(r"(^|/)keda-(metrics-apiserver|adapter)(?![-\w])")
+
+
+async def check_metrics_apis(
+    probes: ClusterProbes,
+    services: Sequence[ApiService],
+    deployments: Sequence[Deployment],
+    now_s: float,
+    notes: list[str],
+) -> None:
+    adapters = {d.metadata.name: d for d in deployments if d.component == "replicas-adapter"}
+    # An APIService takes the API even if its adapter is gone.
+    own = [s for s in services if s.spec.service and s.spec.service.name in {ADAPTER, *adapters}]
+    others = [s for s in services if s.group in {EXTERNAL_METRICS, CUSTOM_METRICS} and s not in own]
+    for service in own:
+        probes.findings += _check_service(service, now_s)
+        probes.findings += _check_shared_group(service, others)
+        for adapter in adapters.values():
+            displaced = _displaced_server(service, adapter, deployments)
+            if displaced and not await _has_upstream(probes, adapter):
+                message = f"It points to the replicas adapter instead of {displaced}, whose HPAs get no metrics."
+                remedy = f"Reinstall that server to restore its APIService, and {USE_EXECUTOR}."
+                probes.findings.append(Finding("metrics-adapter", service.label, message, remedy))
+    if own:
+        return
+    message, remedy = "No APIService points to it.", "Set replicasAdapter.externalMetrics=true."
+    if others:
+        message = " ".join(sorted({f"{other.server} serves {other.group}." for other in others}))
+    if any(other.group == EXTERNAL_METRICS for other in others):
+        remedy = f"For stateful replicas, leave the adapter off and {USE_EXECUTOR}."
+        if not adapters and not any(d.component == "replicas-executor" for d in deployments):
+            notes.append(f"{message} {remedy}")
+    for adapter in adapters.values():
+        probes.findings.append(Finding("metrics-adapter", adapter.label, message, remedy))
+
+
+def _check_service(service: ApiService, now_s: float) -> Iterator[Finding]:
+    yield from check_certificate(service.label, service.spec, now_s)
+    for condition in service.status.conditions:
+        if condition.type == "Available" and condition.status != "True":
+            message = f"It is unavailable: {condition.message}."
+            remedy = "Check that the adapter is ready and that the API server can reach it."
+            yield Finding("metrics-adapter", service.label, message, remedy)
+
+
+def _check_shared_group(service: ApiService, others: Sequence[ApiService]) -> Iterator[Finding]:
+    """Two versions of a group do not conflict as objects, but the HPA controller uses only one."""
+    for server in {other.server for other in others if other.group == service.group}:
+        message = (
+            f"{server} also serves {service.group}. All HPAs ask only one of the two, so those of "
+            "the other get no metrics."
+        )
+        remedy = f"Turn off replicasAdapter or delete this APIService, and {USE_EXECUTOR}."
+        yield Finding("metrics-adapter", service.label, message, remedy)
+
+
+def _displaced_server(
+    service: ApiService, adapter: Deployment, deployments: Sequence[Deployment]
+) -> str:
+    """Return the server whose APIService of the same name was overwritten, or ''."""
+    for deployment in deployments:
+        is_keda = any(_KEDA_IMAGE.search(container.image) for container in deployment.containers)
+        if is_keda and service.group == EXTERNAL_METRICS:
+            return deployment.label
+    # `kubectl apply` keeps the annotations that Helm wrote.
+    release = service.metadata.annotations.get(_RELEASE)
+    if release and release != adapter.metadata.annotations.get(_RELEASE):
+        return f"the server of the Helm release {release}"
+    return ""
+
+
+async def _has_upstream(probes: ClusterProbes, adapter: Deployment) -> bool:
+    """Return whether the adapter forwards the metrics that it does not know."""
+    files = await probes.mounted_files(adapter.metadata.namespace, adapter.spec.template)
+    documents = _documents(files, "ReplicasAdapterConfiguration")
+    return any(document.get("upstream") for _, document in documents)
+
+
+async def check_member_policies(
+    probes: ClusterProbes, pods: Sequence[Pod], notes: list[str]
+) -> None:
+    """Read each workload's configuration from the ConfigMaps of its newest member."""
+    newest: dict[str, Pod] = {}
+    for pod in sorted(pods, key=lambda pod: pod.created):
+        if REPLICA in pod.annotations and not pod.is_finished:
+            kind, name = (pod.owner.kind, pod.owner.name) if pod.owner else ("Pod", pod.name)
+            newest[f"{kind}/{pod.namespace}/{name}"] = pod
+    unchecked = []
+    for workload, pod in sorted(newest.items()):
+        template = await probes.read(pod.namespace, "pods", pod.name, PodTemplate)
+        files = await probes.mounted_files(pod.namespace, template) if template else []
+        configurations = list(_member_settings(files))
+        if not configurations:
+            unchecked.append(workload)
+        for label, settings in configurations:
+            probes.findings += _check_policies(label, settings)
+    if unchecked:
+        notes.append(
+            f"No ConfigMap has a valid {KIND} for {', '.join(unchecked)}, so its policies were not "
+            "checked. Run springtide replicas status in one of its pods."
+        )
+
+
+def _check_policies(label: str, settings: ReplicaSettings) -> Iterator[Finding]:
+    for policy in (*settings.built_in, *settings.custom):
+        if policy.never_scales_down:
+            message = (
+                f"The policy {policy.name} of {settings.workload.name} never allows a scale-down, "
+                "because the total of its query may lack members."
+            )
+            remedy = "Set its coverageQuery, or validity.sparse to scale down on a partial total."
+            yield Finding("configuration", label, message, remedy)
+
+
+def _member_settings(
+    files: Sequence[tuple[str, str]],
+) -> Iterator[tuple[str, ReplicaSettings]]:
+    for label, document in _documents(files, KIND):
+        try:
+            yield label, read_replicas(document, origin=Origin(source=label))
+        except DocumentError:
+            continue  # It may be a template, or for a newer release.
+
+
+def _documents(
+    files: Sequence[tuple[str, str]], kind: str
+) -> Iterator[tuple[str, Mapping[str, object]]]:
+    """Yield the documents of a kind. A pod's ConfigMaps also hold files that are not YAML."""
+    for label, text in files:
+        try:
+            documents = yaml.load_documents(text.encode(), label) if kind in text else []
+        except DocumentError:
+            continue
+        for document in documents:
+            if isinstance(document.value, dict) and document.value.get("kind") == kind:
+                yield label, document.value
