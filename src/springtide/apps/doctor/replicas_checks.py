@@ -10,7 +10,8 @@ from springtide.apps.doctor.report import Finding
 from springtide.base.annotations import REPLICA
 from springtide.model.pod import Pod
 from springtide.replicas.model.settings import ReplicaSettings
-from springtide.replicas.wire.config.replicas import KIND, read_replicas
+from springtide.replicas.wire.config.entries import KIND
+from springtide.replicas.wire.config.replicas import read_replicas
 from springtide.wire import yaml
 from springtide.wire.errors import DocumentError
 from springtide.wire.k8s.installation import ApiService, Deployment, PodTemplate
