@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
 import pytest
 
@@ -38,6 +38,7 @@ STATEFUL_SETS = "/apis/apps/v1/namespaces/default/statefulsets"
 PRIORITY_CLASSES = "/apis/scheduling.k8s.io/v1/priorityclasses"
 REJECTED = "UnexpectedAdmissionError"
 RUNS = [0, *(pytest.param(run, marks=pytest.mark.soak) for run in range(1, 20))]
+SOAK_RUNS = [pytest.param(run, marks=pytest.mark.soak) for run in range(20)]
 
 
 @pytest.fixture(scope="module")
@@ -81,6 +82,15 @@ def create_unequal_pods(plane: ControlPlane, count: int) -> list[str]:
     for index, name in enumerate(names):
         plane.create(PODS, shared_gpu_pod(name, memory_mib=1000 + 200 * index, cores=5 + index))
     return names
+
+
+def create_stray(plane: ControlPlane) -> None:
+    plane.create(PODS, a_pod("stray", limits=({"nvidia.com/gpu": "1"},), nodeName=NODE))
+
+
+def wait_until_bound(plane: ControlPlane, *, count: int) -> None:
+    bound = f"{PODS}?fieldSelector=spec.nodeName={NODE}"
+    eventually(lambda: len(plane.request("GET", bound)["items"]), lambda found: found >= count)
 
 
 def test_each_container_receives_its_cards_and_limits(plane: ControlPlane, node: GpuNode) -> None:
@@ -134,13 +144,81 @@ def test_pod_that_bypasses_the_scheduler_costs_at_most_one_other_pod(
     plane: ControlPlane, node: GpuNode, run: int
 ) -> None:
     names = create_unequal_pods(plane, 12)
-    bound = f"{PODS}?fieldSelector=spec.nodeName={NODE}"
-    eventually(lambda: len(plane.request("GET", bound)["items"]), lambda n: n >= (3 + run) % 8)
+    wait_until_bound(plane, count=(3 + run) % 8)
 
-    plane.create(PODS, a_pod("stray", limits=({"nvidia.com/gpu": "1"},), nodeName=NODE))
+    create_stray(plane)
 
     wrong = without_own_devices(node, *names)
     assert list(wrong.values()) in ([], [REJECTED]), wrong
+
+
+@pytest.mark.parametrize("run", SOAK_RUNS)
+def test_pod_that_returns_under_its_name_before_its_admission_runs(
+    plane: ControlPlane, node: GpuNode, run: int
+) -> None:
+    with node.paused_plugin():
+        plane.create(PODS, shared_gpu_pod("web-0", memory_mib=500, cores=1))
+        wait_until_bound(plane, count=1)
+        plane.request("DELETE", f"{PODS}/web-0", {"gracePeriodSeconds": 0})
+        plane.create(PODS, shared_gpu_pod("web-0", memory_mib=600, cores=2))
+        names = create_unequal_pods(plane, 2)
+        # The API does not show a queued bind.
+        time.sleep(2)
+
+    assert without_own_devices(node, "web-0", *names) == {}
+
+
+@pytest.mark.parametrize("run", SOAK_RUNS)
+def test_plugin_restart_costs_at_most_one_pod(plane: ControlPlane, node: GpuNode, run: int) -> None:
+    names = create_unequal_pods(plane, 7)
+    wait_until_bound(plane, count=2 + run % 3)
+
+    with node.stopped_plugin():
+        time.sleep(8)
+
+    wrong = without_own_devices(node, *names)
+    assert list(wrong.values()) in ([], [REJECTED]), wrong
+
+
+@pytest.mark.parametrize("run", SOAK_RUNS)
+def test_card_that_a_stray_pod_has_taken_is_not_given_out_again(
+    plane: ControlPlane, node: GpuNode, run: int
+) -> None:
+    holder, victim, replacement = (
+        shared_gpu_pod(name, memory_mib=MEMORY_MIB, cores=100)
+        for name in ("holder", "victim", "replacement")
+    )
+    plane.create(PODS, holder)
+    assert without_own_devices(node, "holder") == {}
+    with node.paused_plugin():
+        create_stray(plane)
+        plane.create(PODS, victim)
+        wait_until_bound(plane, count=3)
+    assert without_own_devices(node, "victim") == {"victim": REJECTED}
+    eventually(lambda: phases(plane)["stray"], "Running".__eq__)
+    plane.request("DELETE", f"{PODS}/victim")
+
+    plane.create(PODS, replacement)
+
+    wait_for_rejection(plane, "replacement", "CardInsufficientMemory")
+    plane.request("DELETE", f"{PODS}/stray")
+    assert without_own_devices(node, "replacement") == {}
+
+
+@pytest.mark.parametrize("run", SOAK_RUNS)
+def test_kubelet_that_stalls_after_a_stray_call_gives_no_pod_anothers_devices(
+    plane: ControlPlane, node: GpuNode, run: int
+) -> None:
+    with ExitStack() as stall:
+        with node.paused_plugin():
+            create_stray(plane)
+            plane.create(PODS, shared_gpu_pod("victim", memory_mib=500, cores=1))
+            wait_until_bound(plane, count=2)
+            names = create_unequal_pods(plane, 2)
+            stall.enter_context(node.paused_kubelet())
+        time.sleep(ADMISSION_TIMEOUT_S + 6)
+
+    assert without_own_devices(node, "victim", *names) == {"victim": REJECTED}
 
 
 def test_kubelet_restart_keeps_running_pods_and_their_devices(

@@ -66,6 +66,22 @@ class GpuNode(RealNode, frozen=True, kw_only=True):
             self.sandbox.signal(PLUGIN, signal.SIGCONT)
 
     @contextmanager
+    def stopped_plugin(self) -> Iterator[None]:
+        self.sandbox.stop(PLUGIN)
+        try:
+            yield
+        finally:
+            self.start_plugin()
+
+    @contextmanager
+    def paused_kubelet(self) -> Iterator[None]:
+        self.sandbox.signal("kubelet", signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self.sandbox.signal("kubelet", signal.SIGCONT)
+
+    @contextmanager
     def killed_kubelet(self) -> Iterator[None]:
         """Afterwards, start the kubelet and wait until the plugin has registered with it."""
         log = self.plane.processes.log("kubelet")
