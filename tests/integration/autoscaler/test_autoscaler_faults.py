@@ -1,5 +1,6 @@
 """Seeded runs with faults: no limit or budget is broken, no pod stranded, no node left over.
 
+Pods return under their names, as in a StatefulSet.
 The fake cloud asserts the group limits, and the harness that no node is deleted under a pod.
 """
 
@@ -76,6 +77,7 @@ async def test_faults_break_no_limit_and_strand_no_pod(seed):
     rng = random.Random(seed)
     pools = {"a": Pool(max_size=5, **HEALTHY), "b": Pool(min_size=1, target=1, **HEALTHY)}
     cluster = AutoscaledCluster(**pools)
+    cluster.reuses_names = True
     await cluster.run(35)
     injector = FaultInjector(cluster, rng)
     cluster.forbid_disruption("guarded")

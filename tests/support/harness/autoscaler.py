@@ -89,6 +89,7 @@ class AutoscaledCluster:
         self.cluster = FlakyCluster(self.store)
         self.cloud = FakeCloud(self.store, self.wall_clock, pools)
         self.logs, self.killed = [], []
+        self.reuses_names = False
         self.resources = (NODES, PODS, BUDGETS)
         self._workloads, self._numbers, self._version = {}, itertools.count(), 0
         capacity = {"cpu": "32", "memory": "128Gi"}
@@ -199,10 +200,15 @@ class AutoscaledCluster:
             app_pods = [pod["metadata"] for pod in pods if pod["metadata"]["labels"]["app"] == app]
             for metadata in app_pods[replicas:]:
                 self.store.delete(POD_KIND, "default", metadata["name"], {})
+            taken = {metadata["name"] for metadata in app_pods}
+            free = (name for rank in range(replicas) if (name := f"{app}-{rank}") not in taken)
             for _ in range(len(app_pods), replicas):
-                pod = stored(f"{app}-{next(self._numbers)}", {GPU: 1, GPU_MEMORY: mib}, **spec)
+                uid = f"{app}-{next(self._numbers)}"
+                name = next(free) if self.reuses_names else uid
+                pod = stored(name, {GPU: 1, GPU_MEMORY: mib}, **spec)
                 owner = {"kind": "ReplicaSet", "name": app, "uid": app, "controller": True}
                 pod["metadata"] |= {
+                    "uid": uid,
                     "labels": {"app": app},
                     "annotations": annotations,
                     "ownerReferences": [owner],
