@@ -124,7 +124,8 @@ def _hami_devices(source: NodeInput, state: ClusterState) -> Iterator[CountedDev
     for family, inventory in inventories.items():
         for position, device in enumerate(inventory.devices):
             key, model = (family, position), model_name(family, device.type)
-            used = sum(share.memory_mib for share in shares[key]) / (device.memory_mib or 1)
+            used_mib = sum(share.memory_mib for share in shares[key])
+            is_measured = device.memory_mib and key not in opaque
             yield CountedDevice(
                 kind=DeviceKind(manager=Manager.HAMI, family=family, type=device.type, model=model),
                 id=device.id,
@@ -133,7 +134,7 @@ def _hami_devices(source: NodeInput, state: ClusterState) -> Iterator[CountedDev
                 slots=device.slots,
                 is_unhealthy=device.is_cordoned or not (device.is_healthy and source.inventories),
                 shares=shares[key],
-                used=1.0 if key in opaque else used,
+                used=used_mib / device.memory_mib if is_measured else float(bool(shares[key])),
             )
 
 
