@@ -11,6 +11,7 @@ from itertools import filterfalse
 import msgspec
 from msgspec.structs import replace
 
+from springtide.apps.autoscaler.request_planner import problem_finder
 from springtide.engine.autoscaler.nominations import hold_nominated
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.scaledown import ScaleDownInput
@@ -21,9 +22,7 @@ from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.state.cache import ClusterCache
 from springtide.state.capacity.bookings import pack_spare
-from springtide.state.checks.pods import PodChecks
 from springtide.state.cluster_state import ClusterState
-from springtide.state.queues.admission import Queues, apply_queues
 
 
 class OpenBuffer(msgspec.Struct, frozen=True, kw_only=True):
@@ -73,12 +72,9 @@ class BufferPlanner:
         """Return the state without the pods of buffers."""
         if not self._buffers:
             return state
-        snapshot, decoded = state.snapshot, self._cache.input()
-        checks = PodChecks(decoded, apply_queues(decoded, state, Queues.NONE))
-        blocked = {pod.uid: f"it {reason}." for pod, reason in snapshot.blocked}
+        snapshot, problem_of = state.snapshot, problem_finder(self._cache, state)
         for buffer in self._buffers:
-            gaps = (gap.message for gap in checks.gaps(buffer.pods[0]))
-            if gap := blocked.get(buffer.pods[0].uid) or next(gaps, ""):
+            if gap := problem_of(buffer.pods[0]):
                 self._gaps[buffer.label] = gap
             else:
                 (self.pods if buffer.adds_nodes else self._respected).extend(buffer.pods)

@@ -207,13 +207,10 @@ class RequestPlanner:
         unchecked = [item for item in self._pending if item.request.uid not in self._memory.checked]
         if not unchecked:
             return
-        decoded = self._cache.input()
-        checks = PodChecks(decoded, apply_queues(decoded, state, Queues.NONE))
-        blocked = {pod.uid: f"it {reason}." for pod, reason in state.snapshot.blocked}
+        problem_of = problem_finder(self._cache, state)
         for item in unchecked:
             for pod in {member.task: member.pod for member in reversed(item.gang.pending)}.values():
-                gaps = (gap.message for gap in checks.gaps(pod))
-                if problem := blocked.get(pod.uid) or next(gaps, ""):
+                if problem := problem_of(pod):
                     message = f"Pod {pod.key} cannot be evaluated: {problem}"
                     self._decide(item, Verdict(RequestState.FAILED, Reason.NOT_EVALUATED, message))
                     break
@@ -318,6 +315,14 @@ class RequestPlanner:
     def _decide(self, item: OpenRequest, verdict: Verdict) -> None:
         if item.is_ours:
             self.verdicts[item.request.uid] = verdict
+
+
+def problem_finder(cache: ClusterCache, state: ClusterState) -> Callable[[Pod], str]:
+    """Return a function that says why a virtual pod cannot be evaluated, or ''."""
+    decoded = cache.input()
+    checks = PodChecks(decoded, apply_queues(decoded, state, Queues.NONE))
+    blocked = {pod.uid: f"it {reason}." for pod, reason in state.snapshot.blocked}
+    return lambda pod: blocked.get(pod.uid) or next((gap.message for gap in checks.gaps(pod)), "")
 
 
 def _with_gangs(state: ClusterState, gangs: Sequence[Gang]) -> ClusterState:
