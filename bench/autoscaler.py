@@ -55,7 +55,7 @@ def _run(workload: Callable[[], Any]) -> list[Figure]:
 async def _scale_up() -> list[Figure]:
     template = decode_node(msgspec.json.encode(_plain_node(0)), DecodeCache())
     group = NodeGroup(name="g", max_size=1000, template=template)
-    backend = _FakeBackend([], (_plain_pod(index, 200) for index in range(50_000)))
+    backend = FakeBackend([], (_plain_pod(index, 200) for index in range(50_000)))
     backend.provider_groups = [ProviderGroup(group=group, target=0)]
     controller = await backend.start(AutoscalerSettings())
     took_s = await _cpu_s(controller.run_once())
@@ -67,8 +67,8 @@ async def _scale_up() -> list[Figure]:
 
 async def _scale_down() -> list[Figure]:
     pods = (_plain_pod(index, 100, f"n{index % 2000}") for index in range(80_000))
-    backend = _FakeBackend(map(_plain_node, range(2000)), pods)
-    backend.provider_groups = [_group("g", [f"n{index}" for index in range(2000)])]
+    backend = FakeBackend(map(_plain_node, range(2000)), pods)
+    backend.provider_groups = [provider_group("g", [f"n{index}" for index in range(2000)])]
     options = ScaleDownOptions(unneeded_s=0, parallelism_max=2000, drain_parallelism_max=2000)
     controller = await backend.start(AutoscalerSettings(scale_down=options))
     started_s = time.process_time()
@@ -96,9 +96,9 @@ async def _large() -> list[Figure]:
         )
 
     shapes = clusters.shapes(100)
-    backend = _FakeBackend(map(node, range(5000)), map(pod, range(150_000)))
+    backend = FakeBackend(map(node, range(5000)), map(pod, range(150_000)))
     backend.provider_groups = [
-        _group(f"g{g}", [f"n{n}" for n in range(g, 5000, 20)]) for g in range(20)
+        provider_group(f"g{g}", [f"n{n}" for n in range(g, 5000, 20)]) for g in range(20)
     ]
     controller = await backend.start(AutoscalerSettings())
     await controller.run_once()
@@ -129,8 +129,8 @@ async def _requests() -> list[Figure]:
     node = clusters.node(0, 1)
     node["metadata"]["name"] = node["spec"]["providerID"] = "n0"
     mib = clusters.CARDS[0][2]
-    backend = _FakeBackend([node], [])
-    backend.provider_groups = [_group("g", ["n0"])]
+    backend = FakeBackend([node], [])
+    backend.provider_groups = [provider_group("g", ["n0"])]
     backend.lists["/api/v1/podtemplates"] = iter(
         _pod_template(f"t{index}", mib // 2 - index if index % 2 == 0 else mib + index)
         for index in range(201)
@@ -165,7 +165,7 @@ async def _requests() -> list[Figure]:
     ]
 
 
-class _FakeBackend:
+class FakeBackend:
     """The API transport and the provider."""
 
     def __init__(self, nodes: Iterable[Json], pods: Iterable[Json]) -> None:
@@ -258,7 +258,7 @@ async def _cpu_s(work: Awaitable[None]) -> float:
     return time.process_time() - started_s
 
 
-def _group(name: str, ids: list[str]) -> ProviderGroup:
+def provider_group(name: str, ids: list[str]) -> ProviderGroup:
     instances = tuple(Instance(id=instance_id) for instance_id in ids)
     return ProviderGroup(
         group=NodeGroup(name=name, max_size=5000), target=len(ids), instances=instances

@@ -36,7 +36,7 @@ COMMANDS = ("why", "headroom", "consolidate", "usage")
 DAEMONS = ("agent", "logs", "network")
 POOL = "example.com/node-group"
 HASH = "5d4f8c9b7"
-LOAD = f"""
+LOAD = """
 import gc, sys
 gc.disable()
 from springtide.apps.groups import resolve_groups
@@ -44,9 +44,10 @@ from springtide.cli.input import read_input
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.reporting.reporter import Reporter
 decoded = read_input((sys.argv[1],), None, reporter=Reporter())
-build_cluster_state(resolve_groups(decoded, label="{POOL}"))
+build_cluster_state(resolve_groups(decoded, label=sys.argv[2]))
 gc.freeze()
 """
+"""Takes a file, and the label that names node groups, which may be empty."""
 
 
 def measure() -> Iterator[Figure]:
@@ -55,7 +56,7 @@ def measure() -> Iterator[Figure]:
         # This process must stay small, because commands inherit its peak memory.
         with ProcessPoolExecutor(1) as pool:
             size = pool.submit(_write_dump, path).result()
-        commands = {"load": [sys.executable, "-c", LOAD, str(path)]} | {
+        commands = {"load": [sys.executable, "-c", LOAD, str(path), POOL]} | {
             name: [CURRENT, name, str(path), "--group-by-label", POOL] for name in COMMANDS
         }
         costs = best_runs(commands, repeat=1)

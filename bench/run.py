@@ -64,11 +64,14 @@ def main() -> int:
 
 
 def _measure(name: str) -> int:
+    (gc.disable if name in WITHOUT_GC else gc.enable)()
+    return print_figures(name, importlib.import_module(f"bench.{name}").measure())
+
+
+def print_figures(name: str, figures: Iterator[Figure]) -> int:
     """Print a benchmark's figures; return 1 if one misses its budget."""
     document = tomllib.loads((ROOT / "budgets.toml").read_text())
     budgets = {key: Budget(**fields) for key, fields in document.get(name, {}).items()}
-    (gc.disable if name in WITHOUT_GC else gc.enable)()
-    figures = importlib.import_module(f"bench.{name}").measure()
     if any(budget.calibrated for budget in budgets.values()):
         results = _with_slowdown(figures, document["reference_loop_ms"])
     else:

@@ -4,7 +4,7 @@ import os
 import subprocess
 import time
 from collections.abc import Mapping, Sequence
-from typing import NamedTuple
+from typing import IO, NamedTuple
 
 
 class CommandCost(NamedTuple):
@@ -17,13 +17,15 @@ class CommandCost(NamedTuple):
 
 def best_runs(commands: Mapping[str, Sequence[str]], *, repeat: int) -> dict[str, CommandCost]:
     """Run the commands in turn, and return the run with the least CPU time of each."""
-    rounds = [{label: _run(args) for label, args in commands.items()} for _ in range(repeat)]
+    rounds = [{label: run_command(args) for label, args in commands.items()} for _ in range(repeat)]
     return {label: min(costs[label] for costs in rounds) for label in commands}
 
 
-def _run(command: Sequence[str]) -> CommandCost:
+def run_command(
+    command: Sequence[str], output: int | IO[bytes] = subprocess.DEVNULL
+) -> CommandCost:
     started_s = time.perf_counter()
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE) as process:
+    with subprocess.Popen(command, stdout=output, stderr=subprocess.PIPE) as process:
         errors = process.stderr.read()
         _, status, usage = os.wait4(process.pid, 0)
     # Exit status 1 is a result: some pods do not fit.
