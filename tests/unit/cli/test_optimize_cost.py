@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from springtide.engine.cost import planner, search
+from springtide.engine.cost import component, planner, search
 from springtide.engine.cost.supply import MissingPriceError
 from tests.support.builders.fleets import InstanceType, Shape, group_documents, pending_pods
 from tests.support.builders.gpu_clusters import GPU, hami_node, manifest, node_groups, stored
@@ -136,6 +136,21 @@ def test_a_group_that_some_pod_does_not_fit_is_not_planned_alone(monkeypatch):
         for call in spy.mock_calls
     }
     assert open_groups == {("g1", "g2", "g4"), ("g4",)}
+
+
+@pytest.mark.parametrize(("cpu_price", "searches"), [(1, 2), (10_000, 1)])
+def test_a_pool_with_spare_nodes_is_packed_only_if_that_may_pay(cpu_price, searches, monkeypatch):
+    groups = node_groups(
+        gpu={"price": 4, "template": {"capacity": {"cpu": "8", "memory": "8Gi", GPU: "4"}}},
+        cpu={"price": cpu_price, "template": {"capacity": {"cpu": "64", "memory": "8Gi"}}},
+    )
+    pods = [stored(f"job-{index}", {GPU: gpus}) for index, gpus in enumerate((1, 1, 1, 1, 4, 4))]
+    spy = Mock(wraps=search.find_packing)
+    monkeypatch.setattr(component, "find_packing", spy)
+
+    report = report_of("plan", [groups, *pods, stored("batch", {"cpu": 60})], *OPTIMIZE)
+
+    assert (spy.call_count, report["optimization"]["lowerBound"]) == (searches, 12 + cpu_price)
 
 
 def test_a_search_without_work_left_still_finds_a_plan_and_has_not_timed_out(monkeypatch):

@@ -68,8 +68,10 @@ def optimize(
     verify: Callable[[ScaleUpPlan], VerifiedPlan],
 ) -> tuple[VerifiedPlan, OptimizationReport]:
     """Return the cheapest plan that kube-scheduler follows, and how it compares."""
-    cheapest = plan_cheapest(inputs, chain, timeout_s)
-    best = greedy = verify(cheapest.greedy)
+    cheapest = plan_cheapest(
+        inputs, chain, timeout_s, with_spare_nodes=lambda packed: verify(packed).plan
+    )
+    best = greedy = verify(cheapest.greedy)  # The verifier has cached this.
     if cheapest.plan is not cheapest.greedy:
         # A tighter packing may need more spare nodes, in some components or in all.
         packed = verify(cheapest.plan)

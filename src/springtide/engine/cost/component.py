@@ -6,6 +6,7 @@ their rules dropped: a rule can only forbid nodes, so it never makes a plan chea
 
 from collections import defaultdict
 from collections.abc import Callable, Container, Iterator, Sequence
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -24,6 +25,10 @@ from springtide.engine.scaleup.plan_types import NodeLayout, PlanInput, ScaleUpP
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
+
+SAVING_MIN: Final = 0.01
+"""Where the greedy nodes need spare ones, a tighter packing seldom holds and is slow to verify. It is
+sought only if the bound leaves this share of the whole plan's price to be saved."""
 
 _Batches = Sequence[tuple[PodBatch, int | None]]
 """Each batch comes with the priority of the groups that it may use, or None for all."""
@@ -45,7 +50,10 @@ class ComponentPacking(msgspec.Struct, frozen=True, kw_only=True, eq=False):
 
 
 class ComponentSearch:
-    """Searches the components of one input, starting from its greedy plan."""
+    """Searches the components of one input, starting from its greedy plan.
+
+    `verified` is that plan with its spare nodes.
+    """
 
     def __init__(
         self,
@@ -54,11 +62,13 @@ class ComponentSearch:
         greedy: ScaleUpPlan,
         remaining_s: Callable[[], float],
         *,
+        verified: ScaleUpPlan,
         in_any_order: bool,
     ) -> None:
         self._inputs = inputs
         self._is_ranked = is_ranked(chain)
         self._greedy = greedy
+        self._verified = verified
         self._remaining_s = remaining_s
         self._in_any_order = in_any_order
         usable = priced_templates(inputs.groups)
@@ -83,10 +93,10 @@ class ComponentSearch:
         contexts = prepare_estimates(templates, part.tables, Overlay(part.tables.ledger), classes)
         free = self._free_batches(batches)
         model = CostModel(free, contexts)
-        bound = self._bound(model, groups)
-        layout = self._layout(model, groups, bound)
+        bound = model_bound = self._bound(model, groups)
         if free != relaxed:
             bound = max(bound, self._bound(CostModel(relaxed, contexts), groups))
+        layout = self._layout(model, groups, model_bound) if self._may_pay(groups, bound) else {}
         return ComponentPacking(
             groups=frozenset(groups),
             pods=[pod for batch, _ in batches for pod in batch.pods],
@@ -139,6 +149,11 @@ class ComponentSearch:
         if pod_class.ports or has_exclusive_volumes(pod_class, storage):
             pod_class = replace(pod_class, ports=(), disks=(), claims=())
         return without_constraints(pod_class)
+
+    def _may_pay(self, groups: Container[str], bound: float) -> bool:
+        price = price_of(self._verified, groups)
+        has_spare_nodes = price != price_of(self._greedy, groups)
+        return not has_spare_nodes or price - bound >= SAVING_MIN * (self._verified.price or 0.0)
 
     def _bound(self, model: CostModel, groups: Sequence[str]) -> float:
         return lower_bound(self._problem(model, groups), self._remaining_s) if model.shapes else 0.0

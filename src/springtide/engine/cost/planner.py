@@ -6,7 +6,7 @@ places whatever they leave out. A component keeps its greedy nodes unless the re
 pods for no more money.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
 import msgspec
@@ -51,20 +51,29 @@ class CheapestPlan(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def plan_cheapest(
-    inputs: PlanInput, chain: Sequence[Expander], timeout_s: float, *, in_any_order: bool = False
+    inputs: PlanInput,
+    chain: Sequence[Expander],
+    timeout_s: float,
+    *,
+    in_any_order: bool = False,
+    with_spare_nodes: Callable[[ScaleUpPlan], ScaleUpPlan] = lambda packed: packed,
 ) -> CheapestPlan:
     """Compute the plan, leaving the ledger unchanged. Raises `MissingPriceError`.
 
     With `in_any_order`, the pods of a card fit whichever of them is scheduled first.
+    `with_spare_nodes` returns a plan as kube-scheduler needs it.
     """
     priced_templates(inputs.groups)  # A missing price is an error even if no node is needed.
     greedy = plan(inputs, chain)
     if not greedy.price:
         return CheapestPlan(plan=greedy, greedy=greedy)
+    verified = with_spare_nodes(greedy)
     inputs.progress.begin("Optimizing cost")
     # 1. Bound and pack each component that has pods on new nodes.
     remaining_s = countdown(inputs.clock, timeout_s)
-    search = ComponentSearch(inputs, chain, greedy, remaining_s, in_any_order=in_any_order)
+    search = ComponentSearch(
+        inputs, chain, greedy, remaining_s, verified=verified, in_any_order=in_any_order
+    )
     parts = split_input(inputs, ScoringInput())
     results = [result for part in parts if (result := search.run(part))]
     is_timed_out = remaining_s() <= 0
