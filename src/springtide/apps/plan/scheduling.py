@@ -35,8 +35,8 @@ def _share(verified: VerifiedPlan) -> str:
     if not verified.pending_max:
         return ""
     return (
-        f"The plan held in {floor(100 * verified.share_held)}% of {verified.orders} replayed orders "
-        f"of arrival; the others left up to {pluralize(verified.pending_max, 'pod')} pending."
+        f"The plan held in {floor(100 * verified.share_held)}% of the replayed orders of arrival; "
+        f"the others left up to {pluralize(verified.pending_max, 'pod')} pending."
     )
 
 
@@ -74,6 +74,13 @@ def _packed_phrase(verified: VerifiedPlan) -> str:
     more = sum(new[2] - old[2] for new, old in zip(plan.sizes, packed.sizes, strict=True))
     if more and more == plan.spare_nodes:
         return f"Without the {pluralize(more, 'spare node')}{price}"
+    final = {name: after - before for name, before, after in plan.sizes if after > before}
+    same = {name for name in added if added[name] == final.get(name)}
+    if same and same != added.keys() and same != final.keys():
+        added, final = (
+            {name: n for name, n in own.items() if name not in same} for own in (added, final)
+        )
+        return f"If you add {format_added(added)} instead of {format_added(final)}{price}"
     return f"If you add {format_added(added)} instead{price}"
 
 

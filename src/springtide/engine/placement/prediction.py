@@ -84,6 +84,7 @@ class Replays(msgspec.Struct, frozen=True, kw_only=True):
     orders: int = 0
     failed: int = 0
     worst: Prediction | None = None
+    cycles: int = 0
 
     @property
     def share_held(self) -> float:
@@ -154,7 +155,7 @@ class SchedulerPredictor:
         """Replay orders until more than this share of the most that are replayed has failed."""
         if not pods or self._holds(always_fit, pods, allowed, new_nodes):
             return Replays()
-        orders, failed, worst = 0, 0, None
+        orders, failed, worst, cycles = 0, 0, None, self.cycles_left
         for batch in self._batched(pods, allowed, new_nodes, self._replays_max):
             if batch is None:
                 return Replays(orders=orders, failed=failed, worst=Prediction(is_complete=False))
@@ -164,7 +165,7 @@ class SchedulerPredictor:
                 worst = batch.outcome(batch.pending.index(most))
             if failed > tolerance * self._replays_max:
                 break
-        return Replays(orders=orders, failed=failed, worst=worst)
+        return Replays(orders=orders, failed=failed, worst=worst, cycles=cycles - self.cycles_left)
 
     def find_success(
         self, pods: Sequence[Pod], *, allowed: Bool | None = None, new_nodes: Sequence[AddNode] = ()

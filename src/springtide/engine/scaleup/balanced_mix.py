@@ -18,7 +18,7 @@ from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.node import HOSTNAME_LABEL
 from springtide.model.resources import amounts
 
-GROWTH: Final = 1.125
+GROWTH: Final = 1.2
 """Each proposal of a mix is larger than the last by this factor, up to twice the first."""
 
 _Member = tuple[SizedGroup, NodeTemplate]
@@ -33,7 +33,7 @@ def expense(current: ScaleUpPlan, inputs: PlanInput) -> float:
 def balanced_mixes(
     packed: ScaleUpPlan, inputs: PlanInput, movable: Container[str]
 ) -> Iterator[ScaleUpPlan]:
-    """Yield growing plans for each kind of node that the packed plan adds, the largest kind first.
+    """Yield growing plans for each kind of node that the packed plan adds, the main kind first.
 
     Their new nodes have no pods yet, so all pods on new nodes must be `movable`.
     """
@@ -54,14 +54,13 @@ def balanced_mixes(
         is_open = sized.blocked_by is None and not sized.group.is_zero_or_max
         if is_open and key in template.node.labels and (kind in mixes or sized.group.name in used):
             mixes.setdefault(kind, {}).setdefault(template.node.labels[key], (sized, template))
-    by_cost = [
-        (sum(costs[sized.group.name] for sized, _ in mix.values()), list(mix.values()))
-        for mix in mixes.values()
-        if len(mix) > 1
-    ]
-    for cost, mix in sorted(by_cost, key=lambda item: -item[0]):
-        if cost > 0:
-            yield from _growing(empty, inputs, mix, ceil(expense(packed, inputs) / cost), key)
+    spent = {
+        name: costs[name] * (after - size) for name, size, after in packed.sizes if name in used
+    }
+    zonal = [list(mix.values()) for mix in mixes.values() if len(mix) > 1]
+    for mix in sorted(zonal, key=lambda mix: -sum(spent.get(s.group.name, 0) for s, _ in mix)):
+        if cost := sum(costs[sized.group.name] for sized, _ in mix):
+            yield from _growing(empty, inputs, mix, ceil(sum(spent.values()) / cost), key)
 
 
 def _growing(
@@ -83,7 +82,7 @@ def _growing(
         after = {step.group.name: step.size_after for step in steps}
         sizes = tuple((name, size, after.get(name, size)) for name, size, _ in empty.sizes)
         yield replace(empty, steps=steps, sizes=sizes)
-        count = max(count + 1, int(count * GROWTH))
+        count = max(count + 1, round(count * GROWTH))
 
 
 def _is_within_limits(

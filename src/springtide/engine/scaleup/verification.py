@@ -49,8 +49,10 @@ TOLERANCE: Final = 0.01
 """The share of orders that may fail. Many pods always have some order that defeats a fair plan."""
 TOLERANCE_PODS_MIN: Final = 16
 """A component with fewer pods must hold in every order that is replayed."""
-TRIM_CYCLES: Final = 1_500
-"""Proving a smaller plan costs as much as the first proof, so large plans get only a few tries."""
+TRIM_CYCLES: Final = 2_500
+"""Proving a smaller plan costs as much as the first proof, so large plans get few tries or none."""
+PODS_PER_BUDGET: Final = 2_000
+"""A component gets the predictor's cycles once more for this many pods."""
 ROUNDS_MAX: Final = 64
 SPARE_NODES_MIN: Final = 4
 """A plan may get this many spare nodes, or as many as it has. More is a reason to pack instead."""
@@ -83,10 +85,11 @@ class PlanVerifier:
         results = [item.verify(part_of(packed, item.inputs)) for item in self._components]
         parts = [item.inputs for item in self._components]
         unreliable = [result for result in results if not result.is_reliable]
+        tighter = (result.packed if result.at_risk else result.plan for result in results)
         orders = [result.orders for result in results if result.orders]
         return VerifiedPlan(
             plan=with_parts(packed, zip(parts, (result.plan for result in results), strict=True)),
-            packed=with_parts(packed, zip(parts, (item.packed for item in results), strict=True)),
+            packed=with_parts(packed, zip(parts, tighter, strict=True)),
             pods=[pod for result in results for pod in result.pods],
             at_risk=[pod for result in unreliable or results for pod in result.at_risk],
             is_reliable=not unreliable,
@@ -135,12 +138,14 @@ class _ComponentVerifier:
         self.inputs = inputs
         self._chain = chain
         self._predictor = predictor
-        self._cycles_max = predictor.cycles_left
+        self._cycles_max = (
+            predictor.cycles_left * (PODS_PER_BUDGET + len(inputs.pending)) // PODS_PER_BUDGET
+        )
         self._plain = plain
         self._overlay = predictor.overlay
         self._verified: list[tuple[ScaleUpPlan, VerifiedPlan]] = []
-        self._replays: dict[Hashable, Replays] = {}
-        """The last check of each set of group sizes."""
+        self._passed: dict[Hashable, Replays] = {}
+        """By group sizes, the last check that a plan passed."""
         templates = [
             sized.template for sized in inputs.groups if isinstance(sized.template, NodeTemplate)
         ]
@@ -181,7 +186,7 @@ class _ComponentVerifier:
 
     def _with_share(self, result: VerifiedPlan) -> VerifiedPlan:
         """Add how often the plan held. The check of one that fails has stopped early."""
-        replays = self._replays[result.plan.sizes]
+        replays = self._passed[result.plan.sizes] if result.is_reliable else Replays()
         if not result.is_reliable and result.at_risk:
             self._predictor.cycles_left = self._cycles_max
             with self._overlay.trial():
@@ -203,8 +208,9 @@ class _ComponentVerifier:
         """Add nodes until the plan holds, as long as it costs no more than the `rival`."""
         current, copies, stalled = packed, 0, set[object]()
         spare_max = max(SPARE_NODES_MIN, sum(after - size for _, size, after in packed.sizes))
+        cycles_min = self._cycles_to_improve(rival) if rival else 0
         for _ in range(ROUNDS_MAX):
-            if not outcome.is_complete:
+            if not outcome.is_complete or self._predictor.cycles_left < cycles_min:
                 break
             count = max(1, copies // GROWTH_DIVISOR)
             steps = self._spare_steps(current, outcome, count)
@@ -256,19 +262,24 @@ class _ComponentVerifier:
         at_once: int | None = None,
     ) -> ScaleUpPlan:
         """Remove the idle nodes at once, and then others while the cycles last."""
-        predictor = self._predictor
-        cycles_min = predictor.cycles_left - TRIM_CYCLES
 
         def check(smaller: ScaleUpPlan) -> ScaleUpPlan | None:
-            if predictor.cycles_left <= cycles_min:
-                return None
             outcome = self._predict(smaller, pods)
             return self._with_placements(smaller, outcome) if outcome.fits else None
 
         used, _ = self._without_idle(current, likely)
         if used.sizes != current.sizes:
             current = check(used) or current
-        return trim(current, self._plain, self.inputs.options, check, at_once=at_once)
+        cycles_min = self._cycles_to_improve(current)
+
+        def check_in_budget(smaller: ScaleUpPlan) -> ScaleUpPlan | None:
+            return check(smaller) if self._predictor.cycles_left >= cycles_min else None
+
+        return trim(current, self._plain, self.inputs.options, check_in_budget, at_once=at_once)
+
+    def _cycles_to_improve(self, passed: ScaleUpPlan) -> int:
+        """Return the predictor's cycles below which no further try at a cheaper plan starts."""
+        return self._predictor.cycles_left - TRIM_CYCLES + self._passed[passed.sizes].cycles
 
     def _plain_pods(self, packed: ScaleUpPlan) -> list[Pod]:
         planned = self._plain.intersection(pod.uid for pod, _ in packed.placements)
@@ -280,11 +291,11 @@ class _ComponentVerifier:
         with self._overlay.trial():
             new_nodes = self._prepare(current)
             replays = predictor.check(pods, new_nodes=new_nodes, tolerance=tolerance)
-            self._replays[current.sizes] = replays
             if (worst := replays.worst) and (
                 not worst.is_complete or replays.failed > tolerance * replays.orders
             ):
                 return worst
+            self._passed[current.sizes] = replays
             planned = sum(pod.uid in self._plain for pod, _ in current.placements)
             uses_existing = any(pod.uid in self._plain for pod, _ in current.on_existing)
             if current.spare_nodes or uses_existing or planned < len(pods):

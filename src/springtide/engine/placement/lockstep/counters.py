@@ -74,22 +74,24 @@ class Counter:
         self.users = list(terms)
         self.gains: Int32 = np.array([term.gains for term in terms.values()], np.int32).T.copy()
         self.counted: Bool = np.array([term.counted for term in terms.values()]).T.copy()
-        self._is_counted: Bool = np.count_nonzero(self.gains, axis=1) > 0
+        self._is_counted: Bool = self.gains != 0
         self._slots = np.full(len(self.gains), -1)
         self._slots[self.users] = np.arange(len(terms))
         zeros = np.zeros(domains.size)
         starts = [zeros if term.start is None else term.start for term in terms.values()]
         self._start = np.array(starts, np.int32)
         self._counts: Int32 = self._start[None][:0]
+        self.bytes_per_order = self._start.nbytes
 
     def reset(self, orders: int) -> None:
         self._counts = np.tile(self._start, (orders, 1, 1))
 
     def add(self, orders: Rows, workloads: Rows, nodes: Rows) -> None:
         """Count one placed pod in each of the orders."""
-        if len(some := self._is_counted[workloads].nonzero()[0]):
-            gains = self.gains[workloads[some]] * self.counted[nodes[some]]
-            self._counts[orders[some], :, self.domains.codes[nodes[some]]] += gains
+        at, slots = self._is_counted[workloads].nonzero()
+        if len(at):
+            gains = self.gains[workloads[at], slots] * self.counted[nodes[at], slots]
+            self._counts[orders[at], slots, self.domains.codes[nodes[at]]] += gains
 
     def read(self, orders: Rows, workloads: Rows) -> tuple[Rows, Rows, Int32]:
         """Return the positions of the workloads that are users, their numbers as users, and counts."""

@@ -20,9 +20,12 @@ from springtide.model.columns import Bool, Rows
 
 JOINS_MAX: Final = 16
 """With more new nodes than this, several join at a time."""
-CELLS_MAX: Final = 4_000_000
-"""Bounds the memory: orders times workloads times nodes, at up to about 20 bytes each."""
-_ORDERS_MIN: Final = 8
+CELLS_MAX: Final = 1_000_000
+"""Workloads times nodes. A larger problem would leave no memory for a useful number of orders."""
+BYTES_MAX: Final = 64 * 2**20
+"""The memory for the orders that are replayed at once."""
+_BYTES_PER_ITEM: Final = 64
+"""About what an order needs for each node and pod, besides its scores and counters."""
 _MODELLED: Final = frozenset(
     {
         "DynamicResources",
@@ -67,9 +70,7 @@ class Problem:
         by_class = {item: _usable_rows(item, tables) & allowed for item in dict.fromkeys(classes)}
         usable = np.array([by_class[pod_class] for pod_class in classes])
         rows = np.flatnonzero(usable.any(axis=0) | (np.arange(ledger.count) >= existing))
-        self.orders_max = CELLS_MAX // max(1, len(workloads) * len(rows))
-        """How many orders may be replayed at once."""
-        if not len(rows) or self.orders_max < _ORDERS_MIN:
+        if not 0 < len(workloads) * len(rows) <= CELLS_MAX or len(workloads) ** 2 > CELLS_MAX:
             raise NotModelledError
         self.pods = [pod for workload in workloads for pod in workload.pods]
         counts = [len(workload.pods) for workload in workloads]
@@ -86,6 +87,11 @@ class Problem:
         self.resources = Resources(scope, usable[:, rows])
         self.filters = Filters(scope)
         self.scores = Scores(scope, scorer, sizes)
+        self.counters = (*self.filters.counters, *self.scores.counters)
+        size = sum(counter.bytes_per_order for counter in self.counters)
+        size += (len(rows) + len(self.pods)) * _BYTES_PER_ITEM + 2 * len(rows) * len(workloads)
+        self.orders_max = max(1, BYTES_MAX // size)
+        """How many orders may be replayed at once."""
 
 
 def _is_modelled(pod_class: PodClass, tables: ClassTables) -> bool:

@@ -40,9 +40,8 @@ class _Lockstep:
         resources, (count, self._end) = problem.resources, orders.pods.shape
         nodes, self._nobody = len(problem.names), len(resources.shape_of)
         self._first_new = nodes - problem.new_nodes
-        self._counters = (*problem.filters.counters, *problem.scores.counters)
         problem.filters.reset(count)
-        for counter in self._counters:
+        for counter in problem.counters:
             counter.reset(count)
         self._empty = resources.evaluate(np.arange(nodes), resources.used, shapes_left=True)
         start = self._empty.T.copy()
@@ -192,7 +191,7 @@ class _Lockstep:
         resources, pods = self._problem.resources, self._pods[orders, positions]
         self._nodes[orders, pods], self._placed_at[orders, pods] = nodes, self._step
         self._queue[orders, positions] = self._nobody
-        for counter in self._counters:
+        for counter in self._problem.counters:
             counter.add(orders, workloads, nodes)
         shapes = resources.shape_of[workloads]
         self._left[orders, shapes] -= 1
