@@ -115,9 +115,19 @@ def test_pods_with_anti_affinity_are_placed_greedily():
 
 
 def test_the_bound_counts_pods_with_rules_as_if_they_had_none():
-    report = report_of("plan", group_documents(TYPES) + anti_affine(Shape(4, 20000)), *OPTIMIZE)
+    pods = pending_pods([Shape(4, 20000)])
+    for pod in pods:
+        pod["spec"]["containers"][0]["ports"] = [{"containerPort": 80, "hostPort": 80}]
+
+    report = report_of("plan", group_documents(TYPES) + pods, *OPTIMIZE)
 
     assert (report["price"], report["optimization"]["lowerBound"]) == (4, 3)
+
+
+def test_the_bound_counts_a_node_for_each_replica_that_avoids_the_others():
+    report = report_of("plan", group_documents(TYPES) + anti_affine(Shape(4, 500)), *OPTIMIZE)
+
+    assert (report["price"], report["optimization"]["lowerBound"]) == (4, 4)
 
 
 def test_a_group_that_some_pod_does_not_fit_is_not_planned_alone(monkeypatch):

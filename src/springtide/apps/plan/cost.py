@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from springtide.apps.plan.report import OptimizationReport
 from springtide.engine.cost.planner import (
     plan_cheapest,
-    plan_with,
     single_group_plans,
     unplaced_without_hints,
+    with_packings,
     without_losses,
 )
 from springtide.engine.scaleup.expander import Expander
@@ -78,7 +78,7 @@ def optimize(
         best = min(packed, greedy, key=_rank)
         gains = without_losses(cheapest.packings, packed.plan, greedy.plan)
         if 0 < len(gains) < len(cheapest.packings):
-            best = min(verify(plan_with(gains, inputs, chain, cheapest.greedy)), best, key=_rank)
+            best = min(verify(with_packings(cheapest.greedy, gains)), best, key=_rank)
     is_timed_out = cheapest.is_timed_out
     if best.plan.spare_nodes:
         deadline_s = inputs.clock.monotonic_s() + timeout_s

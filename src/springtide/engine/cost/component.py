@@ -18,11 +18,17 @@ from springtide.engine.cost.search import find_packing
 from springtide.engine.cost.supply import cluster_limits, priced_templates, supply_of
 from springtide.engine.placement.classes import PodClass, without_constraints
 from springtide.engine.scaleup.batches import PodBatch, batch_pods
-from springtide.engine.scaleup.estimation_context import prepare_estimates
+from springtide.engine.scaleup.components import part_of
+from springtide.engine.scaleup.estimation_context import EstimationContext, prepare_estimates
 from springtide.engine.scaleup.estimator import has_exclusive_volumes
 from springtide.engine.scaleup.expander import Expander
 from springtide.engine.scaleup.plan_types import NodeLayout, PlanInput, ScaleUpPlan, SizedGroup
+from springtide.engine.scaleup.planner import plan
+from springtide.engine.scheduler.framework.inter_pod_affinity import scope_of
+from springtide.engine.scheduler.framework.pod_info import PodInfo
 from springtide.model.capacity_request import virtual_owner
+from springtide.model.ledger import Ledger
+from springtide.model.node import HOSTNAME_LABEL
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 
@@ -37,15 +43,17 @@ _Batches = Sequence[tuple[PodBatch, int | None]]
 class ComponentPacking(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     """The result for the `pods` that the greedy plan puts on new nodes of a component's `groups`.
 
-    No such nodes cost less than `bound`. `layout` places the pods with a UID in `modelled`, and is
-    empty unless it can compete with the greedy nodes. Each of the `sufficient_groups` fits all pods.
+    No such nodes cost less than `bound`. `plan` is None unless it runs the greedy plan's pods for no
+    more money. The pods with a UID in `optimized` were packed. Each of the `sufficient_groups` fits
+    all pods.
     """
 
+    inputs: PlanInput
     groups: frozenset[str]
     pods: Sequence[Pod]
     bound: float
-    modelled: frozenset[str]
-    layout: NodeLayout
+    plan: ScaleUpPlan | None
+    optimized: frozenset[str]
     sufficient_groups: frozenset[str]
 
 
@@ -66,7 +74,7 @@ class ComponentSearch:
         in_any_order: bool,
     ) -> None:
         self._inputs = inputs
-        self._is_ranked = is_ranked(chain)
+        self._chain = chain
         self._greedy = greedy
         self._verified = verified
         self._remaining_s = remaining_s
@@ -96,13 +104,17 @@ class ComponentSearch:
         bound = model_bound = self._bound(model, groups)
         if free != relaxed:
             bound = max(bound, self._bound(CostModel(relaxed, contexts), groups))
+            bound = max(bound, self._exclusive_bound(batches, contexts, groups))
         layout = self._layout(model, groups, model_bound) if self._may_pay(groups, bound) else {}
+        cheaper = self._checked(part, layout) if layout else None
+        modelled = (pod.uid for shape in model.shapes for pod in shape)
         return ComponentPacking(
+            inputs=part,
             groups=frozenset(groups),
             pods=[pod for batch, _ in batches for pod in batch.pods],
             bound=bound,
-            modelled=frozenset(pod.uid for shape in model.shapes for pod in shape),
-            layout=layout,
+            plan=cheaper,
+            optimized=frozenset(cheaper.assigned if cheaper else modelled),
             sufficient_groups=frozenset(
                 context.template.group.name
                 for context in contexts
@@ -122,7 +134,7 @@ class ComponentSearch:
         by_priority: dict[int | None, list[Pod]] = defaultdict(list)
         for step in self._greedy.steps:
             if step.group.name in groups:
-                pods = by_priority[step.group.priority if self._is_ranked else None]
+                pods = by_priority[step.group.priority if is_ranked(self._chain) else None]
                 pods += (pod for node in step.nodes for pod in node.pods)
         for priority, pods in by_priority.items():
             yield from ((batch, priority) for batch in batch_pods(pods, self._inputs.classifier))
@@ -158,6 +170,30 @@ class ComponentSearch:
     def _bound(self, model: CostModel, groups: Sequence[str]) -> float:
         return lower_bound(self._problem(model, groups), self._remaining_s) if model.shapes else 0.0
 
+    def _exclusive_bound(
+        self, batches: _Batches, contexts: Sequence[EstimationContext], groups: Sequence[str]
+    ) -> float:
+        """Return the bound for the largest workload alone whose replicas may not share a node."""
+        ledger = self._inputs.tables.ledger
+        exclusive = [entry for entry in batches if _avoids_itself(entry[0].pod_class.info, ledger)]
+        if not exclusive:
+            return 0.0
+        batch, priority = max(exclusive, key=lambda entry: len(entry[0].pods))
+        relaxed = replace(batch, pod_class=self._without_rules(batch.pod_class))
+        model = CostModel([(relaxed, priority)], contexts)
+        for node_type in model.types:
+            node_type.pods_max.clip(max=1, out=node_type.pods_max)
+        return self._bound(model, groups)
+
+    def _checked(self, part: PlanInput, layout: NodeLayout) -> ScaleUpPlan | None:
+        """Let the planner apply the layout and place what it leaves out. Return None if that loses."""
+        result, greedy = (
+            plan(replace(part, layout=layout), self._chain),
+            part_of(self._greedy, part),
+        )
+        is_as_good = (result.price or 0.0) <= (greedy.price or 0.0) and runs_as_much(result, greedy)
+        return result if is_as_good else None
+
     def _layout(self, model: CostModel, groups: Sequence[str], bound: float) -> NodeLayout:
         if not model.shapes:
             return {}
@@ -183,8 +219,27 @@ def price_of(result: ScaleUpPlan, groups: Container[str]) -> float:
     return replace(result, sizes=sizes).price or 0.0
 
 
+def runs_as_much(candidate: ScaleUpPlan, baseline: ScaleUpPlan) -> bool:
+    gangs = zip(candidate.gangs, baseline.gangs, strict=True)
+    return placed_uids(candidate) >= placed_uids(baseline) and all(
+        new.is_met >= old.is_met for new, old in gangs
+    )
+
+
+def placed_uids(result: ScaleUpPlan) -> set[str]:
+    return {pod.uid for pod, _ in result.placements}
+
+
 def is_ranked(chain: Sequence[Expander]) -> bool:
     return any(expander.name == "priority" for expander in chain)
+
+
+def _avoids_itself(info: PodInfo, ledger: Ledger) -> bool:
+    return any(
+        term.topology_key == HOSTNAME_LABEL
+        and scope_of(term, info, ledger).contains(info.namespace, dict(info.labels))
+        for term in info.spec.neighbours.anti_affinity
+    )
 
 
 def _supply(sized: SizedGroup, greedy: ScaleUpPlan, inputs: PlanInput) -> NodeSupply:

@@ -12,12 +12,19 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from springtide.engine.cost.component import ComponentPacking, ComponentSearch, is_ranked, price_of
+from springtide.engine.cost.component import (
+    ComponentPacking,
+    ComponentSearch,
+    is_ranked,
+    placed_uids,
+    price_of,
+    runs_as_much,
+)
 from springtide.engine.cost.search import countdown
 from springtide.engine.cost.supply import priced_templates
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.placement.scoring_input import ScoringInput
-from springtide.engine.scaleup.components import split_input
+from springtide.engine.scaleup.components import split_input, with_parts
 from springtide.engine.scaleup.estimation_context import prepare_estimates
 from springtide.engine.scaleup.expander import Expander
 from springtide.engine.scaleup.plan_types import (
@@ -69,7 +76,6 @@ def plan_cheapest(
         return CheapestPlan(plan=greedy, greedy=greedy)
     verified = with_spare_nodes(greedy)
     inputs.progress.begin("Optimizing cost")
-    # 1. Bound and pack each component that has pods on new nodes.
     remaining_s = countdown(inputs.clock, timeout_s)
     search = ComponentSearch(
         inputs, chain, greedy, remaining_s, verified=verified, in_any_order=in_any_order
@@ -77,46 +83,32 @@ def plan_cheapest(
     parts = split_input(inputs, ScoringInput())
     results = [result for part in parts if (result := search.run(part))]
     is_timed_out = remaining_s() <= 0
-    # 2. Let the planner check the layouts, and drop those that it makes worse than the greedy nodes.
-    packings = [result for result in results if result.layout]
-    best = plan_with(packings, inputs, chain, greedy)
-    if len(gains := without_losses(packings, best, greedy)) < len(packings):
-        packings, best = gains, plan_with(gains, inputs, chain, greedy)
-    if (best.price or 0.0) > greedy.price or not _runs_as_much(best, greedy):
-        packings, best = [], greedy
-    optimized = set(best.assigned).union(
-        *(result.modelled for result in results if result not in packings)
-    )
+    packings = [result for result in results if result.plan]
+    best = with_packings(greedy, packings)
     return CheapestPlan(
         plan=best,
         greedy=greedy,
         bound=min(search.total_bound(results), best.price or 0.0),
-        greedy_pods=[pod for result in results for pod in result.pods if pod.uid not in optimized],
+        greedy_pods=[
+            pod for result in results for pod in result.pods if pod.uid not in result.optimized
+        ],
         is_timed_out=is_timed_out,
         packings=packings,
         sufficient_groups=results[0].sufficient_groups if len(results) == 1 else frozenset(),
     )
 
 
-def plan_with(
-    packings: Sequence[ComponentPacking],
-    inputs: PlanInput,
-    chain: Sequence[Expander],
-    greedy: ScaleUpPlan,
-) -> ScaleUpPlan:
-    """Return the plan that starts from these layouts, which without any is the greedy one."""
-    if not packings:
-        return greedy
-    layout = {group: nodes for packing in packings for group, nodes in packing.layout.items()}
-    result = plan(replace(inputs, layout=layout), chain)
-    return replace(result, group_rejections=greedy.group_rejections)
+def with_packings(greedy: ScaleUpPlan, packings: Sequence[ComponentPacking]) -> ScaleUpPlan:
+    """Return the greedy plan with the plans of these components."""
+    parts = [(packing.inputs, packing.plan) for packing in packings if packing.plan]
+    return with_parts(greedy, parts) if parts else greedy
 
 
 def without_losses(
     packings: Sequence[ComponentPacking], result: ScaleUpPlan, baseline: ScaleUpPlan
 ) -> list[ComponentPacking]:
     """Return the packings whose components run the baseline's pods for no more money."""
-    lost = _placed(baseline) - _placed(result)
+    lost = placed_uids(baseline) - placed_uids(result)
     return [
         packing
         for packing in packings
@@ -140,14 +132,14 @@ def single_group_plans(
             continue
         groups = [s if s is chosen else replace(s, blocked_by=_LEFT_OUT) for s in inputs.groups]
         alone = plan(replace(inputs, groups=groups), chain)
-        if alone.steps and _runs_as_much(alone, greedy):
+        if alone.steps and runs_as_much(alone, greedy):
             plans.append(alone)
     for alone in sorted(plans, key=lambda alone: alone.price or 0.0):
         nodes = [list(map(PodAssignment, node.pods)) for step in alone.steps for node in step.nodes]
         count = sum(after - before for _, before, after in alone.sizes)
         layout = {alone.steps[0].group.name: nodes + [[]] * (count - len(nodes))}
         verified = plan(replace(inputs, layout=layout), chain)
-        if _runs_as_much(verified, greedy):
+        if runs_as_much(verified, greedy):
             yield replace(verified, group_rejections=greedy.group_rejections)
 
 
@@ -156,21 +148,10 @@ def unplaced_without_hints(inputs: PlanInput, result: ScaleUpPlan) -> tuple[Pod,
     overlay = Overlay(inputs.tables.ledger)
     templates = [template for _, template in priced_templates(inputs.groups)]
     added = {name: after - before for name, before, after in result.sizes}
-    planned = _placed(result)
+    planned = placed_uids(result)
     with overlay.trial():
         for context in prepare_estimates(templates, inputs.tables, overlay, ()):
             for index in range(added[context.template.group.name]):
                 context.add(context.name(index))
         pods = [pod for pod in inputs.pending if pod.uid in planned]
         return fill_nodes(pods, inputs.tables, overlay, inputs.classifier).unplaced
-
-
-def _runs_as_much(candidate: ScaleUpPlan, greedy: ScaleUpPlan) -> bool:
-    gangs = zip(candidate.gangs, greedy.gangs, strict=True)
-    return _placed(candidate) >= _placed(greedy) and all(
-        new.is_met >= old.is_met for new, old in gangs
-    )
-
-
-def _placed(result: ScaleUpPlan) -> set[str]:
-    return {pod.uid for pod, _ in result.placements}

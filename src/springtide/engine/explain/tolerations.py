@@ -50,9 +50,14 @@ def suggest_tolerations(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
 def _taint_groups(pod: Pod, trial: PodTrial) -> list[_TaintGroup]:
     """Group otherwise feasible rows by untolerated taints, fewest first."""
     by_taints: dict[Missing, list[int]] = {}
-    for row in trial.candidates(_with_tolerations(pod, (_ALL,))).tolist():
-        missing = _missing(pod, trial.tables.ledger.nodes[row])
-        by_taints.setdefault(missing, []).append(row)
+    ledger = trial.tables.ledger
+    rows = trial.candidates(_with_tolerations(pod, (_ALL,)))
+    kinds = zip(ledger.taintset[rows].tolist(), ledger.unschedulable[rows].tolist(), strict=True)
+    known: dict[tuple[int, bool], Missing] = {}
+    for row, kind in zip(rows.tolist(), kinds, strict=True):
+        if kind not in known:
+            known[kind] = _missing(pod, ledger.nodes[row])
+        by_taints.setdefault(known[kind], []).append(row)
     groups = [_TaintGroup(missing, rows) for missing, rows in by_taints.items() if missing]
     return sorted(groups, key=lambda group: len(group.missing))
 

@@ -76,6 +76,7 @@ def with_parts(whole: ScaleUpPlan, parts: Iterable[tuple[PlanInput, ScaleUpPlan]
     on_existing = {pair[0].uid: pair for pair in whole.on_existing}
     steps, sizes = list(whole.steps), {entry[0]: entry for entry in whole.sizes}
     placed: set[str] = set()
+    assigned, gangs = dict(whole.assigned), {item.gang.identity: item for item in whole.gangs}
     for inputs, part in parts:
         fitting = {pair[0].uid: pair for pair in part.on_existing}
         for pod in inputs.pending:
@@ -83,6 +84,8 @@ def with_parts(whole: ScaleUpPlan, parts: Iterable[tuple[PlanInput, ScaleUpPlan]
                 on_existing.pop(pod.uid, None)
         on_existing |= fitting
         placed.update(pod.uid for pod, _ in part.placements)
+        assigned |= part.assigned
+        gangs |= {item.gang.identity: item for item in part.gangs}
         sizes |= {entry[0]: entry for entry in part.sizes}
         # The component's steps take the places of its earlier ones, and further ones come last.
         names, own = {sized.group.name for sized in inputs.groups}, iter(part.steps)
@@ -93,6 +96,8 @@ def with_parts(whole: ScaleUpPlan, parts: Iterable[tuple[PlanInput, ScaleUpPlan]
         on_existing=tuple(on_existing.values()),
         steps=tuple(steps),
         sizes=tuple(sizes.values()),
+        assigned=assigned,
+        gangs=tuple(gangs.values()),
         unschedulable=tuple(
             replace(entry, pods=pods)
             for entry in whole.unschedulable
