@@ -209,6 +209,9 @@ def test_card_that_a_stray_pod_has_taken_is_not_given_out_again(
 def test_kubelet_that_stalls_after_a_stray_call_gives_no_pod_anothers_devices(
     plane: ControlPlane, node: GpuNode, run: int
 ) -> None:
+    # A node counts as having a kubelet once it has reported a pod, usually that of its plugin.
+    plane.create(PODS, a_pod("daemon", nodeName=NODE))
+    eventually(lambda: phases(plane)["daemon"], "Running".__eq__)
     with ExitStack() as stall:
         with node.paused_plugin():
             create_stray(plane)
