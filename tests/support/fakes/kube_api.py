@@ -7,6 +7,7 @@
 import asyncio
 import itertools
 import json
+import math
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping
 from contextlib import aclosing, asynccontextmanager
 from typing import Any, Literal
@@ -28,6 +29,7 @@ from tests.support.fakes.object_store import (
 
 WatchFailure = Literal["end", "cut", "silence"]
 TIMEOUT_S = 30.0
+LAST_BOOKMARK_S = 2.0
 WAIT_S_MIN = 0.001
 """Without a minimum, float rounding could leave a wait too short to advance virtual time."""
 
@@ -200,11 +202,17 @@ class KubeApi:
             self.watchers.discard(watcher)
             self.store.listeners.remove(watcher.on_change)
 
+    def _quiet_s(self, left_s: float) -> float:
+        """Return the time to the next bookmark or the end. The API server sends one just before it."""
+        last_s = left_s - LAST_BOOKMARK_S
+        has_last = self._bookmark_s < math.inf and last_s > WAIT_S_MIN
+        return min(self._bookmark_s, last_s if has_last else left_s)
+
     async def _lines(self, watcher: _Watcher) -> AsyncGenerator[bytes | ApiReply, None]:
         now_s = asyncio.get_running_loop().time
         end_s = now_s() + float(watcher.request.query["timeoutSeconds"])
         while True:
-            wait_s = min(self._bookmark_s, end_s - now_s())
+            wait_s = self._quiet_s(end_s - now_s())
             try:
                 async with asyncio.timeout(max(wait_s, WAIT_S_MIN)):
                     line = await watcher.queue.get()

@@ -45,9 +45,10 @@ from springtide.edge.kube.transport import ApiRequest, ApiResponse, ApiTransport
 from springtide.edge.kube.version_index import ObjectHeader, VersionDelta, VersionIndex
 from springtide.edge.kube.watch import WatchEvent, watch_events
 
-WATCH_S_MIN: Final = 65
-"""The watch timeout is random, between this and twice this."""
-SILENCE_S_MAX: Final = 150.0
+WATCH_S_MIN: Final = 30
+"""Watches are short, because only their end shows that a quiet connection still works."""
+WATCH_JITTER_S: Final = 8
+SILENCE_S_MAX: Final = 44.0
 """Longer than any watch lasts: bookmarks are optional, so a healthy watch may be silent until its end."""
 RETRY_AFTER_S_MAX: Final = 120.0
 WATCH_FAILURES_MAX: Final = 3
@@ -192,7 +193,7 @@ class Informer(Generic[T]):
         clock = self._timing.clock
         started_s = clock.monotonic_s()
         is_silent = True
-        watch_s = WATCH_S_MIN + self._timing.rng.choice_index(WATCH_S_MIN)
+        watch_s = WATCH_S_MIN + self._timing.rng.choice_index(WATCH_JITTER_S)
         query = [
             *self._query,
             ("watch", "1"),

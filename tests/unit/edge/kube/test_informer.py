@@ -147,7 +147,7 @@ def test_list_is_paginated_and_watch_starts_at_its_version() -> None:
         (watch,) = pods.watches
         assert watch.query["resourceVersion"] == "103"
         assert watch.query["allowWatchBookmarks"] == "true"
-        assert WATCH_S_MIN <= int(watch.query["timeoutSeconds"]) < 2 * WATCH_S_MIN
+        assert WATCH_S_MIN <= int(watch.query["timeoutSeconds"]) < SILENCE_S_MAX < 45
 
     run_informer(pods, scenario)
 
@@ -343,7 +343,7 @@ def test_bookmarks_keep_a_quiet_watch_alive_and_advance_its_version() -> None:
         await pods.api.wait_for_watch()
         pods.store.create(("", "nodes"), "", {"metadata": {"name": "n"}})
         (synced,) = await pods.until(Synced)
-        await asyncio.sleep(2 * SILENCE_S_MAX - 90.0)
+        await asyncio.sleep(2 * SILENCE_S_MAX)
         pods.api.fail_watches("cut")
         await pods.until(Resumed)
 
