@@ -1,11 +1,12 @@
 """An authenticated connection to an API server.
 
-Credentials are reloaded when they expire. They also are after a 401, and the request is then retried
-once.
+Credentials are reloaded when they expire, and after a TLS failure. They also are after a 401, and the
+request is then retried once. The reload is a task of its own, because a login may outlast any request.
 """
 
 import asyncio
 import os
+import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import ExitStack, asynccontextmanager, suppress
 from types import TracebackType
@@ -43,6 +44,8 @@ NO_TIMEOUT_S: Final = 3600.0
 """The effective timeout when 0 (unlimited) is configured."""
 RENEWAL_S_MIN: Final = 10.0
 """Minimum interval between credential refreshes."""
+RENEWAL_S_MAX: Final = 600.0
+"""How long a credential plugin may run, which is enough for a login in a browser."""
 
 _BACKLOG_BYTES_MIN: Final = 32 << 10
 """After a chunk of this size, more is probably waiting."""
@@ -79,7 +82,7 @@ class KubeConnection:
         self._options = options
         self._timeout_s = options.timeout_s or NO_TIMEOUT_S
         self._renew = renew
-        self._renewing = asyncio.Lock()
+        self._renewal: asyncio.Task[KubeconfigError | None] | None = None
         self._renewed_s = -RENEWAL_S_MIN
         self._expire_in(credentials.lifetime_s)
         self._dialer = credentials.dialer()
@@ -94,6 +97,9 @@ class KubeConnection:
         fault: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
+        if self._renewal is not None:
+            self._renewal.cancel()
+            await asyncio.wait([self._renewal])
         self._pool.close()
         # The loop closes the sockets in its next iteration.
         await asyncio.sleep(0)
@@ -124,6 +130,7 @@ class KubeConnection:
                 if response.status == _UNAUTHORIZED and await self._replace(credentials):
                     response = await self._send_once(request)
         except OSError as error:
+            self._expire_after_tls_failure(error)
             raise self._cluster_error(error, request.method) from error
         if self._options.log.hears(LogLevel.REQUEST):
             self._log_request(request.path, response.status, len(response.body), request.method)
@@ -142,6 +149,7 @@ class KubeConnection:
                         opened.close()
                         response = await self._open_stream(request, opened)
             except OSError as error:
+                self._expire_after_tls_failure(error)
                 raise self._cluster_error(error) from error
             self._log_request(path, response.status, 0, "WATCH")
             yield ResponseStream(response, self._cluster_error, self._options.watch_pause_s)
@@ -181,6 +189,11 @@ class KubeConnection:
     def _expire_in(self, seconds: float) -> None:
         self._expires_s = asyncio.get_running_loop().time() + max(seconds, RENEWAL_S_MIN)
 
+    def _expire_after_tls_failure(self, error: OSError) -> None:
+        """A rotated certificate or CA causes no 401, because no request reaches the server."""
+        if isinstance(error, ssl.SSLError) or isinstance(error.__cause__, ssl.SSLError):
+            self._expires_s = min(self._expires_s, self._renewed_s + RENEWAL_S_MIN)
+
     async def _current_credentials(self) -> Credentials:
         if asyncio.get_running_loop().time() >= self._expires_s:
             self._expire_in(0)
@@ -191,13 +204,33 @@ class KubeConnection:
 
     async def _replace(self, used: Credentials) -> bool:
         """Reload credentials unless a concurrent request did; return whether they changed."""
-        async with self._renewing:
-            loop = asyncio.get_running_loop()
-            if self._credentials is used and loop.time() - self._renewed_s >= RENEWAL_S_MIN:
-                await self._adopt(await self._renew())
-                self._renewed_s = loop.time()
+        is_due = asyncio.get_running_loop().time() - self._renewed_s >= RENEWAL_S_MIN
+        if self._renewal is None and self._credentials is used and is_due:
+            self._renewal = asyncio.create_task(self._reload())
+        if self._renewal is not None and (error := await asyncio.shield(self._renewal)):
+            raise error
         current = self._credentials
         return (current.authorization, current.tls) != (used.authorization, used.tls)
+
+    async def _reload(self) -> KubeconfigError | None:
+        """Return the failure instead of raising it, because no request may be waiting any more."""
+        try:
+            async with asyncio.timeout(RENEWAL_S_MAX):
+                await self._adopt(await self._renew())
+        except KubeconfigError as error:
+            return error
+        except TimeoutError:
+            return KubeconfigError(self._login_pending(RENEWAL_S_MAX))
+        finally:
+            self._renewal = None
+        self._renewed_s = asyncio.get_running_loop().time()
+        return None
+
+    def _login_pending(self, after_s: float) -> str:
+        return (
+            f'The credential plugin of the context "{self.name}" did not finish within '
+            f"{after_s:g} s. Complete its login."
+        )
 
     async def _adopt(self, new: Credentials) -> None:
         old = self._credentials
@@ -215,6 +248,8 @@ class KubeConnection:
 
     def _cluster_error(self, error: OSError, method: str = "GET") -> ClusterError:
         match error:
+            case TimeoutError() if self._renewal is not None:
+                return ClusterTimeoutError(self._login_pending(self._timeout_s))
             case TimeoutError():
                 return ClusterTimeoutError(
                     f"{self.server} sent no complete response within {self._timeout_s:g} s. Check "
@@ -291,11 +326,17 @@ async def connect(
             f'No kubeconfig found for context "{access.context}"; specify one with '
             "--kubeconfig or in KUBECONFIG."
         )
-    first = kubeconfig or service_account(environ)
+    latest = kubeconfig or service_account(environ)
 
     async def renew() -> Credentials:
-        # By name, because the current context may be another cluster's by now.
-        reloaded = kubeconfig and load_kubeconfig(access.kubeconfig, first.context, environ=environ)
-        return await load_credentials(reloaded or first, environ)
+        nonlocal latest
+        # If the kubeconfig is gone, the files that it named may still be rotated.
+        with suppress(KubeconfigError):
+            # By name, because the current context may be another cluster's by now.
+            reloaded = kubeconfig and load_kubeconfig(
+                access.kubeconfig, latest.context, environ=environ
+            )
+            latest = reloaded or latest
+        return await load_credentials(latest, environ)
 
-    return KubeConnection(await load_credentials(first, environ), access, renew)
+    return KubeConnection(await load_credentials(latest, environ), access, renew)

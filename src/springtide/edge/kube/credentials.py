@@ -25,7 +25,7 @@ from springtide.model.scheduler_config import ExtenderTLSConfig
 
 SERVICE_ACCOUNT: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 TOKEN_FILE_S: Final = 60.0
-"""How often a token file is read again, as in client-go."""
+"""How often a token file is read again, as in client-go, and the certificate files too."""
 _TLS_FIELDS: Final = {"caData": "certificate-authority", "certData": "client-certificate"}
 
 
@@ -113,6 +113,10 @@ async def _load(kubeconfig: Kubeconfig, environ: Mapping[str, str]) -> Credentia
     token = (_token_from_file(user) or user.token).strip()
     if not token.isprintable():
         raise ValueError("its token contains control characters")
+    has_files = any((cluster.certificate_authority, user.client_certificate, user.client_key))
+    # A reload would also run the plugin, so its users read the files again only after a failure.
+    if user.token_file or (has_files and user.exec is None and user.auth_provider is None):
+        lifetime_s = TOKEN_FILE_S
     return Credentials(
         context=kubeconfig.context,
         server=server,
@@ -121,7 +125,7 @@ async def _load(kubeconfig: Kubeconfig, environ: Mapping[str, str]) -> Credentia
         authorization=(token and f"Bearer {token}")
         or basic_authorization(user.username, user.password)
         or basic_authorization(server.username, server.password),
-        lifetime_s=TOKEN_FILE_S if user.token_file else lifetime_s,
+        lifetime_s=lifetime_s,
         accepts_gzip=not cluster.disable_compression,
     )
 

@@ -5,7 +5,7 @@ import json
 import os
 import ssl
 from base64 import b64encode, encodebytes, urlsafe_b64encode
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from datetime import datetime
 from pathlib import Path
 from typing import Any
@@ -20,6 +20,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
+from springtide.edge.cluster import ClusterTimeoutError
 from springtide.edge.kube import (
     ClusterUnreachableError,
     ConnectionOptions,
@@ -264,6 +265,89 @@ def test_a_service_account_token_is_reloaded_and_kept_while_it_is_unreadable(
 
     tokens = [request.headers["authorization"] for request in server.requests]
     assert tokens == ["Bearer first", "Bearer second", "Bearer second"]
+
+
+@pytest.mark.real_time
+async def test_a_login_outlasts_the_requests_that_wait_for_it(tmp_path: Path) -> None:
+    runs, output = tmp_path / "runs", tmp_path / "output"
+    output.write_text(credential(token="first"))
+    user = plugin(f"echo >> '{runs}'; until cat '{output}' 2>/dev/null; do sleep 0.02; done")
+    with api_server() as server:
+        config = kubeconfig(tmp_path / "config", server.url, user=user)
+        async with await connect(ConnectionOptions(kubeconfig=config, timeout_s=0.5)) as connection:
+            output.unlink()
+            server.scripted[PATH] = [status(401, "expired")] * 3
+            for _ in range(2):
+                with pytest.raises(ClusterTimeoutError, match="Complete its login"):
+                    await connection.get(PATH, ())
+            (tmp_path / "new").write_text(credential(token="second"))
+            (tmp_path / "new").rename(output)
+            while server.requests[-1].headers["authorization"] != "Bearer second":
+                server.scripted[PATH] = [status(401, "expired")]
+                with suppress(ClusterTimeoutError):
+                    await connection.get(PATH, ())
+
+    assert runs.read_text() == "\n" * 2
+
+
+@pytest.mark.real_time
+async def test_a_login_that_never_ends_is_stopped(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("springtide.edge.kube.connection.RENEWAL_S_MAX", 0.05)
+    with api_server() as server:
+        config = kubeconfig(tmp_path / "config", server.url)
+        async with await connect(ConnectionOptions(kubeconfig=config)) as connection:
+            kubeconfig(tmp_path / "config", server.url, user=plugin("exec sleep 600"))
+            server.scripted[PATH] = [status(401, "expired")]
+            with pytest.raises(KubeconfigError, match=r"did not finish within 0\.05 s"):
+                await connection.get(PATH, ())
+
+
+@pytest.mark.parametrize("user", [{"token": "t"}, plugin(f"echo '{credential(token='t')}'")])
+@pytest.mark.real_time
+async def test_a_rotated_authority_is_read_after_a_tls_failure(
+    tmp_path: Path, user: dict[str, Any]
+) -> None:
+    pki, authority = SimulationPki(tmp_path), tmp_path / "rotated.crt"
+    trustme.CA().cert_pem.write_to_path(authority)
+    with api_server(tls=server_tls(pki)) as server:
+        cluster = {"certificate-authority": str(authority)}
+        config = kubeconfig(tmp_path / "config", server.url, user=user, cluster=cluster)
+        async with await connect(ConnectionOptions(kubeconfig=config)) as connection:
+            pki.authority.cert_pem.write_to_path(authority)
+            with pytest.raises(ClusterUnreachableError):
+                await connection.get(PATH, ())
+
+            assert (await connection.get(PATH, ())).status == 200
+
+
+@pytest.mark.real_time
+async def test_a_rotated_client_certificate_is_read_without_a_failure_or_a_kubeconfig(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("springtide.edge.kube.credentials.TOKEN_FILE_S", 0)
+    monkeypatch.setattr("springtide.edge.kube.connection.RENEWAL_S_MIN", 0)
+    pki = SimulationPki(tmp_path)
+
+    def issue(name: str) -> None:
+        for path, file in zip(pki.write_client_cert(name), ("crt", "key"), strict=False):
+            Path(path).replace(tmp_path / file)
+
+    async def handle(request: web.BaseRequest) -> web.Response:
+        return web.Response(text=request.get_extra_info("peercert")["subjectAltName"][0][1])
+
+    server = RawTestServer(handle)
+    await server.start_server(ssl=server_tls(pki))
+    issue("first")
+    user = {"client-certificate": "crt", "client-key": "key"}
+    cluster = {"certificate-authority": pki.files.client_authorities}
+    config = kubeconfig(tmp_path / "config", str(server.make_url("")), user=user, cluster=cluster)
+    async with server, await connect(ConnectionOptions(kubeconfig=config)) as connection:
+        (tmp_path / "config").unlink()
+        issue("second")
+
+        assert (await connection.get(PATH, ())).body == b"second.example"
 
 
 def test_a_watch_is_retried_with_a_changed_token(tmp_path: Path) -> None:
