@@ -49,6 +49,8 @@ RENEWAL_S_MAX: Final = 600.0
 
 _BACKLOG_BYTES_MIN: Final = 32 << 10
 """After a chunk of this size, more is probably waiting."""
+_CUT: Final = (ConnectionResetError, BrokenPipeError, ssl.SSLEOFError)
+"""How a handshake fails if the peer closes the connection, as a draining load balancer does."""
 _NULL_LOGGER: Final = NullLogger()
 _UNAUTHORIZED: Final = 401
 _USER_AGENT: Final = f"springtide/{__version__}"
@@ -256,7 +258,9 @@ class KubeConnection:
                     "that it is running and reachable, or increase --request-timeout."
                 )
             case ConnectError():
-                return ClusterUnreachableError(self._unreachable(str(error)))
+                is_cut = method == "GET" and isinstance(error.__cause__, _CUT)
+                kind = ConnectionLostError if is_cut else ClusterUnreachableError
+                return kind(self._unreachable(str(error)))
             # A write counts as lost instead, because it may have taken effect.
             case OversizedResponseError() if method == "GET":
                 return MalformedApiResponseError(

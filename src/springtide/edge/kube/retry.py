@@ -13,6 +13,10 @@ from springtide.edge.kube.status_errors import list_error
 from springtide.edge.kube.transport import ApiGet, ApiResponse, Query
 
 TRIES_MAX: Final = 5
+RETRY_AFTER_TRIES_MAX: Final = 11
+"""The tries while the server answers with `Retry-After`, as in client-go."""
+LONG_RETRY_AFTER_S: Final = 60.0
+"""From here on, the caller gets the error instead of a silent wait."""
 WAIT_FIRST_S: Final = 0.5
 WAIT_MAX_S: Final = 30.0
 _OK: Final = 200
@@ -34,12 +38,13 @@ class ApiBackoff(msgspec.Struct, frozen=True, kw_only=True):
 
 async def get_with_retry(get: ApiGet, path: str, query: Query, *, backoff: ApiBackoff) -> bytes:
     """Return the body of a 200 response, retrying transient errors. Raises `ClusterError`."""
-    for tries in range(TRIES_MAX):
+    for tries in range(RETRY_AFTER_TRIES_MAX):
         try:
             return _body(await get(path, query), path)
         except (ThrottledError, ApiServerError, ConnectionLostError) as error:
             retry_after_s = None if isinstance(error, ConnectionLostError) else error.retry_after_s
-            if tries + 1 == TRIES_MAX or (retry_after_s or 0.0) > WAIT_MAX_S:
+            tries_max = TRIES_MAX if retry_after_s is None else RETRY_AFTER_TRIES_MAX
+            if tries + 1 >= tries_max or (retry_after_s or 0.0) >= LONG_RETRY_AFTER_S:
                 raise
             await backoff.wait(tries, retry_after_s)
     raise AssertionError("the last attempt returns or raises")

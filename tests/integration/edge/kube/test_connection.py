@@ -2,6 +2,8 @@
 
 import asyncio
 import json
+import socket
+import struct
 import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -9,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import uvloop
 
 from springtide.edge.cluster import (
     PODS,
@@ -109,6 +112,28 @@ def test_cut_stream_raises_connection_lost(tmp_path: Path) -> None:
 
     with pytest.raises(ConnectionLostError, match="the connection was lost"):
         asyncio.run(scenario())
+
+
+@pytest.mark.parametrize("loop_factory", [asyncio.new_event_loop, uvloop.new_event_loop])
+@pytest.mark.parametrize("is_reset", [False, True])
+def test_read_whose_handshake_is_cut_can_be_retried(
+    tmp_path: Path, loop_factory: Any, *, is_reset: bool
+) -> None:
+    async def cut(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.read(1 << 16)
+        linger = struct.pack("ii", is_reset, 0)
+        writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
+        writer.close()
+
+    async def scenario() -> None:
+        async with await asyncio.start_server(cut, "127.0.0.1", 0) as server:
+            url = f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+            options = ConnectionOptions(kubeconfig=kubeconfig(tmp_path / "config", url))
+            async with await connect(options, environ={}) as connection:
+                await connection.get(PATH, ())
+
+    with asyncio.Runner(loop_factory=loop_factory) as runner, pytest.raises(ConnectionLostError):
+        runner.run(scenario())
 
 
 def test_stream_that_never_starts_times_out(tmp_path: Path) -> None:
