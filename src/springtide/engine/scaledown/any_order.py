@@ -201,7 +201,11 @@ class _OrderCheck:
         self.cordon(names)
         if are_all:
             self._is_safe = self._bounds.fit_in_every_subset(self._counts, self._allowed)
-        obstacle = self._downgrade(names) or self._stranded(self._affected_by(names))
+        obstacle = self._downgrade(names)
+        if obstacle is None and (pod := self._stranded(self._affected_by(names))):
+            # Only the obstacle of a single node is reported.
+            reason = self._reason(pod) if len(names) == 1 else None
+            obstacle = Unremovable(UnremovableReason.NO_PLACE, pod, reason)
         if obstacle is None:
             self._overlay.commit()
         else:
@@ -264,7 +268,7 @@ class _OrderCheck:
         affected[[index for name in names for index in self._pods[name]]] = True
         return self._with_competitors(affected & (self._counts > 0))
 
-    def _stranded(self, among: Bool) -> Unremovable | None:
+    def _stranded(self, among: Bool) -> Pod | None:
         """Return a pod of these classes that may be left without a node."""
         replayed: Bool = np.zeros(len(self._classes), np.bool_)
         is_open = among & ~self._is_safe
@@ -281,11 +285,15 @@ class _OrderCheck:
                 checked.add(shape)
             if pod := self._pod_at_risk(index, replayed):
                 self._last_stranded = index
-                ((pod_class, _),) = classify_replacements([pod], self._cluster.classifier)
-                fits = self._first_fit(pod_class, self._allowed)
-                reason = BlockingReason.SCHEDULING_ORDER if fits else None
-                return Unremovable(UnremovableReason.NO_PLACE, pod, reason)
+                return pod
         return None
+
+    def _reason(self, stranded: Pod) -> BlockingReason | None:
+        """Blame the order if the pod fits a remaining node when it comes first."""
+        ((pod_class, _),) = classify_replacements([stranded], self._cluster.classifier)
+        return (
+            BlockingReason.SCHEDULING_ORDER if self._first_fit(pod_class, self._allowed) else None
+        )
 
     def _competing_pods(self, indices: Rows) -> Int64:
         """Return for each class how many evicted pods are in it or compete with it."""

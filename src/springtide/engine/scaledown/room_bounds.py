@@ -101,7 +101,7 @@ class RoomBounds:
         self._anti_affinity: dict[str, Bool] = defaultdict(
             lambda: np.zeros((len(classes),) * 2, np.bool_)
         )
-        self._scopes = [self._read_constraints(index) for index in range(len(classes))]
+        scopes_by_class = [self._read_constraints(index) for index in range(len(classes))]
         shapes: Interner[PodClass] = Interner()
         shape_of = [shapes.code(tables.shared_class(item)) for item in self.unconstrained]
         reach = np.array(
@@ -110,15 +110,15 @@ class RoomBounds:
         )
         self.competes: Bool = (reach @ reach.T > 0).take(shape_of, axis=1)[shape_of]
         self.competes |= np.outer(self._shares_pool, self._shares_pool)
-        # [K, N]: the rows that a class can use, or whose pods or taints its constraints count.
+        # [K, N]: the rows that a class can use, or whose pods or taints its rules count.
         self._reads: Bool = (reach > 0)[shape_of]
-        for index, scopes in enumerate(self._scopes):
+        for index, scopes in enumerate(scopes_by_class):
             for scope in scopes:
                 matching = self._matching(scope)
                 self.competes[index, matching] = self.competes[matching, index] = True
-                self._reads[index] |= (
-                    ledger.pod_index.match_counts(PodQuery((scope,)))[: ledger.count] > 0
-                )
+                # The query of a spread, whose counts are cached. Other rules read all rows.
+                query = PodQuery((scope,), with_terminating=False)
+                self._reads[index] |= ledger.pod_index.match_counts(query)[: ledger.count] > 0
             if self._reads_all_rows(index):
                 self._reads[index] = True
 
@@ -158,27 +158,27 @@ class RoomBounds:
         return fits
 
     def _reads_all_rows(self, index: int) -> bool:
-        """Return whether the class depends on nodes that neither fit it nor have pods that it selects."""
+        """Return whether other nodes matter to the class in more ways than by a spread's counts."""
         info, terms = self._classes[index].info, self._ledger.pod_index.anti_affinity_terms.values
-        against = self._ledger.anti_affinity_against(info.namespace, info.labels)
+        own, against = info.spec.neighbours, self._ledger.anti_affinity_against
+        keys = {term.topology_key for term in own.anti_affinity}
+        keys.update(terms[code].topology_key for code in against(info.namespace, info.labels))
         return bool(
             self._shares_pool[index]
             or info.default_selector is not None
-            or any(spread.honors_taints for spread in info.spec.neighbours.hard_spread)
-            or any(terms[code].topology_key != HOSTNAME_LABEL for code in against)
+            or own.affinity
+            or keys - {HOSTNAME_LABEL}
+            or any(spread.honors_taints for spread in own.hard_spread)
         )
 
     def _ignores_domain_counts(self, index: int) -> bool:
         """Return whether pods on other nodes can at most choose the class's domain of one spread."""
         pod_class = self._classes[index]
-        own = pod_class.info.spec.neighbours
         return not (
             self._reads_all_rows(index)
             or pod_class.device_requests
             or self._volumes[index]
-            or own.affinity
-            or any(term.topology_key != HOSTNAME_LABEL for term in own.anti_affinity)
-            or len(own.hard_spread) > 1
+            or len(pod_class.info.spec.neighbours.hard_spread) > 1
         )
 
     def _fits_in_any_domain(self, index: int, others: Int64, allowed: Bool) -> bool:
