@@ -1,6 +1,6 @@
 """Evaluates unscheduled pods against the nodes, for `why`."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from functools import cache
 
 from springtide.apps.why.compose import ClassExplanation, compose_explanation
@@ -9,6 +9,7 @@ from springtide.apps.why.report import PodWhy, State
 from springtide.base.clock import Clock
 from springtide.engine.explain import ExplainInput, PodExplanation, explain
 from springtide.engine.explain.device_results import confirmed_rows
+from springtide.engine.explain.explanation import with_templates
 from springtide.engine.explain.moves import MoveSearch
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.scaleup.failed_scheduling import ExistingRows, failed_scheduling_message
@@ -49,8 +50,13 @@ class PodExplainer:
             clock=clock,
             move_search=cache(self._move_search),
         )
+        self._prepared_input = self._explain_input
         self._gangs = gangs
         self._cache: dict[tuple[PodClass, State], ClassExplanation] = {}
+
+    def prepare(self, pods: Iterable[Pod]) -> None:
+        """Do the work on new nodes once for the pods that will be explained."""
+        self._prepared_input = with_templates(self._explain_input, pods)
 
     def explain(self, selected: SelectedPod, caveat: str = "") -> PodWhy:
         """Evaluate an unscheduled pod against the nodes. `caveat` is a sentence that follows a fit."""
@@ -68,14 +74,14 @@ class PodExplainer:
             # A nominated pod must not compete with its own reservation.
             with self._overlay.trial():
                 self._overlay.release(selected.pod.uid)
-                return self._explain_uncached(selected)
+                return self._explain_uncached(selected, self._explain_input)
         key = (self._state.classifier.classify(selected.pod), selected.state)
         if key not in self._cache:
-            self._cache[key] = self._explain_uncached(selected)
+            self._cache[key] = self._explain_uncached(selected, self._prepared_input)
         return self._cache[key]
 
-    def _explain_uncached(self, selected: SelectedPod) -> ClassExplanation:
-        explanation = explain(selected.pod, self._explain_input)
+    def _explain_uncached(self, selected: SelectedPod, inputs: ExplainInput) -> ClassExplanation:
+        explanation = explain(selected.pod, inputs)
         state = self._state
         if not explanation.fits:
             # The dry runs have discarded the rejections that only exact placement finds.

@@ -163,6 +163,7 @@ def _explain_pods(
     explainer = PodExplainer(
         decoded, state, gangs, clock=clock, shows_all_nodes=request.tells_all_nodes
     )
+    explainer.prepare(selected.pod for selected in pods if selected.state in _EVALUATED_STATES)
     owners, entries = PodOwners(decoded), {}
     for number, selected in enumerate(pods, start=1):
         reporter.progress.begin(f"Explaining pod {number:,} of {len(pods):,}")

@@ -1,6 +1,6 @@
 """Explains a pending pod: each node's result, and suggested changes."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import Final
 
@@ -27,6 +27,7 @@ from springtide.engine.explain.scale_up import (
     NewNodeResult,
     add_template_nodes,
     evaluate_groups,
+    evaluate_templates,
     suggest_scale_ups,
 )
 from springtide.engine.explain.tolerations import suggest_tolerations
@@ -38,6 +39,7 @@ from springtide.engine.placement.quota_shortage import cheapest_row, with_quota_
 from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scaleup.causes import holder_cause
 from springtide.engine.scaleup.device_causes import DeviceCauses
+from springtide.engine.scaleup.estimation_context import EstimationContext
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scaleup.quotas import CapacityTracker, build_tracker, shared_quotas
 from springtide.engine.scaleup.volume_causes import volume_cause
@@ -56,6 +58,7 @@ class ExplainInput(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     """The cluster state to evaluate against. Dry runs use the overlay and restore it.
 
     `move_search` is called only for a device pod that does not fit. Without it, no pod is moved.
+    `templates` may have the results of some classes on new nodes.
     """
 
     tables: ClassTables
@@ -65,6 +68,7 @@ class ExplainInput(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     groups: Sequence[SizedGroup]
     clock: Clock
     move_search: Callable[[], MoveSearch] | None = None
+    templates: Sequence[EstimationContext] = ()
 
     @cached_property
     def device_causes(self) -> DeviceCauses:
@@ -101,6 +105,19 @@ class PodExplanation(msgspec.Struct, frozen=True, kw_only=True):
         return any(verdict.rejection is None for verdict in self.verdicts)
 
 
+def with_templates(inputs: ExplainInput, pods: Iterable[Pod]) -> ExplainInput:
+    """Evaluate the pods that fit no node on all templates at once, for the ledger as it is now."""
+    classes = [
+        pod_class
+        for pod_class in dict.fromkeys(map(inputs.classifier.classify, pods))
+        if pod_class.rejection is None and not len(confirmed_rows(inputs.tables, pod_class))
+    ]
+    if not classes:
+        return inputs
+    templates = evaluate_templates(classes, inputs.groups, inputs.tables, inputs.overlay)
+    return replace(inputs, templates=templates)
+
+
 def explain(pod: Pod, scene: ExplainInput) -> PodExplanation:
     """Explain whether a pod fits. Scheduling gates only produce a suggestion."""
     tables, pod_class = scene.tables, scene.classifier.classify(pod)
@@ -127,11 +144,14 @@ def explain(pod: Pod, scene: ExplainInput) -> PodExplanation:
         return replace(explanation, changes=tuple(_gates(pod, tables.ledger.names[fitting[0]])))
     if pod_class.rejection is not None:
         return explanation
+    templates = scene.templates
+    if not templates or pod_class not in templates[0].rejections:
+        templates = evaluate_templates([pod_class], scene.groups, tables, scene.overlay)
     results = evaluate_groups(
         pod,
         pod_class,
         scene.groups,
-        tables=tables,
+        templates=templates,
         overlay=scene.overlay,
         tracker=scene.tracker,
         clock=scene.clock,

@@ -38,21 +38,25 @@ class NewNodeResult(msgspec.Struct, frozen=True, kw_only=True):
         return self.context is not None and self.group.size < self.group.group.max_size
 
 
+def evaluate_templates(
+    classes: Sequence[PodClass], groups: Sequence[SizedGroup], tables: ClassTables, overlay: Overlay
+) -> list[EstimationContext]:
+    """Evaluate classes on a new node of each group. Many at once cost little more than one."""
+    templates = [sized.template for sized in groups if isinstance(sized.template, NodeTemplate)]
+    return prepare_estimates(templates, tables, overlay, classes)
+
+
 def evaluate_groups(
     pod: Pod,
     pod_class: PodClass,
     groups: Sequence[SizedGroup],
     *,
-    tables: ClassTables,
+    templates: Sequence[EstimationContext],
     overlay: Overlay,
     tracker: CapacityTracker,
     clock: Clock,
 ) -> list[NewNodeResult]:
-    templates = [sized.template for sized in groups if isinstance(sized.template, NodeTemplate)]
-    contexts = {
-        context.template.group.name: context
-        for context in prepare_estimates(templates, tables, overlay, [pod_class])
-    }
+    contexts = {context.template.group.name: context for context in templates}
     batch = PodBatch(pod_class, (pod,))
     results = []
     for sized in groups:
