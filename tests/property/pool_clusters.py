@@ -35,12 +35,30 @@ def pool_cluster(seed: int, *, pools: int, apps: int, nodes: int = 5) -> list[Js
         pool = rng.choice(names)
         own = [node["metadata"]["name"] for node in machines if _pool(node) == pool]
         documents += _app(rng, f"app-{number}", pool, own, apps)
-    if rng.random() < 0.3:
-        arguments = {"scoringStrategy": rng.choice(STRATEGIES)}
-        plugin = {"name": "NodeResourcesFit", "args": arguments}
-        profile = {"schedulerName": "default-scheduler", "pluginConfig": [plugin]}
-        documents.append(SCHEDULER_HEADER | {"profiles": [profile]})
-    return documents
+    return [*documents, _scheduler(rng)]
+
+
+def _scheduler(rng: random.Random) -> Json:
+    defaults = [
+        {"maxSkew": 2, "topologyKey": ZONE, "whenUnsatisfiable": "DoNotSchedule"},
+        {"maxSkew": 1, "topologyKey": "disk", "whenUnsatisfiable": "ScheduleAnyway"},
+    ]
+    choices = {
+        "NodeResourcesFit": {"scoringStrategy": rng.choice(STRATEGIES)},
+        "NodeResourcesBalancedAllocation": {
+            "resources": [{"name": name, "weight": 1} for name in ("cpu", "memory", GPU)]
+        },
+        "PodTopologySpread": {"defaultingType": "List", "defaultConstraints": defaults},
+        "InterPodAffinity": {
+            "hardPodAffinityWeight": 50,
+            "ignorePreferredTermsOfExistingPods": rng.random() < 0.5,
+        },
+    }
+    plugins = [
+        {"name": name, "args": args} for name, args in choices.items() if rng.random() < 0.25
+    ]
+    profile = {"schedulerName": "default-scheduler", "pluginConfig": plugins}
+    return SCHEDULER_HEADER | {"profiles": [profile]}
 
 
 def _pool(node: Json) -> str:
@@ -86,6 +104,8 @@ def _storage(rng: random.Random, nodes: list[Json]) -> Iterator[Json]:
 def _app(rng: random.Random, app: str, pool: str, nodes: list[str], apps: int) -> Iterator[Json]:
     spec, has_claims = _spec(rng, app, pool, apps), rng.random() < 0.15
     owner = {"kind": "ReplicaSet", "name": app, "uid": app, "controller": True}
+    if rng.random() < 0.5:
+        yield _object("Service", app, spec={"selector": {"app": app}})
     for index, node in enumerate([*rng.sample(nodes, rng.randrange(3)), *[""] * rng.randint(1, 6)]):
         name = f"{app}-{index}"
         metadata = {"name": name, "uid": name, "labels": {"app": app}, "ownerReferences": [owner]}

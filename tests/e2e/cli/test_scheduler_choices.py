@@ -27,6 +27,8 @@ from tests.support.harness.polling import eventually
 
 REPLICA_SETS = "/apis/apps/v1/namespaces/default/replicasets"
 PACKER = "packer"
+ZONE = "topology.kubernetes.io/zone"
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 PROFILES = [
     {"schedulerName": "default-scheduler"},
     BIN_PACKING["profiles"][0] | {"schedulerName": PACKER},
@@ -171,3 +173,44 @@ def test_pods_that_fit_go_to_the_reported_nodes(plane, plan, scheduler):
     placed = {f"default/{name}": node for name, node in pod_nodes(plane).items()}
     del placed["default/running"]
     assert placed == {entry["pod"]: entry["node"] for entry in report["fitting"]}
+
+
+def mixed_workloads(rng):
+    """Return about 150 pods. Some spread over zones, and some avoid their replicas."""
+    for number in range(12):
+        name, fields = f"app-{number}", {}
+        mine = {"labelSelector": {"matchLabels": {"app": name}}}
+        if number % 3 == 0:
+            spread = {"maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": "DoNotSchedule"}
+            fields["topologySpreadConstraints"] = [mine | spread]
+        if number % 4 == 0:
+            terms = {REQUIRED: [mine | {"topologyKey": HOSTNAME}]}
+            fields["affinity"] = {"podAntiAffinity": terms}
+        yield deployment(name, rng.randint(5, 20), rng.choice([1, 1, 1, 2]), **fields)
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_large_plan_with_zonal_spread_leaves_no_pod_pending(plane, plan, seed):
+    rng, groups = random.Random(seed), [gpu_group(zone, 8) for zone in "abc"]
+    for group in groups:
+        group["template"]["labels"] = {ZONE: group["name"]}
+    existing = [gpu_node(zone, 1, **{ZONE: zone}) for zone in "abc"]
+    workloads = list(mixed_workloads(rng))
+    report = plan([node_groups(*groups), *existing, *workloads])
+    assert report["isSatisfied"]
+
+    nodes = [
+        gpu_node(f"{group['name']}-{number}", 8, **{ZONE: group["name"]})
+        for group in report["groups"]
+        for number in range(group["sizeAfter"] - group["sizeBefore"])
+    ]
+    rng.shuffle(nodes)
+    create_nodes(plane, existing if seed % 2 else [*existing, *nodes])
+    for workload in rng.sample(workloads, len(workloads)):
+        create_pods(plane, workload)
+    for node in nodes if seed % 2 else ():
+        plane.create(NODES, node)
+
+    placed = eventually(lambda: pod_nodes(plane), lambda nodes: all(nodes.values()))
+    assert len(placed) == report["pending"]
