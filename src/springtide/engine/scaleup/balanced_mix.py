@@ -51,8 +51,7 @@ def balanced_mixes(
     mixes: dict[object, dict[str, _Member]] = {}
     for sized, template in members:
         kind = (template.node.allocatable, template.node.taints)
-        is_open = sized.blocked_by is None and not sized.group.is_zero_or_max
-        if is_open and key in template.node.labels and (kind in mixes or sized.group.name in used):
+        if _may_join_mix(sized, template, key) and (kind in mixes or sized.group.name in used):
             mixes.setdefault(kind, {}).setdefault(template.node.labels[key], (sized, template))
     spent = {
         name: costs[name] * (after - size) for name, size, after in packed.sizes if name in used
@@ -61,6 +60,12 @@ def balanced_mixes(
     for mix in sorted(zonal, key=lambda mix: -sum(spent.get(s.group.name, 0) for s, _ in mix)):
         if cost := sum(costs[sized.group.name] for sized, _ in mix):
             yield from _growing(empty, inputs, mix, ceil(sum(spent.values()) / cost), key)
+
+
+def _may_join_mix(sized: SizedGroup, template: NodeTemplate, key: str) -> bool:
+    """Only the planner knows which pods fit a group whose nodes may differ from its template."""
+    is_certain = key in template.node.labels and not (template.variants or template.excluded)
+    return is_certain and sized.blocked_by is None and not sized.group.is_zero_or_max
 
 
 def _growing(
@@ -106,7 +111,7 @@ def _members(inputs: PlanInput) -> list[_Member]:
 
 def _node_costs(inputs: PlanInput) -> dict[str, float]:
     members = _members(inputs)
-    if all(sized.group.price is not None for sized, _ in members):
+    if all(sized.group.price is not None for sized, _ in members if sized.blocked_by is None):
         return {sized.group.name: sized.group.price or 0.0 for sized, _ in members}
     return {
         sized.group.name: amounts(template.node.allocatable).get(CPU, 0)

@@ -186,8 +186,11 @@ class _ComponentVerifier:
 
     def _with_share(self, result: VerifiedPlan) -> VerifiedPlan:
         """Add how often the plan held. The check of one that fails has stopped early."""
-        replays = self._passed[result.plan.sizes] if result.is_reliable else Replays()
-        if not result.is_reliable and result.at_risk:
+        if result.is_reliable:
+            replays = self._passed[result.plan.sizes]
+        elif not result.at_risk:
+            return replace(result, share_held=0.0)
+        else:
             self._predictor.cycles_left = self._cycles_max
             with self._overlay.trial():
                 new_nodes = self._prepare(result.plan)

@@ -170,6 +170,7 @@ def test_a_check_that_reaches_its_limit_makes_the_plan_incomplete(
     report = plan(FOUR, *MIXED)
 
     assert (report.is_satisfied, scheduling(report).is_cut_off) == (False, True)
+    assert scheduling(report).share_held == 0
     assert "reached its limit" in report.problems[0].message
 
 
