@@ -96,7 +96,7 @@ def assemble(
         holdings.append(
             bound_holding(pod, row, shares=shares, indexed_pod=indexed_pod, charges=charges)
         )
-        if not shares:
+        if not (shares and shares[0][1]):
             without_shares.append((pod, node_name))
     ledger.hold_all(holdings)
     unrecorded = unrecorded_pods(without_shares, ledger, selector)

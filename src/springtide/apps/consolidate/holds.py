@@ -41,6 +41,7 @@ from springtide.state.checks.completeness import (
     unevaluated_pods,
     unevaluated_test,
 )
+from springtide.state.checks.pods import PodChecks
 from springtide.state.evaluation import Evaluation
 from springtide.state.gangs.definition import with_excess_resources
 from springtide.wire.documents import DecodedInput
@@ -50,7 +51,10 @@ _IN_USE: Final = frozenset({UnremovableReason.RESERVED, UnremovableReason.NOT_UN
 
 
 class NodeHolds:
-    """The holds of one input. Creating it gives pending pods their places in the ledger."""
+    """The holds of one input. Creating it gives pending pods their places in the ledger.
+
+    `queued` are the UIDs of the pods that their queue is known to hold back. They get no place.
+    """
 
     def __init__(
         self,
@@ -77,11 +81,14 @@ class NodeHolds:
             (problem for problem in self._input_problems if problem.is_blocking), None
         )
         self._is_unevaluated = unevaluated_test(decoded, state)
-        pending = self._unevaluated_pending()
+        checks = PodChecks(decoded, state)
+        self.queued = {pod.uid for pod, _ in evaluation.queued if not checks.queue_gaps(pod)}
+        released = [pod for pod in state.snapshot.pending if pod.uid not in self.queued]
+        pending = self._unevaluated_pending(released)
         self._pending = {cause.problem: self._feasible_rows(cause.pods) for cause in pending}
         # Pending pods have the first claim on free capacity. Unevaluated ones may need any of it.
         unevaluated = {pod.uid: pod for cause in pending for pod in cause.pods}
-        evaluated = [pod for pod in state.snapshot.pending if pod.uid not in unevaluated]
+        evaluated = [pod for pod in released if pod.uid not in unevaluated]
         needed = list(filterfalse(is_spare, evaluated))
         filled = fill_nodes(needed, state.tables, Overlay(self._ledger), state.classifier)
         if spare := list(filter(is_spare, evaluated)):
@@ -167,15 +174,15 @@ class NodeHolds:
                 if rows[: len(feasible)][feasible].any()
             )
 
-    def _unevaluated_pending(self) -> list[UnevaluatedPods]:
-        snapshot = self._state.snapshot
+    def _unevaluated_pending(self, pending: Sequence[Pod]) -> list[UnevaluatedPods]:
         gated = [
             pod
-            for pod, _ in snapshot.blocked
+            for pod, _ in self._state.snapshot.blocked
             if pod.spec.scheduling_gates and not (pod.is_terminating or pod.is_daemon)
+            if pod.uid not in self.queued
         ]
-        causes = unevaluated_pods(self._decoded, self._state, (*snapshot.pending, *gated))
-        for gang in with_excess_resources(snapshot.pending, self._decoded.pod_groups):
+        causes = unevaluated_pods(self._decoded, self._state, (*pending, *gated))
+        for gang in with_excess_resources(pending, self._decoded.pod_groups):
             message = "its PodGroup's spec.minResources may need more capacity than its pods do."
             problem = _blocking(f"Pod/{gang.pods[0].key}", message, gang.pods)
             causes.append(UnevaluatedPods(tuple(gang.pods), problem))

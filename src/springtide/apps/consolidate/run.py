@@ -87,7 +87,7 @@ def run(
     saving = round(net, 6) if len(known) == len(removable) else None
     removed = [(node.group, node_prices[node.name]) for node in removable]
     notes = (
-        *_notes(decoded, result),
+        *_notes(decoded, result, len(holds.queued)),
         *search_notes,
         *prices.notes(),
         *explain_unknown("To see the saving, give a price for group", removed),
@@ -156,7 +156,9 @@ def _summary(result: Consolidation, saving: float | None) -> str:
     return f"{text}." if saving is None else f"{text}. This saves {format_hourly(saving)}."
 
 
-def _notes(decoded: DecodedInput, result: Consolidation) -> Iterator[str]:
+def _notes(decoded: DecodedInput, result: Consolidation, queued: int) -> Iterator[str]:
+    if queued:
+        yield f"No room is kept for {pluralize(queued, 'pod')} held by a queue."
     if not decoded.groups:
         yield (
             "No node group was given or discovered: name the pool label with --group-by-label, "

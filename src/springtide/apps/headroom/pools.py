@@ -1,18 +1,19 @@
 """Groups nodes into pools by node group, label value or device type."""
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from typing import Final
 
 import msgspec
 import numpy as np
 
-from springtide.apps.headroom.plain_devices import UnitsByRow, capacity_units
+from springtide.apps.headroom.plain_devices import capacity_units
 from springtide.base.errors import SpringtideError
 from springtide.base.suggestions import closest_match
 from springtide.engine.templates.builder import group_nodes
 from springtide.model.columns import Interner, Rows
 from springtide.model.ledger import Ledger
 from springtide.model.node_group import NodeGroup
+from springtide.state.usage.dra_devices import DraDevices
 
 GROUP: Final = "group"
 DEVICES: Final = "devices"
@@ -40,7 +41,9 @@ class PoolAssignment(msgspec.Struct, frozen=True, kw_only=True):
     of_row: Rows
 
 
-def assign_pools(ledger: Ledger, groups: Sequence[NodeGroup], *, by: str = "") -> PoolAssignment:
+def assign_pools(
+    ledger: Ledger, groups: Sequence[NodeGroup], *, by: str = "", dra: DraDevices | None = None
+) -> PoolAssignment:
     """Group by `by`, or else by node group, instance type or device type.
 
     Raises `UnknownLabelError` if no node has the label.
@@ -49,7 +52,9 @@ def assign_pools(ledger: Ledger, groups: Sequence[NodeGroup], *, by: str = "") -
         return _index(GROUP, _groups(ledger, groups), order=[group.name for group in groups])
     labelled = any(INSTANCE_TYPE in node.labels for node in ledger.nodes)
     if by == DEVICES or (not by and not labelled):
-        plain = capacity_units(ledger)
+        plain = [(kind.type, set(rows)) for kind, rows in capacity_units(ledger).items()]
+        for (_, name), cards in dra.by_type.items() if dra else ():
+            plain.append((name, {row for row, _ in cards}))
         return _index(DEVICES, [_types(ledger, row, plain) for row in range(ledger.count)])
     label = by or INSTANCE_TYPE
     known = {key for node in ledger.nodes for key in node.labels}
@@ -74,12 +79,12 @@ def _groups(ledger: Ledger, groups: Sequence[NodeGroup]) -> list[str]:
     return [owners.get(node.name, NO_GROUP) for node in ledger.nodes]
 
 
-def _types(ledger: Ledger, row: int, plain: UnitsByRow) -> str:
+def _types(ledger: Ledger, row: int, plain: Sequence[tuple[str, Container[int]]]) -> str:
     types = [
         device.type or columns.family
         for columns in ledger.devices.values()
         if (inventory := columns.inventory_at(row)) is not None
         for device in inventory.devices
     ]
-    types += [accelerator.type for accelerator, rows in plain.items() if row in rows]
+    types += [name for name, rows in plain if row in rows]
     return " + ".join(sorted(set(types))) or NO_DEVICES

@@ -104,7 +104,7 @@ def run(
     report = compose(
         results,
         snapshot.ledger,
-        assign_pools(snapshot.ledger, found.groups, by=request.by),
+        assign_pools(snapshot.ledger, found.groups, by=request.by, dra=dra),
         omitted=selected.omitted,
         gangs=gangs,
         devices=count_devices(found, state, dra),

@@ -15,6 +15,7 @@ from springtide.model.accelerators import (
     WHOLE_DEVICE_RESOURCES,
     accelerator_evidence,
     accelerator_family,
+    device_capacity,
     is_device_plugin,
     is_substitute,
 )
@@ -128,7 +129,7 @@ class DeviceCauses:
             capacity = dict(amount_list(node.capacity)).get(resource, 0)
             if advertises[row]:
                 healthy = dict(amount_list(node.allocatable)).get(resource, 0)
-                if healthy < capacity:
+                if healthy < capacity and resource in dict(device_capacity(node)):
                     yield row, _unhealthy(node, resource, capacity - healthy, capacity)
             elif family in self._ledger.inventories_at(row) and not capacity:
                 continue

@@ -22,7 +22,7 @@ from springtide.engine.templates.device_profiles import profile_inventory, profi
 from springtide.engine.templates.dra_devices import inherited_slices, with_expected_slices
 from springtide.engine.templates.homogeneity import common_inventory
 from springtide.engine.templates.sanitize import mirror_labels, sanitize_node
-from springtide.model.accelerators import accelerator_family, has_accelerators
+from springtide.model.accelerators import accelerator_family, device_capacity, has_accelerators
 from springtide.model.device import Inventory
 from springtide.model.device_profile import DeviceProfile, Homogeneity
 from springtide.model.node import Node
@@ -156,7 +156,9 @@ def _with_healthy_devices(node: Node, members: Sequence[Node], described: Node |
     The kubelet omits unhealthy devices from `allocatable`. A few minutes after a plugin has stopped,
     it also sets their capacity to zero.
     """
-    devices = {name: amount for name, amount in node.capacity if "/" in name}
+    current = dict(device_capacity(node))
+    capacity = {name: amount for name, amount in node.capacity if name in current}
+    devices = {name: amount for name, amount in capacity.items() if "/" in name}
     if not has_accelerators(node):
         peers = (peer for peer in members if _hardware(peer) == _hardware(node))
         peer = next(filter(has_accelerators, peers), described)
@@ -166,7 +168,7 @@ def _with_healthy_devices(node: Node, members: Sequence[Node], described: Node |
         return node
     return replace(
         node,
-        capacity=tuple(sorted((dict(node.capacity) | devices).items())),
+        capacity=tuple(sorted((capacity | devices).items())),
         allocatable=tuple(sorted((dict(node.allocatable) | devices).items())),
     )
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from springtide.engine.devices.family import DeviceFamily, DeviceRegistration
 from springtide.engine.devices.handshake import down_since, is_down
 from springtide.engine.devices.reasons import NODE_UNREGISTERED
-from springtide.model.device import Inventory
+from springtide.model.device import Allocation, Inventory
 from springtide.model.ledger import Ledger
 from springtide.model.node import Node
 from springtide.model.pod import Pod
@@ -85,23 +85,29 @@ def _remove_devices(
 def unrecorded_pods(
     placed: Iterable[tuple[Pod, str]], ledger: Ledger, selector: DeviceModelSelector
 ) -> list[InputProblem]:
-    """Report pods that use the devices of a HAMi node without an allocation annotation."""
+    """Report pods that use the devices of a HAMi node without an allocation on that node."""
     problems = []
     nodes = selector.nodes
     for pod, _ in placed:
         holding = ledger.holdings.get(pod.uid)
-        if holding is None or holding.shares or not pod.node_name:
+        if holding is None or not pod.node_name:
             continue
         for name, amount in holding.amounts:
             family = nodes.family_of.get(name)
-            if (
-                family
-                and amount
-                and family in ledger.inventories_at(holding.row)
-                and nodes.families[family].decode(pod) is None
-            ):
-                problems.append(_unrecorded(pod, name))
+            if family and amount and (inventory := ledger.inventories_at(holding.row).get(family)):
+                allocation = nodes.families[family].decode(pod)
+                if allocation is None:
+                    problems.append(_unrecorded(pod, name))
+                elif isinstance(allocation, Allocation) and _is_elsewhere(allocation, inventory):
+                    problems.append(_misplaced(pod))
     return problems
+
+
+def _is_elsewhere(allocation: Allocation, inventory: Inventory) -> bool:
+    granted = {grant.device_id for grants in allocation.containers for grant in grants}
+    # The ID of a MIG instance may start with that of its card.
+    known = tuple(device.id for device in inventory.devices)
+    return bool(granted) and not any(name.startswith(known) for name in granted)
 
 
 def unrecorded_note(problems: Sequence[InputProblem]) -> tuple[str, ...]:
@@ -111,6 +117,16 @@ def unrecorded_note(problems: Sequence[InputProblem]) -> tuple[str, ...]:
     first = min(problems, key=lambda problem: problem.object)
     others = f" --warnings lists all {len(problems)} such pods." if len(problems) > 1 else ""
     return (f"{first.object}: {first.message}{others}",)
+
+
+def _misplaced(pod: Pod) -> InputProblem:
+    return InputProblem(
+        source="",
+        object=f"Pod/{pod.key}",
+        field="metadata.annotations",
+        message=f"The pod's HAMi allocation names devices that {pod.node_name} does not register, "
+        "so this result charges it to no device. Recreate the pod.",
+    )
 
 
 def _unrecorded(pod: Pod, resource: str) -> InputProblem:

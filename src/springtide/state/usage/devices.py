@@ -39,6 +39,9 @@ from springtide.wire.documents import DecodedInput
 
 PLAIN_DEVICES_MAX: Final = 256
 """A node that advertises more units of one resource counts as a single shared device."""
+_OFFERED_TWICE: Final = (
+    "A device plugin and a DRA driver both offer its devices, so two pods may get the same one"
+)
 
 
 class NodeInput(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -86,19 +89,46 @@ def node_devices(source: NodeInput, state: ClusterState) -> NodeDevices:
     node, npu = source.node, source.npu
     error = f"It takes no device pods: {source.errors[0]}" if source.errors else ""
     is_closed = bool(error) or is_cordoned(node)
-    devices = [*_hami_devices(source, state), *source.claimable]
+    devices = list(_hami_devices(source, state))
     capacity = device_capacity(node)
     plain = dict(plain_accelerators(capacity, node.labels, hami_families=source.hami_families))
     # Static vNPUs have resources of their own, and their pods name no chips.
     has_only_chips = npu and all(kind.resource == npu.node.resource for kind in plain)
-    if npu and npu.chips and has_only_chips and not devices:
+    if npu and npu.chips and has_only_chips and not (devices or source.claimable):
         devices += npu.chips
         error = npu.node.error and f"MindCluster places no pods on it: {npu.node.error}"
         is_closed |= npu.is_closed
     else:
         for accelerator, units in plain.items():
             devices += _plain_devices(source, accelerator, units, state.snapshot.ledger)
+    for family in dict.fromkeys(card.kind.family for card in source.claimable):
+        cards = [card for card in source.claimable if card.kind.family == family]
+        advertised = [device for device in devices if device.kind.family == family]
+        devices = [device for device in devices if device.kind.family != family]
+        devices += _counted_once(advertised, cards)
+        if not all(device.is_unhealthy for device in advertised):
+            error = error or _OFFERED_TWICE
     return NodeDevices(devices=devices, error=error, is_down=is_down(node), is_closed=is_closed)
+
+
+def _counted_once(
+    advertised: Sequence[CountedDevice], cards: Sequence[CountedDevice]
+) -> list[CountedDevice]:
+    """Join a plugin's and a DRA driver's lists of the same hardware.
+
+    The fuller list counts, and the other's devices that are in use take the place of free ones.
+    """
+    full, other = advertised, cards
+    if len(advertised) < len(cards) or all(device.is_unhealthy for device in advertised):
+        full, other = cards, advertised
+    joined = [device for device in other if device.shares]
+    replaced = len(joined)
+    for device in full:
+        if replaced and not (device.shares or device.is_unhealthy):
+            replaced -= 1
+        else:
+            joined.append(device)
+    return joined
 
 
 def _errors(ledger: Ledger, row: int) -> list[str]:
