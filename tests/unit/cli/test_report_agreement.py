@@ -101,3 +101,13 @@ def test_pod_whose_allocation_names_cards_of_another_node_is_reported(report, co
     notes = report(command, *nodes, pod)["input"]["notes"]
 
     assert any("default/moved" in note and "does not register" in note for note in notes)
+
+
+@pytest.mark.parametrize(("phase", "left"), [("Inqueue", 2), ("Pending", 8)])
+def test_job_that_volcano_has_enqueued_holds_quota_before_it_runs(report, phase, left):
+    nodes = [plain_node(f"gpu-{index}", {GPU: 4}) for index in range(2)]
+    too_large = queued_jobs.stored_gang("large", [""], 6, phase=phase)
+
+    (room,) = report("headroom", *nodes, queued_jobs.queue("team", 8), *too_large)["queues"]
+
+    assert (room["used"], room["quotaLeft"], room["canStart"]) == (8 - left, left, left)

@@ -23,7 +23,8 @@ class QueueQuotas:
         self._kueue = kueue
         self._kueue_quotas = tuple(kueue.quotas())
         self._workload_of = workload_finder(decoded) if decoded.kueue else None
-        self._volcano = VolcanoQuotas(decoded, state) if decoded.queues else None
+        admitted = {uid for uid, item in state.admissions.items() if not item.holds_pods}
+        self._volcano = VolcanoQuotas(decoded, state, admitted) if decoded.queues else None
 
     def left(self, resources: Collection[str]) -> Iterator[QueueQuota]:
         """Yield what each queue can admit: of what it limits, and of `resources` if it need not."""

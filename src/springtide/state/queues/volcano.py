@@ -5,7 +5,7 @@ it, so a job that they block is demand.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Container, Iterator, Mapping, Sequence
 from functools import cache, partial
 from typing import Final
 
@@ -53,13 +53,26 @@ def volcano_admissions(
 
 
 class VolcanoQuotas:
-    """What the running jobs leave to each queue. `queue_by_uid` has the queue of each pod."""
+    """What the running and the enqueued jobs leave to each queue.
 
-    def __init__(self, decoded: DecodedInput, state: ClusterState) -> None:
+    `admitted` has the UIDs of the pending pods that their queue admits. `queue_by_uid` has the
+    queue of each pod.
+    """
+
+    def __init__(
+        self, decoded: DecodedInput, state: ClusterState, admitted: Container[str]
+    ) -> None:
         session = open_session(decoded, state)
         self._queues = decoded.queues
-        self._jobs = jobs = list(filter(_is_queued, session.jobs.values()))
+        jobs = list(filter(_is_queued, session.jobs.values()))
         self._shares = QueueShares(session, (), jobs)
+        self._charged: dict[str, list[Task]] = defaultdict(list)
+        for job in jobs:
+            self._charged[job.queue] += job.running
+            if is_enqueued(job.group):
+                tasks = [task for task in job.pending if task.pod.uid in admitted]
+                self._shares.charge(job, tasks)
+                self._charged[job.queue] += tasks
         self.queue_by_uid = {task.pod.uid: job.queue for job in jobs for task in job.tasks}
 
     def left(self, resources: Collection[str]) -> Iterator[QueueQuota]:
@@ -70,13 +83,12 @@ class VolcanoQuotas:
                 continue
             problem = shares.tree.problem(queue.name)
             free = {} if problem else shares.available(queue.name)
-            jobs = [job for job in self._jobs if job.queue == queue.name]
             for resource in sorted({*free, *resources}):
                 yield QueueQuota(
                     system=SYSTEM,
                     queue=queue.name,
                     resource=resource,
-                    used=sum(requested(job.running, resource) for job in jobs),
+                    used=requested(self._charged[queue.name], resource),
                     available=0 if problem else free.get(resource),
                     node_requirements=_node_requirements(shares.tree.affinity(queue.name)),
                     problem=problem,
