@@ -18,6 +18,13 @@ class NotModelledError(Exception):
     """The pods or nodes use something that only the general replay evaluates."""
 
 
+def true_cells(mask: Bool) -> tuple[Rows, Rows]:
+    """Return what `nonzero` does for a matrix, several times as fast."""
+    cells = np.flatnonzero(mask)
+    rows = cells // mask.shape[1]
+    return rows, cells - rows * mask.shape[1]
+
+
 class Domains:
     """The domains of a topology key among some rows, numbered from 1. 0 has the unlabelled rows.
 
@@ -88,7 +95,7 @@ class Counter:
 
     def add(self, orders: Rows, workloads: Rows, nodes: Rows) -> None:
         """Count one placed pod in each of the orders."""
-        at, slots = self._is_counted[workloads].nonzero()
+        at, slots = true_cells(self._is_counted[workloads])
         if len(at):
             gains = self.gains[workloads[at], slots] * self.counted[nodes[at], slots]
             self._counts[orders[at], slots, self.domains.codes[nodes[at]]] += gains

@@ -12,7 +12,7 @@ import numpy as np
 import numpy.typing as npt
 
 from springtide.base.resource_names import CPU, MEMORY, is_scalar_resource
-from springtide.engine.placement.lockstep.counters import NotModelledError
+from springtide.engine.placement.lockstep.counters import NotModelledError, true_cells
 from springtide.engine.placement.lockstep.scope import Scope
 from springtide.engine.scheduler.framework.node_volume_limits import AttachmentCache
 from springtide.engine.scheduler.framework.nonzero_requests import nonzero_requests
@@ -89,7 +89,7 @@ class Resources:
         allocatable, fits = self._allocatable.take(nodes, axis=1), self._usable[nodes] & shapes_left
         for resource in self._checked:
             fits &= (allocatable[resource] - used[resource])[:, None] >= self._needed[resource]
-        at, shapes = fits.nonzero()
+        at, shapes = true_cells(fits)
 
         def amounts(specs: Sequence[ResourceSpec], *, is_nonzero: bool) -> list[ScoredResource]:
             result = []
