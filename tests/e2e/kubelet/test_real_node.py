@@ -216,7 +216,7 @@ def test_kubelet_that_stalls_after_a_stray_call_gives_no_pod_anothers_devices(
         with node.paused_plugin():
             create_stray(plane)
             plane.create(PODS, shared_gpu_pod("victim", memory_mib=500, cores=1))
-            wait_until_bound(plane, count=2)
+            wait_until_bound(plane, count=3)
             names = create_unequal_pods(plane, 2)
             stall.enter_context(node.paused_kubelet())
         time.sleep(ADMISSION_TIMEOUT_S + 6)
