@@ -5,6 +5,7 @@ import io
 import re
 import unicodedata
 from collections.abc import Iterator, Sequence
+from itertools import islice
 from typing import Final
 
 from springtide.base.suggestions import closest_match
@@ -12,6 +13,10 @@ from springtide.model.prices import ON_DEMAND, RESERVED, SPOT, PriceSettings
 from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.source import InputSource, to_utf8
 
+_LINES_MAX: Final = 200_000
+_ROW_CELLS_MAX: Final = 1024
+_HEADER_ROW_MAX: Final = 100
+"""The header is one of this many first rows, not counting comments and empty rows."""
 _COLUMNS: Final = ("instance_type", "group", "price", "capacity_type", "region", "note")
 _HEADER: Final = "start the table with the header instance_type,price or group,price."
 _DELIMITERS: Final = ",;\t|"
@@ -36,11 +41,16 @@ class _PriceFileReader:
 
     def __init__(self, source: InputSource) -> None:
         self._name = source.name
-        self._text = to_utf8(source.data).decode(errors="replace")
+        text = to_utf8(source.data).decode(errors="replace")
+        self._text = text.replace("\r\n", "\n").replace("\r", "\n")
         self._line = 1
         self._has_decimal_comma = False
 
     def read(self) -> PriceSettings:
+        if self._text.removesuffix("\n").count("\n") >= _LINES_MAX:
+            self._line = _LINES_MAX + 1
+            reason = f"the file has more than {_LINES_MAX:,} lines; keep only the prices you need."
+            raise self._error("", reason)
         (self._line, header), *rows = self._table()
         columns = self._columns(header)
         if not rows:
@@ -71,24 +81,28 @@ class _PriceFileReader:
     def _table(self) -> list[_Row]:
         """Return the rows from the header on, with the delimiter under which there is a header."""
         for delimiter in _DELIMITERS:
-            rows = list(self._rows(delimiter))
-            for index, (_, cells) in enumerate(rows):
+            rows = self._rows(delimiter)
+            for line, cells in islice(rows, _HEADER_ROW_MAX):
                 if sum(map(bool, cells)) == 1:
                     continue  # a title
                 if any(_column(cell) in _COLUMNS for cell in cells):
-                    return rows[index:]
+                    return [(line, cells), *rows]
         self._line = 1
         raise self._error("", f"the file is not a CSV table of prices; {_HEADER}")
 
     def _rows(self, delimiter: str) -> Iterator[_Row]:
-        lines = io.StringIO(self._text, newline=None)
+        lines = io.StringIO(self._text)
         reader = csv.reader(lines, delimiter=delimiter, skipinitialspace=True)
+        swallowed_row = re.compile(rf"\n[^\n]*{re.escape(delimiter)}")
         self._line = 1
         try:
             for row in reader:
+                if len(row) > _ROW_CELLS_MAX:
+                    reason = f"the row has more than {_ROW_CELLS_MAX:,} cells; remove the unused columns."
+                    raise self._error("", reason)
                 cells = [_clean(cell) for cell in row]
                 # An open quote would swallow the rows that follow, even in a note.
-                if any(re.search(rf"\n[^\n]*{re.escape(delimiter)}", cell) for cell in row):
+                if any(map(swallowed_row.search, row)):
                     raise self._error("", "a quote is not closed on its line; close or remove it.")
                 if any(cells) and not cells[0].startswith("#"):
                     yield self._line, cells
@@ -162,6 +176,8 @@ class _PriceFileReader:
 
 def _clean(cell: str) -> str:
     """Remove padding and invisible characters, and fold non-breaking spaces and full-width forms."""
+    if cell.isascii():
+        return cell.strip()
     text = unicodedata.normalize("NFKC", cell)
     return "".join(char for char in text if unicodedata.category(char) != "Cf").strip()
 

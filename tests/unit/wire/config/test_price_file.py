@@ -73,3 +73,20 @@ def test_malformed_file_is_rejected_with_its_line(text, message):
     with pytest.raises(InvalidDocumentError, match=r"^prices\.csv, line") as raised:
         read(text)
     assert message in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        *(
+            (f"x{end}" * 200_001, "line 200001: the file has more than 200,000 lines")
+            for end in ("\n", "\r", "\r\n")
+        ),
+        (HEADER + "a,1" + "," * 1024, "line 2: the row has more than 1,024 cells"),
+        ("a,b\n" * 100 + HEADER + "a,1", "line 1: the file is not a CSV table"),
+    ],
+    ids=["LF", "CR", "CRLF", "wide row", "late header"],
+)
+def test_file_beyond_a_limit_is_rejected(text, message):
+    with pytest.raises(InvalidDocumentError, match=message):
+        read(text)
