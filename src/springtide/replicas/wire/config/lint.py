@@ -6,9 +6,15 @@ from typing import Final
 
 import msgspec
 
-from springtide.replicas.model.policy import MetricKind
+from springtide.replicas.model.policy import MetricKind, MetricPolicy
 from springtide.replicas.wire.config.durations import parse_ms
 from springtide.replicas.wire.config.entries import PolicyEntry, ReplicasDocument
+from springtide.replicas.wire.config.policies import (
+    BUILT_IN,
+    BuiltInMetric,
+    PolicyContext,
+    read_policy,
+)
 from springtide.wire.origin import Origin
 from springtide.wire.validation import FieldPath, format_path
 
@@ -31,7 +37,7 @@ def lint(document: ReplicasDocument, *, origin: Origin) -> tuple[ConfigLintWarni
             *_lint_windows(document, origin),
             *_lint_stop_grace(document, origin),
             *_lint_status_age(document, origin),
-            *_lint_policies(document),
+            *_lint_policies(document, origin),
         )
     )
 
@@ -84,7 +90,8 @@ def _lint_status_age(document: ReplicasDocument, origin: Origin) -> Iterator[tup
         )
 
 
-def _lint_policies(document: ReplicasDocument) -> Iterator[tuple[FieldPath, str]]:
+def _lint_policies(document: ReplicasDocument, origin: Origin) -> Iterator[tuple[FieldPath, str]]:
+    export_ms = parse_ms(document.metrics.export_interval, origin, ("metrics", "exportInterval"))
     policies = document.policies
     named = {
         "cpu": policies.cpu,
@@ -93,14 +100,19 @@ def _lint_policies(document: ReplicasDocument) -> Iterator[tuple[FieldPath, str]
         "recentTasks": policies.recent_tasks,
         "controllerStatus": policies.controller_status,
     }
-    for name, entry in named.items():
+    entries: list[tuple[PolicyEntry | None, FieldPath, BuiltInMetric | None]] = [
+        *((entry, ("policies", name), BUILT_IN[name]) for name, entry in named.items()),
+        *((entry, ("policies", "custom", i), None) for i, entry in enumerate(policies.custom)),
+    ]
+    for entry, path, built_in in entries:
         if entry is not None:
-            yield from _lint_policy(entry, ("policies", name))
-    for index, entry in enumerate(policies.custom):
-        yield from _lint_policy(entry, ("policies", "custom", index))
+            context = PolicyContext(origin=origin, path=path, export_interval_ms=export_ms)
+            yield from _lint_policy(entry, read_policy(entry, context, built_in), path)
 
 
-def _lint_policy(entry: PolicyEntry, path: FieldPath) -> Iterator[tuple[FieldPath, str]]:
+def _lint_policy(
+    entry: PolicyEntry, policy: MetricPolicy, path: FieldPath
+) -> Iterator[tuple[FieldPath, str]]:
     if entry.type is MetricKind.COUNTER and not entry.query and not _has_rate(entry):
         yield (
             (*path, "functions"),
@@ -121,12 +133,11 @@ def _lint_policy(entry: PolicyEntry, path: FieldPath) -> Iterator[tuple[FieldPat
                 "first, as in histogram_quantile(0.9, sum by (le) (rate(...)))."
             ),
         )
-    is_sparse = entry.validity.sparse or entry.validity.empty_means == "zero"
-    if entry.query and entry.thresholds.down and not (entry.coverage_query or is_sparse):
+    if policy.never_scales_down:
         problem = "A partial total cannot be detected, so this policy never allows a scale-down"
         yield (*path, "coverageQuery"), f"{problem}; set coverageQuery, or validity.sparse."
-    elif entry.query and not (entry.coverage_query and entry.age_query):
-        field = "ageQuery" if entry.coverage_query else "coverageQuery"
+    elif not (policy.checks_coverage and policy.checks_age):
+        field = "ageQuery" if policy.checks_coverage else "coverageQuery"
         problem = "Member coverage and data age cannot both be checked"
         yield (*path, field), f"{problem}; set coverageQuery and ageQuery."
     if entry.query and "hpa_target_name" not in entry.query:
