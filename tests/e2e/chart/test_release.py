@@ -36,6 +36,8 @@ OTHERS = [
     for name in ("simulation", "autoscaler", "gang", "replicas-adapter", "replicas-guard")
 ]
 WEBHOOKS = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
+KEDA = "keda.sh/v1alpha1"
+SCALED_OBJECTS = f"/apis/{KEDA}/namespaces/default/scaledobjects"
 RBAC = "/apis/rbac.authorization.k8s.io/v1"
 
 
@@ -104,6 +106,19 @@ def test_the_chart_refuses_an_executor_beside_an_hpa(cluster):
     cluster.plane.request("DELETE", f"{HPAS}/chat")
 
     assert "default/chat already scales the StatefulSet chat" in error
+
+
+def test_the_chart_refuses_an_executor_beside_a_scaled_object_without_an_hpa(cluster):
+    cluster.plane.create(DEFINITIONS, definition("ScaledObject", "scaledobjects", KEDA))
+    eventually(lambda: str(cluster.get("/apis")), lambda groups: KEDA in groups)
+    spec = {"scaleTargetRef": {"kind": "StatefulSet", "name": "chat"}}
+    paused = {"apiVersion": KEDA, "kind": "ScaledObject", "metadata": {"name": "q"}, "spec": spec}
+    cluster.plane.create(SCALED_OBJECTS, paused)
+
+    error = refusal(cluster, f"--values={CHART}/ci/executor-values.yaml")
+    cluster.plane.request("DELETE", f"{SCALED_OBJECTS}/q")
+
+    assert "ScaledObject default/q already scales the StatefulSet chat" in error
 
 
 def refusal(cluster, values):

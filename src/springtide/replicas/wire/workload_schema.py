@@ -152,3 +152,19 @@ class HorizontalPodAutoscaler(ApiStruct, frozen=True):
     api_version: str = "autoscaling/v2"
     metadata: Metadata = Metadata()
     spec: HpaSpec = HpaSpec()
+
+
+class ScaledObjectTarget(ApiStruct, frozen=True):
+    kind: str = "Deployment"
+    name: str = ""
+
+
+class ScaledObjectSpec(ApiStruct, frozen=True):
+    scale_target_ref: ScaledObjectTarget = ScaledObjectTarget()
+
+
+class ScaledObject(ApiStruct, frozen=True):
+    """KEDA's autoscaler. While it is paused or invalid it may have no HPA, and still set the replicas."""
+
+    metadata: Metadata = Metadata()
+    spec: ScaledObjectSpec = ScaledObjectSpec()

@@ -1,11 +1,15 @@
-"""Reads StatefulSets, Deployments and HPAs for linting, with their source positions."""
+"""Reads StatefulSets, Deployments and autoscalers for linting, with their source positions."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, Generic, TypeVar
 
 import msgspec
 
-from springtide.replicas.wire.workload_schema import HorizontalPodAutoscaler, WorkloadManifest
+from springtide.replicas.wire.workload_schema import (
+    HorizontalPodAutoscaler,
+    ScaledObject,
+    WorkloadManifest,
+)
 from springtide.wire import strict
 from springtide.wire.origin import Origin
 from springtide.wire.source import InputSource
@@ -28,19 +32,27 @@ class SourcedObject(msgspec.Struct, Generic[T], frozen=True):
 class ScalingObjects(msgspec.Struct, frozen=True, kw_only=True):
     workloads: tuple[SourcedObject[WorkloadManifest], ...] = ()
     autoscalers: tuple[SourcedObject[HorizontalPodAutoscaler], ...] = ()
+    scaled_objects: tuple[SourcedObject[ScaledObject], ...] = ()
 
 
 def read_scaling_objects(sources: Sequence[InputSource]) -> ScalingObjects:
-    """Return the workloads and HPAs in file order, skipping other kinds."""
+    """Return the workloads and autoscalers in file order, skipping other kinds."""
     workloads: list[SourcedObject[WorkloadManifest]] = []
     autoscalers: list[SourcedObject[HorizontalPodAutoscaler]] = []
+    scaled_objects: list[SourcedObject[ScaledObject]] = []
     for value, origin in _all_objects(sources):
         kind = value.get("kind")
         if kind in WORKLOADS:
             workloads.append(SourcedObject(_read(value, WorkloadManifest, origin), origin))
         elif kind == AUTOSCALER:
             autoscalers.append(SourcedObject(_read(value, HorizontalPodAutoscaler, origin), origin))
-    return ScalingObjects(workloads=tuple(workloads), autoscalers=tuple(autoscalers))
+        elif kind == "ScaledObject":
+            scaled_objects.append(SourcedObject(_read(value, ScaledObject, origin), origin))
+    return ScalingObjects(
+        workloads=tuple(workloads),
+        autoscalers=tuple(autoscalers),
+        scaled_objects=tuple(scaled_objects),
+    )
 
 
 def _all_objects(sources: Sequence[InputSource]) -> list[tuple[Mapping[str, Any], Origin]]:

@@ -14,11 +14,11 @@ def install_monitoring_crds(plane: ControlPlane) -> None:
         plane.create(DEFINITIONS, definition(kind, plural))
 
 
-def definition(kind: str, plural: str) -> Object:
-    group = "monitoring.coreos.com"
+def definition(kind: str, plural: str, api_version: str = "monitoring.coreos.com/v1") -> Object:
+    group, name = api_version.split("/")
     schema = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
     version = {
-        "name": "v1",
+        "name": name,
         "served": True,
         "storage": True,
         "schema": {"openAPIV3Schema": schema},

@@ -3,7 +3,12 @@
 from collections.abc import Iterator
 
 from springtide.base.errors import SpringtideError
-from springtide.replicas.apps.manifests.finding import LintFinding, LintRule, lint_warning
+from springtide.replicas.apps.manifests.finding import (
+    LintFinding,
+    LintRule,
+    lint_error,
+    lint_warning,
+)
 from springtide.replicas.apps.manifests.lint_hpa import check_hpa
 from springtide.replicas.apps.manifests.lint_workload import lint_workload
 from springtide.replicas.apps.manifests.options import (
@@ -14,7 +19,11 @@ from springtide.replicas.apps.manifests.options import (
 )
 from springtide.replicas.model.behavior import ControllerMode
 from springtide.replicas.model.settings import ReplicaSettings
-from springtide.replicas.wire.workload_schema import HorizontalPodAutoscaler, WorkloadManifest
+from springtide.replicas.wire.workload_schema import (
+    HorizontalPodAutoscaler,
+    ScaledObject,
+    WorkloadManifest,
+)
 from springtide.replicas.wire.workloads import ScalingObjects, SourcedObject
 from springtide.wire.k8s.schema import Metadata
 from springtide.wire.origin import Origin
@@ -76,6 +85,13 @@ def _findings(
     for hpa in objects.autoscalers:
         if _targets_workload(hpa.value, settings, options):
             yield from check_hpa(hpa, settings, options)
+    for scaled in objects.scaled_objects:
+        if _targets_workload(scaled.value, settings, options):
+            reason = (
+                f"KEDA also scales {settings.workload.name}, and removes replicas that have not "
+                f"drained; delete the ScaledObject {scaled.value.metadata.name}."
+            )
+            yield lint_error(scaled.origin, LintRule.TWO, ("spec", "scaleTargetRef"), reason)
 
 
 def _lint_configuration(
@@ -112,8 +128,10 @@ def _lint_configuration(
 
 
 def _targets_workload(
-    hpa: HorizontalPodAutoscaler, settings: ReplicaSettings, options: ManifestOptions
+    autoscaler: HorizontalPodAutoscaler | ScaledObject,
+    settings: ReplicaSettings,
+    options: ManifestOptions,
 ) -> bool:
-    reference, workload = hpa.spec.scale_target_ref, settings.workload
-    is_same_namespace = hpa.metadata.namespace in ("", options.namespace)
+    reference, workload = autoscaler.spec.scale_target_ref, settings.workload
+    is_same_namespace = autoscaler.metadata.namespace in ("", options.namespace)
     return is_same_namespace and (reference.kind, reference.name) == (workload.kind, workload.name)

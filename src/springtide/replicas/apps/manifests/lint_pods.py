@@ -175,8 +175,8 @@ def _check_hook(
             target.origin,
             LintRule.PRESTOP,
             path,
-            f"this hook is left unchanged; make it call {PRESTOP} or wait until the member has "
-            "drained.",
+            f"{container.name} gets SIGTERM when this hook ends, even if the member has not "
+            f"drained; remove the hook and apply --patch, or make it call {PRESTOP}.",
         )
 
 

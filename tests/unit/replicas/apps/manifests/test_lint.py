@@ -123,6 +123,27 @@ def test_hpa_findings_have_the_expected_rules_and_paths(
     assert rules(*objects) == expected
 
 
+@pytest.mark.parametrize(
+    ("target", "expected"),
+    [
+        ({"kind": "StatefulSet", "name": "chat"}, [f"{LintRule.TWO} spec.scaleTargetRef"]),
+        ({"kind": "StatefulSet", "name": "other"}, []),
+        ({"name": "chat"}, []),
+    ],
+    ids=["this workload", "another name", "a Deployment by default"],
+)
+def test_scaled_object_is_a_second_autoscaler(target: Json, expected: list[str]) -> None:
+    scaled = {"kind": "ScaledObject", "metadata": {"name": "q"}, "spec": {"scaleTargetRef": target}}
+
+    assert rules(scaled) == expected
+
+
+def test_hook_that_does_not_drain_is_reported_with_its_effect() -> None:
+    (finding,), _ = lint_objects(pod_of(lifecycle={"preStop": {"sleep": {"seconds": 15}}}))
+
+    assert finding.reason.startswith("chat gets SIGTERM when this hook ends")
+
+
 def test_selector_without_its_workload_is_an_error() -> None:
     ((finding,), _) = lint_objects(hpa(metrics=[metric(E, labels={"app": "x"}), metric(S)]))
 
