@@ -41,6 +41,7 @@ class CallbackClient(HttpClientOwner):
         tls: ssl.SSLContext | None = None,
         server_name: str = "",
     ) -> None:
+        self._timeout_s = timeout_s
         self._token_file = token_file
         super().__init__(
             httpx2.AsyncClient(
@@ -89,6 +90,9 @@ class CallbackClient(HttpClientOwner):
                     content += part
                     if len(content) > mib_max * RESPONSE_BYTES_MAX:
                         raise ResponseTooLargeError(url, mib_max, verb=method.title())
+        except httpx2.TimeoutException as error:
+            reason = f"no response within {self._timeout_s:g} s"
+            raise HttpUnreachableError(url, reason, verb=method.title()) from error
         except (httpx2.RequestError, httpx2.InvalidURL, OSError) as error:
             raise HttpUnreachableError(url, describe_error(error), verb=method.title()) from error
         return response, bytes(content)
@@ -97,5 +101,7 @@ class CallbackClient(HttpClientOwner):
         response, content = await self._send(method, url, body, mib_max)
         if response.status_code not in _SUCCESS:
             location = str(response.next_request.url) if response.next_request else ""
-            raise HttpStatusError(url, response.status_code, verb=method.title(), location=location)
+            raise HttpStatusError(
+                url, response.status_code, verb=method.title(), location=location, body=content
+            )
         return content

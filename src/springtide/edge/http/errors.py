@@ -25,10 +25,13 @@ class HttpTimeoutError(HttpError):
 class HttpStatusError(HttpError):
     """The server returned an unexpected status."""
 
-    def __init__(self, url: str, status: int, *, verb: str = "Post", location: str = "") -> None:
+    def __init__(
+        self, url: str, status: int, *, verb: str = "Post", location: str = "", body: bytes = b""
+    ) -> None:
         remedy = f'; redirects are not followed, so use the URL "{location}"' if location else ""
         super().__init__(f'{verb} "{url}": code {status}{remedy}')
         self.status = status
+        self.body = body
 
 
 class ResponseTooLargeError(HttpError):

@@ -36,6 +36,8 @@ from springtide.replicas.wire.sidecar_api import format_timestamp
 
 PROBE_PERIOD_S: Final = 3.0
 FAILURE_THRESHOLD: Final = 3
+CHECK_MARGIN_S: Final = 1.0
+"""A check outlasts its request, so that a timeout is reported with the URL."""
 
 EVENTS_MAX: Final = 1000
 """Queue limit; the oldest event is dropped first."""
@@ -56,6 +58,7 @@ class ApplicationClient:
 
     def register(self, controller: ReplicaController, *, timeout_s: float) -> None:
         """Register the application's checks and event listeners with the controller."""
+        timeout_s += CHECK_MARGIN_S
         if self.requests is not None:
             controller.set_ready_check(self._has_loaded, timeout_s=timeout_s)
             controller.set_stateful_check(self.requests.has_requests, timeout_s=timeout_s)

@@ -24,6 +24,7 @@ METRIC: Final = "hpa_inflight_requests"
 POLL_S: Final = 1.0
 PAGE_MIB_MAX: Final = 32
 """A data-parallel server repeats all its histograms for each engine."""
+_QUOTED_BYTES_MAX: Final = 200
 _CUMULATIVE_SUFFIX: Final = re.compile(r"_(total|sum|count|bucket)$")
 _JSON_START: Final = re.compile(rb'\s*(\[|"|\{\s*(\}|"[^"]*"\s*:))')
 """A brace alone is not enough: a series with a quoted name starts with one too."""
@@ -116,7 +117,19 @@ class RequestCounter:
         return count, refusal
 
     async def _read(self, url: str) -> float:
-        page = await self._client.get(url, mib_max=PAGE_MIB_MAX)
+        try:
+            page = await self._client.get(url, mib_max=PAGE_MIB_MAX)
+        except HttpStatusError as error:
+            if cause := _explain_status(error):
+                raise MalformedHttpResponseError(url, f"code {error.status}, {cause}") from error
+            raise
+        if not page.strip():
+            # This is not 0: a wrong URL, such as the health check's, is empty under any load.
+            raise MalformedHttpResponseError(
+                url,
+                "the page is empty, as TGI's is until its first request; send one from the "
+                "server's startup probe, or correct application.requests.url",
+            )
         if _JSON_START.match(page):
             raise MalformedHttpResponseError(
                 url,
@@ -124,6 +137,23 @@ class RequestCounter:
             )
         lines = page.decode(errors="replace").splitlines()
         return sum(_total(lines, gauge, url) for gauge in self._entry.gauges)
+
+
+def _explain_status(error: HttpStatusError) -> str:
+    """Return the cause and remedy of a status that waiting will not change, or else nothing."""
+    match error.status:
+        case HTTPStatus.NOT_FOUND | HTTPStatus.NOT_IMPLEMENTED:
+            return (
+                "so the server has no metrics there; turn them on (llama.cpp: --metrics, SGLang: "
+                "--enable-metrics), or correct application.requests.url"
+            )
+        case HTTPStatus.UNAUTHORIZED | HTTPStatus.FORBIDDEN:
+            return "so the API key is missing or wrong; put it in application.tokenFile"
+        case HTTPStatus.BAD_REQUEST:
+            text = error.body[:_QUOTED_BYTES_MAX].decode(errors="replace").strip()
+            return f"with the response {text!r}; correct application.requests.url"
+        case _:
+            return ""
 
 
 def _total(lines: list[str], gauge: str, url: str) -> float:

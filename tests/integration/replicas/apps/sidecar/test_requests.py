@@ -12,6 +12,7 @@ from springtide.edge.http import CallbackClient, HttpError
 from springtide.edge.serving import HttpRequest
 from springtide.replicas.apps.sidecar import ApplicationClient, application
 from springtide.replicas.apps.sidecar.requests import RequestCounter
+from springtide.replicas.member.callbacks import Callback, Failed
 from springtide.replicas.member.handlers import handle_prestop
 from springtide.replicas.wire.config.member import ApplicationEntry, RequestsEntry
 from tests.support.fakes.inference_server import RUNNING, WAITING, InferenceServer, Stream
@@ -44,7 +45,15 @@ async def test_loading_server_has_no_requests_and_is_not_ready(host):
         (ScriptedReply(body=f"{RUNNING} -1\n{WAITING} 1\n".encode()), "negative"),
         (ScriptedReply(body=f"{RUNNING} many\n".encode()), "cannot be parsed"),
         (ScriptedReply(status=503), "code 503"),
-        (ScriptedReply(hangs=True), "/metrics"),
+        (ScriptedReply(hangs=True), '/metrics": no response within 0.1 s'),
+        (ScriptedReply(body=b""), "the page is empty.*first request"),
+        (ScriptedReply(status=501), "code 501, so the server has no metrics there"),
+        (ScriptedReply(status=404), "code 404, so the server has no metrics there"),
+        (ScriptedReply(status=401), "code 401.*application.tokenFile"),
+        (
+            ScriptedReply(status=400, body=b"name\n\x1b a model"),
+            r"code 400.*'name\\n\\x1b a model'",
+        ),
         (ScriptedReply(status=307, headers=(("Location", "/metrics/"),)), 'URL "http.*/metrics/"'),
         (
             ScriptedReply(body=f"# TYPE {RUNNING} counter\n{RUNNING} 0\n".encode()),
@@ -63,6 +72,11 @@ async def test_loading_server_has_no_requests_and_is_not_ready(host):
         "malformed",
         "error",
         "timeout",
+        "empty",
+        "metrics turned off",
+        "no such page",
+        "API key",
+        "bad request",
         "redirect",
         "counter",
         "one gauge undeclared",
@@ -178,6 +192,21 @@ async def test_member_is_unavailable_while_its_health_check_fails(monkeypatch):
             await asyncio.wait([probing])
 
     assert (while_failing, afterwards) == (False, True)
+
+
+async def test_ready_check_names_the_url_that_timed_out():
+    replies, controller = {"/metrics": IDLE, "/health": ScriptedReply(hangs=True)}, Mock()
+    with scripted_server(lambda path, _: replies[path]) as server:
+        requests = RequestsEntry(
+            url=f"{server.url}/metrics", gauges=(RUNNING,), health=f"{server.url}/health"
+        )
+        async with CallbackClient(timeout_s=0.5) as client:
+            entry = ApplicationEntry(requests=requests)
+            ApplicationClient(entry, client, log=MemberLog()).register(controller, timeout_s=0.5)
+            (check,), options = controller.set_ready_check.call_args
+            result = await Callback(check, **options).call()
+
+    assert result == Failed(f'Get "{server.url}/health": no response within 0.5 s')
 
 
 class DrainedController:
