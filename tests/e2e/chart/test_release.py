@@ -38,6 +38,7 @@ OTHERS = [
 WEBHOOKS = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
 KEDA = "keda.sh/v1alpha1"
 SCALED_OBJECTS = f"/apis/{KEDA}/namespaces/default/scaledobjects"
+SYSTEM_SERVICES = "/api/v1/namespaces/kube-system/services"
 RBAC = "/apis/rbac.authorization.k8s.io/v1"
 
 
@@ -91,10 +92,21 @@ def test_the_chart_refuses_the_metrics_api_of_another_server(cluster, group, val
     registration["spec"] |= {"group": f"{group}.metrics.k8s.io", "insecureSkipTLSVerify": True}
     registration["spec"]["service"]["name"] = "other"
     cluster.plane.create(APISERVICES, registration)
+    values = f"--set=replicasAdapter.enabled=true,replicasAdapter.{values}"
 
-    error = refusal(cluster, f"--set=replicasAdapter.enabled=true,replicasAdapter.{values}")
+    def state():
+        return str(cluster.get(f"{APISERVICES}/{name}")["status"])
+
+    eventually(state, lambda status: "ServiceNotFound" in status)
+    without_service = refusal(cluster, values)
+    service = {"metadata": {"name": "other"}, "spec": {"ports": [{"port": 443}]}}
+    cluster.plane.create(SYSTEM_SERVICES, service)
+    eventually(state, lambda status: "ServiceNotFound" not in status)
+    error = refusal(cluster, values)
     cluster.plane.request("DELETE", f"{APISERVICES}/{name}")
+    cluster.plane.request("DELETE", f"{SYSTEM_SERVICES}/other")
 
+    assert "the Service kube-system/other, which does not exist" in without_service
     assert f"take {group}.metrics.k8s.io from the Service kube-system/other" in error
     assert "use replicasExecutor" in error
 

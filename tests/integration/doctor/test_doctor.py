@@ -531,6 +531,17 @@ def test_an_overwritten_api_service_is_reported_unless_the_adapter_forwards(evid
     assert ["keda" in message for message in messages] == ([] if upstream else [True])
 
 
+def test_api_service_without_its_service_is_not_said_to_serve():
+    cluster = Cluster()
+    register(cluster, EXTERNAL, "keda")
+    condition = {"type": "Available", "status": "False", "reason": "ServiceNotFound"}
+    cluster.apiservices[-1]["status"] = {"conditions": [condition]}
+
+    (note,) = cluster.report().notes
+
+    assert note.startswith("The Service ops/keda is registered for external.metrics.k8s.io, but")
+
+
 def test_executor_that_may_not_scale_its_workload_is_reported():
     cluster = Cluster()
     cluster.add_deployment("springtide-replicas-executor-chat")

@@ -49,13 +49,22 @@ async def check_metrics_apis(
         return
     message, remedy = "No APIService points to it.", "Set replicasAdapter.externalMetrics=true."
     if others:
-        message = " ".join(sorted({f"{other.server} serves {other.group}." for other in others}))
+        message = " ".join(sorted(set(map(_describe_server, others))))
     if any(other.group == EXTERNAL_METRICS for other in others):
         remedy = f"For stateful replicas, leave the adapter off and {USE_EXECUTOR}."
         if not adapters and not any(d.component == "replicas-executor" for d in deployments):
             notes.append(f"{message} {remedy}")
     for adapter in adapters.values():
         probes.findings.append(Finding("metrics-adapter", adapter.label, message, remedy))
+
+
+def _describe_server(service: ApiService) -> str:
+    if any(condition.reason == "ServiceNotFound" for condition in service.status.conditions):
+        return (
+            f"{service.server} is registered for {service.group}, but does not exist; repair or "
+            f"delete {service.label}."
+        )
+    return f"{service.server} serves {service.group}."
 
 
 def _check_service(service: ApiService, now_s: float) -> Iterator[Finding]:

@@ -12,6 +12,12 @@
   {{- if and (eq (toString .spec.group) $group) (ne (toString $service.name) $component.name) }}
     {{- $other = printf "the APIService %s" .metadata.name }}
     {{- with $service }}{{ $other = printf "the Service %s/%s" .namespace .name }}{{ end }}
+    {{- $name := .metadata.name }}
+    {{- range dig "status" "conditions" list . }}
+      {{- if eq (toString .reason) "ServiceNotFound" }}
+        {{- fail (printf "replicasAdapter: %s is registered for %s, which does not exist. If that server was uninstalled, delete the APIService %s. Otherwise set replicasAdapter.enabled=false and use replicasExecutor, which registers no API" $group $other $name) }}
+      {{- end }}
+    {{- end }}
   {{- end }}
 {{- end }}
 {{- /* Argo CD allows no lookup, but passes the cluster's API versions. */}}

@@ -46,9 +46,10 @@ def find_workload(
         f"{workload.value.kind} {_qualified_name(workload.value.metadata)}"
         for workload in scaled.workloads
     )
+    found = present or "no StatefulSet or Deployment, the only supported kinds"
     qualified_name = f"{namespace}/{configured.name}" if namespace else configured.name
     raise WorkloadNotFoundError(
-        f"--workload does not contain {configured.kind} {qualified_name} (found {present or 'no workloads'}): "
+        f"--workload does not contain {configured.kind} {qualified_name} (found {found}): "
         "pass the right file, or correct --namespace or `workload` in the configuration."
     )
 

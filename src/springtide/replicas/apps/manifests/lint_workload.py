@@ -20,6 +20,7 @@ def lint_workload(
     target: SourcedObject[WorkloadManifest], settings: ReplicaSettings, options: ManifestOptions
 ) -> Iterator[LintFinding]:
     yield from _check_replicas(target, settings, options)
+    yield from _check_owner(target)
     yield from lint_pods(target, settings, options)
     if target.value.kind == "StatefulSet":
         yield from _check_ordinals(target, options)
@@ -58,6 +59,17 @@ def _check_replicas(
             "reapplying this manifest resets the replicas even if they hold state; remove the "
             "field.",
         )
+
+
+def _check_owner(target: SourcedObject[WorkloadManifest]) -> Iterator[LintFinding]:
+    for index, owner in enumerate(target.value.metadata.owner_references):
+        if owner.controller:
+            reason = (
+                f"{owner.kind} {owner.name} controls this workload, and may reset its replicas and "
+                "undo the patch; make its operator leave both alone."
+            )
+            path: FieldPath = ("metadata", "ownerReferences", index)
+            yield lint_warning(target.origin, LintRule.TWO, path, reason)
 
 
 def _check_ordinals(

@@ -96,7 +96,7 @@ def test_find_workload_requires_matching_namespace_and_kind() -> None:
         find_workload(scaled, settings(), "lobby")
     with pytest.raises(WorkloadNotFoundError, match="does not contain Deployment chat"):
         find_workload(scaled, settings(workload={"name": "chat", "kind": "Deployment"}), "")
-    with pytest.raises(WorkloadNotFoundError, match="found no workloads"):
+    with pytest.raises(WorkloadNotFoundError, match="found no StatefulSet or Deployment, the only"):
         find_workload(read(hpa()), settings(), "")
 
 
@@ -142,6 +142,13 @@ def test_hook_that_does_not_drain_is_reported_with_its_effect() -> None:
     (finding,), _ = lint_objects(pod_of(lifecycle={"preStop": {"sleep": {"seconds": 15}}}))
 
     assert finding.reason.startswith("chat gets SIGTERM when this hook ends")
+
+
+def test_workload_of_an_operator_is_reported() -> None:
+    owned = workload()
+    owned["metadata"]["ownerReferences"] = [{"kind": "Database", "name": "db", "controller": True}]
+
+    assert rules(owned) == [f"{LintRule.TWO} metadata.ownerReferences[0]"]
 
 
 def test_selector_without_its_workload_is_an_error() -> None:
