@@ -124,7 +124,20 @@ def run(
 
     Raises an error for an unknown expander, and the errors of `evaluate`.
     """
-    decoded, reporter, prices = found, onlooker, PriceList.of(found)
+    report, _ = report_and_plan(found, request, clock=clock, rng=rng, reporter=onlooker)
+    return report
+
+
+def report_and_plan(
+    decoded: DecodedInput,
+    request: PlanRequest,
+    *,
+    clock: Clock,
+    rng: Rng,
+    reporter: Reporter = NULL_REPORTER,
+) -> tuple[PlanReport, ScaleUpPlan]:
+    """Return the report, and the plan that it describes."""
+    prices = PriceList.of(decoded)
     # List prices steer a plan only on request, so that by default it is the autoscaler's.
     if request.optimize_s is not None or PriceExpander.name in request.expanders:
         decoded = replace(decoded, groups=prices.priced_groups())
@@ -164,7 +177,7 @@ def run(
         scheduling=solver.scheduling,
         scored=solver.scored,
     )
-    return with_prices(replace(report, optimization=solver.optimization), prices)
+    return with_prices(replace(report, optimization=solver.optimization), prices), plan
 
 
 def _check(evaluation: Evaluation, plan: ScaleUpPlan) -> Iterator[InputProblem]:

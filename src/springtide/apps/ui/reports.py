@@ -14,6 +14,7 @@ from springtide.apps import headroom, plan, why
 from springtide.apps.consolidate.run import run as consolidate
 from springtide.apps.groups import resolve_groups
 from springtide.apps.plan import PlanReport
+from springtide.apps.plan.run import report_and_plan
 from springtide.apps.ui import what_if
 from springtide.apps.ui.attention import attention
 from springtide.apps.ui.autoscaler import autoscaler_state
@@ -27,6 +28,7 @@ from springtide.apps.why.report import JobWhy
 from springtide.base.escaping import escape_json_controls
 from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng
 from springtide.engine.scaledown import ScaleDownOptions
+from springtide.engine.scaleup.plan_types import ScaleUpPlan
 from springtide.model.prices import PriceSettings
 from springtide.state.cluster_state import ClusterState, build_cluster_state
 from springtide.state.evaluation import Evaluation
@@ -118,6 +120,7 @@ class ReportBuilder:
         self._gangs = GangTracker(previous, policies)
         self._devices, self._usage = DeviceLister(), UsageCounter()
         self._clock = MachineClock()
+        self._planned: tuple[DecodedInput, ScaleUpPlan | None] | None = None
 
     def with_groups(self, decoded: DecodedInput) -> DecodedInput:
         """Return the input as `count` and the simulations take it."""
@@ -161,12 +164,11 @@ class ReportBuilder:
         policies, clock, now_s = self.policies, self._clock, MachineWallClock().unix_s()
         match name:
             case "plan":
-                return self._plan(decoded)
+                report, reusable = self._plan(decoded)
+                self._planned = decoded, reusable
+                return report
             case "why":
-                jobs = jobs_to_evaluate(decoded, earlier["plan"])
-                names = PodSelection(with_pending=True)
-                request = why.WhyRequest(names=names, policies=policies, jobs=jobs)
-                return why.run(decoded, request, clock=clock)
+                return self._why(decoded, earlier["plan"])
             case "quotas":
                 return self._quotas(decoded)
             case "consolidation":
@@ -181,20 +183,35 @@ class ReportBuilder:
 
     def plan_pods(self, decoded: DecodedInput, size: str, count: int) -> PlanReport:
         """Plan with `count` more pods. Raises the errors of `with_pods`."""
-        return self._plan(what_if.with_pods(decoded, size, count, self.policies))
+        report, _ = self._plan(what_if.with_pods(decoded, size, count, self.policies))
+        return report
 
     def plan_manifest(self, decoded: DecodedInput, text: bytes) -> ManifestResult:
         """Plan with a manifest. Raises the errors of `with_manifest`."""
         earlier = {job.label for job in new_jobs(decoded, "")}
         decoded = what_if.with_manifest(decoded, text)
-        verdicts = why.run(decoded, why.WhyRequest(policies=self.policies), clock=self._clock).jobs
-        return ManifestResult(
-            self._plan(decoded), [job for job in verdicts if job.job not in earlier]
-        )
+        report, reusable = self._plan(decoded)
+        request = why.WhyRequest(policies=self.policies, plan=reusable)
+        verdicts = why.run(decoded, request, clock=self._clock).jobs
+        return ManifestResult(report, [job for job in verdicts if job.job not in earlier])
 
-    def _plan(self, decoded: DecodedInput) -> PlanReport:
+    def _plan(self, decoded: DecodedInput) -> tuple[PlanReport, ScaleUpPlan | None]:
+        """Return the report, and its plan if the verdicts can rest on it."""
         request = plan.PlanRequest(policies=self.policies)
-        return plan.run(decoded, request, clock=self._clock, rng=SeededRng(0))
+        report, result = report_and_plan(decoded, request, clock=self._clock, rng=SeededRng(0))
+        # The report does not say which component is unreliable, and a job need not wait for a buffer.
+        is_reliable = report.scheduling is msgspec.UNSET or report.scheduling.is_reliable
+        return report, result if is_reliable and not decoded.capacity_buffers else None
+
+    def _why(self, decoded: DecodedInput, report: PlanReport) -> why.WhyReport:
+        planned, self._planned = self._planned, None
+        request = why.WhyRequest(
+            names=PodSelection(with_pending=True),
+            policies=self.policies,
+            jobs=jobs_to_evaluate(decoded, report),
+            plan=planned[1] if planned and planned[0] is decoded else None,
+        )
+        return why.run(decoded, request, clock=self._clock)
 
     def _quotas(self, decoded: DecodedInput) -> QueueQuotas:
         if not (decoded.queues or decoded.kueue):

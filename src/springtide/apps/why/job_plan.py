@@ -9,53 +9,76 @@ from msgspec.structs import replace
 from springtide.apps.plan.run import PlanRequest, SolvedPlan, plan_input, solve
 from springtide.base.clock import Clock
 from springtide.edge.machine import SeededRng
-from springtide.engine.scaleup.components import split_input
-from springtide.engine.scaleup.plan_types import GangResult, ScaleUpPlan
+from springtide.engine.scaleup.components import part_of, split_input
+from springtide.engine.scaleup.plan_types import GangResult, PlanInput, ScaleUpPlan
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.pod import Pod
+from springtide.model.problem import InputProblem
 from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_fit import find_policy_jobs
 from springtide.state.prediction import scoring_input
 
 
 class JobPlanner:
-    """Plans for a job and the pending pods that can affect it. Jobs of one component share a plan."""
+    """Plans for a job and the pending pods that can affect it. Jobs of one component share a plan.
 
-    def __init__(self, evaluation: Evaluation, clock: Clock) -> None:
+    `whole` is a reliable plan for all pending pods, if the caller has one already.
+    """
+
+    def __init__(self, evaluation: Evaluation, clock: Clock, whole: ScaleUpPlan | None) -> None:
         self._evaluation = evaluation
         self._clock = clock
+        self._whole = whole
         self._plans: dict[frozenset[str], JobPlan] = {}
 
     def plan_for(self, pods: Sequence[Pod]) -> "JobPlan":
-        keys = {pod.key for pod in pods}
-        unrelated = (part for part in self._components if keys.isdisjoint(pod.key for pod in part))
-        others = frozenset(pod.uid for part in unrelated for pod in part)
+        keys, related, unrelated = {pod.key for pod in pods}, [], set[str]()
+        for part in self._components:
+            if keys.isdisjoint(pod.key for pod in part.pending):
+                unrelated.update(pod.uid for pod in part.pending)
+            else:
+                related.append(part)
+        others = frozenset(unrelated)
         if others not in self._plans:
-            self._plans[others] = JobPlan(self._evaluation, self._clock, without=others)
+            known = part_of(self._whole, *related) if self._whole and self._components else None
+            self._plans[others] = JobPlan(
+                self._evaluation, self._clock, without=others, known=known
+            )
         return self._plans[others]
 
     @cached_property
-    def _components(self) -> list[Sequence[Pod]]:
+    def _components(self) -> list[PlanInput]:
         decoded, state = self._evaluation.decoded, self._evaluation.plannable
         # Gang policies have rules between jobs that components do not know.
         if find_policy_jobs(decoded, state):
             return []
         inputs = plan_input(state, PlanRequest(policies=self._evaluation.policies), self._clock)
-        return [part.pending for part in split_input(inputs, scoring_input(decoded, state))]
+        return split_input(inputs, scoring_input(decoded, state))
 
 
 class JobPlan:
-    """A plan for the pending pods of a state, `without` some UIDs, indexed by pod."""
+    """A plan for the pending pods of a state, `without` some UIDs, indexed by pod.
+
+    It is computed unless a reliable one is `known`.
+    """
 
     def __init__(
-        self, evaluation: Evaluation, clock: Clock, *, without: Container[str] = ()
+        self,
+        evaluation: Evaluation,
+        clock: Clock,
+        *,
+        without: Container[str] = (),
+        known: ScaleUpPlan | None = None,
     ) -> None:
         self.decoded = decoded = evaluation.decoded
         state = evaluation.plannable
         self.state = replace(state, snapshot=state.snapshot.without_pending(without))
-        request = PlanRequest(policies=evaluation.policies)
-        self.solved: SolvedPlan = solve(decoded, self.state, request, clock=clock, rng=SeededRng(0))
-        self.plan: ScaleUpPlan = self.solved.plan
+        self._solved: SolvedPlan | None = None
+        if known is None:
+            request = PlanRequest(policies=evaluation.policies)
+            self._solved = solve(decoded, self.state, request, clock=clock, rng=SeededRng(0))
+            known = self._solved.plan
+        self.plan = known
         snapshot = self.state.snapshot
         self.now = {pod.key for pod, _ in self.plan.on_existing}
         self.now.update(pod.key for pod, _ in snapshot.blocked if pod.nominated_node)
@@ -74,6 +97,10 @@ class JobPlan:
         self.denied = {pod.key: reason for pod, reason in snapshot.denied}
         self.blocked = {pod.key: reason for pod, reason in snapshot.blocked}
         self.blocked |= {pod.key: "could not be evaluated" for pod in evaluation.unevaluated}
+
+    def problems_of(self, pods: Sequence[Pod]) -> list[InputProblem]:
+        """Return what may keep these pods from starting although the plan places them."""
+        return list(self._solved.problems_of(pods)) if self._solved else []
 
     def unplaced(self, pods: Sequence[Pod]) -> list[Pod]:
         return [pod for pod in pods if pod.key not in self.now and pod.key not in self.new_nodes]

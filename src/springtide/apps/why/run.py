@@ -19,6 +19,7 @@ from springtide.base.clock import Clock
 from springtide.base.verbosity import LogLevel, VerboseLogger
 from springtide.engine.explain import ChangeKind
 from springtide.engine.gang_planning.target import ExistingNodes
+from springtide.engine.scaleup.plan_types import ScaleUpPlan
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
@@ -52,6 +53,8 @@ class WhyRequest(msgspec.Struct, frozen=True, kw_only=True):
     """False for an input without workloads and queues, in which every name is a pod's."""
     jobs: tuple[SelectedJob, ...] = ()
     """More jobs to give a verdict. Their unscheduled pods must be among those that are selected."""
+    plan: ScaleUpPlan | None = None
+    """A reliable plan for the same pending pods, which the verdicts then do not compute again."""
 
 
 def run(
@@ -103,7 +106,14 @@ def explain(
 
     # 5. Give each job its verdict, beside all other pending pods.
     verdicts, plan_problems = _judge_jobs(
-        evaluation, jobs, evaluated, entries, pod_problems=pod_problems, shared=shared, clock=clock
+        evaluation,
+        jobs,
+        evaluated,
+        entries,
+        pod_problems=pod_problems,
+        shared=shared,
+        plan=request.plan,
+        clock=clock,
     )
 
     # 6. Compose the report.
@@ -186,6 +196,7 @@ def _judge_jobs(
     *,
     pod_problems: Sequence[InputProblem],
     shared: Sequence[InputProblem],
+    plan: ScaleUpPlan | None,
     clock: Clock,
 ) -> tuple[list[JobWhy], list[InputProblem]]:
     """Return the verdicts, and the problems that planning for the jobs has added.
@@ -199,7 +210,7 @@ def _judge_jobs(
 
     labels = {job.label for job in jobs}
     shared = (*(item for item in evaluation.problems if item.object not in labels), *shared)
-    evaluator, verdicts, added = JobEvaluator(evaluation, clock), [], []
+    evaluator, verdicts, added = JobEvaluator(evaluation, clock, plan), [], []
     for job in jobs:
         own = [item for item in evaluation.problems if item.object == job.label]
         if not is_complete(pod_problems):

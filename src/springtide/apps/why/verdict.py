@@ -17,7 +17,7 @@ from springtide.apps.why.report import JobWhy, State, Verdict
 from springtide.base.clock import Clock
 from springtide.engine.explain import ChangeKind
 from springtide.engine.gang_planning.target import ExistingNodes
-from springtide.engine.scaleup.plan_types import ConstraintKind, GangResult
+from springtide.engine.scaleup.plan_types import ConstraintKind, GangResult, ScaleUpPlan
 from springtide.engine.scaleup.unschedulable import LIMIT, UnschedulablePods
 from springtide.model.admission import Admission, AdmissionState
 from springtide.model.capacity_request import (
@@ -45,14 +45,14 @@ _NOT_CHANGES: Final = frozenset({ChangeKind.ADD_NODE, ChangeKind.FREE_PODS, Chan
 
 
 class JobEvaluator:
-    """Evaluates jobs beside the other pending pods."""
+    """Evaluates jobs beside the other pending pods, for which the caller may have a `plan`."""
 
-    def __init__(self, evaluation: Evaluation, clock: Clock) -> None:
+    def __init__(self, evaluation: Evaluation, clock: Clock, plan: ScaleUpPlan | None) -> None:
         self._evaluation = evaluation
         self._decoded = decoded = evaluation.decoded
         self._state = state = evaluation.state
         self._clock = clock
-        self._planner = JobPlanner(evaluation, clock)
+        self._planner = JobPlanner(evaluation, clock, plan)
         self._capacity_objects = capacity_objects(decoded)
         snapshot = state.snapshot
         others = (pod for pod, _ in (*snapshot.blocked, *snapshot.denied))
@@ -94,7 +94,7 @@ class JobEvaluator:
             return Cause(verdict=Verdict.SCHEDULED, kind=CauseKind.SCHEDULED), []
         if unplaced := planned.unplaced(pending):
             return self._not_starting(planned, job, unplaced)
-        problems = list(planned.solved.problems_of(pending))
+        problems = planned.problems_of(pending)
         if all(pod.key in planned.now for pod in pending):
             return Cause(verdict=Verdict.STARTS_NOW, kind=CauseKind.HAS_ROOM), problems
         added = planned.added(pending)

@@ -53,9 +53,10 @@ def split_input(inputs: PlanInput, scoring: ScoringInput) -> list[PlanInput]:
     return parts
 
 
-def part_of(whole: ScaleUpPlan, part: PlanInput) -> ScaleUpPlan:
-    """Return what a plan says about one component."""
-    uids, names = {pod.uid for pod in part.pending}, {sized.group.name for sized in part.groups}
+def part_of(whole: ScaleUpPlan, *parts: PlanInput) -> ScaleUpPlan:
+    """Return what a plan says about some components."""
+    uids = {pod.uid for part in parts for pod in part.pending}
+    names = {sized.group.name for part in parts for sized in part.groups}
     return ScaleUpPlan(
         on_existing=tuple(pair for pair in whole.on_existing if pair[0].uid in uids),
         steps=tuple(step for step in whole.steps if step.group.name in names),

@@ -10,6 +10,7 @@ from bench import clusters
 from springtide.apps.ui import waiting
 from springtide.apps.ui.reports import ReportBuilder, encode
 from springtide.apps.usage.devices import NodeCells
+from springtide.apps.why import job_plan
 from springtide.base.errors import SpringtideError
 from springtide.cli.main import run
 from springtide.edge.files import read
@@ -260,3 +261,19 @@ def test_pasted_manifest_that_cannot_be_planned_is_rejected(builder, old, new, m
 
 def test_bidirectional_controls_are_sent_as_visible_escapes():
     assert json.loads(encode(["a\u202eb \u2192 \\\u2066"])) == ["a\\u202eb \u2192 \\\\u2066"]
+
+
+def test_verdicts_reuse_the_plan_of_the_page(builder, monkeypatch):
+    decoded = builder.with_groups(example("eks-gpu"))
+    earlier = {"plan": builder.simulate("plan", decoded, {})}
+    solved, solve = [], job_plan.solve
+    monkeypatch.setattr(job_plan, "solve", lambda *a, **k: solved.append(a) or solve(*a, **k))
+
+    reused = builder.simulate("why", decoded, earlier)
+    solved_once = len(solved)
+    planned_again = builder.simulate("why", decoded, earlier)
+
+    assert reused.jobs
+    assert reused == planned_again
+    assert solved_once == 0
+    assert solved
