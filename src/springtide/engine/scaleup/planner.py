@@ -4,7 +4,7 @@ Pods are first placed on existing nodes. Each round then estimates every eligibl
 expanders choose one, and applies that scale-up. Rounds continue until no group helps.
 """
 
-from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import cache, partial
 from itertools import filterfalse
 from typing import Final
@@ -53,6 +53,7 @@ from springtide.engine.scaleup.unschedulable import (
     UnschedulablePods,
     count_rejections,
 )
+from springtide.engine.scaleup.zone_conflicts import groups_in_the_way, has_zonal_terms
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.capacity_request import is_spare
 from springtide.model.columns import Rows
@@ -62,6 +63,8 @@ from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 
 NO_FIT_TOGETHER: Final = "no pod fits when the new nodes are added together"
+IN_THE_WAY: Final = "pod affinity or anti-affinity would then leave other pods pending"
+RETRIES_MAX: Final = 3
 
 
 def plan(inputs: PlanInput, chain: Sequence[Expander]) -> ScaleUpPlan:
@@ -105,6 +108,8 @@ class _Planner:
             if sized.absent and isinstance(sized.template, NodeTemplate):
                 self.state.tracker.consume(sized.template, sized.absent)
         self.group_rejections: GroupRejections | None = None
+        self.avoided: frozenset[str] = frozenset()
+        """The groups that the current attempt does not scale up."""
         self.below_min: tuple[tuple[str, Rejection], ...] = ()
         self.evaluator = GroupEvaluator(inputs, self.overlay, self.state)
         self.has_cross_node_effects = self.evaluator.has_cross_node_effects
@@ -195,10 +200,35 @@ class _Planner:
         left: set[str] = set()
         placed = len(pods) - len(unplaced)
         for own in components.values():
-            rest = self._in_rounds(own, domain, placed=placed, total=len(pods))
+            attempt = partial(self._in_rounds, own, domain, placed=placed, total=len(pods))
+            may_retry = domain is None and has_zonal_terms(own)
+            rest = self._with_retries(attempt) if may_retry else attempt()
             left.update(pod.uid for pod in rest)
             placed += len(own) - len(rest)
         return tuple(pod for pod in unplaced if pod.uid in left)
+
+    def _with_retries(self, attempt: Callable[[], Sequence[Pod]]) -> Sequence[Pod]:
+        """Scale up, without the groups that are in the way if that places the same pods and more."""
+        first_step, contexts = len(self.state.steps), dict(self.evaluator.contexts)
+        left_at_first: set[str] = set()
+        for _ in range(1 + RETRIES_MAX):
+            self.fork()
+            rest = attempt()
+            left = {pod.uid for pod in rest}
+            groups = groups_in_the_way(rest, self.state, first_step, self.inputs.classifier)
+            if left < left_at_first or not (groups or self.avoided):
+                self.commit()
+                self.avoided = frozenset()
+                return rest
+            self.revert()
+            self.evaluator.contexts.update(contexts)
+            self.evaluator.clear_estimates()
+            left_at_first = left_at_first or left
+            if groups <= self.avoided:
+                break
+            self.avoided |= groups
+        self.avoided = frozenset()
+        return attempt()
 
     def _in_rounds(
         self, pods: Sequence[Pod], domain: TopologyDomain | None, *, placed: int, total: int
@@ -260,7 +290,12 @@ class _Planner:
             done := self._apply_best(upcoming, (_FewestUnplaced(),), domain)
         ):
             return done
-        return self._apply_best(self.evaluator.scale_up_input(remaining), self.chain, domain)
+        inputs = self.evaluator.scale_up_input(remaining)
+        if self.avoided:
+            self.state.rejected = {**self.state.rejected, **dict.fromkeys(self.avoided, IN_THE_WAY)}
+            allowed = [c for c in inputs.candidates if c.group.name not in self.avoided]
+            inputs = replace(inputs, candidates=allowed)
+        return self._apply_best(inputs, self.chain, domain)
 
     def _apply_best(
         self, inputs: ScaleUpInput, chain: Sequence[Expander], domain: TopologyDomain | None
@@ -297,6 +332,7 @@ class _Planner:
             return None
         self.overlay.commit()
         rejected = tuple((option.group.name, reason) for option, reason in choice.rejected)
+        rejected += tuple((name, IN_THE_WAY) for name in sorted(self.avoided))
         sharing = f"balanced with similar group {best}"
         for scale_up, names in zip(scale_ups, applied.names, strict=True):
             if scale_up.name == best:

@@ -524,6 +524,49 @@ def test_pod_affinity_sees_pods_placed_by_the_same_plan() -> None:
     assert result.sizes == (("g", 0, 2),)
 
 
+def pool_in_zones(pool: str, zones: str) -> list[SizedGroup]:
+    return [
+        sized(f"{pool}-{zone}", template(node(cpu=4, labels={"pool": pool, "zone": zone})))
+        for zone in zones
+    ]
+
+
+def grown(result: ScaleUpPlan) -> dict[str, int]:
+    return {name: after - before for name, before, after in result.sizes if after > before}
+
+
+BACKEND = pod("backend", cpu=3, labels={"app": "backend"}, selector={"pool": "x"})
+
+
+def test_a_pod_goes_to_the_zone_in_which_its_follower_can_get_a_node() -> None:
+    near = pod("near", cpu=1, selector={"pool": "y"}, neighbours=affinity_to("zone", "backend"))
+
+    result = run_plan([BACKEND, near], [*pool_in_zones("x", "abc"), *pool_in_zones("y", "c")])
+
+    assert result.unschedulable == ()
+    assert grown(result) == {"x-c": 1, "y-c": 1}
+
+
+def test_a_pod_leaves_the_only_zone_of_a_pod_that_avoids_it() -> None:
+    away = anti_affinity_to("zone", "backend")
+    far = pod("far", cpu=1, selector={"pool": "y"}, neighbours=away)
+
+    result = run_plan([BACKEND, far], [*pool_in_zones("x", "ab"), *pool_in_zones("y", "a")])
+
+    assert result.unschedulable == ()
+    assert grown(result) == {"x-b": 1, "y-a": 1}
+
+
+def test_the_first_choice_stays_if_another_only_leaves_other_pods_pending() -> None:
+    away = anti_affinity_to("zone", "backend")
+    far = pod("far", cpu=1, selector={"pool": "y"}, neighbours=away)
+
+    result = run_plan([BACKEND, far], [*pool_in_zones("x", "a"), *pool_in_zones("y", "a")])
+
+    assert [names(entry.pods) for entry in result.unschedulable] == [["far"]]
+    assert grown(result) == {"x-a": 1}
+
+
 def test_new_nodes_may_make_existing_nodes_feasible() -> None:
     ledger = Ledger()
     ledger.add_node(node("old", cpu=3, labels={"kubernetes.io/hostname": "old"}))
