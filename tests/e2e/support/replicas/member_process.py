@@ -6,11 +6,9 @@ Intervals are short: 3 s for a round and a lease, 1 s for stabilization and metr
 import json
 import os
 import signal
-import socket
 import sys
 import urllib.request
 from collections.abc import Mapping
-from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
@@ -19,15 +17,12 @@ from prometheus_client.parser import text_string_to_metric_families
 from tests.e2e.support.replicas.backends import SharedBackends
 from tests.e2e.support.replicas.stub_application import StubApplication
 from tests.support.fakes.tcp_proxy import ProxyMode, TcpProxy
+from tests.support.harness.ports import free_port
 
 Object = dict[str, Any]
 
 REQUEST_TIMEOUT_S: Final = 10.0
 LIMIT_S: Final = 30.0
-PORT_MIN: Final = 20_000
-PORT_MAX: Final = 32_000
-PORTS: Final = 10_000
-"""These ports are below the ephemeral range."""
 
 _SHORT_INTERVALS: Final[Object] = {
     "controller": {"enabled": True, "initWait": "1s", "leaseTtl": "3s", "stopGrace": "20s"},
@@ -65,7 +60,7 @@ class SidecarProcess:
         self.index = index
         self.application = application
         self._backends = backends
-        self._admin_port, self._metrics_port = _port(), _port()
+        self._admin_port, self._metrics_port = free_port(), free_port()
         self.proxies = MemberProxies(
             backends.proxy(backends.etcd.port),
             backends.proxy(backends.prometheus_port),
@@ -215,15 +210,3 @@ def document(name: str, overrides: Object) -> Object:
         "policies": {"custom": [rooms]},
     }
     return merged(merged(head, _SHORT_INTERVALS), overrides)
-
-
-_PORTS: Final = iter(range(PORT_MIN + os.getpid() % PORTS, PORT_MAX))
-
-
-def _port() -> int:
-    """Return a non-ephemeral port, which stays free while its owner restarts."""
-    for port in _PORTS:
-        with socket.socket() as probe, suppress(OSError):
-            probe.bind(("127.0.0.1", port))
-            return port
-    raise AssertionError("there is no port left")
