@@ -2,6 +2,8 @@
 
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from springtide.replicas.wire.sidecar_api import (
     MemberPage,
     OrderAsked,
@@ -104,6 +106,12 @@ RECOVERED: Final = _override_endpoint(
 )
 
 
+def _as_released(endpoint: Endpoint, content: Content | None = None) -> Endpoint:
+    """Describe an endpoint like a probe, because clients were generated from that description."""
+    responses = {**health.HEALTHZ.responses, 200: content or endpoint.responses[200]}
+    return replace(endpoint, responses=responses, parameters=health.HEALTHZ.parameters)
+
+
 ENDPOINTS: Final = (
     STATUS,
     MEMBERS,
@@ -116,9 +124,9 @@ ENDPOINTS: Final = (
     THAW,
     RECOVERED,
     *health.PROBES,
-    health.VERSION,
-    health.METRICS,
-    health.OPENAPI,
+    _as_released(health.VERSION),
+    _as_released(health.METRICS, _PLAIN_TEXT),
+    _as_released(health.OPENAPI),
 )
 
 
