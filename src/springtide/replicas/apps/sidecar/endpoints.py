@@ -125,7 +125,7 @@ ENDPOINTS: Final = (
     RECOVERED,
     *health.PROBES,
     _as_released(health.VERSION),
-    _as_released(health.METRICS, _PLAIN_TEXT),
+    _as_released(health.METRICS, Content(media_type=TEXT)),
     _as_released(health.OPENAPI),
 )
 
