@@ -1,6 +1,7 @@
 """One cluster gets the same answers whether a device plugin or a DRA driver provides its GPUs."""
 
 import json
+import re
 from typing import NamedTuple
 
 import pytest
@@ -125,7 +126,8 @@ def compare_forms(tmp_path, capsys, pools, pending, limit):
             code = run([*command, str(path), "-ojson"])
             captured = capsys.readouterr()
             assert captured.out, captured.err
-            report = json.loads(captured.out)
+            # Pods with claims are replayed in fewer orders, so the share that held is another sample.
+            report = json.loads(re.sub(r"held in \d+%", "held in some", captured.out))
             yield command, code, outcome(report), [p for p in report["problems"] if p["isBlocking"]]
 
     expected = list(answers(PLUGIN))
