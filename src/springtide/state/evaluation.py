@@ -165,9 +165,14 @@ class Evaluation:
         return self.state.queued()
 
     @cached_property
+    def released(self) -> AdmittedState:
+        """Return the state without the pods that their queue holds back."""
+        return self.state.released()
+
+    @cached_property
     def unevaluated(self) -> tuple[Pod, ...]:
         """Return the released pods whose real request or gang is unknown."""
-        snapshot = self.state.released().snapshot
+        snapshot = self.released.snapshot
         pods = {pod.uid: pod for pod in snapshot.pending if has_hidden_request(pod)}
         pods |= {pod.uid: pod for gang in snapshot.gangs if gang.error for pod in gang.pods}
         return tuple(pods.values())
@@ -175,7 +180,7 @@ class Evaluation:
     @cached_property
     def plannable(self) -> AdmittedState:
         """Return the state with only the pending pods to which a node may be promised."""
-        state = self.state.released()
+        state = self.released
         if not self.unevaluated:
             return state
         uids = {pod.uid for pod in self.unevaluated}
@@ -217,7 +222,8 @@ class Evaluation:
         """
         state = self.state
         problems = tuple(dict.fromkeys((*self.problems, *problems)))
-        stopped = [pod.uid for pod, _ in (*state.snapshot.denied, *self.queued)]
+        stopped = [pod.uid for pod, _ in state.snapshot.denied]
+        stopped += (pod.uid for pod in state.held_pods())
         if asked is None:
             is_stopped = bool(stopped or state.held_jobs)
         else:

@@ -82,7 +82,7 @@ class NodeHolds:
         )
         self._is_unevaluated = unevaluated_test(decoded, state)
         checks = PodChecks(decoded, state)
-        self.queued = {pod.uid for pod, _ in evaluation.queued if not checks.queue_gaps(pod)}
+        self.queued = {pod.uid for pod in state.held_pods() if not checks.queue_gaps(pod)}
         released = [pod for pod in state.snapshot.pending if pod.uid not in self.queued]
         pending = self._unevaluated_pending(released)
         self._pending = {cause.problem: self._feasible_rows(cause.pods) for cause in pending}

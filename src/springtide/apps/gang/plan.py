@@ -42,7 +42,7 @@ def plan_gangs(
         queues=Queues.KUEUE,
         with_preferences=True,
     )
-    state, queued = evaluation.state.released(), evaluation.queued
+    state, queued = evaluation.released, evaluation.queued
     gang_input = build_gang_input(decoded, state)
     earlier = build_cluster_state(previous, policies=policies)
     scheduler.history.observe(build_gang_input(previous, earlier, config=gang_input.config), now_s)

@@ -189,7 +189,7 @@ def _check(evaluation: Evaluation, plan: ScaleUpPlan) -> Iterator[InputProblem]:
         if any(pod.uid in on_new_nodes for pod in gang.pods):
             waiting.update(pod.uid for pod in gang.pods)
     return evaluation.check(
-        (*snapshot.pending, *unevaluated, *(pod for pod, _ in evaluation.queued)),
+        (*snapshot.pending, *unevaluated, *evaluation.state.held_pods()),
         fitting=(*(pod for pod, _ in plan.on_existing if pod.uid not in waiting), *unevaluated),
         unplaced=(*(pod for obstacle in plan.obstacles for pod in obstacle.pods), *unevaluated),
         scaled_up={step.group.name for step in plan.steps},

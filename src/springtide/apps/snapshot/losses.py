@@ -72,7 +72,7 @@ class _Evaluation:
             *(pod for pod, _ in contradictions(decoded, state, snapshot.pending)),
             *(pod for pod, _ in scheduler_rejections(state, snapshot.pending)),
             *(pod for pod, _ in stalled_binds(decoded, state)),
-            *(pod for pod, _ in state.queued()),
+            *state.held_pods(),
         )
         self.obstacles = Counter(pod.key for pod in blocked)
         classes = {pod.key: state.classifier.classify(pod) for pod in snapshot.pending}

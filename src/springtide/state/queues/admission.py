@@ -58,11 +58,14 @@ class AdmittedState(ClusterState, frozen=True, kw_only=True):
         admission = self.admissions.get(pod.uid)
         return admission is not None and admission.holds_pods
 
+    def held_pods(self) -> list[Pod]:
+        pods = (*self.snapshot.pending, *(pod for pod, _ in self.snapshot.blocked))
+        return list(filter(self.holds, pods))
+
     def queued(self) -> list[tuple[Pod, str]]:
         """Return the pods that their queue holds back, with the reason."""
         explain = HoldExplainer().explain
-        pods = (*self.snapshot.pending, *(pod for pod, _ in self.snapshot.blocked))
-        return [(pod, explain(self.admissions[pod.uid])) for pod in pods if self.holds(pod)]
+        return [(pod, explain(self.admissions[pod.uid])) for pod in self.held_pods()]
 
     def released(self) -> Self:
         """Return the state without the `queued` pods, for which no node must be planned."""
