@@ -22,7 +22,9 @@ _NODE_TITLES: Final[Mapping[NodeStatus, tuple[Severity, str]]] = {
     NodeStatus.DEGRADED: ("warning", "Device faults"),
     NodeStatus.CORDONED: ("info", "Cordoned"),
 }
-_NO_CONCERN: Final = frozenset(CAUSES[key] for key in (Verdict.STARTS_NOW, Verdict.AFTER_SCALE_UP))
+_NO_CONCERN: Final = frozenset(
+    CAUSES[key] for key in (Verdict.STARTS_NOW, Verdict.AFTER_SCALE_UP, Verdict.AFTER_PREEMPTION)
+)
 
 
 class AttentionItem(msgspec.Struct, frozen=True, kw_only=True):

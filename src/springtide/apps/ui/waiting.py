@@ -34,6 +34,7 @@ CAUSES: Final = {
     _QUEUED: _QUEUED,
     Verdict.UNKNOWN: "Unknown",
     _OTHER: _OTHER,
+    Verdict.AFTER_PREEMPTION: "Starts after preemption",
     Verdict.AFTER_SCALE_UP: "Starts after a scale-up",
     Verdict.STARTS_NOW: "Starts now",
     Verdict.SCHEDULED: "Starts now",

@@ -9,7 +9,14 @@ from typing import Final
 from springtide.apps.plan.compose import format_added
 from springtide.apps.plan.gang_report import gang_report
 from springtide.apps.why.cause import Cause, CauseKind, Diagnosis, Remedy, RemedyKind
-from springtide.apps.why.report import AddedNodes, JobWhy, QuotaHolder, ShortfallReport, Verdict
+from springtide.apps.why.report import (
+    AddedNodes,
+    JobWhy,
+    QuotaHolder,
+    ShortfallReport,
+    Verdict,
+    Victim,
+)
 from springtide.base.formatting import pluralize
 from springtide.engine.scaleup.plan_types import ConstraintKind
 from springtide.model.admission import AdmissionState, QuotaShortfall
@@ -18,8 +25,10 @@ from springtide.state.queues.admission import describe_hold
 from springtide.state.reporting.text import join_words, with_detail
 
 HOLDERS_MAX: Final = 100
+VICTIMS_NAMED_MAX: Final = 3
 _DELAYS: Final = {
     CauseKind.SCALE_UP,
+    CauseKind.PREEMPTION,
     CauseKind.QUEUE,
     CauseKind.NAMESPACE_QUOTA,
     CauseKind.NODES_IN_USE,
@@ -67,6 +76,8 @@ def job_report(diagnosis: Diagnosis) -> JobWhy:
         shortfalls=tuple(map(_shortfall, hold.shortfalls)) if hold else (),
         behind=hold.behind if hold else "",
         provisional=provisional,
+        preempted_by=cause.preempted_by,
+        victims=cause.victims,
     )
 
 
@@ -87,7 +98,7 @@ def _describe_job(diagnosis: Diagnosis) -> str:
     return " ".join(sentences)
 
 
-def _describe_cause(diagnosis: Diagnosis) -> str:
+def _describe_cause(diagnosis: Diagnosis) -> str:  # noqa: C901 - one case for each kind
     cause = diagnosis.cause
     match cause.kind:
         case CauseKind.SCHEDULED if diagnosis.size:
@@ -98,6 +109,8 @@ def _describe_cause(diagnosis: Diagnosis) -> str:
             text = "starts now"
         case CauseKind.SCALE_UP:
             text = f"starts after adding {format_added(cause.added)}"
+        case CauseKind.PREEMPTION:
+            text = f"starts after {cause.preempted_by} preempts {_victims(cause.victims)}"
         case CauseKind.QUEUE:
             assert cause.hold is not None
             text = describe_hold(cause.hold)
@@ -173,6 +186,18 @@ def _obstacle(cause: Cause) -> str:
     if obstacle and (rejection := dict(obstacle.on_groups).get(obstacle.closest)):
         return f"a new node of {obstacle.closest} does not help: {with_detail(rejection)}"
     return obstacle.message.rstrip(".") if obstacle and not obstacle.on_nodes else ""
+
+
+def _victims(victims: Sequence[Victim]) -> str:
+    names = []
+    for victim in victims[:VICTIMS_NAMED_MAX]:
+        devices = f", {pluralize(victim.devices, 'device')}" if victim.devices else ""
+        names.append(
+            f"{victim.job.replace('/', ' ', 1)} ({pluralize(victim.pods, 'pod')}{devices})"
+        )
+    if others := len(victims) - len(names):
+        names.append(f"{others} more")
+    return join_words(names)
 
 
 def _flavors(diagnosis: Diagnosis) -> str:

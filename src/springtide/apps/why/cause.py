@@ -5,7 +5,7 @@ from enum import Enum, auto
 
 import msgspec
 
-from springtide.apps.why.report import Verdict
+from springtide.apps.why.report import Verdict, Victim
 from springtide.engine.scaleup.plan_types import GangResult
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.admission import Admission
@@ -47,6 +47,7 @@ class CauseKind(Enum):
     SCHEDULED = auto()
     HAS_ROOM = auto()
     SCALE_UP = auto()
+    PREEMPTION = auto()
     QUEUE = auto()
     NAMESPACE_QUOTA = auto()
     NODES_IN_USE = auto()
@@ -68,6 +69,7 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
     - Amounts: `added` has the new nodes by group. If nothing else ran, `unplaced` pods would be
       left out, and there would be room for `fitting`.
     - Evidence: the queue's `hold`, the plan's `gang` and `obstacle`, and the status `condition`.
+    - Preemption: `preempted_by` is Kueue or kube-scheduler, which evicts the `victims`.
     - `remedies` are alternatives, in the order in which to offer them.
     """
 
@@ -82,6 +84,8 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
     gang: GangResult | None = None
     obstacle: UnschedulablePods | None = None
     condition: Condition | None = None
+    preempted_by: str = ""
+    victims: tuple[Victim, ...] = ()
     remedies: tuple[Remedy, ...] = ()
 
 

@@ -44,6 +44,7 @@ class Verdict(StrEnum):
     SCHEDULED = "Scheduled"
     STARTS_NOW = "StartsNow"
     AFTER_SCALE_UP = "StartsAfterScaleUp"
+    AFTER_PREEMPTION = "StartsAfterPreemption"
     WAITS_FOR_QUOTA = "WaitsForQuota"
     WAITS_FOR_NODES = "WaitsForNodes"
     NEVER = "Never"
@@ -168,12 +169,24 @@ class ShortfallReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel")
     holders: tuple[QuotaHolder, ...] = ()
 
 
+class Victim(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """A workload or bare pod, named `Kind/namespace/name`, that is preempted for a job.
+
+    It loses this many `pods`, which hold this many `devices`.
+    """
+
+    job: str
+    pods: int
+    devices: int = 0
+
+
 class JobWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The verdict on a job, named `Kind/namespace/name`, beside the other pending pods.
 
     `answer` states it, and `remedy` is the smallest change or what is unknown. Of the job's
     `pending` pods, `starting` start now. `provisional` is the verdict that an unknown one would be
-    if nothing were missing. `behind` is the job that blocks its queue.
+    if nothing were missing. `behind` is the job that blocks its queue. `victims` are preempted for
+    it by `preemptedBy`: Kueue or kube-scheduler.
     """
 
     job: str
@@ -188,6 +201,8 @@ class JobWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     shortfalls: tuple[ShortfallReport, ...] = ()
     behind: str = ""
     provisional: Verdict | None = None
+    preempted_by: str = ""
+    victims: tuple[Victim, ...] = ()
 
 
 class WhyReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

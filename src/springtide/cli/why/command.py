@@ -109,9 +109,14 @@ Exit codes: 0 all that is selected fits or has started, 1 some do not or the res
     "--allow-scale-up", is_flag=True, help="Exit with 0 also if a job starts after a scale-up."
 )
 @click.option(
+    "--allow-preemption",
+    is_flag=True,
+    help="Exit with 0 also if a job starts by preempting others.",
+)
+@click.option(
     "--allow-waiting",
     is_flag=True,
-    help="Exit with 0 also if a job needs a scale-up or has to wait.",
+    help="Exit with 0 also if a job needs a scale-up, preempts or has to wait.",
 )
 @allow_incomplete_option
 @cluster_options
@@ -125,6 +130,7 @@ def why(
     arguments: tuple[str, ...],
     allow_incomplete: bool,
     allow_scale_up: bool,
+    allow_preemption: bool,
     allow_waiting: bool,
     **options: Any,
 ) -> None:
@@ -147,7 +153,11 @@ def why(
         )
     report = run.execute(flags, queries_extender=bool(flags.pods) and not is_local)
     passes = run.passes(
-        report, incomplete=allow_incomplete, scale_up=allow_scale_up, waiting=allow_waiting
+        report,
+        incomplete=allow_incomplete,
+        scale_up=allow_scale_up,
+        preemption=allow_preemption,
+        waiting=allow_waiting,
     )
     ctx.exit(FITS if passes else DOES_NOT_FIT)
 

@@ -92,13 +92,17 @@ def execute(flags: WhyFlags, *, queries_extender: bool) -> WhyReport:
     return report
 
 
-def passes(report: WhyReport, *, incomplete: bool, scale_up: bool, waiting: bool) -> bool:
+def passes(
+    report: WhyReport, *, incomplete: bool, scale_up: bool, preemption: bool, waiting: bool
+) -> bool:
     """Return whether the report is a success, given what else the user allows."""
     if not incomplete and any(problem.is_blocking for problem in report.problems):
         return False
     allowed = set(STARTING)
     if scale_up or waiting:
         allowed.add(Verdict.AFTER_SCALE_UP)
+    if preemption or waiting:
+        allowed.add(Verdict.AFTER_PREEMPTION)
     if waiting:
         allowed |= {Verdict.WAITS_FOR_QUOTA, Verdict.WAITS_FOR_NODES}
     verdicts = {job.provisional or job.verdict for job in report.jobs}

@@ -25,7 +25,7 @@ from springtide.cli.plan.table import INDENT, footer, remarks
 from springtide.engine.explain.changes import ChangeKind
 
 FITS: Final = "fits"
-_STARTS: Final = frozenset({Verdict.STARTS_NOW, Verdict.AFTER_SCALE_UP})
+_STARTS: Final = frozenset({Verdict.STARTS_NOW, Verdict.AFTER_SCALE_UP, Verdict.AFTER_PREEMPTION})
 COLLAPSED_GROUPS_MIN: Final = 3
 DEVICE_HEADERS: Final = ("NODE", "DEVICE", "TYPE", "FREE MIB", "CORES", "SLOTS", "REASON")
 

@@ -31,6 +31,7 @@ const TONES = {
   Never: "error",
   WaitsForNodes: "warning",
   WaitsForQuota: "warning",
+  StartsAfterPreemption: "info",
   StartsAfterScaleUp: "info",
   StartsNow: "good",
 };
