@@ -3,6 +3,7 @@
 import asyncio
 import gc
 import inspect
+import signal
 from collections import defaultdict
 from itertools import count
 from pathlib import Path
@@ -16,6 +17,7 @@ from tests.support.sampling import STRIDE, Sample, exhaustive
 
 HERE = Path(__file__).parent
 NOT_APPLICABLE = "not applicable:"
+CLEAN_UP_S = 30
 TIERS = ("e2e", "soak")
 ASYNC_RUNNERS = {"virtual_time": virtual_time.run, "real_time": asyncio.run}
 
@@ -88,6 +90,15 @@ def pytest_collection():
         gc.freeze()
         gc.set_threshold(20_000)
         gc.enable()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_timeout_set_timer():
+    """Repeat a timeout's signal, because clean-up can hang too: `with Popen` waits for the process."""
+    result = yield
+    if remaining_s := signal.getitimer(signal.ITIMER_REAL)[0]:
+        signal.setitimer(signal.ITIMER_REAL, remaining_s, CLEAN_UP_S)
+    return result
 
 
 def pytest_pyfunc_call(pyfuncitem):

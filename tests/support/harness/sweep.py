@@ -5,6 +5,7 @@ import os
 import subprocess
 import sys
 from collections.abc import Iterator
+from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import Final
 
@@ -42,6 +43,17 @@ def add_or_exit(job: Sum) -> int:
     """Kill the worker if the first operand is zero."""
     if not job.left:
         os._exit(9)
+    return add(job)
+
+
+def exit_while_answering(job: Sum) -> int:
+    """Kill the worker after the first bytes of a result."""
+
+    def send_part(connection: Connection, data: bytes) -> None:
+        os.write(connection.fileno(), data[:5])
+        os._exit(9)
+
+    Connection._send = send_part  # noqa: SLF001
     return add(job)
 
 

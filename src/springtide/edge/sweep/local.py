@@ -1,20 +1,22 @@
 """Sweeps on the local machine.
 
-Each worker is a single-process pool with one job at a time, so a crash identifies its job. Workers
-are spawned, never forked, and block SIGINT. They exit when a pipe from the parent closes, so they
-cannot outlive it.
+Each worker has its own pipe and one job at a time, so a crash identifies its job. Workers are
+spawned, never forked, block SIGINT, and exit with their parent.
+
+`ProcessPoolExecutor` does not serve here: it waits for ever for the rest of a result if a worker
+ends while sending it, which Ctrl-C or a lack of memory can cause.
 """
 
 import multiprocessing
 import os
 import signal
 import threading
+import traceback
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wait
-from concurrent.futures.process import BrokenProcessPool
-from contextlib import contextmanager
-from multiprocessing.connection import Connection
-from typing import Final, NamedTuple
+from contextlib import ExitStack, contextmanager, suppress
+from multiprocessing import resource_tracker
+from multiprocessing.connection import Connection, wait
+from typing import Final
 
 from springtide._compat.members import deprecated_aliases
 from springtide.edge.sweep.errors import WorkerDiedError
@@ -49,72 +51,73 @@ class ProcessSweep:
     ) -> Iterator[tuple[int, ResultT]]:
         """Yield indices and results in completion order. Raises `WorkerDiedError`."""
         pending = iter(range(len(jobs)))
-        running: dict[Future[ResultT], _Assignment] = {}
+        running: dict[Connection, int] = {}
 
-        def submit_next(worker: ProcessPoolExecutor) -> None:
+        def send_next(worker: Connection) -> None:
             index = next(pending, None)
             if index is not None:
-                running[_submit(worker, perform, jobs[index])] = _Assignment(index, worker)
+                running[worker] = index
+                # A dead worker is reported when its result is read.
+                with suppress(ConnectionError):
+                    worker.send((perform, jobs[index]))
 
-        with _open_workers(min(self._workers, len(jobs))) as workers:
-            for worker in workers:
-                submit_next(worker)
+        with ExitStack() as stack:
+            count = min(self._workers, len(jobs))
+            for worker in [stack.enter_context(_open_worker()) for _ in range(count)]:
+                send_next(worker)
             while running:
-                for future in wait(running, return_when=FIRST_COMPLETED).done:
-                    index, worker = running.pop(future)
-                    result = _result(future, jobs[index])
-                    submit_next(worker)
-                    yield index, result
-
-
-class _Assignment(NamedTuple):
-    """A job's index and its worker."""
-
-    job_index: int
-    worker: ProcessPoolExecutor
-
-
-def _result(future: Future[ResultT], job: JobT) -> ResultT:
-    try:
-        return future.result()
-    except BrokenProcessPool as error:
-        raise WorkerDiedError(job.name, WORKER_DIED) from error
-
-
-def _submit(
-    worker: ProcessPoolExecutor, function: Callable[[JobT], ResultT], job: JobT
-) -> Future[ResultT]:
-    """Submit a job with SIGINT blocked, so that a newly spawned worker inherits the mask."""
-    old_mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
-    try:
-        return worker.submit(function, job)
-    finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, old_mask)
+                ready = wait(running)
+                worker = next(worker for worker in running if worker in ready)
+                index = running.pop(worker)
+                try:
+                    result, error = worker.recv()
+                except (EOFError, OSError) as cause:
+                    raise WorkerDiedError(jobs[index].name, WORKER_DIED) from cause
+                if error is not None:
+                    raise error
+                send_next(worker)
+                yield index, result
 
 
 @contextmanager
-def _open_workers(size: int) -> Iterator[list[ProcessPoolExecutor]]:
-    """Yield the workers, and stop them afterwards even if they are busy."""
+def _open_worker() -> Iterator[Connection]:
+    """Yield the pipe to a new worker, and kill the worker afterwards even if it is busy."""
     context = multiprocessing.get_context("spawn")
-    child_end, parent_end = context.Pipe(duplex=False)
-    workers = [
-        ProcessPoolExecutor(1, mp_context=context, initializer=_init_worker, initargs=(child_end,))
-        for _ in range(size)
-    ]
+    parent_end, child_end = context.Pipe()
+    process = context.Process(target=_serve, args=(child_end,), daemon=True)
+    # The worker inherits the mask. The tracker starts first, because its start unblocks SIGINT.
+    resource_tracker.ensure_running()
+    old_mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
     try:
-        yield workers
+        with child_end:
+            process.start()
     finally:
-        parent_end.close()
-        for worker in workers:
-            worker.shutdown(cancel_futures=True)
-        child_end.close()
+        signal.pthread_sigmask(signal.SIG_SETMASK, old_mask)
+    with parent_end:
+        try:
+            yield parent_end
+        finally:
+            process.kill()
+            process.join()
 
 
-def _init_worker(child_end: Connection) -> None:
-    threading.Thread(target=_exit_on_close, args=(child_end,), daemon=True).start()
+def _serve(parent: Connection) -> None:
+    """Answer each job with its result and its exception, of which one is None."""
+    threading.Thread(target=_exit_with_parent, daemon=True).start()
+    with suppress(EOFError, OSError):
+        while True:
+            perform, job = parent.recv()
+            try:
+                answer = perform(job), None
+            except Exception as error:  # noqa: BLE001 - the parent raises it
+                error.add_note(f"In the worker:\n{traceback.format_exc()}")
+                parent.send((None, error))
+            else:
+                parent.send(answer)
 
 
-def _exit_on_close(child_end: Connection) -> None:
-    """Exit immediately when the parent's end of the pipe closes."""
-    child_end.poll(None)
+def _exit_with_parent() -> None:
+    parent = multiprocessing.parent_process()
+    assert parent is not None
+    parent.join()
     os._exit(0)

@@ -26,6 +26,7 @@ from tests.support.harness.sweep import (
     add,
     add_or_exit,
     dask_cluster,
+    exit_while_answering,
     raise_error,
     worker_pid,
 )
@@ -97,6 +98,13 @@ def test_a_process_that_dies_names_its_job() -> None:
 
     assert raised.value.job == "0 + 7"
     assert "Use fewer --workers" in str(raised.value)
+
+
+def test_a_process_that_dies_in_the_middle_of_its_result_names_its_job() -> None:
+    with pytest.raises(WorkerDiedError) as raised:
+        list(ProcessSweep(1).map_unordered(exit_while_answering, JOBS))
+
+    assert raised.value.job == "1 + 10"
 
 
 @pytest.mark.parametrize("signum", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
