@@ -113,6 +113,8 @@ class JobEvaluator:
             cause = Cause(verdict=Verdict.UNKNOWN, kind=CauseKind.POD_NOT_EVALUATED)
             return replace(cause, pod=pod.name, pod_reason=blocked[pod.key]), []
         never = self._never(planned, job)
+        if never and never.kind is CauseKind.POD_DENIED:
+            return never, []
         if holds and not never:
             cause, unplaced = _held(holds[0]), ()
         else:

@@ -16,19 +16,14 @@ from springtide.wire.pools.spec import CLUSTER_API_OWNER, OPENSHIFT_MACHINE
 DESCRIBE_GROUP: Final = (
     "Describe the nodes in the output of `springtide groups`, and pass that file with --groups."
 )
-_ADD: Final = "Add the output of `{}` to the input."
-_EKS: Final = (
-    "Add the eksctl ClusterConfig or, with Karpenter, the output of `kubectl get "
-    "nodepools,ec2nodeclasses -o json` to the input. Otherwise, add the output of `aws eks "
-    "describe-nodegroup` for each name that `aws eks list-nodegroups --cluster-name CLUSTER` prints."
-)
+_ADD: Final = "Add the output of `{}`."
 _REMEDIES: Final = {
     OPENSHIFT_MACHINE: _ADD.format("kubectl get machinesets.machine.openshift.io -A -o json"),
     CLUSTER_API_OWNER: _ADD.format(
         "kubectl get machinedeployments,machinepools -A -o json --context MANAGEMENT_CLUSTER"
     ),
-    node_labels.EKS_POOL: _EKS,
-    node_labels.EKSCTL_POOL: _EKS,
+    node_labels.EKS_POOL: "Add the output of `aws eks describe-nodegroup` for each node group.",
+    node_labels.EKSCTL_POOL: "Add the cluster's eksctl ClusterConfig.",
     node_labels.AKS_POOL: _ADD.format(
         "az aks nodepool list -g GROUP --cluster-name CLUSTER -o json"
     ),
@@ -45,7 +40,7 @@ _NODE_CLASSES: Final = {
 _GKE_MAY_CREATE: Final = (
     "GKE {} may create a node for it, which no group describes. " + DESCRIBE_GROUP
 )
-_NOT_READ: Final = "it fits no known node group, but pools without nodes are not in this input."
+_NOT_READ: Final = "empty pools were not read."
 
 
 def unmodelled_provisioner(decoded: DecodedInput) -> str:
@@ -58,10 +53,8 @@ def unmodelled_provisioner(decoded: DecodedInput) -> str:
             classes = (_NODE_CLASSES.get(key.partition("/")[0]) for key in node.labels)
             node_class = next(filter(None, classes), "")
             kinds = f"nodepools,{node_class}" if node_class else "nodepools.karpenter.sh"
-            return (
-                "Karpenter may launch a node for it: pools and instance types without nodes are not "
-                f"in this input. {_ADD.format(f'kubectl get {kinds} -o json')}"
-            )
+            remedy = _ADD.format(f"kubectl get {kinds} -o json")
+            return f"Karpenter's NodePools were not read. {remedy}"
         if pool := node.labels.get(node_labels.GKE_POOL):
             if node.name.startswith(AUTOPILOT_NODE_PREFIX):
                 return _GKE_MAY_CREATE.format("Autopilot")
@@ -86,12 +79,8 @@ def missing_pools(decoded: DecodedInput) -> str:
     if node_labels.GKE_POOL in keys or GKE_NODE_POOL in kinds:
         # Only the cluster's description shows whether node auto-provisioning is on.
         remedy = _ADD.format("gcloud container clusters describe CLUSTER --format json")
-        if is_listed:
-            return f"it fits no node pool, but GKE may auto-provision one. {remedy}"
-        return (
-            f"{_NOT_READ} Neither are those that GKE could auto-provision. {remedy} That of `gcloud "
-            "container node-pools list --cluster CLUSTER --format json` has only the pools."
-        )
+        doubt = "GKE may auto-provision a pool." if is_listed else _NOT_READ
+        return f"{doubt} {remedy}"
     if is_listed or not kinds.isdisjoint({*_DEFINING_KINDS, STATUS_CONFIG_MAP}):
         return ""
     provider = next((key for key in (*_REMEDIES, *node_labels.POOL_LABELS) if key in keys), None)

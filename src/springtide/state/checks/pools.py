@@ -28,7 +28,7 @@ from springtide.model.accelerators import (
 )
 from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.node_group import is_multi_host_tpu
-from springtide.model.node_labels import GKE_COMPUTE_CLASS, POOL_LABELS, ZONE
+from springtide.model.node_labels import GKE_COMPUTE_CLASS, KARPENTER_POOL, POOL_LABELS, ZONE
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.problem import InputProblem
 from springtide.model.resources import amounts, lookup
@@ -167,8 +167,7 @@ class _UnknownNodes:
             return (
                 self._template_gap(spec)
                 or self._undescribed_group(pod, ())
-                or self._provisioner
-                or self._missing_pools
+                or self._other_pools(spec)
             )
         if all(
             not _may_scale_up(item) or item.group.name in self._scaled_up for item, _ in suitable
@@ -180,7 +179,38 @@ class _UnknownNodes:
                 self._provisioner if are_slices else ""
             )
         # A provisioner also launches nodes in zones that have none.
-        return self._provisioner if spec.volumes or spec.neighbours.spread else ""
+        is_zonal = spec.volumes or spec.neighbours.spread
+        return self._provisioner if is_zonal and not self._is_pinned(spec) else ""
+
+    def _other_pools(self, spec: PodSpec) -> str:
+        return "" if self._is_pinned(spec) else self._provisioner or self._missing_pools
+
+    def _is_pinned(self, spec: PodSpec) -> bool:
+        """Return whether a pod accepts only known pools by name, so that no other one can help."""
+        known = self._known_pools
+        return not known.isdisjoint(spec.node_selector) or (
+            bool(spec.required_node_terms)
+            and all(
+                any(
+                    expr.operator == "In" and known.issuperset((expr.key, v) for v in expr.values)
+                    for expr in term.expressions
+                )
+                for term in spec.required_node_terms or ()
+            )
+        )
+
+    @cached_property
+    def _known_pools(self) -> set[tuple[str, str]]:
+        """Return the labels that name a pool of which the input shows all kinds of nodes."""
+        # Only its NodePool tells which instance types Karpenter may launch besides the running ones.
+        keys = [key for key in POOL_LABELS if not key.startswith("karpenter.sh/")]
+        nodes = (*self._decoded.nodes, *(item.group.template for item in self._groups))
+        known = {(k, node.labels[k]) for node in nodes if node for k in keys if k in node.labels}
+        return known | {
+            (KARPENTER_POOL, str(value["metadata"].get("name")))
+            for kind, value, _ in self._decoded.pool_objects
+            if kind == "NodePool" and isinstance(value.get("metadata"), dict)
+        }
 
     def _unknown_devices(self, pod: Pod) -> str:
         """Describe what the pod's claims read that a template's DRA devices cannot show."""

@@ -388,8 +388,8 @@ def test_pool_that_cannot_scale_gets_no_node(report, pool, phrase):
         ([eks(instanceTypes=None)], {}, "whose size is unknown"),
         ([eks(amiType="AL2023_x86_64_STANDARD")], {}, "whose size is unknown"),
         ([eks(), EKS_NODE], {ZONE: "us-east-1a"}, "the zone of a new node of group gpu"),
-        ([eks(), EKS_NODE], {"a": "b"}, "aws eks list-nodegroups"),
-        ([gke()], {"a": "b"}, "GKE may auto-provision one"),
+        ([eks(), EKS_NODE], {"a": "b"}, "aws eks describe-nodegroup"),
+        ([gke()], {"a": "b"}, "GKE may auto-provision a pool"),
         (
             [GKE_CLUSTER | {"autoscaling": {"enableNodeAutoprovisioning": True}}],
             {},

@@ -337,14 +337,14 @@ def test_node_pool_of_another_cloud_may_launch_other_types(plan):
     [
         (node("a", {KARPENTER_POOL: "cpu"}), "kubectl get nodepools.karpenter.sh"),
         (node("a", {KARPENTER_POOL: "cpu", FAMILY: "g5"}), "kubectl get nodepools,ec2nodeclasses"),
-        (node("a", {EKS_POOL: "cpu"}), "aws eks list-nodegroups"),
+        (node("a", {EKS_POOL: "cpu"}), "aws eks describe-nodegroup"),
         (node("a", {AKS_POOL: "cpu"}), "az aks nodepool list"),
-        (node("a", {GKE_POOL: "cpu"}), "gcloud container node-pools list"),
+        (node("a", {GKE_POOL: "cpu"}), "gcloud container clusters describe"),
         (node("a", {GKE_POOL: "nap-1x2y3z"}), "GKE node auto-provisioning may create"),
         (node("gk3-prod-pool-1-abcd", {GKE_POOL: "pool-1"}), "GKE Autopilot may create"),
         (
             node("a", {"kops.k8s.io/instancegroup": "cpu"}),
-            "pools without nodes are not in this input",
+            "empty pools were not read",
         ),
         (machine_node("a", "cpu-x7k2p"), "kubectl get machinedeployments,machinepools"),
         (openshift_node("cpu-x7k2p"), "kubectl get machinesets.machine.openshift.io"),
@@ -355,6 +355,36 @@ def test_pod_that_fits_no_known_group_names_the_missing_pools(report, command, s
     assert phrase in problems(report(command, objects))
     groups = node_groups({"name": "all", "maxSize": 9, "nodeNames": [sample["metadata"]["name"]]})
     assert problems(report(command, [*objects, groups])) == ""
+
+
+def in_pools(key, *names):
+    terms = [{"matchExpressions": [{"key": key, "operator": "In", "values": names}]}]
+    required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
+    return {"affinity": {"nodeAffinity": required}}
+
+
+@pytest.mark.parametrize(
+    ("key", "spec", "is_complete"),
+    [
+        (EKS_POOL, {"nodeSelector": {EKS_POOL: "a100"}}, True),
+        (GKE_POOL, in_pools(GKE_POOL, "a100"), True),
+        (EKS_POOL, {"nodeSelector": {EKS_POOL: "h100"}}, False),
+        (GKE_POOL, in_pools(GKE_POOL, "a100", "h100"), False),
+        (KARPENTER_POOL, {"nodeSelector": {KARPENTER_POOL: "a100"}}, False),
+    ],
+)
+def test_unread_pools_do_not_matter_to_a_pod_that_names_a_known_one(report, key, spec, is_complete):
+    objects = [node("a", {key: "a100"}), *pods(1, {GPU: "2"}, **spec)]
+    assert (problems(report("why", objects)) == "") == is_complete
+
+
+def test_unread_pools_do_not_matter_to_a_job_that_admission_denies(report):
+    containers = [{"name": "main", "image": "app", "resources": {"requests": {GPU: "2"}}}]
+    template = {"spec": {"restartPolicy": "Never", "containers": containers}}
+    job = custom("batch/v1", "Job", "train", {"template": template})
+    assert [item["verdict"] for item in report("why", [SYSTEM, job], "job/train")["jobs"]] == [
+        "Never"
+    ]
 
 
 NO_SUCH_POD = {"labelSelector": {"matchLabels": {"app": "absent"}}, "topologyKey": ZONE}
