@@ -22,7 +22,7 @@ from springtide.state.informers import gang_workload_resources, watched_resource
 from springtide.state.registry import default_device_config
 from springtide.wire.config.extender import ExtenderDocument
 from springtide.wire.config.simulation import SimulationEntry
-from springtide.wire.k8s.api_resources import KUEUE_RESOURCES, QUEUED_WORKLOADS, RESOURCES
+from springtide.wire.k8s.api_resources import EVENTS, KUEUE_RESOURCES, QUEUED_WORKLOADS, RESOURCES
 from springtide.wire.k8s.installation import INSTALLATION_RESOURCES
 from tools.controlplane.build import KUBERNETES
 from tools.kubectl import helm_path
@@ -54,7 +54,7 @@ def generated_files():
         ("files/queues.json", plurals_by_group(api for api in KUEUE_RESOURCES if api.group)),
         ("files/owners.json", plurals_by_group(QUEUED_WORKLOADS)),
         ("files/gang-workloads.json", plurals_by_group(gang_workload_resources())),
-        ("files/reports.json", plurals_by_group((*RESOURCES, *INSTALLATION_RESOURCES))),
+        ("files/reports.json", plurals_by_group((*RESOURCES, EVENTS, *INSTALLATION_RESOURCES))),
         ("files/vendors.json", default_device_config()),
         ("values.schema.json", values_schema()),
     ):

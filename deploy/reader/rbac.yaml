@@ -6,7 +6,7 @@ kind: ClusterRole
 metadata:
   name: springtide-reader
 rules:
-  - {apiGroups: [""], resources: ["configmaps","limitranges","namespaces","nodes","persistentvolumeclaims","persistentvolumes","pods","podtemplates","replicationcontrollers","resourcequotas","serviceaccounts","services"], verbs: [get, list, watch]}
+  - {apiGroups: [""], resources: ["configmaps","events","limitranges","namespaces","nodes","persistentvolumeclaims","persistentvolumes","pods","podtemplates","replicationcontrollers","resourcequotas","serviceaccounts","services"], verbs: [get, list, watch]}
   - {apiGroups: ["admissionregistration.k8s.io"], resources: ["mutatingwebhookconfigurations","validatingwebhookconfigurations"], verbs: [get, list, watch]}
   - {apiGroups: ["apiregistration.k8s.io"], resources: ["apiservices"], verbs: [get, list, watch]}
   - {apiGroups: ["apps"], resources: ["daemonsets","deployments","replicasets","statefulsets"], verbs: [get, list, watch]}

@@ -12,3 +12,12 @@ def format_timestamp(unix_s: float) -> str:
 @lru_cache(maxsize=8)
 def _format_second(unix_s: int) -> str:
     return datetime.fromtimestamp(unix_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def parse_timestamp(text: str | None) -> float:
+    """Return the Unix time of an RFC 3339 timestamp, or 0 if it is absent or invalid."""
+    try:
+        parsed = datetime.fromisoformat(text or "")
+    except ValueError:
+        return 0.0
+    return parsed.timestamp() if parsed.tzinfo else 0.0

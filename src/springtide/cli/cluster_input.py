@@ -13,10 +13,12 @@ from springtide.cli.options import ClusterOptions
 from springtide.edge import kube
 from springtide.edge.machine import MachineWallClock, SeededRng, random_seed
 from springtide.model.problem import InputProblem
+from springtide.state.checks.events import event_subjects
 from springtide.state.reporting.reporter import Reporter
 from springtide.wire.documents import DecodedInput, InputDecoder, admit, decode
 from springtide.wire.k8s.admission_input import DryRunResult, ManifestTemplate
 from springtide.wire.k8s.api_resources import QUEUED_WORKLOADS, ApiResource, planning_resources
+from springtide.wire.k8s.warning_events import event_queries
 from springtide.wire.published_groups import KEY
 from springtide.wire.source import InputSource
 
@@ -104,6 +106,7 @@ def as_live(
     decoded = msgspec.structs.replace(
         decoded,
         is_live=True,
+        read_at_s=MachineWallClock().unix_s(),
         listed_kinds=decoded.listed_kinds | {resource.kind for resource in dump.listed},
         notes=(*decoded.notes, *notes(dump)),
         problems=(*decoded.problems, *problems(dump)),
@@ -111,6 +114,25 @@ def as_live(
     if not cluster.has_dry_run:
         return decoded
     return admit(decoded, dry_runs=dry_run(cluster, decoded, reporter=reporter))
+
+
+def add_events(
+    decoded: DecodedInput, session: kube.ClusterSession, namespaces: Collection[str]
+) -> DecodedInput:
+    """Add the warnings about the pods that have not started, in these namespaces or else in all."""
+    queries = list(event_queries(event_subjects(decoded, namespaces)))
+    if not queries:
+        return decoded
+    backoff = kube.ApiBackoff(rng=SeededRng(random_seed()))
+    pages, errors = session.run(lambda connection: kube.list_events(connection, queries, backoff))
+    events = decode([InputSource("events", page) for page in pages]).events
+    notes = decoded.notes
+    if errors := [error for error in errors if not isinstance(error, kube.NotServedError)]:
+        is_denied = isinstance(errors[0], kube.ForbiddenError)
+        notes += (
+            f"Events were not read: listing them {'is forbidden' if is_denied else 'failed'}.",
+        )
+    return msgspec.structs.replace(decoded, events={**decoded.events, **events}, notes=notes)
 
 
 def add_published_groups(decoded: DecodedInput, cluster: ClusterOptions) -> DecodedInput:

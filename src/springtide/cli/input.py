@@ -49,6 +49,7 @@ def read_input(
     with_published_groups: bool = True,
     with_held_pods: bool = True,
     skipped_kinds: Collection[str] = (),
+    events_in: Collection[str] | None = None,
     session: "ClusterSession | None" = None,
     preload: Sequence[str] = (),
 ) -> DecodedInput:
@@ -56,6 +57,7 @@ def read_input(
 
     Nodes and pods are sorted as kubectl lists them, so that file order breaks no ties.
     `skipped_kinds` are not listed in a cluster, so they must not matter to the caller's answer.
+    With `events_in`, a cluster is asked for events in those namespaces, or if there are none, in all.
     The modules in `preload` are imported while a cluster responds.
     """
     clock = MachineClock()
@@ -80,7 +82,9 @@ def read_input(
                 preload=preload,
                 reporter=reporter,
             )
-        decoded = decoder.finish(with_held_pods=with_held_pods)
+            decoded = decoder.finish(with_held_pods=with_held_pods)
+            if events_in is not None:
+                decoded = cluster_input.add_events(decoded, opened, events_in)
         decoded = cluster_input.as_live(decoded, dump, cluster, reporter=reporter)
         if with_published_groups:
             decoded = cluster_input.add_published_groups(decoded, cluster)

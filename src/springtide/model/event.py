@@ -39,3 +39,13 @@ class RecordEvent(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     is_warning: bool = False
     kind: str = "Pod"
     api_version: str = "v1"
+
+
+class WarningEvent(msgspec.Struct, frozen=True, kw_only=True):
+    """A Warning event of the input. `uid` is that of its object, and `seen_s` is in Unix seconds."""
+
+    reason: str
+    message: str
+    component: str = ""
+    uid: str = ""
+    seen_s: float = 0.0

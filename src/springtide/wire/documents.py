@@ -15,10 +15,12 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.base import kueue_keys
+from springtide.base.timestamps import parse_timestamp
 from springtide.model.capacity_request import CapacityBuffer, PodTemplate, ProvisioningRequest
 from springtide.model.config_map import ConfigMap
 from springtide.model.device_profile import DeviceProfile
 from springtide.model.disruption import DisruptionBudget
+from springtide.model.event import WarningEvent
 from springtide.model.gang import PodGroup
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup, PriorityRules
@@ -124,6 +126,10 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     """The keys of the pods that suspended workloads would create."""
     is_live: bool = False
     """A cluster was read, perhaps besides files."""
+    events: Mapping[str, tuple[WarningEvent, ...]] = {}
+    """The latest Warning event of each reason, newest first, by the name of its object."""
+    read_at_s: float = 0.0
+    """When a live cluster was read, or else the latest heartbeat of a node, in Unix seconds."""
 
     @property
     def capacity_objects(self) -> tuple[ProvisioningRequest | CapacityBuffer, ...]:
@@ -215,6 +221,7 @@ class InputDecoder:
         self._kueue_config: KueueConfig | None = None
         self._priorities: PriorityRules | None = None
         self._listed_kinds: set[str] = set()
+        self._events: dict[str, tuple[WarningEvent, ...]] = {}
 
     @property
     def describes_cluster(self) -> bool:
@@ -263,6 +270,8 @@ class InputDecoder:
             counts=dict(sorted((objects.read_counts + objects.ignored).items())),
             ignored=dict(sorted(objects.ignored.items())),
             listed_kinds=frozenset(self._listed_kinds - {""}),
+            events=self._events,
+            read_at_s=parse_timestamp(objects.last_heartbeat),
         )
         return admit(decoded)
 
@@ -336,6 +345,11 @@ class InputDecoder:
             case kueue_keys.CONFIG_GROUP, kueue_keys.CONFIG_KIND:
                 self._objects.read_counts[kind] += 1
                 self._add_kueue_config(bytes(data), origin)
+            case "" | "events.k8s.io", "Event":
+                from springtide.wire.k8s.warning_events import add_warning  # noqa: PLC0415 - rarely needed
+
+                self._objects.read_counts[kind] += 1
+                add_warning(self._events, data)
             case _ if pool_kinds.is_pool_kind(group, kind):
                 self._objects.read_counts[kind] += 1
                 self._pool_objects.append((kind, decode_untyped(data), origin.with_json_lines()))

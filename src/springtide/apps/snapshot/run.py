@@ -69,6 +69,8 @@ def run(sources: Sequence[InputSource], choices: SnapshotOptions) -> SnapshotRes
     ]
     notes = selection.notes
     if choices.key is not None:
+        # The text of an event can hold anything, and its reason says little without it.
+        objects = [obj for obj in objects if obj.get("kind") != "Event"]
         objects, assumptions = replace_pool_definitions(objects)
         notes += assumptions
         objects = anonymize_objects(

@@ -17,6 +17,15 @@ class PodSelection(msgspec.Struct, frozen=True, kw_only=True):
     with_pending: bool = False
     """Select all unscheduled pods even if there are manifests."""
 
+    @property
+    def namespaces(self) -> frozenset[str]:
+        """Return the namespaces in which the pods may be, or none for all."""
+        if not self.pods:
+            return frozenset(filter(None, [self.namespace]))
+        # In `a/b`, `a` is a namespace or a kind.
+        named = (name.split("/")[-2] for name in self.pods if "/" in name)
+        return frozenset({self.namespace or DEFAULT_NAMESPACE, *named})
+
 
 def key_of(name: str, namespace: str) -> str:
     """Normalize `[pod/]namespace/name` or `[pod/]name` to `namespace/name`."""

@@ -1,6 +1,7 @@
 """Describes the pods that `why` does not evaluate against nodes."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -10,6 +11,7 @@ from springtide.base.annotations import NODE
 from springtide.engine.explain.units import format_memory, join_truncated
 from springtide.model.admission import Admission
 from springtide.model.device import Allocation
+from springtide.model.event import WarningEvent
 from springtide.model.pod import Pod
 from springtide.state.checks.evidence import describe_reservation, quote
 from springtide.state.checks.pods import has_hidden_request
@@ -18,10 +20,16 @@ from springtide.state.cluster_state import ClusterState
 from springtide.state.pod_owners import PodOwners
 from springtide.state.queues.admission import describe_hold
 
+EVENTS_MAX: Final = 2
+_BEFORE_BINDING: Final = frozenset({"FailedScheduling", "FailedScaleUp"})
+_PREPARING: Final = frozenset({"ContainerCreating", "PodInitializing"})
+"""The reasons of a waiting container that say nothing about the cause."""
+Events = Sequence[tuple[str, WarningEvent]]
 
-def describe_status(selected: SelectedPod, state: ClusterState) -> PodWhy:
+
+def describe_status(selected: SelectedPod, state: ClusterState, events: Events = ()) -> PodWhy:
     """Return the entry for a pod that is not evaluated against nodes."""
-    text = _sentences(selected, state)
+    text = _sentences(selected, state, events)
     return PodWhy(
         pods=(selected.pod.key,),
         state=selected.state,
@@ -47,6 +55,22 @@ def with_hold(entry: PodWhy, hold: Admission) -> PodWhy:
     )
 
 
+def with_events(entry: PodWhy, events: Events) -> PodWhy:
+    """Return the entry of an unscheduled pod with what the cluster has reported about it."""
+    if entry.fits or not events:
+        return entry
+    text = f"The cluster reports {_quote_events(events)}."
+    return replace(entry, answer=f"{entry.answer} {text}", chain=f"{entry.chain} {text}")
+
+
+def _quote_events(events: Events) -> str:
+    quotes = []
+    for label, event in events[:EVENTS_MAX]:
+        subject = "" if label.startswith("Pod/") else f" on {label}"
+        quotes.append(quote(event.reason + subject, event.message))
+    return ", and ".join(quotes)
+
+
 def fit_caveat(pod: Pod, owners: PodOwners) -> str:
     """Return the sentence that qualifies a pod's fit, or ''."""
     if has_hidden_request(pod):
@@ -56,7 +80,7 @@ def fit_caveat(pod: Pod, owners: PodOwners) -> str:
     return ""
 
 
-def _sentences(selected: SelectedPod, state: ClusterState) -> str:
+def _sentences(selected: SelectedPod, state: ClusterState, events: Events) -> str:
     pod, node, status = selected.pod, selected.node, selected.pod.status_reason
     cause = quote(status.reason, status.message) if status else ""
     detail = f" Container {status.container} is waiting: {cause}." if status else ""
@@ -66,8 +90,13 @@ def _sentences(selected: SelectedPod, state: ClusterState) -> str:
         case State.RUNNING:
             return f"It is on node {node}{_describe_devices(pod, state)}.{detail}"
         case State.STARTING:
-            fallback = " The kubelet gives no reason; `kubectl describe pod` shows its events."
-            return f"It is bound to node {node}, but has not started.{detail or fallback}"
+            events = [item for item in events if item[1].reason not in _BEFORE_BINDING]
+            if events and (status is None or status.reason in _PREPARING):
+                ending = f": {_quote_events(events)}."
+            else:
+                fallback = " The kubelet gives no reason; `kubectl describe pod` shows its events."
+                ending = f".{detail or fallback}"
+            return f"It is bound to node {node}, but has not started{ending}"
         case State.RESERVED:
             ledger = state.snapshot.ledger
             row = ledger.rows.get(node)

@@ -13,7 +13,7 @@ from springtide.apps.why.job_names import job_label
 from springtide.apps.why.job_selection import SelectedJob
 from springtide.apps.why.pod_names import PodSelection
 from springtide.apps.why.pod_selection import SelectedPod, select_jobs, select_pods
-from springtide.apps.why.pod_status import describe_status, fit_caveat, with_hold
+from springtide.apps.why.pod_status import describe_status, fit_caveat, with_events, with_hold
 from springtide.apps.why.report import STARTING, JobWhy, PodWhy, State, WhyReport
 from springtide.base.clock import Clock
 from springtide.base.verbosity import LogLevel, VerboseLogger
@@ -26,6 +26,7 @@ from springtide.model.problem import InputProblem
 from springtide.state.checks.completeness import (
     is_complete,
 )
+from springtide.state.checks.events import PodEvents
 from springtide.state.checks.pods import has_hidden_request
 from springtide.state.evaluation import Demand, Evaluation, evaluate
 from springtide.state.gang_policies.gang_fit import GangFitCache, find_policy_jobs
@@ -174,16 +175,18 @@ def _explain_pods(
         decoded, state, gangs, clock=clock, shows_all_nodes=request.tells_all_nodes
     )
     explainer.prepare(selected.pod for selected in pods if selected.state in _EVALUATED_STATES)
-    owners, entries = PodOwners(decoded), {}
+    owners, events, entries = PodOwners(decoded), PodEvents(decoded), {}
     for number, selected in enumerate(pods, start=1):
         reporter.progress.begin(f"Explaining pod {number:,} of {len(pods):,}")
         pod = selected.pod
         if selected.state not in _EVALUATED_STATES:
-            entries[pod.key] = describe_status(selected, state)
+            entries[pod.key] = describe_status(selected, state, events.of(pod))
             continue
         entry = explainer.explain(selected, fit_caveat(pod, owners))
         entries[pod.key] = (
-            with_hold(entry, state.admissions[pod.uid]) if state.holds(pod) else entry
+            with_hold(entry, state.admissions[pod.uid])
+            if state.holds(pod)
+            else with_events(entry, events.of(pod))
         )
     return entries
 

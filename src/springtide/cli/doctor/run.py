@@ -44,7 +44,9 @@ def _diagnose(flags: DoctorFlags) -> DoctorReport:
     with closing(kube.ClusterSession(options)) as session, translate_errors():
         cluster: DecodedInput | DocumentError
         try:
-            cluster = read_input((), ClusterOptions(), reporter=NULL_REPORTER, session=session)
+            cluster = read_input(
+                (), ClusterOptions(), reporter=NULL_REPORTER, session=session, events_in=()
+            )
         except DocumentError as error:
             cluster = error
         backoff = kube.ApiBackoff(rng=SeededRng(random_seed()))

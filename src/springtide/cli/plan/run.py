@@ -50,7 +50,12 @@ def execute(flags: PlanFlags) -> PlanReport:
     with open_reporter(flags.display.verbosity) as reporter:
         paths, cluster = flags.input.resolve()
         decoded = read_input(
-            paths, cluster, reporter=reporter, keeps_raws=flags.call_extenders, with_held_pods=False
+            paths,
+            cluster,
+            reporter=reporter,
+            keeps_raws=flags.call_extenders,
+            with_held_pods=False,
+            events_in=[cluster.namespace] if cluster and cluster.namespace else (),
         )
         decoded = resolve_groups(replace(decoded, prices=prices), label=flags.input.group_by_label)
         stopwatch.end_reading()

@@ -72,7 +72,7 @@ def _read(
     paths: tuple[str, ...], cluster: ClusterOptions | None = None, verbosity: int = 0
 ) -> DecodedInput:
     with open_reporter(verbosity) as reporter:
-        return read_input(paths, cluster, reporter=reporter, with_preferences=True)
+        return read_input(paths, cluster, reporter=reporter, with_preferences=True, events_in=())
 
 
 def _read_files(

@@ -74,7 +74,12 @@ def execute(flags: WhyFlags, *, queries_extender: bool) -> WhyReport:
         stopwatch.end_reading()
         if report is None:
             decoded = read_input(
-                paths, cluster, reporter=reporter, session=session, preload=[_ENGINE]
+                paths,
+                cluster,
+                reporter=reporter,
+                events_in=flags.selection.namespaces,
+                session=session,
+                preload=[_ENGINE],
             )
             from springtide.apps.why.run import WhyRequest, run  # noqa: PLC0415 - see _ENGINE
 

@@ -25,6 +25,7 @@ from springtide.edge.kube.connection import (
 )
 from springtide.edge.kube.dry_run import dry_run_pods
 from springtide.edge.kube.dump import ClusterDump, dump_cluster
+from springtide.edge.kube.events import list_events
 from springtide.edge.kube.factory import machine_timing, open_cluster
 from springtide.edge.kube.informer import InformerTiming
 from springtide.edge.kube.read_only import ReadOnlyWatcher, TokenReviews
@@ -61,6 +62,7 @@ __all__ = [
     "dry_run_pods",
     "dump_cluster",
     "get_via_proxy",
+    "list_events",
     "machine_timing",
     "open_cluster",
 ]

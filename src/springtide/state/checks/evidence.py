@@ -9,6 +9,7 @@ from springtide.base.annotations import NODE_LOCK
 from springtide.base.patterns import lazy_pattern
 from springtide.model.node import Node
 from springtide.model.pod import Pod
+from springtide.state.checks.events import PodEvents
 from springtide.state.checks.scheduler_activity import SchedulerActivity
 from springtide.state.cluster_state import ClusterState
 from springtide.state.pod_owners import PodOwners
@@ -72,11 +73,18 @@ def contradictions(
 ) -> Iterator[tuple[Pod, str]]:
     """Yield what speaks against these pending pods starting, wherever they would be placed."""
     owners, schedulers = PodOwners(decoded), SchedulerActivity(decoded, state)
+    events = PodEvents(decoded)
     by_owner = dict(_rejected_siblings(decoded.pods))
     failures: dict[object, str] = {}
     for pod in pods:
         if pod.owner is not None and pod.owner.uid in by_owner:
             yield pod, by_owner[pod.owner.uid]
+        if failed := events.latest(pod, "ProvisioningFailed"):
+            claim, event = failed
+            yield (
+                pod,
+                f"its volume is not created: {claim} reports {quote(event.reason, event.message)}.",
+            )
         if not owners.is_manifest(pod):
             if schedulers.is_ignored(pod):
                 name = pod.spec.scheduler_name
@@ -86,7 +94,7 @@ def contradictions(
                 )
         elif pod.owner is not None:
             if pod.owner not in failures:
-                failures[pod.owner] = _creation_failure(pod, owners) or _stalled_workload(
+                failures[pod.owner] = _creation_failure(pod, owners, events) or _stalled_workload(
                     pod, owners, schedulers
                 )
             if failures[pod.owner]:
@@ -95,11 +103,11 @@ def contradictions(
 
 def with_quoted_denials(decoded: DecodedInput, snapshot: ClusterSnapshot) -> ClusterSnapshot:
     """Add to each denial what the pod's workload reports, which confirms it."""
-    owners = PodOwners(decoded)
+    owners, events = PodOwners(decoded), PodEvents(decoded)
     denied = tuple(
         (pod, f"{reason}. {failure.removesuffix('.')}" if failure else reason)
         for pod, reason in snapshot.denied
-        for failure in (_creation_failure(pod, owners),)
+        for failure in (_creation_failure(pod, owners, events),)
     )
     return replace(snapshot, denied=denied)
 
@@ -145,12 +153,15 @@ def _is_outdated(pod: Pod, fitting: Iterable[Node], node_count: int) -> bool:
     )
 
 
-def _creation_failure(pod: Pod, owners: PodOwners) -> str:
+def _creation_failure(pod: Pod, owners: PodOwners, events: PodEvents) -> str:
     workload = owners.workload(pod)
     for condition in conditions_of(workload.workload) if workload else ():
         if workload and (condition.type, condition.status) == ("ReplicaFailure", "True"):
             status = quote(condition.reason, condition.message)
             return f"{workload.key.label} cannot create its pods; it reports {status}."
+    if failed := events.latest(pod, "FailedCreate"):
+        label, event = failed
+        return f"{label} cannot create its pods; it reports {quote(event.reason, event.message)}."
     return ""
 
 

@@ -1,7 +1,7 @@
 """The complete list of API resources read from a live cluster, as a reference for RBAC.
 
-Secrets and Events are never read. ConfigMaps are limited to those of HAMi's and Volcano's
-schedulers, Kueue's configuration, MindCluster's health reports and Cluster Autoscaler's status.
+Secrets are never read. ConfigMaps are limited to those of HAMi's and Volcano's schedulers,
+Kueue's configuration, MindCluster's health reports and Cluster Autoscaler's status.
 """
 
 from typing import Final
@@ -91,6 +91,8 @@ PROVISIONING_REQUESTS: Final = _BY_KIND["ProvisioningRequest"]
 CAPACITY_BUFFERS: Final = _BY_KIND["CapacityBuffer"]
 TEMPLATE_RESOURCES: Final = (_BY_KIND["PodTemplate"], _BY_KIND["LimitRange"])
 """What the pods of requests and buffers are made from."""
+EVENTS: Final = ApiResource(kind="Event", plural="events")
+"""Never listed in full: a report asks for the warnings about pods that have not started."""
 FILE_ONLY_KINDS: Final = frozenset(kind.key for kind in API_KINDS if kind.listing == "never")
 
 

@@ -1,7 +1,7 @@
 """Selects the objects that affect scheduling, as plain data with lists flattened.
 
 Other kinds, including Secrets, are counted and dropped. ConfigMaps keep only the entries that
-planning reads, and ServiceAccounts only their identity.
+planning reads, and ServiceAccounts only their identity. Of the Events, the warnings stay.
 """
 
 from collections import Counter
@@ -18,6 +18,7 @@ from springtide.wire.custom_resources import GROUP, KINDS
 from springtide.wire.k8s import pool_kinds
 from springtide.wire.k8s.api_resources import RESOURCES
 from springtide.wire.k8s.kinds import API_KINDS, group_of
+from springtide.wire.k8s.warning_events import read_warning
 from springtide.wire.origin import Origin
 from springtide.wire.snapshot.workloads import placeholder
 from springtide.wire.source import InputSource
@@ -118,6 +119,8 @@ def _select(value: object) -> Object | None:
     group = group_of(version) if isinstance(version, str) else ""
     if (group, kind) == ("", "ConfigMap"):
         return _configuration(value)
+    if kind == "Event" and group in {"", "events.k8s.io"}:
+        return value if read_warning(msgspec.json.encode(value)) else None
     if (group, kind) == ("", "ServiceAccount"):
         metadata = value["metadata"] if isinstance(value.get("metadata"), dict) else {}
         identity = {key: metadata[key] for key in ("name", "namespace", "uid") if key in metadata}

@@ -10,6 +10,7 @@ class NodeCondition(ApiStruct, frozen=True):
     type: str = ""
     status: str = ""
     last_transition_time: str | None = None
+    last_heartbeat_time: str | None = None
 
 
 class NodeSpec(ApiStruct, frozen=True, rename={"provider_id": "providerID"}):
@@ -32,6 +33,11 @@ class NodeStatus(ApiStruct, frozen=True):
     declared_features: tuple[str, ...] = ()
     images: Raw = ABSENT
     addresses: tuple[NodeAddress, ...] = ()
+
+    @property
+    def last_heartbeat(self) -> str:
+        """The kubelet renews it at least every five minutes, and lists its Ready condition last."""
+        return (self.conditions[-1].last_heartbeat_time or "") if self.conditions else ""
 
 
 class ContainerImage(ApiStruct, frozen=True):

@@ -1,0 +1,83 @@
+"""Finds the Warning events that concern a pod that has not started."""
+
+from collections.abc import Collection, Iterator
+from functools import cached_property
+from typing import Final
+
+from springtide.base.timestamps import parse_timestamp
+from springtide.model.event import WarningEvent
+from springtide.model.pod import Pod
+from springtide.model.volumes import ClaimVolume, DiskVolume
+from springtide.state.pod_owners import PodOwners
+from springtide.wire.documents import DecodedInput
+
+RECENT_S: Final = 35 * 60
+"""Controllers repeat a lasting error sooner. The longest backoff, Cluster Autoscaler's, is 30 minutes."""
+
+
+def present_s(decoded: DecodedInput) -> float:
+    """Return when the cluster was read. For files, that is the latest time that they show."""
+    created = (
+        *(node.created for node in decoded.nodes),
+        *(pod.created for pod in decoded.pods if pod.phase == "Pending"),
+    )
+    seen = (events[0].seen_s for events in decoded.events.values())
+    return max(decoded.read_at_s, parse_timestamp(max(created, default="")), *seen)
+
+
+def event_subjects(decoded: DecodedInput, namespaces: Collection[str]) -> Iterator[tuple[str, str]]:
+    """Yield the namespace and name of each object whose events may say why a pod has not started.
+
+    No `namespaces` means all.
+    """
+    events = PodEvents(decoded)
+    for pod in (*decoded.pods, *decoded.manifests):
+        is_waiting = pod.phase == "Pending" and not pod.is_terminating
+        if is_waiting and (not namespaces or pod.namespace in namespaces):
+            yield from ((pod.namespace, name) for _, name, _ in events.subjects(pod))
+
+
+class PodEvents:
+    """The recent events of an input, by pod."""
+
+    def __init__(self, decoded: DecodedInput) -> None:
+        self._decoded = decoded
+        self._owners = PodOwners(decoded)
+
+    @cached_property
+    def now_s(self) -> float:
+        return present_s(self._decoded)
+
+    def of(self, pod: Pod) -> list[tuple[str, WarningEvent]]:
+        """Return the events of a pod and of what it waits for, with their objects, newest first."""
+        if not self._decoded.events or pod.phase != "Pending":
+            return []
+        found = []
+        for kind, name, uid in self.subjects(pod):
+            label = f"{kind}/{pod.namespace}/{name}"
+            # An earlier object of the same name has another UID.
+            own = (item for item in self._decoded.events.get(label, ()) if item.uid in {"", uid})
+            found += [(label, item) for item in own if self.now_s - item.seen_s <= RECENT_S]
+        return sorted(found, key=lambda item: -item[1].seen_s)
+
+    def latest(self, pod: Pod, reason: str) -> tuple[str, WarningEvent] | None:
+        return next((item for item in self.of(pod) if item[1].reason == reason), None)
+
+    def subjects(self, pod: Pod) -> Iterator[tuple[str, str, str]]:
+        """Yield the kind, name and UID of a pod, or of its workload, and of its unbound claims."""
+        if not self._owners.is_manifest(pod):
+            yield "Pod", pod.name, pod.uid
+        elif pod.key not in self._decoded.suspended_pods:
+            workload = self._owners.workload(pod)
+            if workload and not workload.is_manifest:
+                yield workload.key.kind, workload.key.name, workload.uid
+        for volume in pod.spec.volumes:
+            if not isinstance(volume, DiskVolume):
+                name = (
+                    volume.claim
+                    if isinstance(volume, ClaimVolume)
+                    else f"{pod.name}-{volume.volume}"
+                )
+                claim = self._decoded.storage.claims.get(f"{pod.namespace}/{name}")
+                if claim and not claim.is_manifest and not claim.is_bound:
+                    yield "PersistentVolumeClaim", name, claim.uid

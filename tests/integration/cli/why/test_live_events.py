@@ -1,0 +1,68 @@
+"""A live report asks only for the events that it needs, and does without them."""
+
+import json
+
+import pytest
+
+from springtide.base.timestamps import format_timestamp
+from springtide.cli.main import run
+from springtide.edge.machine import MachineWallClock
+from tests.support.builders.queued_jobs import gpu_node
+from tests.support.builders.statuses import stored_pod, warning
+from tests.support.fakes.list_server import ListReply, api_server, kubeconfig, status
+
+EVENTS = "/api/v1/namespaces/default/events"
+STARTING = stored_pod("train", node="a", phase="Pending")
+
+
+def page(*events, more=""):
+    body = {"kind": "EventList", "apiVersion": "v1", "metadata": {"continue": more}}
+    return ListReply(body=json.dumps(body | {"items": events}).encode())
+
+
+@pytest.fixture
+def why(tmp_path, capsys):
+    def execute(pods, replies=()):
+        with api_server([gpu_node("a"), *pods]) as server:
+            server.scripted[EVENTS] += replies
+            run(["why", "-A", "-o", "json", "--kubeconfig", kubeconfig(tmp_path / "c", server.url)])
+        requests = [request for request in server.requests if request.path.endswith("/events")]
+        return json.loads(capsys.readouterr().out), requests
+
+    return execute
+
+
+def test_one_pod_gets_its_warnings_by_name(why):
+    event = warning(STARTING, "FailedAttachVolume", "Multi-Attach error")
+    event["lastTimestamp"] = format_timestamp(MachineWallClock().unix_s())
+
+    report, (request,) = why([STARTING], [page(event)])
+
+    assert "Multi-Attach error" in report["pods"][0]["answer"]
+    terms = request.query["fieldSelector"].split(",")
+    assert {"type=Warning", "involvedObject.name=train"} < set(terms)
+
+
+def test_no_event_is_requested_if_all_pods_have_started(why):
+    assert why([stored_pod("train", node="a")])[1] == []
+
+
+def test_many_namespaces_take_one_request(why):
+    pods = [stored_pod(f"p{index}") for index in range(20)]
+    for index, pod in enumerate(pods):
+        pod["metadata"]["namespace"] = f"team-{index}"
+
+    assert [request.path for request in why(pods)[1]] == ["/api/v1/events"]
+
+
+def test_a_long_list_of_events_is_cut_off(why):
+    _, requests = why([STARTING], [page(more=str(index)) for index in range(1, 9)])
+
+    assert [request.query["limit"] for request in requests] == ["500", "500"]
+
+
+def test_forbidden_events_are_a_note(why):
+    report, _ = why([STARTING], [status(403, "events is forbidden")])
+
+    assert report["problems"] == []
+    assert any("Events were not read" in note for note in report["input"]["notes"])
