@@ -493,7 +493,7 @@ def _notes(ignored: Mapping[str, int]) -> tuple[str, ...]:
     if not count:
         return ()
     subject = "1 CronJob is" if count == 1 else f"{count} CronJobs are"
-    return (f"{subject} ignored; to plan for a run, pass its Job.",)
+    return (f"{subject} ignored; to plan for a run, pass its manifest.",)
 
 
 def in_listed_order(decoded: DecodedInput) -> DecodedInput:

@@ -10,6 +10,7 @@ from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
 POD_GROUP: Final = "PodGroup"
 _SHORT_NAMES: Final = {
     "deploy": "deployment",
+    "cj": "cronjob",
     "rs": "replicaset",
     "sts": "statefulset",
     "rc": "replicationcontroller",
@@ -41,7 +42,7 @@ def job_label(name: str, namespace: str) -> str:
 @cache
 def _kinds() -> dict[str, str]:
     names = {kind.name for kind in API_KINDS if kind.field == "workloads"}
-    names |= {POD_GROUP, ProvisioningRequest.kind, CapacityBuffer.kind}
+    names |= {POD_GROUP, "CronJob", ProvisioningRequest.kind, CapacityBuffer.kind}
     return {f"{name.lower()}{suffix}": name for name in names for suffix in ("", "s")}
 
 

@@ -12,7 +12,7 @@ from springtide.base.errors import SpringtideError
 from springtide.base.suggestions import closest_match
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.pod import Pod
-from springtide.state.pod_owners import PodOwners
+from springtide.state.pod_owners import PodOwners, workload_name
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.ownership import Ownership, implied_owners
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
@@ -70,7 +70,7 @@ def new_pods(decoded: DecodedInput) -> list[Pod]:
 
 
 def new_jobs(decoded: DecodedInput, namespace: str) -> list[SelectedJob]:
-    """Return the workloads of manifests that would create pods, and plain pods for Kueue."""
+    """Return the workloads of manifests that would create pods, and the plain pods."""
     owners, by_key, queued = PodOwners(decoded), defaultdict(list), defaultdict(list)
     for pod in (pod for pod in new_pods(decoded) if namespace in {"", pod.namespace}):
         if pod.owner and virtual_owner(pod):
@@ -79,8 +79,9 @@ def new_jobs(decoded: DecodedInput, namespace: str) -> list[SelectedJob]:
             by_key[entry.key].append(pod)
         elif group := pod.labels.get(kueue_keys.POD_GROUP_LABEL):
             queued[POD_GROUP, pod.namespace, group].append(pod)
-        elif kueue_keys.QUEUE_LABEL in pod.labels:
-            queued["Pod", pod.namespace, pod.name].append(pod)
+        elif not pod.node_name:
+            kind, _, name = workload_name(pod).split("/", 2)
+            queued[kind, pod.namespace, name].append(pod)
     existing = Ownership(decoded.workloads, decoded.pods).pods if by_key else {}
     return [
         SelectedJob(

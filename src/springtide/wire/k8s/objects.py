@@ -58,6 +58,7 @@ from springtide.wire.k8s.storage import StorageCollector
 from springtide.wire.k8s.storage_schema import StorageClass
 from springtide.wire.k8s.workload_collector import CONFLICT, WorkloadCollector, unsupported_kind
 from springtide.wire.k8s.workloads import (
+    CRON_JOB,
     Replicated,
     WorkloadEntry,
     WorkloadKey,
@@ -65,6 +66,7 @@ from springtide.wire.k8s.workloads import (
     namespace_of,
     to_daemon_set,
 )
+from springtide.wire.validation import without_nulls
 
 if TYPE_CHECKING:
     from springtide.model.kueue import HeldJob, KueueObjects, Workload
@@ -220,6 +222,8 @@ class ObjectCollector:
         if (group, kind) in _KUEUE_KINDS:
             self._add_kueue(raw, kind, source, at)
             return
+        if (group, kind) == CRON_JOB and self._add_cron_job(raw, source, at):
+            return
         # Imported late to keep start-up fast.
         from springtide.wire.k8s import unknown_workloads  # noqa: PLC0415
 
@@ -242,6 +246,26 @@ class ObjectCollector:
             self.problem(
                 source, raw_object_name(kind, decode_untyped(raw), at), error, is_blocking=True
             )
+
+    def _add_cron_job(self, raw: bytes | msgspec.Raw, source: str, at: str) -> bool:
+        """Add the next run of a manifest. Return False for a stored CronJob, which needs no room."""
+        # Imported late to keep start-up fast.
+        from springtide.wire.k8s.controllers import cron, fields  # noqa: PLC0415
+
+        value = without_nulls(decode_untyped(raw))
+        name = raw_object_name("CronJob", value, at)
+        try:
+            if decode_typed(raw, CUSTOM_DECODER).metadata.uid:
+                return False
+            data = cron.next_job(fields.Field(value))
+            job = decode_typed(data, DECODERS["batch", "Job"], path=cron.TEMPLATE)
+            if self._workloads.add(job, source, CRON_JOB):
+                self.sources[name] = source
+                self._workload_json[name, True] = partial(msgspec.Raw, data)
+        except MalformedObjectError as error:
+            self.problem(source, name, error, is_blocking=True)
+        self._count("CronJob", source)
+        return True
 
     def _add_kueue(self, raw: bytes | msgspec.Raw, kind: str, source: str, at: str) -> None:
         self._count(kind, source)

@@ -30,18 +30,24 @@ class WorkloadCollector:
         self.runtimes: dict[WorkloadKey, schema.CustomResource] = {}
         self.unsupported: list[tuple[str, schema.CustomResource]] = []
 
-    def add(self, obj: Replicated | schema.CustomResource, source: str) -> bool:
+    def add(
+        self,
+        obj: Replicated | schema.CustomResource,
+        source: str,
+        stands_for: tuple[str, str] | None = None,
+    ) -> bool:
         """Keep an object and return False for a duplicate; raises MalformedObjectError.
 
         A manifest updates the stored workload of the same name, whichever is read first.
+        `stands_for` is the group and kind under which to keep it, if not its own.
         """
         kind, metadata = kind_of(obj), obj.metadata
+        group, kind = stands_for or (group_of(obj.api_version) or _GROUPS[kind], kind)
         if not metadata.name:
             raise MalformedObjectError("metadata.name", f"the {kind} has no name; set one.")
         if not _NAMESPACE.fullmatch(metadata.namespace):
             reason = "this is not a valid namespace; use lower-case letters, digits and dashes."
             raise MalformedObjectError("metadata.namespace", reason)
-        group = group_of(obj.api_version) or _GROUPS[kind]
         key = WorkloadKey(group, kind, namespace_of(metadata), metadata.name)
         if isinstance(obj, schema.CustomResource) and (group, kind) in RUNTIME_KINDS:
             return self.runtimes.setdefault(key, obj) is obj

@@ -16,6 +16,7 @@ from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
 
 REPLICAS_MAX: Final = 100_000
 TEMPLATE_PATH: Final = "spec.template.spec"
+CRON_JOB: Final = ("batch", "CronJob")
 _NODE_CRITICAL: Final = "system-node-critical"
 _NEVER_PREEMPTS: Final = "Never"
 
@@ -62,7 +63,10 @@ class WorkloadKey(NamedTuple):
 
 
 class WorkloadEntry(msgspec.Struct, frozen=True, gc=False):
-    """A workload and its origin. A manifest has the `uid` of the stored object that it updates."""
+    """A workload and its origin. A manifest has the `uid` of the stored object that it updates.
+
+    The `workload` of a CronJob is the Job of its next run.
+    """
 
     key: WorkloadKey
     workload: Replicated | schema.CustomResource

@@ -300,6 +300,7 @@ def test_a_missing_runtime_blocks_unless_the_workload_states_resources():
     assert blocking(read(MANIFESTS["InferenceService"])) == ["spec.predictor.model"]
 
 
+CRON_RUN = {"parallelism": "2", "template": template()}
 ROLLOUT = manifest("argoproj.io/v1alpha1", "Rollout", {"template": template()})
 EXCLUSIVE = 'metadata.annotations["alpha.jobset.sigs.k8s.io/exclusive-topology"]'
 
@@ -309,7 +310,10 @@ EXCLUSIVE = 'metadata.annotations["alpha.jobset.sigs.k8s.io/exclusive-topology"]
     [
         (ROLLOUT, "kind"),
         (manifest("serving.knative.dev/v1", "Service", {"template": template()}), "kind"),
-        (manifest("batch/v1", "CronJob", nest("jobTemplate.spec.template", template())), "kind"),
+        (
+            manifest("batch/v1", "CronJob", nest("jobTemplate.spec", CRON_RUN)),
+            "spec.jobTemplate.spec.parallelism",
+        ),
         (MANIFESTS["PyTorchJob"] | {"kind": "PytorchJob"}, "kind"),
         (manifest("v1", "Ndoe", {}), "kind"),
         (deployment(1) | {"apiVersion": "v1"}, "apiVersion"),

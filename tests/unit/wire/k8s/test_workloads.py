@@ -194,11 +194,12 @@ def test_a_workload_of_a_foreign_group_is_reported() -> None:
     assert [problem.is_blocking for problem in decoded.problems] == [True]
 
 
-def test_a_cron_job_is_ignored_with_a_note() -> None:
-    decoded = read({"kind": "CronJob", "apiVersion": "batch/v1", "metadata": {"name": "c"}})
+def test_a_stored_cron_job_is_ignored_with_a_note() -> None:
+    metadata = {"name": "c", "uid": "u"}
+    decoded = read({"kind": "CronJob", "apiVersion": "batch/v1", "metadata": metadata})
 
     assert decoded.ignored == {"CronJob": 1}
-    assert decoded.notes == ("1 CronJob is ignored; to plan for a run, pass its Job.",)
+    assert decoded.notes == ("1 CronJob is ignored; to plan for a run, pass its manifest.",)
 
 
 def test_daemon_set_is_listed_separately_with_its_controller_tolerations() -> None:

@@ -20,9 +20,16 @@ from springtide.wire.k8s.controllers.table import JOB_SET, WORKLOAD_KINDS
 from springtide.wire.k8s.decode_cache import DecodeCache, decode_untyped
 from springtide.wire.k8s.pod_affinity import merge_label_keys
 from springtide.wire.k8s.pod_specs import to_spec
-from springtide.wire.k8s.workloads import REPLICAS_MAX, Replicated, WorkloadEntry, WorkloadKey
+from springtide.wire.k8s.workloads import (
+    CRON_JOB,
+    REPLICAS_MAX,
+    Replicated,
+    WorkloadEntry,
+    WorkloadKey,
+)
 
 _TEMPLATE: Final = "spec.template"
+_CRON_TEMPLATE: Final = "spec.jobTemplate.spec.template"
 _CLAIM_TEMPLATES: Final = "spec.volumeClaimTemplates"
 _JOB_ENDED: Final = frozenset({"Complete", "Failed", "SuccessCriteriaMet", "FailureTarget"})
 _JOB_NAME_LABELS: Final = ("job-name", "batch.kubernetes.io/job-name")
@@ -136,6 +143,8 @@ def desired_state(
         state = custom_state(entry.workload, WORKLOAD_KINDS[entry.key[:2]], runtimes, scheduler)
     else:
         state = with_gang(builtin_state(entry.workload), entry.workload, scheduler)
+    if entry.key[:2] == CRON_JOB:
+        state = replace(state, roles=(replace(state.roles[0], path=_CRON_TEMPLATE),))
     count = sum(role.count for role in state.roles)
     if count > REPLICAS_MAX:
         raise MalformedObjectError(

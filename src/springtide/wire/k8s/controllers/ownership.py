@@ -63,7 +63,8 @@ class Ownership:
     def _find(
         self, namespace: str, owner: Owner | None, labels: Mapping[str, str]
     ) -> Iterator[WorkloadKey]:
-        if owner is None:
+        # Each run of a CronJob is a job of its own.
+        if owner is None or (owner.kind == "CronJob" and owner.uid != _new_uid(owner, namespace)):
             return
         for row in self._rows:
             yield from self._by_name.get(
@@ -76,6 +77,11 @@ class Ownership:
         else:
             for kind, name in implied_owners(owner, labels):
                 yield from self._by_name.get((kind, namespace, name), ())
+
+
+def _new_uid(owner: Owner, namespace: str) -> str:
+    """Return the UID by which planned pods refer to a workload that is not stored."""
+    return f"{owner.kind}/{namespace}/{owner.name}"
 
 
 def _is_other_job(key: WorkloadKey, labels: Mapping[str, str]) -> bool:

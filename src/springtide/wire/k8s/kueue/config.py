@@ -13,6 +13,7 @@ from springtide.wire.k8s.kueue.fields import decode_part, to_matcher
 FRAMEWORKS: Final = {
     ("apps", "Deployment"): "deployment",
     ("apps", "StatefulSet"): "statefulset",
+    ("batch", "CronJob"): "batch/job",
     **{
         (group, kind): f"{group}/{kind.lower()}"
         for group, kind in (("batch", "Job"), *WORKLOAD_KINDS)

@@ -19,7 +19,7 @@ from springtide.wire.k8s.pod_admission.field_validation import is_dns_label
 from springtide.wire.k8s.pod_affinity import to_selector
 from springtide.wire.k8s.spec_validation import FieldProblem
 from springtide.wire.k8s.storage import to_claim_templates
-from springtide.wire.k8s.workloads import TEMPLATE_PATH, Replicated
+from springtide.wire.k8s.workloads import Replicated
 
 _INVALID_NAME: Final = "this is not a valid name; use lower-case letters, digits and dashes"
 
@@ -54,7 +54,8 @@ def role_template(
         if isinstance(workload, schema.StatefulSet):
             claims = to_claim_templates(workload.spec.volume_claim_templates)
         if entry.is_manifest and not isinstance(workload, schema.CustomResource):
-            errors = _workload_errors(workload, Field(decode_untyped(spec_json), TEMPLATE_PATH))
+            spec = Field(decode_untyped(spec_json), f"{missing_role.role.path}.spec")
+            errors = _workload_errors(workload, spec)
             error = next(map(": ".join, errors), "")
     except MalformedObjectError as malformed:
         error = str(malformed).removesuffix(".")
