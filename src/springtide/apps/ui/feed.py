@@ -116,9 +116,7 @@ class ReportFeed:
     async def _run(self, name: str, decoded: DecodedInput, version: int, log: Log) -> None:
         reports = {}
         try:
-            reports[name] = await asyncio.to_thread(
-                self.builder.simulate, name, decoded, dict(self._reports)
-            )
+            reports[name] = await asyncio.to_thread(self.builder.simulate, name, decoded)
             self._errors.pop(name, None)
         except Exception as error:  # noqa: BLE001 - the next change may repair the cause
             log_exception(log, "reports", error)

@@ -131,7 +131,7 @@ class ReportBuilder:
         decoded = self.with_groups(decoded)
         reports = self.count(decoded, autoscaler_namespace=autoscaler_namespace)
         for name in SIMULATED:
-            reports[name] = self.simulate(name, decoded, reports)
+            reports[name] = self.simulate(name, decoded)
         reports |= derive(reports)
         return encode_sections(**{name: reports[name] for name in SECTIONS})
 
@@ -159,8 +159,8 @@ class ReportBuilder:
             "jobs": pending_jobs(decoded),
         }
 
-    def simulate(self, name: str, decoded: DecodedInput, earlier: Reports) -> object:
-        """Return one of `SIMULATED`. `earlier` has those that it needs, for the same input."""
+    def simulate(self, name: str, decoded: DecodedInput) -> object:
+        """Return one of `SIMULATED`. The verdicts reuse the plan of the same input."""
         policies, clock, now_s = self.policies, self._clock, MachineWallClock().unix_s()
         match name:
             case "plan":
@@ -168,7 +168,7 @@ class ReportBuilder:
                 self._planned = decoded, reusable
                 return report
             case "why":
-                return self._why(decoded, earlier["plan"])
+                return self._why(decoded)
             case "quotas":
                 return self._quotas(decoded)
             case "consolidation":
@@ -203,12 +203,12 @@ class ReportBuilder:
         is_reliable = report.scheduling is msgspec.UNSET or report.scheduling.is_reliable
         return report, result if is_reliable and not decoded.capacity_buffers else None
 
-    def _why(self, decoded: DecodedInput, report: PlanReport) -> why.WhyReport:
+    def _why(self, decoded: DecodedInput) -> why.WhyReport:
         planned, self._planned = self._planned, None
         request = why.WhyRequest(
             names=PodSelection(with_pending=True),
             policies=self.policies,
-            jobs=jobs_to_evaluate(decoded, report),
+            jobs=jobs_to_evaluate(decoded),
             plan=planned[1] if planned and planned[0] is decoded else None,
         )
         return why.run(decoded, request, clock=self._clock)

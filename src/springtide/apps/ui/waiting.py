@@ -10,18 +10,13 @@ from msgspec.structs import replace
 
 from springtide.apps.headroom.display_names import format_requests, requests_of
 from springtide.apps.headroom.report import QueueRoom
-from springtide.apps.plan import PlanReport
 from springtide.apps.why.job_selection import SelectedJob
 from springtide.apps.why.report import JobWhy, PodWhy, State, Verdict, WhyReport
 from springtide.model.pod import Pod
 from springtide.state.pod_owners import workload_name
 from springtide.wire.documents import DecodedInput
 
-PLACED_JOBS_MAX: Final = 1_000
-STUCK_JOB_NODES_MAX: Final = 10_000
-"""The verdict on a job that the plan leaves out simulates an empty cluster: jobs times nodes."""
-STUCK_JOBS_MIN: Final = 2
-STUCK_JOBS_MAX: Final = 100
+VERDICTS_MAX: Final = 1_000
 _EVALUATING: Final = "Evaluating"
 _NO_NODE: Final = "Fits no node"
 _QUEUED: Final = "Held by its queue"
@@ -82,17 +77,9 @@ def pending_jobs(decoded: DecodedInput) -> list[SelectedJob]:
     return sorted(jobs, key=lambda job: (not (created := _created(job.pods)), created, job.label))
 
 
-def jobs_to_evaluate(decoded: DecodedInput, plan: PlanReport) -> tuple[SelectedJob, ...]:
-    """Return the oldest jobs, as many as can get a verdict in a few seconds."""
-    placed = {item.pod for item in plan.fitting}
-    placed.update(pod for group in plan.groups for node in group.nodes for pod in node.pods)
-    by_fit = defaultdict(list)
-    for job in pending_jobs(decoded):
-        by_fit[all(pod.key in placed for pod in job.pods)].append(job)
-    affordable = STUCK_JOB_NODES_MAX // max(len(decoded.nodes), 1)
-    stuck = min(max(affordable, STUCK_JOBS_MIN), STUCK_JOBS_MAX)
-    # The verdict on a running job depends on its scheduled pods too.
-    selected = {job.label: job for job in (*by_fit[True][:PLACED_JOBS_MAX], *by_fit[False][:stuck])}
+def jobs_to_evaluate(decoded: DecodedInput) -> tuple[SelectedJob, ...]:
+    """Return the oldest jobs, with their scheduled pods, on which a verdict depends too."""
+    selected = {job.label: job for job in pending_jobs(decoded)[:VERDICTS_MAX]}
     scheduled = defaultdict(list)
     for pod in decoded.pods if selected else ():
         if pod.node_name and not (pod.is_finished or pod.is_terminating):

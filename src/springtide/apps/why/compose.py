@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from springtide.apps.why.pod_selection import SelectedPod
 from springtide.apps.why.report import (
@@ -20,12 +21,13 @@ from springtide.apps.why.report import (
     State,
 )
 from springtide.base.formatting import pluralize
-from springtide.engine.explain import PodExplanation, SuggestedChange
+from springtide.engine.explain import ChangeKind, PodExplanation, SuggestedChange
 from springtide.engine.explain.device_results import DeviceResult, devices_on
 from springtide.engine.explain.explanation import RowsVerdict, describe_rejection
 from springtide.engine.explain.units import join_truncated
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.pod import Pod
 from springtide.state.gang_policies.gang_fit import describe_gang
 from springtide.state.reporting.sections import GangPlaces, GroupVerdict
@@ -109,11 +111,39 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
     def _remedy_sentences(self) -> Iterator[str]:
         if self.remedy:
             yield self.remedy
-        elif self.changes:
-            smallest = self.changes[0]
-            yield f"Smallest change: {smallest.text}; then it fits on {smallest.node}."
-        elif not self.fits and self.nodes:
-            yield NO_CHANGE
+        elif self.changes or (not self.fits and self.nodes):
+            yield _smallest_change(self.changes)
+
+
+def _smallest_change(changes: Sequence[ChangeReport]) -> str:
+    if not changes:
+        return NO_CHANGE
+    return f"Smallest change: {changes[0].text}; then it fits on {changes[0].node}."
+
+
+def beside_others(entry: PodWhy, obstacle: UnschedulablePods) -> PodWhy:
+    """Take out of a pod's own entry the room and the new nodes that other pending pods use up."""
+    if entry.fits:
+        text = "It would fit on its own, but other pending pods take the room first."
+        return replace(entry, fits=False, answer=text, chain=text)
+    closed = {
+        change.subject: why
+        for change in entry.changes
+        if change.kind is ChangeKind.ADD_NODE
+        and (why := dict(obstacle.on_groups).get(change.subject))
+    }
+    if not closed:
+        return entry
+    changes = tuple(
+        change
+        for change in entry.changes
+        if change.kind is not ChangeKind.ADD_NODE or change.subject not in closed
+    )
+    groups = (
+        GroupVerdict(group=n, reason=why.text, detail=why.detail) for n, why in closed.items()
+    )
+    chain = entry.chain.replace(_smallest_change(entry.changes), _smallest_change(changes))
+    return replace(entry, changes=changes, groups=(*entry.groups, *groups), chain=chain)
 
 
 def _nodes_phrase(nodes: Sequence[str], total: int) -> str:

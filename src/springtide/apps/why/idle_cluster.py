@@ -1,19 +1,126 @@
 """The cluster as it would be if only one job ran. A job that does not fit it waits in vain."""
 
-from collections.abc import Iterable, Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
 
 from msgspec.structs import replace
 
+from springtide.apps.why.job_plan import JobPlan
+from springtide.base.clock import Clock
 from springtide.base.selectors import compile_selector
+from springtide.engine.gang_planning.allocation import allocate_gangs
+from springtide.engine.gang_planning.target import ExistingNodes, trial
+from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
+from springtide.state.cluster_state import build_cluster_state
+from springtide.state.evaluation import Evaluation
+from springtide.state.gang_policies.gang_fit import find_policy_jobs
+from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE, accelerator_request
+from springtide.state.queues.admission import Queues, updated_pod
 from springtide.state.snapshot import ClusterSnapshot
 from springtide.wire.documents import DecodedInput
 
 
-def idle_input(decoded: DecodedInput, job: Sequence[Pod]) -> DecodedInput:
+class IdleClusters:
+    """Plans each of the `jobs` alone. Building a cluster is slow, so they share one where they can.
+
+    Independent jobs leave no trace in a cluster until they are placed, so they share one. The
+    others share a second one, in which they only have less room than alone.
+    """
+
+    def __init__(self, evaluation: Evaluation, jobs: Sequence[Sequence[Pod]], clock: Clock) -> None:
+        self._evaluation = evaluation
+        self._jobs = jobs
+        self._clock = clock
+        self._shared: dict[bool, _IdleCluster] = {}
+
+    def plan(self, job: Sequence[Pod]) -> JobPlan | None:
+        """Return the plan for a job's pods, or None if they fit the existing nodes."""
+        is_independent = self._is_independent(job)
+        if is_independent not in self._shared:
+            alike = [item for item in self._jobs if self._is_independent(item) == is_independent]
+            self._shared[is_independent] = _IdleCluster(self._evaluation, alike)
+        shared = self._shared[is_independent]
+        if shared.has_room(job):
+            return None
+        others = shared.uids.difference(pod.uid for pod in job)
+        if others and (shared.policy_jobs or not is_independent):
+            return JobPlan(_IdleCluster(self._evaluation, [job]).evaluation, self._clock)
+        return JobPlan(shared.evaluation, self._clock, without=others)
+
+    def _is_independent(self, job: Sequence[Pod]) -> bool:
+        """Return whether the pods hold no node, claim or quota, and need no other pod."""
+        limited = {quota.namespace for quota in self._evaluation.decoded.quotas}
+        return _gang_sizes(job).items() <= self._all_gang_sizes.items() and not any(
+            pod.node_name
+            or pod.spec.device_claims
+            or pod.spec.neighbours.affinity
+            or (pod.namespace in limited and pod.uid in self._manifests)
+            for pod in job
+        )
+
+    @cached_property
+    def _all_gang_sizes(self) -> Counter[tuple[str, str]]:
+        decoded = self._evaluation.decoded
+        return _gang_sizes((*decoded.pods, *decoded.manifests))
+
+    @cached_property
+    def _manifests(self) -> set[str]:
+        return {pod.uid for pod in self._evaluation.decoded.manifests}
+
+
+class _IdleCluster:
+    """The cluster with only some jobs, which their queues have admitted."""
+
+    def __init__(self, busy: Evaluation, jobs: Sequence[Sequence[Pod]]) -> None:
+        pods = [pod for job in jobs for pod in _as_admitted(job, busy)]
+        decoded = _idle_input(busy.decoded, pods)
+        state = build_cluster_state(decoded, policies=busy.policies)
+        state = replace(state, snapshot=_with_queue_gangs(state.snapshot, busy.state.snapshot))
+        self.uids = {pod.uid for pod in pods}
+        self.evaluation = Evaluation(decoded, state, busy.policies, scope=None, queues=Queues.NONE)
+        self.policy_jobs = find_policy_jobs(decoded, self.evaluation.plannable)
+
+    def has_room(self, job: Sequence[Pod]) -> bool:
+        """Return whether all of a job's pods are sure to fit the existing nodes."""
+        state, uids = self.evaluation.plannable, {pod.uid for pod in job if not pod.node_name}
+        pods = [pod for pod in state.snapshot.pending if pod.uid in uids]
+        if len(pods) < len(uids):
+            return False
+        if self.policy_jobs:
+            places, *others = set(map(self.policy_jobs.places, pods))
+            if places or others:
+                return bool(
+                    places and not (others or places.short_by) and places.running == len(job)
+                )
+            if any(NPU_RESOURCE.fullmatch(accelerator_request(pod.spec)[0]) for pod in pods):
+                return False
+        gangs = [gang for gang in state.snapshot.gangs if any(p.uid in uids for p in gang.pods)]
+        pods += (pod for gang in gangs for pod in gang.pods if pod.uid not in uids)
+        existing = ExistingNodes(state.tables, Overlay(state.snapshot.ledger), state.classifier)
+        with trial(existing):
+            allocate_gangs(pods, gangs, existing)
+            return all(uid in existing.ledger.holdings for uid in uids)
+
+
+def _gang_sizes(pods: Iterable[Pod]) -> Counter[tuple[str, str]]:
+    return Counter((pod.namespace, link.name) for pod in pods for link in pod.gang_links)
+
+
+def _as_admitted(job: Sequence[Pod], busy: Evaluation) -> Iterator[Pod]:
+    for pod in job:
+        admission = busy.state.admissions.get(pod.uid)
+        updates = admission.updates if admission else ()
+        update = next((item for item in updates if pod.uid in item.pods), None)
+        admitted = updated_pod(pod, update) if update else pod
+        yield replace(admitted, spec=replace(admitted.spec, scheduling_gates=()))
+
+
+def _idle_input(decoded: DecodedInput, job: Sequence[Pod]) -> DecodedInput:
     """Return the input with these pods, what they depend on, and the pods that every node has."""
     own = {pod.key: replace(pod, nominated_node="", scheduled_reason="") for pod in job}
-    gangs = {(pod.namespace, link.name) for pod in job for link in pod.gang_links}
+    gangs = _gang_sizes(job)
     terms = {term for pod in job for term in pod.spec.neighbours.affinity}
     selectors = [compile_selector(term.selector) for term in terms if term.selector is not None]
 
@@ -46,7 +153,7 @@ def idle_input(decoded: DecodedInput, job: Sequence[Pod]) -> DecodedInput:
     )
 
 
-def with_queue_gangs(idle: ClusterSnapshot, admitted: ClusterSnapshot) -> ClusterSnapshot:
+def _with_queue_gangs(idle: ClusterSnapshot, admitted: ClusterSnapshot) -> ClusterSnapshot:
     """Add the gangs with a topology that exist only once a queue has admitted their pods."""
     # Such pods are placed with the tolerations that the queue sees.
     specs = {pod.uid: pod.spec for gang in admitted.gangs if gang.topology for pod in gang.pods}

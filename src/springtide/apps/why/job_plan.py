@@ -11,6 +11,7 @@ from springtide.base.clock import Clock
 from springtide.edge.machine import SeededRng
 from springtide.engine.scaleup.components import part_of, split_input
 from springtide.engine.scaleup.plan_types import GangResult, PlanInput, ScaleUpPlan
+from springtide.engine.scaleup.trimming import node_names
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
@@ -88,6 +89,10 @@ class JobPlan:
             for node in step.nodes
             for pod in node.pods
         }
+        # A pod that a spare node is for may find none without it, wherever the plan expects it.
+        at_risk = self.now.intersection(key for step in self.plan.steps for key in step.spare_for)
+        self.new_nodes |= dict.fromkeys(at_risk, ("", ""))
+        self.now -= at_risk
         # A gang starts with its last pod.
         for gang in snapshot.gangs:
             on_existing = sum(pod.key in self.now for pod in gang.pods)
@@ -112,6 +117,9 @@ class JobPlan:
             # This includes spare nodes, and those of a group that can only grow as a whole.
             return {name: after - size for name, size, after in self.plan.sizes if after > size}
         nodes = {self.new_nodes[key] for key in keys & self.new_nodes.keys()}
+        for step in self.plan.steps:
+            if not keys.isdisjoint(step.spare_for):
+                nodes.update((step.group.name, name) for name in node_names(step))
         return dict(Counter(group for group, _ in sorted(nodes) if group))
 
     def short_gang(self, pod: Pod) -> GangResult | None:

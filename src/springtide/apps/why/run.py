@@ -8,13 +8,14 @@ from msgspec.structs import replace
 
 from springtide.apps.why.autoscaler import autoscaler_notes
 from springtide.apps.why.competition import find_competition
+from springtide.apps.why.compose import beside_others
 from springtide.apps.why.explainer import PodExplainer
 from springtide.apps.why.job_names import job_label
 from springtide.apps.why.job_selection import SelectedJob
 from springtide.apps.why.pod_names import PodSelection
 from springtide.apps.why.pod_selection import SelectedPod, select_jobs, select_pods
 from springtide.apps.why.pod_status import describe_status, fit_caveat, with_events, with_hold
-from springtide.apps.why.report import STARTING, JobWhy, PodWhy, State, WhyReport
+from springtide.apps.why.report import STARTING, JobWhy, PodWhy, State, Verdict, WhyReport
 from springtide.base.clock import Clock
 from springtide.base.verbosity import LogLevel, VerboseLogger
 from springtide.engine.explain import ChangeKind
@@ -195,7 +196,7 @@ def _judge_jobs(
     evaluation: Evaluation,
     jobs: Sequence[SelectedJob],
     pods: Sequence[Pod],
-    entries: Mapping[str, PodWhy],
+    entries: dict[str, PodWhy],
     *,
     pod_problems: Sequence[InputProblem],
     shared: Sequence[InputProblem],
@@ -204,7 +205,8 @@ def _judge_jobs(
 ) -> tuple[list[JobWhy], list[InputProblem]]:
     """Return the verdicts, and the problems that planning for the jobs has added.
 
-    One job's problem, or that of its pods, does not leave another job's verdict open.
+    One job's problem, or that of its pods, does not leave another job's verdict open. The
+    `entries` of the pods that lose their place to others are corrected.
     """
     if not jobs:
         return [], []
@@ -213,7 +215,7 @@ def _judge_jobs(
 
     labels = {job.label for job in jobs}
     shared = (*(item for item in evaluation.problems if item.object not in labels), *shared)
-    evaluator, verdicts, added = JobEvaluator(evaluation, clock, plan), [], []
+    evaluator, verdicts, added = JobEvaluator(evaluation, jobs, clock, plan), [], []
     for job in jobs:
         own = [item for item in evaluation.problems if item.object == job.label]
         if not is_complete(pod_problems):
@@ -222,6 +224,10 @@ def _judge_jobs(
         verdict, problems = evaluator.evaluate(job, (*own, *shared))
         verdicts.append(verdict)
         added += problems
+        is_waiting = Verdict.WAITS_FOR_NODES in {verdict.verdict, verdict.provisional}
+        for pod, obstacle in evaluator.obstacles(job) if is_waiting else ():
+            if pod.key in entries:
+                entries[pod.key] = beside_others(entries[pod.key], obstacle)
     return verdicts, added
 
 

@@ -9,7 +9,7 @@ from springtide.apps.why.answer import job_report
 from springtide.apps.why.capacity import capacity_objects
 from springtide.apps.why.cause import Cause, CauseKind, Diagnosis, Remedy, RemedyKind
 from springtide.apps.why.explainer import PodExplainer
-from springtide.apps.why.idle_cluster import idle_input, with_queue_gangs
+from springtide.apps.why.idle_cluster import IdleClusters
 from springtide.apps.why.job_plan import JobPlan, JobPlanner
 from springtide.apps.why.job_selection import SelectedJob
 from springtide.apps.why.pod_selection import SelectedPod
@@ -29,11 +29,9 @@ from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.state.checks.pools import pool_problems
-from springtide.state.cluster_state import build_cluster_state
 from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_fit import GangFitCache
 from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE, accelerator_request
-from springtide.state.queues.admission import Queues, updated_pod
 
 _ENDED: Final = ("Failed", "CapacityRevoked", "BookingExpired")
 _HELD: Final = {
@@ -45,9 +43,15 @@ _NOT_CHANGES: Final = frozenset({ChangeKind.ADD_NODE, ChangeKind.FREE_PODS, Chan
 
 
 class JobEvaluator:
-    """Evaluates jobs beside the other pending pods, for which the caller may have a `plan`."""
+    """Evaluates the `jobs` beside the other pending pods, for which the caller may have a `plan`."""
 
-    def __init__(self, evaluation: Evaluation, clock: Clock, plan: ScaleUpPlan | None) -> None:
+    def __init__(
+        self,
+        evaluation: Evaluation,
+        jobs: Sequence[SelectedJob],
+        clock: Clock,
+        plan: ScaleUpPlan | None,
+    ) -> None:
         self._evaluation = evaluation
         self._decoded = decoded = evaluation.decoded
         self._state = state = evaluation.state
@@ -57,15 +61,14 @@ class JobEvaluator:
         snapshot = state.snapshot
         others = (pod for pod, _ in (*snapshot.blocked, *snapshot.denied))
         self._unscheduled = {pod.key: pod for pod in (*snapshot.pending, *others)}
+        waiting = (job for job in jobs if any(pod.key in self._unscheduled for pod in job.pods))
+        self._idle = IdleClusters(evaluation, [self._kept(job) for job in waiting], clock)
 
     def evaluate(
         self, job: SelectedJob, known: Sequence[InputProblem]
     ) -> tuple[JobWhy, list[InputProblem]]:
         """Return the verdict, and the problems that its plan adds to the `known` ones."""
-        surplus = {
-            uid for item in self._admissions(job.pods) if item.is_surplus for uid in item.pods
-        }
-        kept = tuple(pod for pod in job.pods if pod.uid not in surplus)
+        kept = self._kept(job)
         pending = tuple(self._unscheduled[pod.key] for pod in kept if pod.key in self._unscheduled)
         planned = self._planner.plan_for(pending) if pending else None
         cause, problems = self._decide(planned, replace(job, pods=kept), pending)
@@ -82,6 +85,19 @@ class JobEvaluator:
             doubt=next((problem for problem in (*known, *problems) if problem.is_blocking), None),
         )
         return job_report(diagnosis), problems
+
+    def obstacles(self, job: SelectedJob) -> Iterator[tuple[Pod, UnschedulablePods]]:
+        """Yield the pods that the job's plan leaves out, each with its own reason."""
+        pending = {pod.key: pod for pod in self._kept(job) if pod.key in self._unscheduled}
+        for item in self._planner.plan_for(list(pending.values())).plan.obstacles:
+            yield from ((pod, item) for pod in item.pods if pod.key in pending)
+
+    def _kept(self, job: SelectedJob) -> tuple[Pod, ...]:
+        """Return the pods other than those that a partial admission leaves out."""
+        surplus = {
+            uid for item in self._admissions(job.pods) if item.is_surplus for uid in item.pods
+        }
+        return tuple(pod for pod in job.pods if pod.uid not in surplus)
 
     def _admissions(self, pods: Sequence[Pod]) -> list[Admission]:
         by_uid = self._state.admissions
@@ -141,12 +157,8 @@ class JobEvaluator:
 
     def _never(self, planned: JobPlan, job: SelectedJob) -> Cause | None:
         """Return the cause for a job that would not fit even if nothing else ran."""
-        decoded = idle_input(self._decoded, list(self._as_admitted(job)))
-        policies = self._evaluation.policies
-        state = build_cluster_state(decoded, policies=policies)
-        state = replace(state, snapshot=with_queue_gangs(state.snapshot, self._state.snapshot))
-        evaluation = Evaluation(decoded, state, policies, scope=None, queues=Queues.NONE)
-        idle = JobPlan(evaluation, self._clock)
+        if (idle := self._idle.plan(job.pods)) is None:
+            return None
         pending = [pod for pod in job.pods if pod.key in self._unscheduled]
         unplaced = idle.unplaced(pending)
         # An elastic job that reaches its minimum runs its other pods in turns.
@@ -156,20 +168,9 @@ class JobEvaluator:
         if is_elastic and shapes.issuperset(pod.spec for pod in unplaced):
             return None
         pod = unplaced[0]
-        if decoded.config_maps and NPU_RESOURCE.fullmatch(accelerator_request(pod.spec)[0]):
+        if idle.decoded.config_maps and NPU_RESOURCE.fullmatch(accelerator_request(pod.spec)[0]):
             return _left_out(planned, pod, Verdict.UNKNOWN, CauseKind.CHIP_HOLDERS_UNKNOWN)
         return replace(self._explain_never(idle, len(pending), unplaced), unplaced=len(unplaced))
-
-    def _as_admitted(self, job: SelectedJob) -> Iterator[Pod]:
-        updates = {
-            uid: update
-            for admission in self._admissions(job.pods)
-            for update in admission.updates
-            for uid in update.pods
-        }
-        for pod in job.pods:
-            admitted = updated_pod(pod, updates[pod.uid]) if pod.uid in updates else pod
-            yield replace(admitted, spec=replace(admitted.spec, scheduling_gates=()))
 
     def _explain_never(self, idle: JobPlan, pending: int, unplaced: Sequence[Pod]) -> Cause:
         if pod := next((pod for pod in unplaced if pod.key in idle.denied), None):

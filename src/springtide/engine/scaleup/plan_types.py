@@ -74,7 +74,7 @@ class PlanStep(msgspec.Struct, frozen=True, kw_only=True):
     """One scale-up, with its placements and the reason for choosing the group.
 
     `is_min_size` marks a step that only enforces the minimum size, and `is_spare` one that only
-    kube-scheduler's choices make necessary.
+    kube-scheduler's choices make necessary, for the pods with the keys in `spare_for`.
     """
 
     group: NodeGroup
@@ -85,6 +85,7 @@ class PlanStep(msgspec.Struct, frozen=True, kw_only=True):
     rejected: tuple[tuple[str, str], ...] = ()
     is_min_size: bool = False
     is_spare: bool = False
+    spare_for: frozenset[str] = frozenset()
 
 
 class ConstraintKind(Enum):

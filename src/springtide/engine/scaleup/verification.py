@@ -358,7 +358,7 @@ class _ComponentVerifier:
                 add_node()
             self._hold(failure.placed, current)
             steps = plan(inputs, self._chain).steps
-        return tuple(replace(step, nodes=(), rejected=(), is_spare=True) for step in steps)
+        return tuple(map(_as_spare, steps))
 
     def _without_idle(
         self, current: ScaleUpPlan, replay: Prediction
@@ -411,6 +411,11 @@ class _ComponentVerifier:
                 for pod_class in set(map(inputs.classifier.classify, inputs.pending))
             )
         )
+
+
+def _as_spare(step: PlanStep) -> PlanStep:
+    keys = frozenset(pod.key for node in step.nodes for pod in node.pods)
+    return replace(step, nodes=(), rejected=(), is_spare=True, spare_for=keys)
 
 
 def _new_nodes(current: ScaleUpPlan) -> list[str]:

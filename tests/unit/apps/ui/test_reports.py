@@ -180,7 +180,7 @@ def test_waiting_jobs_have_their_verdict_and_the_quota_of_their_cluster_queue(bu
 
 
 def test_job_without_a_verdict_is_not_said_to_start(builder, monkeypatch):
-    monkeypatch.setattr(waiting, "STUCK_JOBS_MAX", 0)
+    monkeypatch.setattr(waiting, "VERDICTS_MAX", 1)
     cpus = {"a": "3", "b": "3", "c": "9"}
     pods = (manifests.pod(name, requests={"cpu": cpu}) for name, cpu in cpus.items())
 
@@ -265,13 +265,13 @@ def test_bidirectional_controls_are_sent_as_visible_escapes():
 
 def test_verdicts_reuse_the_plan_of_the_page(builder, monkeypatch):
     decoded = builder.with_groups(example("eks-gpu"))
-    earlier = {"plan": builder.simulate("plan", decoded, {})}
+    builder.simulate("plan", decoded)
     solved, solve = [], job_plan.solve
     monkeypatch.setattr(job_plan, "solve", lambda *a, **k: solved.append(a) or solve(*a, **k))
 
-    reused = builder.simulate("why", decoded, earlier)
+    reused = builder.simulate("why", decoded)
     solved_once = len(solved)
-    planned_again = builder.simulate("why", decoded, earlier)
+    planned_again = builder.simulate("why", decoded)
 
     assert reused.jobs
     assert reused == planned_again
