@@ -14,7 +14,9 @@ class InputProblem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     path within it, empty for the whole object. `message` includes the remedy.
 
     `is_blocking` marks a problem that makes the result incomplete, such as a dropped workload or a
-    vendor that is not modelled. Commands print these first and do not exit with 0.
+    vendor that is not modelled. Commands print these after the result and do not exit with 0.
+    `brief` is a one-line form of a long message, the same for all objects with that cause.
+    `lacks_objects` means that the remedy is to add objects to the input.
     """
 
     source: str
@@ -22,6 +24,8 @@ class InputProblem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     field: str = ""
     message: str
     is_blocking: bool = False
+    brief: str = ""
+    lacks_objects: bool = False
 
     @property
     def kind(self) -> str:

@@ -211,6 +211,8 @@ class Evaluation:
         problems: Iterable[InputProblem] = (),
         notes: Iterable[str] = (),
         scheduled: Sequence[Pod] = (),
+        started: Sequence[Pod] = (),
+        scaled_up: Collection[str] = (),
         is_met: bool = True,
         asked: Container[str] | None = None,
     ) -> Outcome:
@@ -219,6 +221,8 @@ class Evaluation:
         `scheduled` are the pods whose scheduling was predicted, and `is_met` says that the report
         has found room for them. Even so, it is no success if it is incomplete, or if admission or
         a queue stops a pod. `asked` has the UIDs of the pods that count for this, by default all.
+        The report adds nodes to the groups in `scaled_up`, and so uses the assumptions about them.
+        It lets the pods in `started` run even if it is not met.
         """
         state = self.state
         problems = tuple(dict.fromkeys((*self.problems, *problems)))
@@ -236,7 +240,12 @@ class Evaluation:
             *notes,
             *(extenders.notes if self.scope or scheduled else ()),
         )
-        summary = input_report(self.decoded, notes)
+        new = {pod.uid for pod in self.decoded.manifests}
+        started = (*started, *(scheduled if is_met or scaled_up else ()))
+        starts_new_pods = any(pod.uid in new for pod in started)
+        summary = input_report(
+            self.decoded, notes, scaled_up=scaled_up, starts_new_pods=starts_new_pods
+        )
         return Outcome(
             is_complete=is_complete(problems),
             is_success=is_complete(problems) and is_met and not is_stopped,

@@ -63,7 +63,7 @@ _SELECTOR_KINDS: Final = frozenset(
     {"ReplicationController", "ReplicaSet", "StatefulSet", "Service"}
 )
 _UNMERGED: Final = frozenset(
-    {"nodes", "pods", "manifests", "raws", "sources", "notes", "counts", "ignored"}
+    {"nodes", "pods", "manifests", "raws", "sources", "notes", "assumptions", "counts", "ignored"}
 )
 _EMPTY: Final = DecodedInput()
 _DEFAULT_POLICIES: Final = PlacementPolicies()

@@ -1,5 +1,9 @@
 """The device families and the report section that are derived from an input."""
 
+from collections.abc import Collection, Iterator
+
+from msgspec import UNSET
+
 from springtide.base.annotations import NODE
 from springtide.base.errors import SpringtideError
 from springtide.engine.devices.config import DeviceConfigError
@@ -10,6 +14,7 @@ from springtide.state import validation
 from springtide.state.devices.models import HAMI_SCHEDULER
 from springtide.state.registry import PlacementPolicies, build_families
 from springtide.state.reporting.sections import InputReport
+from springtide.state.reporting.text import join_words
 from springtide.state.resource_tolerations import toleration_notes
 from springtide.vendors import nvidia
 from springtide.wire.documents import DEVICE_CONFIG, DecodedInput
@@ -63,19 +68,38 @@ def _is_plain_family(family: StandardFamily, decoded: DecodedInput, requested: s
     return family.resource_names().isdisjoint(requested)
 
 
-def input_report(decoded: DecodedInput, notes: tuple[str, ...]) -> InputReport:
-    """Summarize the input, appending the caller's notes."""
+def input_report(
+    decoded: DecodedInput,
+    notes: tuple[str, ...],
+    *,
+    scaled_up: Collection[str] = (),
+    starts_new_pods: bool = True,
+) -> InputReport:
+    """Summarize the input, appending the caller's notes, which count as used.
+
+    The answer adds nodes to the groups in `scaled_up`. Only one that `starts_new_pods` depends on
+    what is assumed of their admission.
+    """
+    own = (*validation.missing_node_notes(decoded), *notes)
+    admission = (*decoded.admission.notes, *toleration_notes(decoded))
+    every = (*decoded.notes, *own, *admission)
+    used = (*_used_notes(decoded, scaled_up), *own, *(admission if starts_new_pods else ()))
     return InputReport(
         objects=sum(decoded.counts.values()),
         kinds=dict(sorted(decoded.counts.items())),
         nodes=len(decoded.nodes),
         pods=len(decoded.pods) + len(decoded.manifests),
         skipped=len(decoded.problems),
-        notes=(
-            *decoded.notes,
-            *validation.missing_node_notes(decoded),
-            *notes,
-            *decoded.admission.notes,
-            *toleration_notes(decoded),
-        ),
+        notes=every,
+        used_notes=UNSET if used == every else used,
     )
+
+
+def _used_notes(decoded: DecodedInput, scaled_up: Collection[str]) -> Iterator[str]:
+    """Yield the input's notes, with each assumption narrowed to the groups that grow."""
+    for note in decoded.notes:
+        assumption = decoded.assumptions.get(note)
+        if assumption is None:
+            yield note
+        elif names := {name for group, name in assumption.subjects.items() if group in scaled_up}:
+            yield f"{assumption.statement}: {join_words(sorted(names))}."

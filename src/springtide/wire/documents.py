@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from springtide.base import kueue_keys
 from springtide.base.timestamps import parse_timestamp
+from springtide.model.assumption import Assumption
 from springtide.model.capacity_request import CapacityBuffer, PodTemplate, ProvisioningRequest
 from springtide.model.config_map import ConfigMap
 from springtide.model.device_profile import DeviceProfile
@@ -104,6 +105,8 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     sources: Mapping[str, str] = {}
     problems: tuple[InputProblem, ...] = ()
     notes: tuple[str, ...] = ()
+    assumptions: Mapping[str, Assumption] = {}
+    """The notes that are shown only if the answer uses them."""
     counts: Mapping[str, int] = {}
     ignored: Mapping[str, int] = {}
     listed_kinds: frozenset[str] = frozenset()

@@ -280,13 +280,14 @@ def test_allow_incomplete_does_not_hide_a_pod_that_cannot_run(cli, report):
     assert cli(report, objects, "--allow-incomplete")[0] == 1
 
 
-def test_first_line_gives_one_command_for_everything_missing(cli):
+def test_first_caveat_gives_one_command_for_everything_missing(cli):
     gaps = {"a": "scheduler", "b": "volume", "c": "pod group"}
     pods = [pod(name, patch=GAPS[gap][0]) for name, gap in gaps.items()]
 
     _, text = cli("plan", [*CLUSTER, *pods], output="table")
 
-    assert "kubectl get pvc,pv,storageclasses,csinodes,podgroups.sch" in text.splitlines()[0]
+    first = next(line for line in text.splitlines() if line.startswith("Incomplete: "))
+    assert "kubectl get pvc,pv,storageclasses,csinodes,podgroups.sch" in first
 
 
 def test_harmless_manifests_are_named(cli):

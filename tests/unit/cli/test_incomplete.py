@@ -15,13 +15,13 @@ CASES = Path(__file__).parents[2] / "cases"
 @pytest.mark.parametrize(
     ("case", "cause"), [("no-cluster-read", "No node and no pod"), ("broken-manifest", "16GB")]
 )
-def test_the_first_lines_name_the_cause(command, case, cause, capsys):
+def test_the_last_lines_name_the_cause(command, case, cause, capsys):
     code = run([command, "-f", str(CASES / case)])
 
-    first = capsys.readouterr().out.partition("\n\n")[0]
+    last = capsys.readouterr().out.rpartition("\n\n")[2]
     assert code == 1
-    assert first.startswith("Incomplete: ")
-    assert cause in first
+    assert last.startswith("Incomplete: ")
+    assert cause in last
 
 
 @pytest.mark.parametrize(("command", "verdict"), [("plan", "isSatisfied"), ("why", "fits")])
@@ -45,7 +45,7 @@ def test_a_gated_pod_is_not_an_all_clear(tmp_path, capsys):
     (tmp_path / "pod.json").write_text(json.dumps(pod))
 
     assert run(["plan", str(CASES / "json-array"), str(tmp_path)]) == 1
-    assert capsys.readouterr().out.startswith("Incomplete: Pod/default/held: it is not planned")
+    assert "\nIncomplete: Pod/default/held: it is not planned" in capsys.readouterr().out
 
 
 def test_headroom_reports_a_dropped_workload_passed_as_a_manifest(capsys):
@@ -54,7 +54,7 @@ def test_headroom_reports_a_dropped_workload_passed_as_a_manifest(capsys):
     )
 
     assert code == 1
-    assert "16GB" in capsys.readouterr().out.splitlines()[0]
+    assert "16GB" in capsys.readouterr().out.splitlines()[-1]
 
 
 @pytest.mark.parametrize("traceback", ["", "1"])

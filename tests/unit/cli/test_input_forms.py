@@ -106,7 +106,7 @@ def test_a_skipped_file_that_may_hold_a_workload_blocks_the_result(name, folder,
     (folder / name).write_text(SUSPECTS[name])
 
     assert run(["plan", str(folder)]) == 1
-    assert capsys.readouterr().out.startswith(f"Incomplete: {folder / name}")
+    assert f"\nIncomplete: {folder / name}" in capsys.readouterr().out
 
 
 def test_a_linked_directory_blocks_the_result_unless_it_is_named(folder, tmp_path):

@@ -168,7 +168,7 @@ def test_problems_are_counted_and_listed_with_the_warnings_flag(
     run(["plan", str(nodes), "--warnings"])
     full = capsys.readouterr()
 
-    assert "(1 problem: Node/gpu-7; see --warnings)" in short.out
+    assert "1 warning about Node/gpu-7; see --warnings" in short.out
     assert short.err == ""
     assert full.err.startswith(f"Warning: {nodes}: Node/gpu-7, ")
 
@@ -224,7 +224,7 @@ def test_enforce_min_size_raises_groups_to_their_minimum(tmp_path: Path, capsys:
     raised = run(["plan", str(groups), "--enforce-node-group-min-size"]), capsys.readouterr().out
 
     assert plain[0] == raised[0] == 1
-    assert plain[1].startswith("Incomplete: No node and no pod was read.")
+    assert "\nIncomplete: No node and no pod was read." in plain[1]
     assert "Adding" not in plain[1]
     assert "The plan adds 2 nodes to web only to reach its minimum size." in raised[1]
     assert "raised to its minimum size of 2" in raised[1]

@@ -93,7 +93,11 @@ def run(
         *explain_unknown("To see the saving, give a price for group", removed),
         *prices.explain_groups("The comparison leaves out group", left_out),
     )
-    outcome = evaluation.conclude(problems=holds.problems(result.unremovable), notes=notes)
+    outcome = evaluation.conclude(
+        problems=holds.problems(result.unremovable),
+        notes=notes,
+        scaled_up=set(result.added.values()),
+    )
     moved = [pod for pod in decoded.pods if pod.uid in result.destinations]
     return ConsolidationReport(
         summary=_summary(result, saving),

@@ -59,6 +59,7 @@ def plan_gangs(
             jobs.append(_job_report(job, len(job.pending) + len(held), placed[job.key], waiting))
     snapshot = state.snapshot
     outcome = evaluation.conclude(
+        started=snapshot.pending if any(placed.values()) else (),
         problems=(
             *previous.problems,
             *gang_input.problems,

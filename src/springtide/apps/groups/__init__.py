@@ -25,6 +25,7 @@ def resolve_groups(decoded: DecodedInput, *, label: str = "") -> DecodedInput:
             decoded,
             groups=discovery.groups(),
             notes=(*decoded.notes, *replaced, *discovery.notes),
+            assumptions={**decoded.assumptions, **discovery.assumptions},
             problems=(*decoded.problems, *discovery.problems),
         )
     elif decoded.pool_objects:

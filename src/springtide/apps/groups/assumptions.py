@@ -4,7 +4,11 @@ from collections import defaultdict
 from collections.abc import Iterable
 from typing import Final
 
+from msgspec.structs import replace
+
+from springtide.model.assumption import Assumption
 from springtide.state.reporting.text import join_words
+from springtide.wire.documents import DecodedInput
 
 ASSUMED_GROWTH: Final = 1000
 _NAMES_SHOWN: Final = 6
@@ -40,14 +44,32 @@ class Assumptions:
 
     def __init__(self) -> None:
         self._names: defaultdict[str, set[str]] = defaultdict(set)
+        self._groups: defaultdict[str, set[str]] = defaultdict(set)
 
     def add(self, statement: str, *names: str) -> None:
         """Record that the statement applies to these names."""
         self._names[statement].update(names)
 
-    def sentences(self) -> tuple[str, ...]:
-        """Return one sentence for each statement."""
-        return tuple(f"{text}: {_abridge(names)}." for text, names in self._names.items() if names)
+    def link(self, name: str, groups: Iterable[str]) -> None:
+        """Record that what is stated of a pool or an instance type applies to these groups."""
+        self._groups[name].update(groups)
+
+    def by_sentence(self) -> dict[str, Assumption]:
+        """Return each statement as one sentence, with the groups that it concerns."""
+        return {
+            f"{text}: {_abridge(names)}.": Assumption(
+                text, {group: name for name in names for group in self._groups.get(name, (name,))}
+            )
+            for text, names in self._names.items()
+            if names
+        }
+
+    def added_to(self, decoded: DecodedInput) -> DecodedInput:
+        """Return the input with the statements as notes."""
+        notes = self.by_sentence()
+        return replace(
+            decoded, notes=(*decoded.notes, *notes), assumptions={**decoded.assumptions, **notes}
+        )
 
 
 def _abridge(names: Iterable[str]) -> str:

@@ -50,6 +50,7 @@ def add_catalog_devices(decoded: DecodedInput) -> DecodedInput:
             continue
         instance = catalog.instance_type(group.instance_type)
         assert instance is not None, "the group was validated"
+        assumptions.link(instance.name, [group.name])
         assumptions.add(_ESTIMATED, instance.name)
         is_shared = has_hami and (not has_plain_gpus or template.labels.get("gpu") == "on")
         profile = profile_of(template, decoded.profiles, group_profile=group.profile)
@@ -59,7 +60,7 @@ def add_catalog_devices(decoded: DecodedInput) -> DecodedInput:
             groups[index] = replace(
                 group, template=_register(template, _devices(instance, samples))
             )
-    return replace(decoded, groups=tuple(groups), notes=(*decoded.notes, *assumptions.sentences()))
+    return assumptions.added_to(replace(decoded, groups=tuple(groups)))
 
 
 def _requests_hami(decoded: DecodedInput, family: DeviceFamily) -> bool:

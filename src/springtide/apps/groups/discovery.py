@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
@@ -17,6 +17,7 @@ from springtide.apps.groups.variants import Variant, homogeneity, running_varian
 from springtide.base.suggestions import closest_match
 from springtide.engine.scaleup.quotas import NODES
 from springtide.engine.templates.sanitize import TRANSIENT_TAINTS
+from springtide.model.assumption import Assumption
 from springtide.model.node_group import NodeGroup, is_multi_host_tpu
 from springtide.model.node_labels import ZONE
 from springtide.model.problem import InputProblem
@@ -49,6 +50,7 @@ class DiscoveredGroups(msgspec.Struct, frozen=True, kw_only=True):
     document: dict[str, Any]
     notes: tuple[str, ...]
     problems: tuple[InputProblem, ...] = ()
+    assumptions: Mapping[str, Assumption] = {}
 
     def groups(self) -> tuple[NodeGroup, ...]:
         groups = read_node_groups(self.document, origin=Origin(source="discovered node groups"))
@@ -97,19 +99,19 @@ class _DocumentBuilder:
             matched = pool_statuses(pool, statuses)
             unmatched -= set(matched)
             self._apply_status(pool, matched)
+            known = len(self._groups)
             self._add_pool(pool, matched)
+            self._assumptions.link(pool.spec.name, list(self._groups)[known:])
         for status in sorted(unmatched, key=lambda status: status.name):
             name = status.pool_name.rpartition("/")[2]
             self._assumptions.add(assumptions.NO_TEMPLATE, name)
             self._add_undescribed(name, TemplateEntry(), status.health.max_size, status.blocked_by)
-        notes = self._assumptions.sentences()
+        notes = self._assumptions.by_sentence()
         if self._groups:
             sources = sorted({pool.spec.source for pool in pools})
             origin = join_words([*sources, STATUS_CONFIG_MAP] if statuses else sources)
-            notes = (
-                f"Node groups were discovered from {origin}; 'springtide groups' prints them for editing.",
-                *notes,
-            )
+            note = f"Node groups were discovered from {origin}; 'springtide groups' prints them for editing."
+            notes = {note: Assumption(), **notes}
         document = NodeGroupsDocument(
             api_version=API_VERSION,
             kind=KIND,
@@ -117,7 +119,9 @@ class _DocumentBuilder:
             limits=tuple(self._limits),
         )
         return DiscoveredGroups(
-            document=msgspec.json.decode(msgspec.json.encode(document)), notes=notes
+            document=msgspec.json.decode(msgspec.json.encode(document)),
+            notes=tuple(notes),
+            assumptions=notes,
         )
 
     @cached_property

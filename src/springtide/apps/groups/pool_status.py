@@ -70,7 +70,7 @@ def block_unready_groups(decoded: DecodedInput) -> DecodedInput:
         if reason:
             assumptions.add(BLOCKED.format(reason), group.name)
         groups.append(replace(group, scale_up_blocked_by=reason))
-    return replace(decoded, groups=tuple(groups), notes=(*decoded.notes, *assumptions.sentences()))
+    return assumptions.added_to(replace(decoded, groups=tuple(groups)))
 
 
 def _is_named(group: NodeGroup, spec: PoolSpec) -> bool:

@@ -10,6 +10,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
+from springtide.model.assumption import Assumption
 from springtide.model.node_group import NodeGroup
 from springtide.model.node_labels import POOL_LABELS
 from springtide.model.problem import InputProblem
@@ -34,6 +35,7 @@ class AutoscalerGroups(msgspec.Struct, frozen=True, kw_only=True):
     documents: tuple[dict[str, Any], ...] = ()
     is_companion: bool = False
     notes: tuple[str, ...] = ()
+    assumptions: Mapping[str, Assumption] = {}
     problems: tuple[InputProblem, ...] = ()
 
 
@@ -43,6 +45,7 @@ def with_published_groups(decoded: DecodedInput, namespace: str, now_s: float) -
     decoded = replace(
         decoded,
         notes=(*decoded.notes, *result.notes),
+        assumptions={**decoded.assumptions, **result.assumptions},
         problems=(*decoded.problems, *result.problems),
     )
     if not result.documents:
@@ -117,6 +120,7 @@ def _read(published: PublishedGroups, decoded: DecodedInput, source: str) -> Aut
     document = document | {"groups": entries}
     expanders = ",".join(published.expanders)
     notes = [f"Node groups are those of the running autoscaler ({source}, --expander={expanders})."]
+    assumptions = {notes[0]: Assumption()}
     if growing := list(_growing(groups)):
         notes.append(
             f"Nodes that it has already requested count as new nodes: {', '.join(growing)}."
@@ -135,6 +139,7 @@ def _read(published: PublishedGroups, decoded: DecodedInput, source: str) -> Aut
         limits = [*document.get("limits", ()), *discovery.document.get("limits", ())]
         document |= {"groups": [*entries, *others], "limits": limits}
         notes += discovery.notes if others else ()
+        assumptions |= discovery.assumptions
         problems = discovery.problems
     known = {profile.name for profile in decoded.profiles}
     return AutoscalerGroups(
@@ -142,6 +147,7 @@ def _read(published: PublishedGroups, decoded: DecodedInput, source: str) -> Aut
         documents=(document, *(item for item in profiles if item["metadata"]["name"] not in known)),
         is_companion=published.is_companion,
         notes=tuple(notes),
+        assumptions=assumptions,
         problems=problems,
     )
 

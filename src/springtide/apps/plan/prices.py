@@ -22,7 +22,7 @@ def with_prices(report: PlanReport, prices: PriceList) -> PlanReport:
         groups=tuple(
             replace(group, price=hourly.get(group.name, UNSET)) for group in report.groups
         ),
-        input=replace(report.input, notes=(*report.input.notes, *notes)),
+        input=report.input.with_notes(notes),
         price_sources=price_sources(used.values()) or UNSET,
     )
     if not used or len(hourly) < len(used):

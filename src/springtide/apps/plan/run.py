@@ -164,6 +164,8 @@ def report_and_plan(
             *solver.notes,
         ),
         scheduled=snapshot.pending,
+        started=[pod for pod, _ in plan.on_existing],
+        scaled_up={step.group.name for step in plan.steps},
         is_met=not plan.unschedulable and all(gang.is_met for gang in plan.gangs),
     )
     without_hami = webhook_remedies(plan.obstacles, state.device_models)

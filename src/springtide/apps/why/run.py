@@ -129,6 +129,7 @@ def explain(
             *_contention_notes(merged, others=others),
         ),
         scheduled=evaluated,
+        scaled_up={added.group for job in verdicts for added in job.scale_up},
         is_met=all(entry.fits for entry in merged)
         and all(job.verdict in STARTING for job in verdicts),
         asked={item.pod.uid for item in pods},

@@ -71,6 +71,7 @@ def _trace(report: BenchReport, trace: str, style: BenchStyle) -> list[str]:
     lines = table(
         [HEADERS[index] for index in shown],
         [[row[index] for index in shown] for row in rows],
+        is_comparison=True,
         width=style.width,
         first_colour="cyan",
     )

@@ -46,8 +46,8 @@ def execute(flags: ConsolidateFlags) -> ConsolidationReport:
             reporter=reporter,
         )
     table = partial(render, report, stopwatch.stop())
-    print_problems(report.problems, flags.display)
     print_report(report, flags.display, table=table, names=partial(_names, report, flags))
+    print_problems(report.problems, flags.display)
     return report
 
 

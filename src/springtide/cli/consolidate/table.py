@@ -1,11 +1,9 @@
 """Text output of `springtide consolidate`."""
 
-import click
-
 from springtide.apps.consolidate.report import ConsolidationReport, NodeOutcome
 from springtide.cli.output.layout import TableStyle, paragraph, rows_table
+from springtide.cli.output.notes import footer, note_lines, summary_lines
 from springtide.cli.output.progress import CommandTimings
-from springtide.cli.plan.table import footer, remarks
 from springtide.state.reporting.text import format_price, format_sources
 
 
@@ -21,16 +19,15 @@ def render(report: ConsolidationReport, timings: CommandTimings, style: TableSty
         (*_cells(node), node.message)
         for node in sorted(report.kept, key=lambda node: not node.blocking_pod)
     ]
-    notes = remarks(report.not_evaluated, report.input.notes, style)
     sources = format_sources(report.price_sources) if report.price_sources else ""
     sections = (
-        [click.style(line, bold=True) for line in paragraph(report.summary, width=style.width)],
+        summary_lines(report.summary, report.problems, style),
         rows_table(("ADD", "GROUP", "PRICE"), added, style, colour="green"),
         rows_table(("REMOVE", "GROUP", "UTILIZATION", "PRICE"), removable, style, colour="green"),
         paragraph(sources, width=style.width) if sources else [],
         rows_table(("MOVE", "FROM", "TO"), moves, style),
         rows_table(("KEEP", "GROUP", "UTILIZATION", "WHY"), retained, style),
-        [line for text in notes for line in paragraph(text, width=style.width)],
+        note_lines(report.input, style, report.not_evaluated),
         footer(report.input.objects, report.problems, timings, style, verb="Planned"),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if lines)

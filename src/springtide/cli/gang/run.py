@@ -68,5 +68,5 @@ def print_simulation(flags: SimulateFlags) -> GangSimulationReport:
 
 def _print(report: GangPlanReport | GangSimulationReport, display: DisplayFlags) -> None:
     warn(problem for problem in report.problems if not problem.is_blocking)
-    print_problems(report.problems, display)
     print_report(report, display, table=lambda style: table.render(report, style.width))
+    print_problems(report.problems, display)

@@ -27,7 +27,7 @@ def render(report: GangPlanReport | GangSimulationReport, width: int | None) -> 
     parts = (
         _plan(report, width) if isinstance(report, GangPlanReport) else _simulation(report, width)
     )
-    notes = [line for note in report.input.notes for line in paragraph(note, width=width)]
+    notes = [line for note in report.input.shown_notes for line in paragraph(note, width=width)]
     return "\n\n".join("\n".join(lines) for lines in (*parts, notes) if lines)
 
 

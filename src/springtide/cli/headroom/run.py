@@ -50,7 +50,6 @@ def execute(flags: HeadroomFlags) -> HeadroomReport:
     """Print and return the report."""
     with open_reporter(flags.display.verbosity) as reporter:
         report, timings = build_report(flags, reporter)
-    print_problems(report.problems, flags.display)
     if flags.svg is not None:
         write(flags.svg, svg.render(report).encode())
 
@@ -60,6 +59,7 @@ def execute(flags: HeadroomFlags) -> HeadroomReport:
 
     csv = partial(as_csv, report, has_headers=not flags.display.no_headers)
     print_report(report, flags.display, table=table, names=partial(as_names, report), csv=csv)
+    print_problems(report.problems, flags.display)
     return report
 
 

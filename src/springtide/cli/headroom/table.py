@@ -3,8 +3,6 @@
 from collections.abc import Sequence
 from typing import Final
 
-import click
-
 from springtide.apps.headroom.report import (
     AskReport,
     DevicesReport,
@@ -15,8 +13,8 @@ from springtide.apps.headroom.report import (
     Source,
 )
 from springtide.cli.output.layout import TableStyle, paragraph, rows_table
+from springtide.cli.output.notes import footer, note_lines, summary_lines
 from springtide.cli.output.progress import CommandTimings
-from springtide.cli.plan.table import footer
 from springtide.model.device import model_name
 
 POOLS_MAX: Final = 3
@@ -33,7 +31,7 @@ def render(
 ) -> str:
     """Render the report, including the `chart` lines."""
     sections: tuple[Sequence[str], ...] = (
-        [click.style(line, bold=True) for line in paragraph(report.summary, width=style.width)],
+        summary_lines(report.summary, report.problems, style),
         _queries(report, "Given", style),
         _pools(report, style),
         chart,
@@ -42,7 +40,7 @@ def render(
         _omitted(report, style),
         _gangs(report, style),
         _ladder(report, style),
-        [line for note in report.input.notes for line in paragraph(note, width=style.width)],
+        note_lines(report.input, style),
         footer(report.input.objects, report.problems, timings, style, verb="Evaluated"),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if lines)

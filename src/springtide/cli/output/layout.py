@@ -5,7 +5,8 @@ given text are escaped, so apply colour afterwards.
 """
 
 import textwrap
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import zip_longest
 from typing import Final
 
 import click
@@ -14,8 +15,11 @@ import msgspec
 from springtide.base.escaping import escape_controls
 
 GAP: Final = "  "
-WORD_MIN: Final = 16
-"""Words up to this length are never broken."""
+INDENT: Final = "  "
+PROSE_MIN: Final = 40
+"""The narrowest column in which text is wrapped."""
+LINES_MAX: Final = 3
+"""Text that needs more lines in its column goes below the row."""
 ROWS_MAX: Final = 20
 NARROW_WIDTH: Final = 100
 
@@ -50,14 +54,29 @@ def rows_table(
     style: TableStyle,
     *,
     colour: str | None = None,
+    colours: Mapping[str, str] | None = None,
+    optional: Sequence[str] = (),
 ) -> list[str]:
-    """Render a table truncated to the style's limit, or nothing if it has no rows."""
+    """Render a table truncated to the style's limit, or nothing if it has no rows.
+
+    The columns whose headers are in `optional` are dropped, in that order, until the table fits.
+    `-o wide` keeps them.
+    """
     all_rows = list(rows)
     if not all_rows:
         return []
     shown = all_rows[: style.rows_max]
+    for header in () if style.is_wide else optional:
+        if header in headers and not _fits([headers, *shown], style.width):
+            index = headers.index(header)
+            headers, *shown = ([*row[:index], *row[index + 1 :]] for row in (headers, *shown))
     lines = table(
-        headers, shown, width=style.width, first_colour=colour, has_headers=style.has_headers
+        headers,
+        shown,
+        width=style.width,
+        first_colour=colour,
+        colours=colours,
+        has_headers=style.has_headers,
     )
     omitted = len(all_rows) - len(shown)
     return [*lines, f"... and {omitted} more; -o wide lists them."] if omitted else lines
@@ -69,89 +88,104 @@ def table(
     *,
     width: int | None,
     first_colour: str | None = None,
+    colours: Mapping[str, str] | None = None,
     has_headers: bool = True,
+    is_comparison: bool = False,
 ) -> list[str]:
-    """Render a table, wrapping cells within their columns."""
+    """Render a table in which no word is ever broken. `colours` are those of cells, by their text.
+
+    Only the last column wraps, if it has room for prose. Otherwise the columns that do not fit
+    become an indented line below each row. The columns of a comparison stay side by side, and wrap.
+    """
     shown = [list(headers), *rows] if has_headers else list(rows)
     shown = [[escape_controls(cell) for cell in row] for row in shown]
-    widths = _widths(shown, width)
+    widths = _shared_widths(shown, width) if is_comparison else _widths(shown, width)
+    count = len(widths)
+    # A column of sentences alone needs no label.
+    is_prose = count == len(headers) - 1 and max(len(row[-1]) for row in shown) >= PROSE_MIN
     lines: list[str] = []
     for number, row in enumerate(shown):
         is_header = has_headers and number == 0
-        cells = [_wrap(cell, size) for cell, size in zip(row, widths, strict=True)]
-        for level in range(max(map(len, cells))):
-            parts = [cell[level] if level < len(cell) else "" for cell in cells]
-            lines.append(_line(parts, widths, is_header=is_header, first_colour=first_colour))
+        tints = [(colours or {}).get(cell) for cell in row[:count]]
+        tints[0] = tints[0] or first_colour
+        for parts in zip_longest(*map(_wrap, row, widths), fillvalue=""):
+            line = _line(parts, widths, () if is_header else tints)
+            lines.append(click.style(line, bold=True) if is_header else line)
+        labelled = (
+            f"{header.lower()}: {cell}"
+            for header, cell in zip(headers[count:], row[count:], strict=True)
+            if cell
+        )
+        if not is_header and (below := row[-1] if is_prose else "; ".join(labelled)):
+            lines += paragraph(below, width=width, indent=INDENT)
     return lines
 
 
 def paragraph(text: str, *, width: int | None, indent: str = "") -> list[str]:
-    """Return the text as lines no wider than the width."""
+    """Return the text as lines no wider than the width, unless a single word is."""
     text = escape_controls(text)
     if width is None:
         return [indent + text]
-    return textwrap.wrap(
-        text,
-        width,
-        initial_indent=indent,
-        subsequent_indent=indent,
-        break_long_words=False,
-        break_on_hyphens=False,
+    return [indent + line for line in _wrap(text, width - len(indent)) if line]
+
+
+def paragraphs(texts: Iterable[str], style: TableStyle) -> list[str]:
+    """Return the lines of these texts, each starting on its own."""
+    return [line for text in texts for line in paragraph(text, width=style.width)]
+
+
+def headline(text: str, style: TableStyle, *, colour: str | None = None) -> list[str]:
+    """Return the sentence that a report starts with, in bold."""
+    return [click.style(line, fg=colour, bold=True) for line in paragraph(text, width=style.width)]
+
+
+def _line(cells: Sequence[str], widths: Sequence[int], colours: Sequence[str | None]) -> str:
+    parts = (
+        (click.style(cell, fg=colour) if colour and cell else cell) + " " * (size - len(cell))
+        for cell, size, colour in zip_longest(cells, widths, colours)
     )
+    return GAP.join(parts).rstrip()
 
 
-def _line(
-    parts: Sequence[str], widths: Sequence[int], *, is_header: bool, first_colour: str | None
-) -> str:
-    padded = [part.ljust(size) for part, size in zip(parts, widths, strict=True)]
-    padded[-1] = parts[-1]
-    if is_header:
-        return click.style(GAP.join(padded).rstrip(), bold=True)
-    bare = parts[0]
-    if first_colour is not None and bare:
-        padded[0] = click.style(bare, fg=first_colour) + " " * (len(padded[0]) - len(bare))
-    return GAP.join(padded).rstrip()
+def _fits(rows: Sequence[Sequence[str]], width: int | None) -> bool:
+    return len(_widths(rows, width)) == len(rows[0])
 
 
 def _widths(rows: Sequence[Sequence[str]], width: int | None) -> list[int]:
-    """Return the column widths, shrinking the widest until the table fits.
+    """Return the widths of the leading columns that fit. There is always one."""
+    columns = list(zip(*rows, strict=True))
+    widths: list[int] = []
+    for index, column in enumerate(columns):
+        size = max(map(len, column))
+        room = size if width is None else width - sum(widths) - len(GAP) * index
+        if size <= room:
+            widths.append(size)
+            continue
+        needed = max(*map(_longest_word, column), PROSE_MIN, size / LINES_MAX)
+        is_prose = index == len(columns) - 1 and room >= needed
+        return [*widths, room] if is_prose or not widths else widths
+    return widths
 
-    Long words are split in two only if that makes it fit: an overlong line is easier to read than a
-    name in many pieces.
-    """
+
+def _shared_widths(rows: Sequence[Sequence[str]], width: int | None) -> list[int]:
+    """Return the widths of all columns, shrinking the widest down to its longest word."""
     columns = list(zip(*rows, strict=True))
     widths = [max(map(len, column)) for column in columns]
-    if width is None:
-        return widths
-    minimums = [max(map(_widest, column)) for column in columns]
-    available = width - len(GAP) * (len(widths) - 1)
-    whole = _shrink(widths, minimums, available)
-    halves = _shrink(
-        whole, [max(min(size, WORD_MIN), -(-size // 2)) for size in minimums], available
-    )
-    return halves if sum(halves) <= available else whole
+    minimums = [max(map(_longest_word, column)) for column in columns]
+    for _ in range(0 if width is None else sum(widths) + len(GAP) * len(widths[1:]) - width):
+        shrinkable = [index for index, size in enumerate(widths) if size > minimums[index]]
+        if shrinkable:
+            widths[max(shrinkable, key=lambda index: (widths[index], index))] -= 1
+    return widths
 
 
-def _widest(cell: str) -> int:
+def _longest_word(cell: str) -> int:
     """Return the length of a cell's longest word, counting the first one's indent."""
-    indent = len(cell) - len(cell.lstrip())
     first, *others = cell.split() or [""]
-    return max([indent + len(first), *map(len, others)])
+    return max([len(cell) - len(cell.lstrip()) + len(first), *map(len, others)])
 
 
-def _shrink(widths: Sequence[int], minimums: Sequence[int], available: int) -> list[int]:
-    """Shrink the widest columns until they fit or reach their minimum."""
-    shrunk = list(widths)
-    for _ in range(sum(widths) - available):
-        shrinkable = [index for index, size in enumerate(shrunk) if size > minimums[index]]
-        if not shrinkable:
-            break
-        shrunk[max(shrinkable, key=lambda index: (shrunk[index], index))] -= 1
-    return shrunk
-
-
-def _wrap(cell: str, size: int) -> list[str]:
-    if len(cell) <= size:
-        return [cell]
-    is_broken = max(map(len, cell.split())) > size
-    return textwrap.wrap(cell, size, break_long_words=True, break_on_hyphens=is_broken)
+def _wrap(text: str, size: int) -> list[str]:
+    if len(text) <= size:
+        return [text]
+    return textwrap.wrap(text, size, break_long_words=False, break_on_hyphens=False) or [""]

@@ -12,27 +12,27 @@ from springtide.cli.output.stderr import write_error
 from springtide.cli.output.terminal import standard_output
 from springtide.state.reporting.sections import ProblemReport
 
-_BLOCKING_SHOWN_MAX: Final = 10
+_CAVEATS_MAX: Final = 3
 
 
 def print_problems(problems: Sequence[ProblemReport], display: DisplayFlags) -> None:
-    """Print blocking problems ahead of the result, and all problems with `--warnings`.
+    """Print what leaves a result incomplete, after it, and all problems with `--warnings`.
 
     Blocking problems are part of a table. With machine-readable output they go to standard error.
     """
     if display.warnings:
         warn(problems)
-    texts = [f"Incomplete: {problem_text(problem)}" for problem in problems if problem.is_blocking]
-    if not texts:
-        return
-    # The command that supplies missing objects comes first: it may settle the other problems too.
-    texts.sort(key=lambda text: "`kubectl get" not in text)
-    if hidden := texts[_BLOCKING_SHOWN_MAX:]:
-        texts[_BLOCKING_SHOWN_MAX:] = [f"... and {len(hidden)} more; --warnings lists them."]
-    if display.output in {"table", "wide"}:
+    # Missing objects come first: adding them may settle the other problems too.
+    blocking = sorted((p for p in problems if p.is_blocking), key=lambda p: not p.lacks_objects)
+    is_brief = display.output == "table"
+    causes = dict.fromkeys((is_brief and p.brief) or problem_text(p) for p in blocking)
+    texts = [f"Incomplete: {cause}" for cause in causes]
+    if display.output != "wide" and len(texts) > _CAVEATS_MAX + 1:
+        texts[_CAVEATS_MAX:] = [f"... and {len(texts) - _CAVEATS_MAX} more; --warnings lists them."]
+    if texts and display.output in {"table", "wide"}:
         terminal = standard_output()
         lines = (line for text in texts for line in paragraph(text, width=terminal.width))
-        terminal.write("".join(f"{click.style(line, fg='yellow')}\n" for line in lines))
+        terminal.write("".join(f"\n{click.style(line, fg='yellow')}" for line in lines))
     elif not display.warnings:
         for text in texts:
             write_error(escape_controls(text))

@@ -62,8 +62,8 @@ def execute(flags: PlanFlags) -> PlanReport:
         rng = SeededRng(flags.seed)
         report = run(decoded, _request(flags), clock=stopwatch.clock, rng=rng, onlooker=reporter)
     table = partial(render, report, stopwatch.stop())
-    print_problems(report.problems, flags.display)
     print_report(report, flags.display, table=table, names=partial(as_names, report))
+    print_problems(report.problems, flags.display)
     for extender in report.extenders:
         if extender.is_missing:
             write_error(f"Error: {_extender_error(extender)}")

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Sequence
 from itertools import groupby, islice, zip_longest
-from typing import Final
 
 import click
 import msgspec
@@ -11,20 +10,16 @@ from msgspec.structs import replace
 from springtide.apps.plan.report import NodeReport, PlanReport, StuckReport
 from springtide.base.escaping import escape_controls
 from springtide.base.formatting import pluralize
-from springtide.cli.output.layout import TableStyle, paragraph, rows_table
+from springtide.cli.output.layout import INDENT, TableStyle, paragraph, rows_table
 from springtide.cli.output.names import abbreviate, workloads
+from springtide.cli.output.notes import footer, note_lines, summary_lines
 from springtide.cli.output.progress import CommandTimings
-from springtide.state.reporting.sections import NotEvaluated, ProblemReport
 from springtide.state.reporting.text import format_hourly, format_price, format_sources
-
-INDENT: Final = "  "
-CLAIMS: Final = "volumes.persistentVolumeClaim"
-"""Evaluated unless the input lacks the storage objects."""
 
 
 def render(report: PlanReport, timings: CommandTimings, style: TableStyle) -> str:
     sections = (
-        _summary(report, style),
+        summary_lines(report.summary, report.problems, style),
         _scale_ups(report, style),
         [line for text in _price(report, style) for line in paragraph(text, width=style.width)],
         _scheduling(report, style),
@@ -35,14 +30,9 @@ def render(report: PlanReport, timings: CommandTimings, style: TableStyle) -> st
         *_stuck(report, style),
         _skipped(report, style),
         _remarks(report, style),
-        _footer(report, timings, style),
+        footer(report.input.objects, report.problems, timings, style, verb="Planned"),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
-
-
-def _summary(report: PlanReport, style: TableStyle) -> list[str]:
-    lines = paragraph(report.summary, width=style.width)
-    return [click.style(line, bold=True) for line in lines]
 
 
 def _scale_ups(report: PlanReport, style: TableStyle) -> list[str]:
@@ -108,7 +98,7 @@ def _hints(report: PlanReport, pending: int) -> Iterator[str]:
 
 
 def _scheduling(report: PlanReport, style: TableStyle) -> list[str]:
-    """Explain kube-scheduler's effect, unless a problem does so ahead of the report."""
+    """Explain kube-scheduler's effect, unless a problem does so after the report."""
     message = "" if report.scheduling is msgspec.UNSET else report.scheduling.message
     if not message or any(problem.message == message for problem in report.problems):
         return []
@@ -226,64 +216,15 @@ def _skipped(report: PlanReport, style: TableStyle) -> list[str]:
     return rows_table(("SKIPPED", "REASON"), rows, style)
 
 
-def remarks(items: Sequence[NotEvaluated], notes: Sequence[str], style: TableStyle) -> list[str]:
-    """Return a remark for each relevant unevaluated field, followed by the notes."""
-    evaluated = (_not_evaluated(item) for item in items if style.is_wide or item.is_required)
-    return [*evaluated, *notes]
-
-
 def _remarks(report: PlanReport, style: TableStyle) -> list[str]:
-    sentences = remarks(report.not_evaluated, report.input.notes, style)
+    lines = note_lines(report.input, style, report.not_evaluated)
     if report.pending > len(report.fitting) and not report.groups:
-        sentences.append(
+        lines += paragraph(
             "No node group was given or discovered: name the pool label with --group-by-label, "
-            "or pass a NodeGroups file with --groups."
+            "or pass a NodeGroups file with --groups.",
+            width=style.width,
         )
-    return [line for text in sentences for line in paragraph(text, width=style.width)]
-
-
-def _not_evaluated(item: NotEvaluated) -> str:
-    pods = pluralize(item.pods, "pod")
-    effect = (
-        "the scheduler may reject a node that this result relies on"
-        if item.is_required
-        else "it only affects node scores"
-    )
-    field = item.field.removesuffix(".preferred")
-    prefix = "" if item.is_required else "preferences in "
-    rule = item.rule or "the corresponding plugin"
-    why = (
-        f"The input lacks claims that {rule} needs"
-        if item.field in {CLAIMS, "resourceClaims"}
-        else f"This version does not apply {rule}"
-    )
-    return f"Not evaluated: {prefix}{field} of {pods}. {why}; {effect}."
-
-
-def _footer(report: PlanReport, timings: CommandTimings, style: TableStyle) -> list[str]:
-    return footer(report.input.objects, report.problems, timings, style, verb="Planned")
-
-
-def footer(
-    objects: int,
-    problems: Sequence[ProblemReport],
-    timings: CommandTimings,
-    style: TableStyle,
-    *,
-    verb: str,
-) -> list[str]:
-    """Return the object count, problem count and timings."""
-    read = f"Read {pluralize(objects, 'object')} in {timings.reading_s:.2f} s"
-    text = f"{read}{_problem_count(problems, style)}. {verb} in {timings.computing_s:.2f} s."
-    return paragraph(text, width=style.width)
-
-
-def _problem_count(problems: Sequence[ProblemReport], style: TableStyle) -> str:
-    if not problems:
-        return ""
-    first = f"1 problem: {problems[0].object}".removesuffix(": ")
-    count = first if len(problems) == 1 else f"{len(problems)} problems"
-    return f" ({count})" if style.has_warnings else f" ({count}; see --warnings)"
+    return lines
 
 
 def _pods(names: Sequence[str], style: TableStyle) -> str:

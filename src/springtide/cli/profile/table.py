@@ -8,8 +8,8 @@ import click
 from springtide.apps.profiles.report import ProfileReport, ProfilesReport, Verdict
 from springtide.base.durations import SECOND_NS, format_duration
 from springtide.cli.output.layout import TableStyle, paragraph, rows_table
+from springtide.cli.output.notes import footer
 from springtide.cli.output.progress import CommandTimings
-from springtide.cli.plan.table import footer
 
 _GOOD: Final = frozenset({Verdict.VERIFIED})
 _LIST_HEADERS: Final = ("NAME", "DEVICES", "NODES", "STATUS", "ON MISMATCH")

@@ -16,8 +16,8 @@ from springtide.apps.replay.report import (
 from springtide.base.formatting import pluralize
 from springtide.cli.headroom.table import gib
 from springtide.cli.output.layout import TableStyle, paragraph, table
+from springtide.cli.output.notes import footer, note_lines
 from springtide.cli.output.progress import CommandTimings
-from springtide.cli.plan.table import footer, remarks
 from springtide.cli.replay.rows import devices
 
 REASONS_MAX: Final = 5
@@ -36,7 +36,7 @@ def render(report: ReplayReport, timings: CommandTimings, style: TableStyle) -> 
         _emptied(report, style),
         _differences(report, style),
         _skipped(report, style),
-        _remarks(report, style),
+        note_lines(report.input, style, report.not_evaluated),
         footer(report.input.objects, report.problems, timings, style, verb="Replayed"),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
@@ -57,7 +57,12 @@ def _runs(report: ReplayReport, style: TableStyle) -> list[str]:
         name = f"{family.family} " if len(runs[0].families) > 1 else ""
         rows.extend(_family_rows(name, [run.families[index] for run in runs]))
     return table(
-        headers, rows, width=style.width, first_colour="green", has_headers=style.has_headers
+        headers,
+        rows,
+        width=style.width,
+        first_colour="green",
+        is_comparison=True,
+        has_headers=style.has_headers,
     )
 
 
@@ -130,7 +135,12 @@ def _emptied(report: ReplayReport, style: TableStyle) -> list[str]:
     if not rows:
         return []
     return table(
-        headers, rows, width=style.width, first_colour="green", has_headers=style.has_headers
+        headers,
+        rows,
+        width=style.width,
+        first_colour="green",
+        is_comparison=True,
+        has_headers=style.has_headers,
     )
 
 
@@ -149,6 +159,7 @@ def _differences(report: ReplayReport, style: TableStyle) -> list[str]:
         lines = table(
             ["DIFFERING POD", *_headers(runs, style)],
             [_difference(difference, len(runs), style) for difference in shown],
+            is_comparison=True,
             width=style.width,
             first_colour="cyan",
             has_headers=style.has_headers,
@@ -190,8 +201,3 @@ def _skipped(report: ReplayReport, style: TableStyle) -> list[str]:
     return table(
         headers, rows, width=style.width, first_colour="cyan", has_headers=style.has_headers
     )
-
-
-def _remarks(report: ReplayReport, style: TableStyle) -> list[str]:
-    sentences = remarks(report.not_evaluated, report.input.notes, style)
-    return [line for text in sentences for line in paragraph(text, width=style.width)]

@@ -39,11 +39,11 @@ def execute(flags: UsageFlags) -> UsageReport:
         stopwatch.end_reading()
         reporter.progress.begin("Counting devices")
         report = run(decoded, flags.policy.to_policies())
-    print_problems(report.problems, flags.display)
     print_report(
         report,
         flags.display,
         table=partial(render, report, flags.by, stopwatch.stop()),
         csv=partial(as_csv, report, flags.by, has_headers=not flags.display.no_headers),
     )
+    print_problems(report.problems, flags.display)
     return report

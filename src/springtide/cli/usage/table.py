@@ -3,15 +3,14 @@
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-import click
 import msgspec
 
 from springtide.apps.usage.report import ConsumerUsage, DeviceUsage, NodeUsage, UsageReport
 from springtide.cli.headroom.table import gib
 from springtide.cli.output.formats import format_csv
-from springtide.cli.output.layout import TableStyle, paragraph, rows_table
+from springtide.cli.output.layout import TableStyle, paragraphs, rows_table
+from springtide.cli.output.notes import footer, note_lines, summary_lines
 from springtide.cli.output.progress import CommandTimings
-from springtide.cli.plan.table import footer
 from springtide.state.reporting.text import format_price, format_sources
 
 _NONE: Final = "-"
@@ -36,15 +35,11 @@ def render(report: UsageReport, by: str, timings: CommandTimings, style: TableSt
     ]
     sources = [format_sources(report.price_sources)] if report.price_sources else []
     sections = (
-        [click.style(line, bold=True) for line in paragraph(report.summary, width=style.width)],
+        summary_lines(report.summary, report.problems, style),
         _table(("MODEL", *_COUNTS), models, style),
         _breakdown(report, by, style),
         rows_table(("NODE", "STATUS", "PROBLEM"), faults, style, colour="yellow"),
-        [
-            line
-            for text in (*sources, *report.input.notes)
-            for line in paragraph(text, width=style.width)
-        ],
+        [*paragraphs(sources, style), *note_lines(report.input, style)],
         footer(report.input.objects, report.problems, timings, style, verb="Counted"),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if lines)

@@ -92,8 +92,8 @@ def execute(flags: WhyFlags, *, queries_extender: bool) -> WhyReport:
             )
             report = run(decoded, request, clock=stopwatch.clock, onlooker=reporter)
     table = partial(render, report, stopwatch.stop(), shows_all_nodes=flags.all_nodes)
-    print_problems(report.problems, flags.display)
     print_report(report, flags.display, table=table, names=partial(_names, report))
+    print_problems(report.problems, flags.display)
     return report
 
 

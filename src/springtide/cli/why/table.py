@@ -18,10 +18,10 @@ from springtide.apps.why.report import (
     WhyReport,
     without_subject,
 )
-from springtide.cli.output.layout import TableStyle, paragraph, rows_table
+from springtide.cli.output.layout import INDENT, TableStyle, paragraph, rows_table
 from springtide.cli.output.names import abbreviate
+from springtide.cli.output.notes import footer, note_lines
 from springtide.cli.output.progress import CommandTimings
-from springtide.cli.plan.table import INDENT, footer, remarks
 from springtide.engine.explain.changes import ChangeKind
 
 FITS: Final = "fits"
@@ -47,11 +47,7 @@ def render(
         *(lines for item in shown for lines in _pod(item, style)),
         paragraph(more, width=style.width),
         _settled(settled, style),
-        [
-            line
-            for text in remarks(report.not_evaluated, report.input.notes, style)
-            for line in paragraph(text, width=style.width)
-        ],
+        note_lines(report.input, style, report.not_evaluated),
         footer(report.input.objects, report.problems, timings, style, verb="Explained"),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if any(lines))

@@ -158,6 +158,7 @@ def missing_cluster(decoded: DecodedInput) -> Iterator[InputProblem]:
         object="",
         message=f"{cause} {_kubectl_hint(('nodes', 'pods'))}",
         is_blocking=True,
+        lacks_objects=True,
     )
 
 
@@ -200,6 +201,7 @@ def _gap_problem(
         object=name,
         message=f"{gap.message}{count}{remedy}",
         is_blocking=True,
+        lacks_objects=bool(gap.resources),
     )
 
 

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final, Literal
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
@@ -95,7 +96,8 @@ class ExtenderReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 class ProblemReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """A problem in the input, with its remedy.
 
-    If `is_blocking`, the result is incomplete.
+    If `is_blocking`, the result is incomplete. `brief` is a one-line form of a long message.
+    `lacks_objects` means that the remedy is to add objects to the input.
     """
 
     source: str
@@ -103,10 +105,15 @@ class ProblemReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     field: str
     message: str
     is_blocking: bool = False
+    brief: str | UnsetType = UNSET
+    lacks_objects: bool | UnsetType = UNSET
 
 
 class InputReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """Object counts of the input. `notes` describe assumptions and deliberate omissions."""
+    """Object counts of the input. `notes` describe assumptions and deliberate omissions.
+
+    `used_notes` has those on which the result depends, unless that is true of all.
+    """
 
     objects: int
     kinds: dict[str, int]
@@ -114,6 +121,16 @@ class InputReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     pods: int
     skipped: int
     notes: tuple[str, ...] = ()
+    used_notes: tuple[str, ...] | UnsetType = UNSET
+
+    @property
+    def shown_notes(self) -> tuple[str, ...]:
+        return self.notes if self.used_notes is UNSET else self.used_notes
+
+    def with_notes(self, notes: Sequence[str]) -> "InputReport":
+        """Return the summary with more notes on which the result depends."""
+        used = self.used_notes if self.used_notes is UNSET else (*self.used_notes, *notes)
+        return msgspec.structs.replace(self, notes=(*self.notes, *notes), used_notes=used)
 
 
 def problem_reports(problems: Iterable[InputProblem]) -> tuple[ProblemReport, ...]:
@@ -124,6 +141,8 @@ def problem_reports(problems: Iterable[InputProblem]) -> tuple[ProblemReport, ..
             field=item.field,
             message=item.message,
             is_blocking=item.is_blocking,
+            brief=item.brief or UNSET,
+            lacks_objects=item.lacks_objects or UNSET,
         )
         for item in problems
     )

@@ -235,4 +235,4 @@ def test_plan_labels_a_blocking_problem_as_incomplete(gang):
     code, output, errors = gang("plan", cluster)
 
     assert (code, errors) == (1, "")
-    assert output.startswith("Incomplete: ")
+    assert output.splitlines()[-1].startswith("Incomplete: ")

@@ -73,8 +73,8 @@ def lines(result: HeadroomReport, style: TableStyle | None = None) -> list[str]:
 # Text
 
 
-def test_summary_comes_first_and_timing_last() -> None:
-    text = lines(report(request_report()))
+def test_summary_comes_first_and_timing_last_in_wide_output() -> None:
+    text = lines(report(request_report()), TableStyle(is_wide=True))
 
     assert text[0] == "1 of 2 devices is unused."
     assert text[-1] == "Read 3 objects in 0.08 s. Evaluated in 0.02 s."
@@ -149,7 +149,7 @@ def test_problems_are_counted() -> None:
         input=InputReport(objects=1, kinds={}, nodes=0, pods=0, skipped=1),
     )
 
-    assert "(1 problem: Node n; see --warnings)" in lines(result)[-1]
+    assert "1 warning about Node n; see --warnings" in lines(result)[-1]
 
 
 @pytest.mark.parametrize("width", [60, 80, 160])

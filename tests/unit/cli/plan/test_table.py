@@ -87,8 +87,8 @@ def lines(result: PlanReport, style: TableStyle | None = None) -> list[str]:
     return click.unstyle(render(result, TIMES, style or TableStyle())).splitlines()
 
 
-def test_summary_comes_first_and_timing_last() -> None:
-    text = lines(report(groups=(group("a"),)))
+def test_summary_comes_first_and_timing_last_in_wide_output() -> None:
+    text = lines(report(groups=(group("a"),)), TableStyle(is_wide=True))
 
     assert text[0] == "1 pod is pending."
     assert text[-1] == "Read 3 objects in 0.08 s. Planned in 0.02 s."
@@ -221,9 +221,9 @@ def test_one_problem_is_named_and_many_are_counted() -> None:
     multiple = lines(report(problems=(problem, problem)))[-1]
     with_warnings = lines(report(problems=(problem, problem)), TableStyle(has_warnings=True))[-1]
 
-    assert "(1 problem: Node n; see --warnings)" in single
-    assert "(2 problems; see --warnings)" in multiple
-    assert "(2 problems)" in with_warnings
+    assert single == "1 warning about Node n; see --warnings."
+    assert multiple == "2 warnings about the input; see --warnings."
+    assert "warning" not in with_warnings
 
 
 @pytest.mark.parametrize(

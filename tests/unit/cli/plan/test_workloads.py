@@ -94,11 +94,11 @@ def test_workloads_are_planned(plan, case, pods, size, gangs):
         ("kind-in-lower-case", '"deployment" is not a known kind; write "Deployment"'),
     ],
 )
-def test_a_dropped_workload_is_reported_first(case, text, capsys):
+def test_a_dropped_workload_is_reported_after_the_plan(case, text, capsys):
     assert run(["plan", str(CASES / case)]) == 1
     printed = " ".join(capsys.readouterr().out.split())
-    assert printed.startswith("Incomplete:")
-    assert text in printed
+    assert "This is incomplete" in printed
+    assert text in printed.partition("Incomplete:")[2]
 
 
 @pytest.mark.parametrize(("namespace", "code"), [("ml", 1), ("other", 0)])

@@ -198,8 +198,8 @@ def test_name_output_is_empty_if_no_pod_differs(capsys: Captured) -> None:
 # Text
 
 
-def test_summary_comes_first_and_timing_last() -> None:
-    text = lines(report(difference("t/a")))
+def test_summary_comes_first_and_timing_last_in_wide_output() -> None:
+    text = lines(report(difference("t/a")), TableStyle(is_wide=True))
 
     assert text[0] == "Some pods differ."
     assert text[-1] == "Read 3 objects in 0.08 s. Replayed in 0.02 s."

@@ -88,8 +88,8 @@ def test_warnings_flag_reports_input_problems(tmp_path: Path, capsys: Captured) 
     assert "Warning: " in printed.err
     assert "Node/n" in printed.err
     assert "It fits nowhere" not in printed.out
-    assert printed.out.startswith("Incomplete: ")
-    assert "\ndefault/p fits nowhere: there is no node." in printed.out
+    assert "\nIncomplete: " in printed.out
+    assert "default/p fits nowhere: there is no node." in printed.out
 
 
 def test_reads_piped_standard_input() -> None:

@@ -72,8 +72,8 @@ def lines(*explanations: PodWhy, style: TableStyle | None = None) -> list[str]:
     return click.unstyle(render(report, TIMES, style or TableStyle())).splitlines()
 
 
-def test_summary_comes_first_and_timing_last() -> None:
-    text = lines(pod_why())
+def test_summary_comes_first_and_timing_last_in_wide_output() -> None:
+    text = lines(pod_why(), style=TableStyle(is_wide=True))
 
     assert text[0] == "t/p fits on none of the 2 nodes."
     assert text[-1] == "Read 3 objects in 0.08 s. Explained in 0.02 s."
@@ -106,7 +106,7 @@ def test_wide_names_every_node() -> None:
 def test_a_pod_that_fits_everywhere_needs_no_table() -> None:
     text = lines(pod_why(text="It fits on 1 of 1 nodes: n-3.", fits=True, verdicts=(FITTING,)))
 
-    assert text[:2] == ["t/p fits on 1 of 1 nodes: n-3.", ""]
+    assert text[0] == "t/p fits on 1 of 1 nodes: n-3."
     assert not any(line.startswith("NODES") for line in text)
 
 
