@@ -18,7 +18,7 @@ from springtide.state.reporting.reporter import Reporter
 from springtide.wire.documents import DecodedInput, InputDecoder, admit, decode
 from springtide.wire.k8s.admission_input import DryRunResult, ManifestTemplate
 from springtide.wire.k8s.api_resources import QUEUED_WORKLOADS, ApiResource, planning_resources
-from springtide.wire.k8s.warning_events import event_queries
+from springtide.wire.k8s.warning_events import STOCK_OUTS, event_queries
 from springtide.wire.published_groups import KEY
 from springtide.wire.source import InputSource
 
@@ -121,10 +121,13 @@ def add_events(
 ) -> DecodedInput:
     """Add the warnings about the pods that have not started, in these namespaces or else in all."""
     queries = list(event_queries(event_subjects(decoded, namespaces)))
+    has_demand = queries or decoded.manifests
+    if has_demand and any(kind == "NodePool" for kind, _, _ in decoded.pool_objects):
+        queries.append(STOCK_OUTS)
     if not queries:
         return decoded
     backoff = kube.ApiBackoff(rng=SeededRng(random_seed()))
-    pages, errors = session.run(lambda connection: kube.list_events(connection, queries, backoff))
+    pages, errors = kube.list_events(session, queries, backoff)
     events = decode([InputSource("events", page) for page in pages]).events
     notes = decoded.notes
     if errors := [error for error in errors if not isinstance(error, kube.NotServedError)]:

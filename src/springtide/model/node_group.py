@@ -57,6 +57,8 @@ class NodeGroup(msgspec.Struct, frozen=True, kw_only=True):
     limits: tuple[SharedLimit, ...] = ()
     scale_up_blocked_by: str = ""
     is_discovered: bool = False
+    is_in_backoff: bool = False
+    """What blocks its scale-ups passes by itself."""
 
 
 def tpu_slice_hosts(topology: str, chips_per_host: int) -> int:

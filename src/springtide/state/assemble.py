@@ -130,7 +130,7 @@ def assemble(
         families=tuple(families),
         default_driver=default_driver(decoded.device_objects, decoded.nodes, pending),
     )
-    groups = sized_groups(decoded, template_inputs, problems)
+    groups = sized_groups(decoded, template_inputs, problems, families)
     ledger.hami_nodes = selector.nodes.with_templates(groups)
     return ClusterSnapshot(
         ledger=ledger,

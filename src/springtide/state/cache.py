@@ -190,7 +190,8 @@ class ClusterCache:
                 objects.device_objects, self.nodes.values(), self.unbound.values()
             ),
         )
-        return sized_groups(replace(self._input(nodes, ()), groups=tuple(groups)), inputs, [])
+        decoded = replace(self._input(nodes, ()), groups=tuple(groups))
+        return sized_groups(decoded, inputs, [], self.families)
 
     @contextmanager
     def open(

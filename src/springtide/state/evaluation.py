@@ -21,6 +21,7 @@ from springtide.state.capacity.bookings import (
     with_virtual_pods,
 )
 from springtide.state.checks.completeness import is_complete, pending_problems, queued_problems
+from springtide.state.checks.events import FAILED_SCALE_UP, PodEvents
 from springtide.state.checks.evidence import with_quoted_denials
 from springtide.state.checks.pods import has_hidden_request
 from springtide.state.checks.pools import pool_problems
@@ -203,6 +204,9 @@ class Evaluation:
         released = [pod for pod in pods if not state.holds(pod)]
         yield from pending_problems(decoded, state, released, fitting=fitting)
         yield from queued_problems(decoded, state, filter(state.holds, pods))
+        # Where a scale-up has failed, it does not matter which other pools there are.
+        events = PodEvents(decoded)
+        unplaced = [pod for pod in unplaced if not events.latest(pod, FAILED_SCALE_UP)]
         yield from pool_problems(decoded, state.snapshot, unplaced=unplaced, scaled_up=scaled_up)
 
     def conclude(

@@ -93,7 +93,10 @@ def usable_profiles(
 
 
 def sized_groups(
-    decoded: DecodedInput, inputs: TemplateInputs, problems: list[InputProblem]
+    decoded: DecodedInput,
+    inputs: TemplateInputs,
+    problems: list[InputProblem],
+    families: Mapping[str, DeviceFamily],
 ) -> tuple[SizedGroup, ...]:
     """Resolve sizes and templates. A node belongs to the first group that selects it."""
     owners: dict[str, str] = {}
@@ -118,6 +121,10 @@ def sized_groups(
             problems.append(InputProblem(source="", object=name, message=template.outliers))
         rejection = _blocker(group.scale_up_blocked_by)
         item = SizedGroup(group=ranked, size=size, template=template, blocked_by=rejection)
+        if status := decoded.scale_ups.get(group.name):
+            from springtide.state.upcoming_nodes import with_upcoming  # noqa: PLC0415 - rarely needed
+
+            item = with_upcoming(item, status, members, inputs, families)
         sized.append(with_whole_slices(item))
     _check_forced_nodes(sized, decoded.sources)
     return tuple(sized)

@@ -32,6 +32,7 @@ from springtide.model.problem import InputProblem
 from springtide.model.queue import Queue
 from springtide.model.quotas import NamespaceQuota
 from springtide.model.resource_claims import DraObjects
+from springtide.model.scale_up_status import NodeClaim, ScaleUpStatus
 from springtide.model.storage import StorageObjects
 from springtide.model.topology import HyperNode
 from springtide.model.workload import DaemonSet
@@ -131,6 +132,9 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     """A cluster was read, perhaps besides files."""
     events: Mapping[str, tuple[WarningEvent, ...]] = {}
     """The latest Warning event of each reason, newest first, by the name of its object."""
+    node_claims: tuple[NodeClaim, ...] = ()
+    scale_ups: Mapping[str, ScaleUpStatus] = {}
+    """By node group, once the groups are resolved."""
     read_at_s: float = 0.0
     """When a live cluster was read, or else the latest heartbeat of a node, in Unix seconds."""
 

@@ -59,6 +59,7 @@ def command(monkeypatch, capsys):
         )
         dump = ClusterDump(name="test", sources=pages)
         monkeypatch.setattr(kube, "dump_cluster", lambda *_, **__: dump)
+        monkeypatch.setattr(kube, "list_events", lambda *_: ([], []))
         monkeypatch.setattr(MachineWallClock, "unix_s", lambda _: now_s)
         run([*args, *(["--context=test"] if objects else [])])
         captured = capsys.readouterr()

@@ -469,6 +469,48 @@ def test_another_autoscaler_conflicts_only_with_an_active_one(other, flag, count
     assert [finding.check for finding in cluster.report().findings] == ["autoscaler"] * count
 
 
+def with_autoscaler(**status):
+    cluster = Cluster()
+    cluster.add_deployment("springtide-autoscaler")
+    status |= {"autoscalerStatus": "Running", "writer": "springtide"}
+    status["clusterWide"] = {"health": {"lastProbeTime": NOW.isoformat()}}
+    metadata = {"name": "cluster-autoscaler-status", "namespace": "kube-system"}
+    data = {"status": json.dumps(status)}
+    cluster.others.append(
+        {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
+    )
+    return cluster
+
+
+def test_an_autoscaler_that_cannot_reach_its_cloud_is_a_finding():
+    assert with_autoscaler().report().findings == ()
+
+    (finding,) = (
+        with_autoscaler(message="AccessDenied: DescribeAutoScalingGroups").report().findings
+    )
+
+    assert (finding.check, finding.message) == (
+        "autoscaler",
+        "AccessDenied: DescribeAutoScalingGroups",
+    )
+
+
+def test_a_backoff_is_the_finding_for_the_pods_that_wait_for_it():
+    health = {"cloudProviderTarget": 0, "minSize": 0, "maxSize": 2}
+    scale_up = {"status": "Backoff", "backoffInfo": {"errorCode": "AccessDenied"}}
+    cluster = with_autoscaler(nodeGroups=[{"name": "gpu", "health": health, "scaleUp": scale_up}])
+    groups = [{"name": "gpu", "maxSize": 2, "instanceType": "p4d.24xlarge"}]
+    cluster.others.append(
+        {"apiVersion": "springtide.io/v1alpha1", "kind": "NodeGroups", "groups": groups}
+    )
+    cluster.add_pending("large", memory="30000")
+
+    (finding,) = cluster.report().findings
+
+    assert (finding.check, finding.object) == ("autoscaler", "NodeGroup/gpu")
+    assert "AccessDenied" in finding.message
+
+
 def test_another_metrics_server_conflicts_once_the_adapter_is_installed():
     cluster = Cluster()
     metadata = {"name": "v1beta1.external.metrics.k8s.io"}

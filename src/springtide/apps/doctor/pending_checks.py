@@ -59,8 +59,10 @@ def check_pending(
         first = manifests.get(entry.pods[0])
         # Nobody waits for a suspended job, unless a queue holds it.
         is_wanted = entry.state is State.QUEUED or not decoded.suspended_pods.issuperset(entry.pods)
-        is_blocked = _is_stuck(entry) and not (
-            first and waits_for_quota(decoded.quotas, first, denials.get(first.key, ""))
+        is_blocked = (
+            _is_stuck(entry)
+            and not _awaits_retry(entry, decoded)
+            and not (first and waits_for_quota(decoded.quotas, first, denials.get(first.key, "")))
         )
         label, others = f"Pod/{entry.pods[0]}", _also(entry.pods[1:])
         problem = next(filter(None, (problems.get(f"Pod/{key}") for key in entry.pods)), "")
@@ -84,6 +86,13 @@ def _is_stuck(entry: PodWhy) -> bool:
         return entry.state is State.DENIED
     has_room = any(verdict.fits for verdict in entry.verdicts)
     return not (entry.fits or has_room) and _NEEDS_ROOM.isdisjoint(c.kind for c in entry.changes)
+
+
+def _awaits_retry(entry: PodWhy, decoded: DecodedInput) -> bool:
+    """Return whether a failed scale-up, which is a finding of its own, keeps these pods pending."""
+    failed = {name for name, status in decoded.scale_ups.items() if status.failure}
+    blocked = {(g.name, g.scale_up_blocked_by) for g in decoded.groups if g.name in failed}
+    return any((item.group, item.reason) in blocked for item in entry.groups)
 
 
 def _rejected_by_queues(decoded: DecodedInput, admissions: Mapping[str, Admission]) -> set[str]:

@@ -13,6 +13,7 @@ from springtide.apps.doctor.pod_checks import check_plugin_pods
 from springtide.apps.doctor.probes import CORE_PERMISSIONS, HAMI_WEBHOOK, ClusterProbes
 from springtide.apps.doctor.replicas_checks import check_member_policies, check_metrics_apis
 from springtide.apps.doctor.report import DoctorReport, Finding
+from springtide.apps.doctor.scale_up_checks import check_scale_ups, check_status
 from springtide.base.clock import Clock
 from springtide.state.inputs import InvalidInputError, families_of
 from springtide.state.registry import PlacementPolicies
@@ -45,6 +46,7 @@ async def diagnose(
     if isinstance(cluster, DecodedInput):
         try:
             probes.findings += check_plugin_pods(cluster, now_s, notes)
+            probes.findings += check_scale_ups(cluster)
             probes.findings += check_pending(cluster, now_s=now_s, clock=clock, notes=notes)
         except (DocumentError, InvalidInputError) as invalid:
             error = invalid
@@ -60,6 +62,8 @@ async def diagnose(
     findings += checks.check_availability(installed, decoded.pods)
     findings += checks.check_volcano(deployments)
     findings += checks.check_autoscalers(deployments, notes)
+    if isinstance(cluster, DecodedInput):
+        findings += check_status(cluster, installed, now_s)
     services = await probes.items(api.API_SERVICES, api.ListPage[api.ApiService])
     if services is not None and listed is not None:
         await check_metrics_apis(probes, services, deployments, now_s, notes)

@@ -36,6 +36,9 @@ def resolve_groups(decoded: DecodedInput, *, label: str = "") -> DecodedInput:
         note = f"The NodeGroups in the input override its other pool definitions ({kinds})."
         notes = (*decoded.notes, note) if kinds else decoded.notes
         decoded = block_unready_groups(replace(decoded, notes=notes))
+    from springtide.apps.groups.scale_ups import with_scale_ups  # noqa: PLC0415
+
+    decoded = with_scale_ups(decoded)
     if any(group.instance_type for group in decoded.groups):
         from springtide.apps.groups.catalog_devices import add_catalog_devices  # noqa: PLC0415
 

@@ -139,10 +139,6 @@ class _DocumentBuilder:
             min_size=sum(status.health.min_size for status in statuses),
             max_size=sum(status.health.max_size for status in statuses),
         )
-        target = sum(status.health.cloud_provider_target for status in statuses)
-        if target > len(pool.nodes):
-            statement = "Nodes that Cluster Autoscaler has already requested count as new nodes"
-            self._assumptions.add(statement, f"{pool.spec.name} ({len(pool.nodes)} → {target})")
 
     def _add_pool(self, pool: DiscoveredPool, statuses: Sequence[GroupStatus]) -> None:
         spec = pool.spec

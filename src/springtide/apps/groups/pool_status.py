@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -12,6 +12,7 @@ from springtide.apps.groups.membership import DiscoveredPool, assign_nodes
 from springtide.engine.templates.builder import group_nodes
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
+from springtide.model.node_labels import ZONE
 from springtide.wire.documents import DecodedInput
 from springtide.wire.pools.spec import PoolSpec
 
@@ -71,6 +72,32 @@ def block_unready_groups(decoded: DecodedInput) -> DecodedInput:
             assumptions.add(BLOCKED.format(reason), group.name)
         groups.append(replace(group, scale_up_blocked_by=reason))
     return assumptions.added_to(replace(decoded, groups=tuple(groups)))
+
+
+def statuses_by_group(
+    decoded: DecodedInput, members: Mapping[str, Sequence[Node]]
+) -> dict[str, list[GroupStatus]]:
+    """Return the statuses of the scaling groups that each node group's `members` are in, or would be."""
+    from springtide.wire.pools.definitions import PoolDefinitions  # noqa: PLC0415
+
+    definitions = PoolDefinitions(decoded.pool_objects)
+    statuses = definitions.statuses.values()
+    pools = assign_nodes(decoded.nodes, definitions.specs.values(), "", Assumptions())
+    pool_of = {node.name: pool for pool in pools for node in pool.nodes}
+    result = {}
+    for group in decoded.groups:
+        nodes = members[group.name]
+        own = {id(pool): pool for node in nodes if (pool := pool_of.get(node.name))}.values()
+        named = (pool for pool in pools if _is_named(group, pool.spec))
+        matched = [status for pool in own or named for status in pool_statuses(pool, statuses)]
+        zone = group.template.labels.get(ZONE, "") if group.template else ""
+        result[group.name] = (
+            [status for status in statuses if status.name == group.name]
+            or zonal_statuses(matched, nodes, zone)
+            or matched
+            or [status for status in statuses if status.pool_name == group.name]
+        )
+    return result
 
 
 def _is_named(group: NodeGroup, spec: PoolSpec) -> bool:

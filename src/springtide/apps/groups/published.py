@@ -112,7 +112,7 @@ def _read(published: PublishedGroups, decoded: DecodedInput, source: str) -> Aut
         raise PublishedGroupsError("they are not one NodeGroups document and its DeviceProfiles")
     groups = tuple(_collect(published.objects, source).groups.values())
     document, *profiles = published.objects
-    # A plan has no upcoming nodes: with the target as its size, it would add them a second time.
+    # The status says which of the nodes in that target are still expected.
     entries = [
         {key: value for key, value in entry.items() if key != "size"}
         for entry in document["groups"]
@@ -121,7 +121,7 @@ def _read(published: PublishedGroups, decoded: DecodedInput, source: str) -> Aut
     expanders = ",".join(published.expanders)
     notes = [f"Node groups are those of the running autoscaler ({source}, --expander={expanders})."]
     assumptions = {notes[0]: Assumption()}
-    if growing := list(_growing(groups)):
+    if published.is_companion and (growing := list(_growing(groups))):
         notes.append(
             f"Nodes that it has already requested count as new nodes: {', '.join(growing)}."
         )

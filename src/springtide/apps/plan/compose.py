@@ -1,7 +1,8 @@
 """Builds the plan report, including its explanatory text, from the engine's plan."""
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from itertools import repeat
 from types import MappingProxyType
 from typing import Final
 
@@ -29,7 +30,11 @@ from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.admission import Admission
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
+from springtide.model.scale_up_status import ScaleUpStatus
+from springtide.state.checks.events import PodEvents
+from springtide.state.checks.evidence import quote
 from springtide.state.checks.pods import has_hidden_request
+from springtide.state.checks.scale_ups import failed_groups
 from springtide.state.evaluation import Evaluation, Outcome
 from springtide.state.queues.admission import HoldExplainer
 from springtide.state.reporting.sections import (
@@ -39,6 +44,7 @@ from springtide.state.reporting.sections import (
     not_evaluated,
 )
 from springtide.state.reporting.text import conjugate_fit, join_words, pluralize_is, with_detail
+from springtide.state.reporting.upcoming import describe_awaited, upcoming_names
 
 REASONS_MAX: Final = 3
 
@@ -63,7 +69,10 @@ def compose(
     entries = [
         _stuck(item, remedies.get(index, "")) for index, item in enumerate(plan.unschedulable)
     ]
-    stuck = _merge_equal(entries)
+    stuck = _merge_equal(
+        map(_with_events, entries, plan.unschedulable, repeat(PodEvents(evaluation.decoded)))
+    )
+    plan, awaited = _split_upcoming(plan, snapshot.groups)
     unevaluated = [
         (
             pod,
@@ -82,6 +91,8 @@ def compose(
                 or plan.steps
                 or (outcome.is_complete and not (snapshot.denied or queued))
                 else "No pending pod was evaluated.",
+                *_awaited(awaited),
+                *_failures(plan, evaluation.decoded.scale_ups),
                 *summarize_blocked_gangs(plan.gangs),
                 *_other_blockers(entries, without_hami, len(snapshot.pending)),
                 *_denials(len(snapshot.denied)),
@@ -91,7 +102,10 @@ def compose(
         is_satisfied=outcome.is_success,
         pending=len(snapshot.pending),
         fitting=tuple(FittingPod(pod=pod.key, node=node) for pod, node in plan.on_existing),
-        groups=tuple(_group(sized_group, plan) for sized_group in snapshot.groups),
+        groups=tuple(
+            _group(sized_group, plan, awaited.get(sized_group.group.name, ()))
+            for sized_group in snapshot.groups
+        ),
         gangs=tuple(_gangs(plan, remedies)),
         stuck=stuck,
         apart=(
@@ -110,6 +124,46 @@ def compose(
         scheduling=scheduling,
         admissions=tuple(_admissions(evaluation)),
     )
+
+
+def _split_upcoming(
+    plan: ScaleUpPlan, groups: Sequence[SizedGroup]
+) -> tuple[ScaleUpPlan, dict[str, list[NodeReport]]]:
+    """Return the plan with only the nodes to add, and by group the upcoming nodes that it uses."""
+    upcoming, sizes = upcoming_names(groups), {name: size for name, size, _ in plan.sizes}
+    if not upcoming:
+        return plan, {}
+    steps, awaited = [], defaultdict(list)
+    for step in plan.steps:
+        name = step.group.name
+        for node in step.nodes:
+            if node.name in upcoming:
+                awaited[name].append(_node(upcoming[node.name], node.pods))
+        if step.size_after > sizes[name]:
+            nodes = tuple(node for node in step.nodes if node.name not in upcoming)
+            steps.append(replace(step, size_before=max(step.size_before, sizes[name]), nodes=nodes))
+    return replace(plan, steps=tuple(steps)), awaited
+
+
+def _awaited(awaited: Mapping[str, Sequence[NodeReport]]) -> list[str]:
+    count = sum(len(node.pods) for nodes in awaited.values() for node in nodes)
+    names = {group: [node.name for node in nodes] for group, nodes in awaited.items()}
+    verb = "waits" if count == 1 else "wait"
+    return [f"{pluralize(count, 'pod')} {verb} for {describe_awaited(names)}."] if count else []
+
+
+def _failures(plan: ScaleUpPlan, statuses: Mapping[str, ScaleUpStatus]) -> list[str]:
+    """Name one of the failed scale-ups that leave pods pending."""
+    for obstacle in plan.obstacles:
+        if failed := failed_groups(statuses, obstacle):
+            return [f"The scale-up of {failed[0]} failed: {statuses[failed[0]].failure}."]
+    return []
+
+
+def _with_events(entry: StuckReport, item: UnschedulablePods, events: PodEvents) -> StuckReport:
+    latest = next(filter(None, map(events.of, item.pods)), [])[:1]
+    reported = (f"The cluster reports {quote(e.reason, e.message)}." for _, e in latest)
+    return replace(entry, causes=(*entry.causes, *reported))
 
 
 def _queued_pods(evaluation: Evaluation) -> Iterator[ApartPod]:
@@ -266,21 +320,27 @@ def _gangs(plan: ScaleUpPlan, remedies: Mapping[int, str]) -> Iterator[GangRepor
             index += 1
 
 
-def _group(sized_group: SizedGroup, plan: ScaleUpPlan) -> GroupReport:
+def _group(
+    sized_group: SizedGroup, plan: ScaleUpPlan, awaited: Sequence[NodeReport]
+) -> GroupReport:
     name = sized_group.group.name
     steps = [step for step in plan.steps if step.group.name == name]
     before, after = next((b, a) for group, b, a in plan.sizes if group == name)
     rejections = next((reasons for group, reasons in plan.group_rejections if group == name), ())
-    shortfall = dict(plan.below_min).get(name)
+    if steps:
+        why = _why_scaled_up(steps, dict(plan.below_min).get(name))
+    else:
+        why = _why_not_scaled_up(sized_group, plan, rejections)
     return GroupReport(
         name=name,
         size_before=before,
         size_after=after,
         min_size=sized_group.group.min_size,
         max_size=sized_group.group.max_size,
-        why=_why_scaled_up(steps, shortfall)
-        if steps
-        else _why_not_scaled_up(sized_group, plan, rejections),
+        why="the nodes that are starting suffice"
+        if awaited and not (steps or plan.obstacles)
+        else why,
+        upcoming=tuple(awaited) or UNSET,
         nodes=tuple(_node(node.name, node.pods) for step in steps for node in step.nodes),
         objections=tuple(_reason(rejection, count) for rejection, count in rejections),
     )

@@ -50,6 +50,7 @@ class GroupReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
     `nodes` are the nodes to add. `why` explains why the group was or was not chosen. `objections`
     counts rejected pods by reason. `price` is the hourly price of one added node, if it is known.
+    `upcoming` are the nodes for which pods wait and that are on their way, with a name once they have one.
     """
 
     name: str
@@ -61,6 +62,7 @@ class GroupReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     nodes: tuple[NodeReport, ...] = ()
     objections: tuple[ReasonReport, ...] = ()
     price: float | msgspec.UnsetType = msgspec.UNSET
+    upcoming: tuple[NodeReport, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
 class QuotaReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

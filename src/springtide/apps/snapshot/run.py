@@ -11,7 +11,7 @@ import msgspec
 from springtide.apps.groups import resolve_groups
 from springtide.apps.snapshot.losses import find_losses
 from springtide.wire import priorities, snapshot_marker
-from springtide.wire.documents import decode
+from springtide.wire.documents import DecodedInput, decode
 from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.k8s import pool_kinds
 from springtide.wire.k8s.capacity_holds import zero_budgets
@@ -69,9 +69,9 @@ def run(sources: Sequence[InputSource], choices: SnapshotOptions) -> SnapshotRes
     ]
     notes = selection.notes
     if choices.key is not None:
+        objects, assumptions = replace_pool_definitions(objects)
         # The text of an event can hold anything, and its reason says little without it.
         objects = [obj for obj in objects if obj.get("kind") != "Event"]
-        objects, assumptions = replace_pool_definitions(objects)
         notes += assumptions
         objects = anonymize_objects(
             objects, Pseudonyms(choices.key, keeps_order=choices.keeps_order)
@@ -103,10 +103,8 @@ def replace_pool_definitions(objects: Sequence[Object]) -> tuple[list[Object], t
         return retained, ()
     decoded = decode([InputSource("input", msgspec.json.encode(objects))])
     if texts(retained, "groups", "name"):
-        blocked = {
-            group.name: group.scale_up_blocked_by for group in resolve_groups(decoded).groups
-        }
-        return [_with_blockers(obj, blocked) for obj in retained], ()
+        resolved = resolve_groups(decoded)
+        return [_with_blockers(obj, resolved) for obj in retained], ()
     # Imported late: it loads the planner.
     from springtide.apps.groups.discovery import discover  # noqa: PLC0415
 
@@ -115,18 +113,23 @@ def replace_pool_definitions(objects: Sequence[Object]) -> tuple[list[Object], t
         raise InvalidDocumentError(
             problem.object, line=0, field=problem.field, reason=problem.message
         )
-    return [*retained, discovery.document], discovery.notes
+    return [*retained, _with_blockers(discovery.document, resolve_groups(decoded))], discovery.notes
 
 
-def _with_blockers(value: Object, reasons: Mapping[str, str]) -> Object:
+def _with_blockers(value: Object, resolved: DecodedInput) -> Object:
     """Write into `NodeGroups` which groups cannot scale up, which only their pools show."""
     if value.get("kind") != "NodeGroups" or not value.get("groups"):
         return value
-    groups = [
-        {**group, "scaleUpBlockedBy": reason} if (reason := reasons.get(group["name"])) else group
-        for group in value["groups"]
-    ]
-    return {**value, "groups": groups}
+    blockers: dict[str, Object] = {}
+    for group in resolved.groups:
+        if group.scale_up_blocked_by:
+            blockers[group.name] = {"scaleUpBlockedBy": group.scale_up_blocked_by}
+        if (status := resolved.scale_ups.get(group.name)) and status.failure:
+            blockers[group.name]["inBackoff"] = True
+    return {
+        **value,
+        "groups": [group | blockers.get(group["name"], {}) for group in value["groups"]],
+    }
 
 
 def _zero_budgets(value: Object) -> Object | None:

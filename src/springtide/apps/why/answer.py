@@ -23,11 +23,14 @@ from springtide.model.admission import AdmissionState, QuotaShortfall
 from springtide.model.capacity_request import Condition, ProvisioningRequest, RequestState
 from springtide.state.queues.admission import describe_hold
 from springtide.state.reporting.text import join_words, with_detail
+from springtide.state.reporting.upcoming import describe_awaited
 
 HOLDERS_MAX: Final = 100
 VICTIMS_NAMED_MAX: Final = 3
 _DELAYS: Final = {
     CauseKind.SCALE_UP,
+    CauseKind.NODES_STARTING,
+    CauseKind.SCALE_UP_FAILED,
     CauseKind.PREEMPTION,
     CauseKind.QUEUE,
     CauseKind.NAMESPACE_QUOTA,
@@ -98,7 +101,7 @@ def _describe_job(diagnosis: Diagnosis) -> str:
     return " ".join(sentences)
 
 
-def _describe_cause(diagnosis: Diagnosis) -> str:  # noqa: C901 - one case for each kind
+def _describe_cause(diagnosis: Diagnosis) -> str:  # noqa: C901, PLR0912 - one case for each kind
     cause = diagnosis.cause
     match cause.kind:
         case CauseKind.SCHEDULED if diagnosis.size:
@@ -109,6 +112,10 @@ def _describe_cause(diagnosis: Diagnosis) -> str:  # noqa: C901 - one case for e
             text = "starts now"
         case CauseKind.SCALE_UP:
             text = f"starts after adding {format_added(cause.added)}"
+        case CauseKind.NODES_STARTING:
+            text = f"waits for {describe_awaited(cause.awaited)}"
+        case CauseKind.SCALE_UP_FAILED:
+            text = f"waits for nodes: {_failure(cause)}"
         case CauseKind.PREEMPTION:
             text = f"starts after {cause.preempted_by} preempts {_victims(cause.victims)}"
         case CauseKind.QUEUE:
@@ -186,6 +193,14 @@ def _obstacle(cause: Cause) -> str:
     if obstacle and (rejection := dict(obstacle.on_groups).get(obstacle.closest)):
         return f"a new node of {obstacle.closest} does not help: {with_detail(rejection)}"
     return obstacle.message.rstrip(".") if obstacle and not obstacle.on_nodes else ""
+
+
+def _failure(cause: Cause) -> str:
+    subject = f"the scale-up of {cause.group}" if cause.group else "its scale-up"
+    text = f"{subject} failed; {cause.failure}"
+    if cause.retry_s is None:
+        return text
+    return f"{text}. The next try is in {pluralize(max(1, round(cause.retry_s / 60)), 'minute')}"
 
 
 def _victims(victims: Sequence[Victim]) -> str:

@@ -1,6 +1,6 @@
 """The facts behind a verdict on a job. `verdict` decides them, and `answer` words them."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from enum import Enum, auto
 
 import msgspec
@@ -47,6 +47,8 @@ class CauseKind(Enum):
     SCHEDULED = auto()
     HAS_ROOM = auto()
     SCALE_UP = auto()
+    NODES_STARTING = auto()
+    SCALE_UP_FAILED = auto()
     PREEMPTION = auto()
     QUEUE = auto()
     NAMESPACE_QUOTA = auto()
@@ -69,6 +71,8 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
     - Amounts: `added` has the new nodes by group. If nothing else ran, `unplaced` pods would be
       left out, and there would be room for `fitting`.
     - Evidence: the queue's `hold`, the plan's `gang` and `obstacle`, and the status `condition`.
+    - Scale-ups: `awaited` has the nodes that are on their way, by group; one without a name is ''.
+      `failure` is why the last scale-up of `group` failed, which is retried in `retry_s` seconds.
     - Preemption: `preempted_by` is Kueue or kube-scheduler, which evicts the `victims`.
     - `remedies` are alternatives, in the order in which to offer them.
     """
@@ -84,6 +88,10 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
     gang: GangResult | None = None
     obstacle: UnschedulablePods | None = None
     condition: Condition | None = None
+    awaited: Mapping[str, Sequence[str]] = {}
+    group: str = ""
+    failure: str = ""
+    retry_s: float | None = None
     preempted_by: str = ""
     victims: tuple[Victim, ...] = ()
     remedies: tuple[Remedy, ...] = ()

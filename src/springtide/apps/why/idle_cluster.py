@@ -143,8 +143,13 @@ def _idle_input(decoded: DecodedInput, job: Sequence[Pod]) -> DecodedInput:
         else claim
         for key, claim in decoded.device_objects.claims.items()
     }
+    # A failed scale-up is retried.
+    failed = {name for name, status in decoded.scale_ups.items() if status.failure}
     return replace(
         decoded,
+        groups=tuple(
+            replace(g, scale_up_blocked_by="") if g.name in failed else g for g in decoded.groups
+        ),
         pods=pods,
         manifests=remaining(decoded.manifests),
         held_jobs=(),

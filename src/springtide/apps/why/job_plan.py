@@ -18,6 +18,7 @@ from springtide.model.problem import InputProblem
 from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_fit import find_policy_jobs
 from springtide.state.prediction import scoring_input
+from springtide.state.reporting.upcoming import upcoming_names
 
 
 class JobPlanner:
@@ -93,6 +94,7 @@ class JobPlan:
         at_risk = self.now.intersection(key for step in self.plan.steps for key in step.spare_for)
         self.new_nodes |= dict.fromkeys(at_risk, ("", ""))
         self.now -= at_risk
+        self._upcoming = upcoming_names(snapshot.groups)
         # A gang starts with its last pod.
         for gang in snapshot.gangs:
             on_existing = sum(pod.key in self.now for pod in gang.pods)
@@ -116,11 +118,30 @@ class JobPlan:
         if keys >= self.new_nodes.keys():
             # This includes spare nodes, and those of a group that can only grow as a whole.
             return {name: after - size for name, size, after in self.plan.sizes if after > size}
+        return dict(
+            Counter(group for group, node in self._nodes(keys) if node not in self._upcoming)
+        )
+
+    def awaited(self, pods: Sequence[Pod]) -> dict[str, list[str]]:
+        """Return the nodes that these pods need and that are on their way, by group."""
+        awaited: dict[str, list[str]] = {}
+        for group, node in self._nodes({pod.key for pod in pods}):
+            if node in self._upcoming:
+                awaited.setdefault(group, []).append(self._upcoming[node])
+        return awaited
+
+    def needing_scale_up(self, pods: Sequence[Pod]) -> list[Pod]:
+        """Return the pods on nodes that are still to be requested."""
+        placed = ((pod, *self.new_nodes[pod.key]) for pod in pods if pod.key in self.new_nodes)
+        return [pod for pod, group, node in placed if group and node not in self._upcoming]
+
+    def _nodes(self, keys: set[str]) -> list[tuple[str, str]]:
+        """Return the group and name of each new or upcoming node that these pods need."""
         nodes = {self.new_nodes[key] for key in keys & self.new_nodes.keys()}
         for step in self.plan.steps:
             if not keys.isdisjoint(step.spare_for):
                 nodes.update((step.group.name, name) for name in node_names(step))
-        return dict(Counter(group for group, _ in sorted(nodes) if group))
+        return sorted(nodes - {("", "")})
 
     def short_gang(self, pod: Pod) -> GangResult | None:
         short = (result for result in self.plan.gangs if not result.is_met)

@@ -9,6 +9,7 @@ from springtide.apps.why.answer import job_report
 from springtide.apps.why.capacity import capacity_objects
 from springtide.apps.why.cause import Cause, CauseKind, Diagnosis, Remedy, RemedyKind
 from springtide.apps.why.explainer import PodExplainer
+from springtide.apps.why.failed_scale_up import failed_for_pod, failed_group
 from springtide.apps.why.idle_cluster import IdleClusters
 from springtide.apps.why.job_plan import JobPlan, JobPlanner
 from springtide.apps.why.job_selection import SelectedJob
@@ -29,6 +30,11 @@ from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.state.checks.pools import pool_problems
+from springtide.state.checks.scale_ups import (
+    failed_scale_up,
+    scale_up_problems,
+    unexplained_failure,
+)
 from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_fit import GangFitCache
 from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE, accelerator_request
@@ -113,9 +119,17 @@ class JobEvaluator:
         problems = planned.problems_of(pending)
         if all(pod.key in planned.now for pod in pending):
             return Cause(verdict=Verdict.STARTS_NOW, kind=CauseKind.HAS_ROOM), problems
-        added = planned.added(pending)
-        problems += pool_problems(self._decoded, self._state.snapshot, unplaced=(), scaled_up=added)
-        return Cause(verdict=Verdict.AFTER_SCALE_UP, kind=CauseKind.SCALE_UP, added=added), problems
+        decoded, needing = self._decoded, planned.needing_scale_up(pending)
+        if failed := unexplained_failure(decoded, needing):
+            return failed_for_pod(*failed), problems
+        added, awaited = planned.added(pending), planned.awaited(pending)
+        problems += pool_problems(
+            decoded, self._state.snapshot, unplaced=(), scaled_up={*added, *awaited}
+        )
+        problems += scale_up_problems(decoded, needing, awaited)
+        kind = CauseKind.NODES_STARTING if awaited and not added else CauseKind.SCALE_UP
+        cause = Cause(verdict=Verdict.AFTER_SCALE_UP, kind=kind, added=added, awaited=awaited)
+        return cause, problems
 
     def _not_starting(
         self, planned: JobPlan, job: SelectedJob, unplaced: Sequence[Pod]
@@ -131,12 +145,24 @@ class JobEvaluator:
         never = self._never(planned, job)
         if never and never.kind is CauseKind.POD_DENIED:
             return never, []
+        if not holds and (failed := self._failed_scale_up(planned, unplaced, never)):
+            return failed, []
         if holds and not never:
             cause, unplaced = _held(holds[0]), ()
         else:
             cause = never or self._waiting(planned, unplaced)
         snapshot = self._state.snapshot
         return cause, list(pool_problems(self._decoded, snapshot, unplaced=unplaced, scaled_up=()))
+
+    def _failed_scale_up(
+        self, planned: JobPlan, unplaced: Sequence[Pod], never: Cause | None
+    ) -> Cause | None:
+        if never is None and (cause := failed_group(self._decoded, planned.obstacle(unplaced[0]))):
+            return cause
+        # The autoscaler has found a group for the pod, even if the input shows none.
+        is_open = never is None or never.kind is CauseKind.POD_FITS_NOWHERE
+        failed = failed_scale_up(self._decoded, unplaced) if is_open else None
+        return failed_for_pod(*failed) if failed else None
 
     def _waiting(self, planned: JobPlan, unplaced: Sequence[Pod]) -> Cause:
         """Return the cause for a job that its queue admits, and that would fit if others ended."""

@@ -18,6 +18,7 @@ from springtide.cli.usage.table import as_csv, render
 
 SKIPPED_KINDS: Final = frozenset(
     {"CSIDriver", "CSINode", "CSIStorageCapacity", "PodDisruptionBudget", "VolumeAttachment"}
+    | {"NodeClaim"}
 )
 """Only placing and evicting pods depends on these, and the report does neither."""
 

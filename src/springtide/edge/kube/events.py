@@ -9,6 +9,7 @@ from springtide.edge.cluster.errors import ClusterError
 from springtide.edge.kube.connection import KubeConnection
 from springtide.edge.kube.pagination import iter_pages
 from springtide.edge.kube.retry import ApiBackoff
+from springtide.edge.kube.session import ClusterSession
 from springtide.wire.k8s.api_resources import EVENTS
 
 PAGES_MAX: Final = 2
@@ -16,14 +17,14 @@ TIMEOUT_S: Final = 5.0
 """No cache serves Events, so a list of them can be slow."""
 
 
-async def list_events(
-    connection: KubeConnection, queries: Sequence[tuple[str, str]], backoff: ApiBackoff
+def list_events(
+    session: ClusterSession, queries: Sequence[tuple[str, str]], backoff: ApiBackoff
 ) -> tuple[list[bytes], list[Exception]]:
     """Return the pages for these namespaces and field selectors, and the errors that ended any."""
     pages: list[bytes] = []
     errors: list[Exception] = []
 
-    async def read(namespace: str, selector: str) -> None:
+    async def read(connection: KubeConnection, namespace: str, selector: str) -> None:
         path, query = EVENTS.path("v1", namespace), [("fieldSelector", selector)]
         listing = iter_pages(connection.get, path, query, backoff=backoff)
         try:
@@ -35,5 +36,5 @@ async def list_events(
         except (ClusterError, TimeoutError) as error:
             errors.append(error)
 
-    await asyncio.gather(*(read(*query) for query in queries))
+    session.run(lambda connection: asyncio.gather(*(read(connection, *item) for item in queries)))
     return pages, errors

@@ -65,7 +65,8 @@ def balanced_mixes(
 def _may_join_mix(sized: SizedGroup, template: NodeTemplate, key: str) -> bool:
     """Only the planner knows which pods fit a group whose nodes may differ from its template."""
     is_certain = key in template.node.labels and not (template.variants or template.excluded)
-    return is_certain and sized.blocked_by is None and not sized.group.is_zero_or_max
+    is_settled = sized.blocked_by is None and not sized.upcoming
+    return is_certain and is_settled and not sized.group.is_zero_or_max
 
 
 def _growing(

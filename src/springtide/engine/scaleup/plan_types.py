@@ -36,6 +36,8 @@ class SizedGroup(msgspec.Struct, frozen=True, kw_only=True):
     absent: int = 0
     upcoming: int = 0
     blocked_by: Rejection | None = None
+    upcoming_names: tuple[str, ...] = ()
+    """For reports: those of the upcoming nodes that have a name already."""
 
 
 class PodAssignment(msgspec.Struct, frozen=True):

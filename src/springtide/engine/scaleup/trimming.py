@@ -80,7 +80,8 @@ def without_nodes(
         nodes = (replace(n, name=renamed[n.name]) for n in step.nodes if n.name in renamed)
         if kept:
             steps.append(replace(step, size_before=before, size_after=after, nodes=tuple(nodes)))
-    sizes = tuple((group, before, after - removed[group]) for group, before, after in current.sizes)
+    # A group does not shrink by leaving an upcoming node unused.
+    sizes = tuple((name, old, max(old, new - removed[name])) for name, old, new in current.sizes)
     groups = {step.group.name: step.group for step in current.steps if removed[step.group.name]}
     for name, before, after in sizes:
         if name in groups and not _is_allowed(groups[name], before, after, options):

@@ -430,8 +430,11 @@ def _by_node(placements: Iterable[tuple[Pod, str]]) -> Mapping[str, list[Pod]]:
 
 
 def _after(sized: SizedGroup, current: ScaleUpPlan) -> SizedGroup:
-    """Return the group with its size after the plan."""
-    return replace(sized, size=next(n for name, _, n in current.sizes if name == sized.group.name))
+    """Return the group with its size after the plan, and the upcoming nodes that are left."""
+    name = sized.group.name
+    size = next(after for group, _, after in current.sizes if group == name)
+    used = (step.size_after for step in current.steps if step.group.name == name)
+    return replace(sized, size=size, upcoming=size - max(used, default=size - sized.upcoming))
 
 
 def _with_dropped_groups(current: ScaleUpPlan, packed: ScaleUpPlan) -> ScaleUpPlan:
@@ -454,5 +457,7 @@ def _with_steps(current: ScaleUpPlan, steps: Sequence[PlanStep]) -> ScaleUpPlan:
     return replace(
         current,
         steps=(*current.steps, *steps),
-        sizes=tuple((name, old, sizes.get(name, new)) for name, old, new in current.sizes),
+        sizes=tuple(
+            (name, old, max(old, sizes.get(name, new))) for name, old, new in current.sizes
+        ),
     )

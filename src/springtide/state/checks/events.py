@@ -11,6 +11,7 @@ from springtide.model.volumes import ClaimVolume, DiskVolume
 from springtide.state.pod_owners import PodOwners
 from springtide.wire.documents import DecodedInput
 
+FAILED_SCALE_UP: Final = "FailedScaleUp"
 RECENT_S: Final = 35 * 60
 """Controllers repeat a lasting error sooner. The longest backoff, Cluster Autoscaler's, is 30 minutes."""
 
@@ -22,7 +23,8 @@ def present_s(decoded: DecodedInput) -> float:
         *(pod.created for pod in decoded.pods if pod.phase == "Pending"),
     )
     seen = (events[0].seen_s for events in decoded.events.values())
-    return max(decoded.read_at_s, parse_timestamp(max(created, default="")), *seen)
+    claimed = (claim.created_s for claim in decoded.node_claims)
+    return max(decoded.read_at_s, parse_timestamp(max(created, default="")), *seen, *claimed)
 
 
 def event_subjects(decoded: DecodedInput, namespaces: Collection[str]) -> Iterator[tuple[str, str]]:

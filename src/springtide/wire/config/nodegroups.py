@@ -101,6 +101,8 @@ class GroupEntry(_Strict, frozen=True, kw_only=True):
     """Scale from zero to `maxSize` in one step."""
     scale_up_blocked_by: str = ""
     """A reason, such as a pool's failing condition, for which plans add no node."""
+    in_backoff: bool = False
+    """That reason is a failed scale-up, which is retried, so a job waits for it."""
     instance_type: str = ""
     """AWS, Azure or GCP instance type that provides the template."""
     template: TemplateEntry | None = None
@@ -216,6 +218,7 @@ class _GroupReader:
             instance_type=entry.instance_type,
             limits=limits,
             scale_up_blocked_by=entry.scale_up_blocked_by,
+            is_in_backoff=entry.in_backoff,
         )
 
     def _from_catalog(self) -> TemplateEntry:

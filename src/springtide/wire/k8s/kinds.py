@@ -13,7 +13,7 @@ from springtide.base import kueue_keys
 from springtide.model.capacity_request import GROUP as AUTOSCALING
 from springtide.model.gang import GangApi
 from springtide.wire.k8s import capacity_requests as capacity
-from springtide.wire.k8s import dra_schema, hyper_nodes, schema, storage_schema
+from springtide.wire.k8s import dra_schema, hyper_nodes, node_claims, schema, storage_schema
 from springtide.wire.k8s.controllers.table import TABLE
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.disruption import PodDisruptionBudget, to_budget
@@ -144,6 +144,9 @@ API_KINDS: Final = (
             versions=("v1beta1", "v1alpha2"), is_namespaced=False),
     _report("karpenter.k8s.gcp", "GCENodeClass", "pool_objects", versions=_ALPHA, is_namespaced=False),
     _cluster("karpenter.sh", "NodePool", "pool_objects", versions=_V1_OR_BETA),
+    _report("karpenter.sh", "NodeClaim", "node_claims", node_claims.NodeClaim,
+            lambda claim, _: node_claims.to_node_claim(claim),
+            versions=_V1_OR_BETA, is_namespaced=False),
     ApiKind("cluster.x-k8s.io", "MachineDeployment", "pool_objects", versions=_BETA),
     ApiKind("cluster.x-k8s.io", "MachinePool", "pool_objects", versions=_BETA),
     _cluster("eksctl.io", "ClusterConfig", "pool_objects", versions=("v1alpha5",), listing="never"),

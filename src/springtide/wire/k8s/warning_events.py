@@ -28,6 +28,8 @@ _SCHEDULER: Final = "default-scheduler"
 _SELECTOR: Final = ",".join(
     ("type=Warning", f"source!={_SCHEDULER}", *(f"reason!={item}" for item in _REPEATED_REASONS))
 )
+STOCK_OUTS: Final = ("default", "reason=InsufficientCapacityError,involvedObject.kind=NodeClaim")
+"""The query for Karpenter's failed launches. Events on objects without a namespace are in this one."""
 _NAME: Final = lazy_pattern(r"[a-z0-9][a-z0-9.-]*")
 
 Events = dict[str, tuple[WarningEvent, ...]]

@@ -11,7 +11,7 @@ REASONS: Final = frozenset(WaitReason) | word_set("""
     ContainerCreating PodInitializing ImagePullBackOff ErrImagePull ErrImageNeverPull
     InvalidImageName CrashLoopBackOff CreateContainerConfigError CreateContainerError
     RunContainerError Evicted NodeAffinity UnexpectedAdmissionError TopologyAffinityError
-    SMTAlignmentError FailedCreate FailedDelete Inadmissible
+    SMTAlignmentError FailedCreate FailedDelete Inadmissible AwaitingReconciliation
 """)
 _SHORTAGE: Final = "OutOf"
 _PHRASES: Final = re.compile(

@@ -1,0 +1,56 @@
+"""Reports an autoscaler that does not work, and scale-ups that fail."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from springtide.apps.doctor.report import Finding
+from springtide.apps.groups import resolve_groups
+from springtide.base.formatting import join_truncated
+from springtide.wire.autoscaler_status import WRITER, current_status, is_stale
+from springtide.wire.documents import DecodedInput
+from springtide.wire.errors import DocumentError
+from springtide.wire.k8s.installation import Deployment
+
+CHECK: Final = "autoscaler"
+
+
+def check_status(
+    decoded: DecodedInput, installed: Sequence[Deployment], now_s: float
+) -> Iterator[Finding]:
+    """Yield why an autoscaler that is available has paused."""
+    running = {
+        deployment.metadata.namespace: deployment
+        for deployment in installed
+        if deployment.component == "autoscaler" and deployment.status.available_replicas
+    }
+    for kind, value, origin in decoded.pool_objects:
+        namespace = value["metadata"].get("namespace") if kind == "ConfigMap" else None
+        if namespace not in running:
+            continue
+        try:
+            status = current_status(value.get("data") or {}, origin.label, now_s)
+        except DocumentError:
+            continue  # Cluster Autoscaler before 1.30 writes free text.
+        if status.writer == WRITER and status.message and not is_stale(status, now_s):
+            remedy = f"Correct that, and check with springtide autoscaler status -n {namespace}."
+            yield Finding(CHECK, running[namespace].label, status.message, remedy)
+
+
+def check_scale_ups(decoded: DecodedInput) -> Iterator[Finding]:
+    if not decoded.pool_objects:
+        return
+    groups = defaultdict(list)
+    for name, status in resolve_groups(decoded).scale_ups.items():
+        if status.failure:
+            groups[status.failure].append(name)
+        for node, cause in status.stalled:
+            message = f"It has not become usable ({cause})."
+            remedy = (
+                "Repair or delete it. Until then, Karpenter launches no other node for its pods."
+            )
+            yield Finding(CHECK, f"Node/{node}", message, remedy)
+    for failure, (first, *others) in groups.items():
+        also = f" The same holds for {join_truncated(others)}." if others else ""
+        remedy = "Correct a permission, a quota or a template; a stock-out passes. It is retried."
+        yield Finding(CHECK, f"NodeGroup/{first}", f"Its scale-up failed: {failure}.{also}", remedy)

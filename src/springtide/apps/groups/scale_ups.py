@@ -1,0 +1,236 @@
+"""Finds, for each node group, the nodes that are on their way and the scale-up that has failed."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import cached_property
+from typing import TYPE_CHECKING, Final
+
+from msgspec.structs import replace
+
+from springtide.apps.groups.assumptions import BLOCKED, Assumptions
+from springtide.base import quantity
+from springtide.base.timestamps import format_timestamp, parse_timestamp
+from springtide.engine.templates.builder import group_nodes
+from springtide.model.accelerators import accelerator_family, has_accelerators
+from springtide.model.node import Node
+from springtide.model.node_group import NodeGroup
+from springtide.model.node_labels import INSTANCE_TYPE, KARPENTER_POOL
+from springtide.model.scale_up_status import NodeClaim, ScaleUpStatus
+from springtide.state.checks.events import present_s
+from springtide.state.checks.scale_ups import autoscaler_statuses
+from springtide.wire.documents import DecodedInput
+
+if TYPE_CHECKING:
+    from springtide.wire.autoscaler_status import AutoscalerStatus
+    from springtide.wire.pools.autoscaler_status import GroupStatus
+
+STARTUP_S: Final = 15 * 60
+"""Karpenter and Cluster Autoscaler both give a new node this long."""
+STOCK_OUT_S: Final = 3 * 60
+"""Karpenter avoids an offering for this long after the cloud had none."""
+_UNASSIGNED: Final = "Nodes that the autoscaler has already requested count as new nodes"
+_NO_STATUS: Final = ScaleUpStatus()
+
+
+def with_scale_ups(decoded: DecodedInput) -> DecodedInput:
+    """Return the input with `scale_ups`. A group whose last launch failed adds no node."""
+    now_s = present_s(decoded)
+    # The first nodes of a cluster are no scale-up, and a hand-written input gives all the same age.
+    first = min((node.created for node in decoded.nodes), default="")
+    since = max(first, format_timestamp(max(0, now_s - STARTUP_S)))
+    young = {node.name for node in decoded.nodes if node.created > since}
+    has_backoff = any(group.is_in_backoff for group in decoded.groups)
+    if not (young or has_backoff or decoded.node_claims or decoded.pool_objects or decoded.events):
+        return decoded
+    members = {group.name: group_nodes(group, decoded.nodes) for group in decoded.groups}
+    karpenter, autoscaler = _Karpenter(decoded, now_s), _Autoscaler(decoded, members, now_s)
+    assumptions, groups, statuses = Assumptions(), [], {}
+    for group in decoded.groups:
+        nodes = members[group.name]
+        pool = _karpenter_pool(group, nodes)
+        status = autoscaler.status(group)
+        if pool and status == _NO_STATUS:
+            status = karpenter.status(group, pool, nodes)
+        status = replace(status, young=tuple(node.name for node in nodes if node.name in young))
+        if group.size is not None:
+            status = ScaleUpStatus(failure=status.failure, retry_s=status.retry_s)
+        if status != _NO_STATUS:
+            statuses[group.name] = status
+        is_new = nodes and len(status.young) + len(status.stalled) == len(nodes)
+        updated = _with_expected_devices(group, nodes) if is_new else group
+        if status.failure and not group.scale_up_blocked_by:
+            assumptions.add(BLOCKED.format(status.failure), group.name)
+            updated = replace(updated, scale_up_blocked_by=status.failure)
+        groups.append(updated)
+    assumptions.add(_UNASSIGNED, *autoscaler.unassigned())
+    return assumptions.added_to(replace(decoded, groups=tuple(groups), scale_ups=statuses))
+
+
+def _karpenter_pool(group: NodeGroup, nodes: Sequence[Node]) -> str:
+    samples = (*nodes[:1], group.template)
+    return next(filter(None, (node.labels.get(KARPENTER_POOL) for node in samples if node)), "")
+
+
+def _with_expected_devices(group: NodeGroup, nodes: Sequence[Node]) -> NodeGroup:
+    """Describe a group whose first nodes advertise no devices yet by their instance type."""
+    if any(has_accelerators(node) for node in (*nodes, group.template) if node):
+        return group
+    from springtide.wire import catalog  # noqa: PLC0415 - rarely needed
+
+    node = nodes[0]
+    instance = catalog.instance_type(node.labels.get(INSTANCE_TYPE, ""))
+    devices = {
+        name: quantity.from_int(int(count))
+        for name, count in (instance.capacity() if instance else {}).items()
+        if accelerator_family(name)
+    }
+    if instance is None or not devices:
+        return group
+    template = replace(
+        node,
+        name=f"{group.name}-template",
+        labels={**node.labels, **(group.template.labels if group.template else {})},
+        capacity=tuple(sorted((dict(node.capacity) | devices).items())),
+        allocatable=tuple(sorted((dict(node.allocatable) | devices).items())),
+    )
+    return replace(group, template=template, instance_type=instance.name)
+
+
+class _Karpenter:
+    """Reads NodeClaims, their events and the health of NodePools."""
+
+    def __init__(self, decoded: DecodedInput, now_s: float) -> None:
+        self._decoded = decoded
+        self._now_s = now_s
+        self._claims: dict[str, list[NodeClaim]] = {}
+        for claim in decoded.node_claims:
+            self._claims.setdefault(claim.labels.get(KARPENTER_POOL, ""), []).append(claim)
+        registered = {node.provider_id for node in decoded.nodes if node.provider_id}
+        registered.update(node.name for node in decoded.nodes)
+        awaited = [c for c in decoded.node_claims if c.awaited and not c.is_terminating]
+        self._unregistered = [
+            claim
+            for claim in awaited
+            if claim.is_launched
+            and now_s - claim.created_s < STARTUP_S
+            and registered.isdisjoint((claim.node, claim.provider_id))
+        ]
+        # Karpenter counts on a registered node however long it takes, and launches no other.
+        self._stalled = {c.node: c.awaited for c in awaited if now_s - c.created_s >= STARTUP_S}
+        self._failures: dict[str, tuple[str, float | None]] = {}
+
+    def status(self, group: NodeGroup, pool: str, nodes: Sequence[Node]) -> ScaleUpStatus:
+        """Return the status of a group. A claim counts for the first group that selects it."""
+        claims = [
+            c for c in self._unregistered if group.selector and group.selector.matches(c.labels)
+        ]
+        self._unregistered = [claim for claim in self._unregistered if claim not in claims]
+        if pool not in self._failures:
+            self._failures[pool] = self._failure(pool)
+        failure, retry_s = self._failures[pool]
+        # What else blocks the group remains after a retry.
+        return ScaleUpStatus(
+            requested=len(claims),
+            claims=tuple(claim.name for claim in claims),
+            stalled=tuple(
+                (n.name, self._stalled[n.name]) for n in nodes if n.name in self._stalled
+            ),
+            failure="" if group.scale_up_blocked_by else failure,
+            retry_s=None if group.scale_up_blocked_by else retry_s,
+        )
+
+    def _failure(self, pool: str) -> tuple[str, float | None]:
+        """Return the pool's failure, unless a node has been launched since, and the time to a retry."""
+        claims = self._claims.get(pool, ())
+        launched_s = max((claim.created_s for claim in claims if claim.is_launched), default=-1.0)
+        failed = [claim for claim in claims if claim.error and claim.created_s >= launched_s]
+        if failed:
+            claim = max(failed, key=lambda claim: (claim.created_s, claim.name))
+            return f"NodeClaim {claim.name} was not launched ({claim.error})", None
+        # After a stock-out Karpenter deletes the claim, so that only its event is left.
+        for label, events in sorted(self._decoded.events.items()):
+            if label.rpartition("-")[0] != f"NodeClaim/{pool}":
+                continue
+            for event in events:
+                left_s = event.seen_s + STOCK_OUT_S - self._now_s
+                is_current = left_s > 0 and event.seen_s > launched_s
+                if event.reason == "InsufficientCapacityError" and is_current:
+                    error = event.message.partition(" event: ")[2] or event.message
+                    return f"the cloud has no capacity for NodePool {pool} ({error})", left_s
+        return self._registration_failure(pool), None
+
+    def _registration_failure(self, pool: str) -> str:
+        """Karpenter sets this condition after several failures, and keeps it until a node joins."""
+        for kind, value, _ in self._decoded.pool_objects:
+            # The reader of NodePools reports one that is malformed.
+            with suppress(KeyError, TypeError):
+                if kind != "NodePool" or value["metadata"]["name"] != pool:
+                    continue
+                for item in value["status"]["conditions"]:
+                    if (item["type"], item["status"]) == ("NodeRegistrationHealthy", "False"):
+                        cause = ": ".join(filter(None, (item.get("reason"), item.get("message"))))
+                        return f"the last nodes of NodePool {pool} did not join ({cause})"
+        return ""
+
+
+class _Autoscaler:
+    """Reads the status ConfigMap of Cluster Autoscaler, or of ours."""
+
+    def __init__(
+        self, decoded: DecodedInput, members: Mapping[str, Sequence[Node]], now_s: float
+    ) -> None:
+        self._decoded = decoded
+        self._members = members
+        self._now_s = now_s
+        self._statuses: Mapping[str, Sequence[GroupStatus]] = {}
+        if any(kind == "ConfigMap" for kind, _, _ in decoded.pool_objects):
+            from springtide.apps.groups.pool_status import statuses_by_group  # noqa: PLC0415
+
+            self._statuses = statuses_by_group(decoded, members)
+        self._sharing = Counter(item for items in self._statuses.values() for item in items)
+
+    def status(self, group: NodeGroup) -> ScaleUpStatus:
+        statuses = self._statuses.get(group.name, ())
+        is_own = all(self._sharing[status] == 1 for status in statuses)
+        requested = self._requested(statuses, len(self._members[group.name])) if is_own else 0
+        for document in self._documents if group.scale_up_blocked_by else ():
+            if backoff := document.backoffs.get(group.name):
+                error = ": ".join(filter(None, (backoff.error_code, backoff.error_message)))
+                return ScaleUpStatus(
+                    requested=requested,
+                    failure=f"the autoscaler reports {group.name} in backoff ({error})",
+                    retry_s=max(0.0, backoff.until - self._written_s(document)),
+                )
+        reasons = [status.blocked_by for status in statuses]
+        failure = min(reasons, default="") if group.scale_up_blocked_by else ""
+        if group.is_in_backoff:
+            failure = failure or group.scale_up_blocked_by
+        return ScaleUpStatus(requested=requested, failure=failure)
+
+    def unassigned(self) -> Iterator[str]:
+        """Yield the scaling groups that are growing, but whose nodes may be of several groups."""
+        for status, count in self._sharing.items():
+            groups = (name for name, statuses in self._statuses.items() if status in statuses)
+            size = sum(len(self._members[name]) for name in groups)
+            if count > 1 and (requested := self._requested([status], size)):
+                yield f"{status.pool_name} ({size} → {size + requested})"
+
+    def _requested(self, statuses: Sequence["GroupStatus"], size: int) -> int:
+        if self._is_stale or all(status.scale_up.status != "InProgress" for status in statuses):
+            return 0
+        return max(0, sum(status.health.cloud_provider_target for status in statuses) - size)
+
+    def _written_s(self, document: "AutoscalerStatus") -> float:
+        return max(self._now_s, parse_timestamp(document.cluster_wide.health.last_probe_time))
+
+    @cached_property
+    def _is_stale(self) -> bool:
+        from springtide.wire.autoscaler_status import is_stale  # noqa: PLC0415 - rarely needed
+
+        dated = [item for item in self._documents if item.cluster_wide.health.last_probe_time]
+        return bool(dated) and all(is_stale(item, self._now_s) for item in dated)
+
+    @cached_property
+    def _documents(self) -> list["AutoscalerStatus"]:
+        return autoscaler_statuses(self._decoded)

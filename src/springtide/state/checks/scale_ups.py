@@ -1,0 +1,85 @@
+"""Finds what the cluster reports against the new nodes on which a result relies."""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
+
+from springtide.engine.scaleup.unschedulable import LIMIT, UnschedulablePods
+from springtide.model.event import WarningEvent
+from springtide.model.pod import Pod
+from springtide.model.problem import InputProblem
+from springtide.model.scale_up_status import ScaleUpStatus
+from springtide.state.checks.events import FAILED_SCALE_UP, PodEvents
+from springtide.state.checks.evidence import quote
+from springtide.wire.documents import DecodedInput
+from springtide.wire.errors import DocumentError
+
+if TYPE_CHECKING:
+    from springtide.wire.autoscaler_status import AutoscalerStatus
+
+REFUSAL_S: Final = 10 * 60
+"""Karpenter repeats its event on a pod every five minutes."""
+
+
+def autoscaler_statuses(decoded: DecodedInput) -> list["AutoscalerStatus"]:
+    """Return the status documents. Cluster Autoscaler before 1.30 writes free text instead."""
+    statuses = []
+    for kind, value, origin in decoded.pool_objects:
+        if kind == "ConfigMap" and isinstance(data := value.get("data"), dict):
+            # Imported late, because most inputs have no status.
+            from springtide.wire.autoscaler_status import KEY, decode_status  # noqa: PLC0415
+
+            with suppress(DocumentError):
+                statuses.append(decode_status(str(data.get(KEY, "")), origin.label))
+    return statuses
+
+
+def failed_groups(statuses: Mapping[str, ScaleUpStatus], obstacle: UnschedulablePods) -> list[str]:
+    """Return the groups that would add a node for these pods but have failed, the next to retry first."""
+    limited = (name for name, rejection in obstacle.on_groups if rejection.rule == LIMIT)
+    failed = [name for name in limited if name in statuses and statuses[name].failure]
+    return sorted(failed, key=lambda name: (statuses[name].retry_s is None, statuses[name].retry_s))
+
+
+def failed_scale_up(decoded: DecodedInput, pods: Iterable[Pod]) -> tuple[Pod, WarningEvent] | None:
+    """Return one of the pods for which Cluster Autoscaler has reported a failure, with the event."""
+    events = PodEvents(decoded)
+    for pod in pods if decoded.events else ():
+        if failed := events.latest(pod, FAILED_SCALE_UP):
+            return pod, failed[1]
+    return None
+
+
+def unexplained_failure(
+    decoded: DecodedInput, pods: Iterable[Pod]
+) -> tuple[Pod, WarningEvent] | None:
+    """Like `failed_scale_up`, unless the autoscaler's status says which groups still work."""
+    has_status = any(kind == "ConfigMap" for kind, _, _ in decoded.pool_objects)
+    return None if has_status else failed_scale_up(decoded, pods)
+
+
+def scale_up_problems(
+    decoded: DecodedInput, pods: Collection[Pod], awaited: Iterable[str]
+) -> Iterator[InputProblem]:
+    """Yield what speaks against new nodes for `pods`, and against the `awaited` groups' upcoming ones."""
+    for name in awaited:
+        for node, cause in decoded.scale_ups[name].stalled[:1]:
+            message = (
+                f"it has not become usable ({cause}), and Karpenter launches no other node in its "
+                "place. Repair or delete it."
+            )
+            yield InputProblem(source="", object=f"Node/{node}", message=message, is_blocking=True)
+    if failed := unexplained_failure(decoded, pods) or _refusal(decoded, pods):
+        pod, event = failed
+        message = f"a new node would fit it, but the cluster reports {quote(event.reason, event.message)}."
+        yield InputProblem(source="", object=f"Pod/{pod.key}", message=message, is_blocking=True)
+
+
+def _refusal(decoded: DecodedInput, pods: Iterable[Pod]) -> tuple[Pod, WarningEvent] | None:
+    events = PodEvents(decoded)
+    for pod in pods if decoded.events else ():
+        for _, event in events.of(pod):
+            is_current = events.now_s - event.seen_s <= REFUSAL_S
+            if event.reason == "FailedScheduling" and "karpenter" in event.component and is_current:
+                return pod, event
+    return None
