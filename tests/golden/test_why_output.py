@@ -8,10 +8,11 @@ import pytest
 from springtide.apps.why import WhyRequest, run
 from springtide.apps.why.pod_names import PodSelection
 from springtide.cli import main
-from springtide.cli.output.layout import TableStyle
+from springtide.cli.output.layout import ROWS_MAX, TableStyle
 from springtide.cli.output.progress import CommandTimings
 from springtide.cli.why import table as why_table
 from springtide.edge.files import read
+from springtide.edge.machine import MachineWallClock
 from springtide.wire.documents import decode
 from tests.golden.expected import FOLDERS, ROOT, assert_golden, without_timings
 from tests.support.fakes.clock import FixedClock
@@ -19,6 +20,12 @@ from tests.support.fakes.clock import FixedClock
 GOLDEN = ROOT / "tests" / "golden" / "why"
 WARM = FOLDERS["warm-group"]
 TIMES = CommandTimings(reading_s=0, computing_s=0)
+NOW_S = 1_800_000_000
+
+
+@pytest.fixture(autouse=True)
+def fixed_ages(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(MachineWallClock, "unix_s", lambda _: NOW_S)
 
 
 def table(
@@ -26,9 +33,15 @@ def table(
 ) -> str:
     """Render the table of an example at a terminal width, without colours."""
     decoded = decode(read((str(FOLDERS[example]),), BytesIO()))
-    request = WhyRequest(names=PodSelection(pods=pods), tells_all_nodes=has_all_nodes)
+    request = WhyRequest(
+        names=PodSelection(pods=pods),
+        tells_all_nodes=has_all_nodes,
+        waiting_max=ROWS_MAX,
+        is_brief=not has_all_nodes,
+    )
     report = run(decoded, request, clock=FixedClock())
-    return click.unstyle(why_table.render(report, TIMES, TableStyle(width=width))) + "\n"
+    text = why_table.render(report, TIMES, TableStyle(width=width), shows_all_nodes=has_all_nodes)
+    return click.unstyle(text) + "\n"
 
 
 @pytest.mark.parametrize("width", [80, 160])

@@ -64,7 +64,9 @@ def test_only_admitted_jobs_get_nodes_and_only_those_of_their_flavor(tmp_path, c
         monkeypatch.setattr("sys.stdin.isatty", lambda: True)
         manifest = str(sandbox.write("job.yaml", job("small", "q", 1, 4)))
         code, text = check("why", "-A", "-f", manifest, f"--groups={groups}")
-        assert (code, "Job ml/small starts after adding 1 node to b." in text) == (1, True), text
+        assert (code, "(1 pod of 4 GPUs) starts after adding 1 node to b:" in text) == (1, True), (
+            text
+        )
         assert (
             check(
                 "why",
@@ -78,7 +80,7 @@ def test_only_admitted_jobs_get_nodes_and_only_those_of_their_flavor(tmp_path, c
             == 0
         )
         code, text = check("why", "-n", "ml", "job/big", "--allow-waiting")
-        assert (code, "Job ml/big can never start" in text) == (1, True), text
+        assert (code, "GPUs) can never start" in text) == (1, True), text
         assert f"q {GPU} (b) 0 4 0 0 nodes" in check("headroom", "-A")[1]
 
         plane.patch(f"{API}/clusterqueues/q", queue("q", {"a": 0, "b": 24})[0])

@@ -8,8 +8,8 @@ pods:
   state: Waiting
   fits: false
   node: ''
-  answer: It fits on none of the 6 nodes.
-  chain: 'It fits on none of the 6 nodes. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested; devices held by team-c/pretrain-0, team-c/pretrain-1. On 2 nodes: no NVIDIA device is registered; if the node has any, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 72 GiB requested; devices held by team-d/finetune-0. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then it fits on a new node of a100-80g.'
+  answer: 'It needs a new node: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested.'
+  chain: 'It needs a new node: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested; devices held by team-c/pretrain-0, team-c/pretrain-1. On 2 nodes: no NVIDIA device is registered; if the node has any, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 72 GiB requested; devices held by team-d/finetune-0. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then it fits on a new node of a100-80g.'
   message: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory. preemption: 0/6 nodes are available: 6 No preemption victims found for incoming pod.'
   lastMessage: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory.'
   verdicts:
@@ -52,6 +52,7 @@ pods:
     node: a new node of a100-80g
     pods: []
     moves: []
+    command: ''
   - kind: AddNode
     text: add 1 more node to group h100 (1 → 2)
     subject: h100
@@ -60,6 +61,7 @@ pods:
     node: a new node of h100
     pods: []
     moves: []
+    command: ''
   - kind: AskLess
     text: 'request nvidia.com/gpumem: 15360 instead of 73728'
     subject: nvidia.com/gpumem
@@ -68,6 +70,7 @@ pods:
     node: gpu-t4-1
     pods: []
     moves: []
+    command: ''
   - kind: ReleaseDevices
     text: stop team-d/finetune-0 to free devices
     subject: gpu-h100-1
@@ -77,6 +80,7 @@ pods:
     pods:
     - team-d/finetune-0
     moves: []
+    command: ''
   groups:
   - group: t4
     reason: 8/8 CardInsufficientMemory
@@ -86,13 +90,33 @@ pods:
     detail: none of its 2 nodes has registered devices of NVIDIA
   remedy: ''
   gang: null
+  wants:
+    pods: 1
+    resource: nvidia.com/gpu
+    amount: 3
+    model: ''
+    text: 3 GPUs
+  obstacle:
+    kind: Conflict
+    text: 'on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested'
+    nodes: 3
+    node: gpu-a100-1
+    resource: ''
+    requested: 0
+    free: 0
+    allocatable: 0
+    group: ''
+    limit: ''
+    evidence:
+    - On gpu-a100-1, the devices are held by team-c/pretrain.
+    - 'Other nodes: 1 against its other constraints, 2 without its devices.'
 - pods:
   - team-b/big-0
   state: Waiting
   fits: false
   node: ''
-  answer: It fits on none of the 6 nodes.
-  chain: 'It fits on none of the 6 nodes. On 3 nodes: all 8 devices lack memory: largest free is 15 GiB, 90000 MiB requested. On 2 nodes: no NVIDIA device is registered; if the node has any, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 90000 MiB requested. Smallest change: request nvidia.com/gpumem: 81920 instead of 90000; then it fits on a new node of a100-80g.'
+  answer: 'It fits no node: on 3 nodes, all 8 devices lack memory: largest free is 15 GiB, 90000 MiB requested.'
+  chain: 'It fits no node: on 3 nodes, all 8 devices lack memory: largest free is 15 GiB, 90000 MiB requested. On 3 nodes: all 8 devices lack memory: largest free is 15 GiB, 90000 MiB requested. On 2 nodes: no NVIDIA device is registered; if the node has any, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 90000 MiB requested. Smallest change: request nvidia.com/gpumem: 81920 instead of 90000; then it fits on a new node of a100-80g.'
   message: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory. preemption: 0/6 nodes are available: 6 No preemption victims found for incoming pod.'
   lastMessage: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory.'
   verdicts:
@@ -129,6 +153,7 @@ pods:
     node: a new node of a100-80g
     pods: []
     moves: []
+    command: ''
   - kind: AskLess
     text: 'request nvidia.com/gpumem: 15360 instead of 90000'
     subject: nvidia.com/gpumem
@@ -137,6 +162,7 @@ pods:
     node: gpu-t4-1
     pods: []
     moves: []
+    command: ''
   groups:
   - group: a100-80g
     reason: 8/8 CardInsufficientMemory
@@ -152,13 +178,32 @@ pods:
     detail: none of its 2 nodes has registered devices of NVIDIA
   remedy: ''
   gang: null
+  wants:
+    pods: 1
+    resource: nvidia.com/gpu
+    amount: 1
+    model: ''
+    text: 1 GPU
+  obstacle:
+    kind: Constraint
+    text: 'on 3 nodes, all 8 devices lack memory: largest free is 15 GiB, 90000 MiB requested'
+    nodes: 4
+    node: gpu-a100-1
+    resource: ''
+    requested: 0
+    free: 0
+    allocatable: 0
+    group: ''
+    limit: ''
+    evidence:
+    - 'Other nodes: 2 without its devices.'
 - pods:
   - team-b/svc-0
   state: Waiting
   fits: false
   node: ''
-  answer: It fits on none of the 6 nodes.
-  chain: 'It fits on none of the 6 nodes. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested; devices held by team-c/pretrain-0, team-c/pretrain-1. On 2 nodes: no NVIDIA device is registered; if the node has any, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 64 GiB requested; devices held by team-d/finetune-0. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then it fits on a new node of a100-80g.'
+  answer: 'It needs a new node: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested.'
+  chain: 'It needs a new node: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested; devices held by team-c/pretrain-0, team-c/pretrain-1. On 2 nodes: no NVIDIA device is registered; if the node has any, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 64 GiB requested; devices held by team-d/finetune-0. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then it fits on a new node of a100-80g.'
   message: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory. preemption: 0/6 nodes are available: 6 No preemption victims found for incoming pod.'
   lastMessage: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory.'
   verdicts:
@@ -201,6 +246,7 @@ pods:
     node: a new node of a100-80g
     pods: []
     moves: []
+    command: ''
   - kind: AddNode
     text: add 1 more node to group h100 (1 → 2)
     subject: h100
@@ -209,6 +255,7 @@ pods:
     node: a new node of h100
     pods: []
     moves: []
+    command: ''
   - kind: AskLess
     text: 'request nvidia.com/gpumem: 15360 instead of 65536'
     subject: nvidia.com/gpumem
@@ -217,6 +264,7 @@ pods:
     node: gpu-t4-1
     pods: []
     moves: []
+    command: ''
   - kind: ReleaseDevices
     text: stop team-d/finetune-0 to free devices
     subject: gpu-h100-1
@@ -226,6 +274,7 @@ pods:
     pods:
     - team-d/finetune-0
     moves: []
+    command: ''
   groups:
   - group: t4
     reason: 8/8 CardInsufficientMemory
@@ -235,6 +284,26 @@ pods:
     detail: none of its 2 nodes has registered devices of NVIDIA
   remedy: ''
   gang: null
+  wants:
+    pods: 1
+    resource: nvidia.com/gpu
+    amount: 2
+    model: ''
+    text: 2 GPUs
+  obstacle:
+    kind: Conflict
+    text: 'on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested'
+    nodes: 3
+    node: gpu-a100-1
+    resource: ''
+    requested: 0
+    free: 0
+    allocatable: 0
+    group: ''
+    limit: ''
+    evidence:
+    - On gpu-a100-1, the devices are held by team-c/pretrain.
+    - 'Other nodes: 1 against its other constraints, 2 without its devices.'
 notEvaluated: []
 extenders: []
 problems: []
@@ -249,3 +318,154 @@ input:
   skipped: 0
   notes: []
 jobs: []
+waiting:
+  total: 3
+  devices: 9 GPUs
+  jobs:
+  - job: StatefulSet/team-a/train
+    verdict: StartsAfterScaleUp
+    answer: 'It starts after adding 1 node to a100-80g: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested.'
+    remedy: ''
+    pending:
+    - team-a/train-0
+    - team-a/train-1
+    starting: 0
+    queue: ''
+    flavors: []
+    scaleUp:
+    - group: a100-80g
+      nodes: 1
+    shortfalls: []
+    behind: ''
+    provisional: null
+    preemptedBy: ''
+    victims: []
+    created: '2026-11-30T06:41:18Z'
+    wants:
+    - pods: 2
+      resource: nvidia.com/gpu
+      amount: 3
+      model: ''
+      text: 3 GPUs
+    scheduled: 0
+    cause:
+      kind: ScaleUp
+      text: 'On 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested.'
+      pod: team-a/train-0
+      obstacle:
+        kind: Conflict
+        text: 'on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested'
+        nodes: 3
+        node: gpu-a100-1
+        resource: ''
+        requested: 0
+        free: 0
+        allocatable: 0
+        group: ''
+        limit: ''
+        evidence:
+        - On gpu-a100-1, the devices are held by team-c/pretrain.
+        - 'Other nodes: 1 against its other constraints, 2 without its devices.'
+    evidence:
+    - On gpu-a100-1, the devices are held by team-c/pretrain.
+    - 'Other nodes: 1 against its other constraints, 2 without its devices.'
+    advice:
+    - kind: AddNode
+      text: Wait for the autoscaler, or add the nodes yourself.
+      command: ''
+  - job: StatefulSet/team-b/big
+    verdict: Never
+    answer: 'It can never start: on 3 nodes, all 8 devices lack memory: largest free is 80 GiB, 90000 MiB requested.'
+    remedy: 'Smallest change: request nvidia.com/gpumem: 81920 instead of 90000.'
+    pending:
+    - team-b/big-0
+    starting: 0
+    queue: ''
+    flavors: []
+    scaleUp: []
+    shortfalls: []
+    behind: ''
+    provisional: null
+    preemptedBy: ''
+    victims: []
+    created: '2026-11-30T06:41:18Z'
+    wants:
+    - pods: 1
+      resource: nvidia.com/gpu
+      amount: 1
+      model: ''
+      text: 1 GPU
+    scheduled: 0
+    cause:
+      kind: PodFitsNowhere
+      text: 'On 3 nodes, all 8 devices lack memory: largest free is 80 GiB, 90000 MiB requested.'
+      pod: team-b/big-0
+      obstacle:
+        kind: Constraint
+        text: 'on 3 nodes, all 8 devices lack memory: largest free is 80 GiB, 90000 MiB requested'
+        nodes: 4
+        node: gpu-a100-1
+        resource: ''
+        requested: 0
+        free: 0
+        allocatable: 0
+        group: ''
+        limit: ''
+        evidence:
+        - 'Other nodes: 2 without its devices.'
+    evidence:
+    - 'Other nodes: 2 without its devices.'
+    advice:
+    - kind: AskLess
+      text: 'Request nvidia.com/gpumem: 81920 instead of 90000.'
+      command: ''
+  - job: StatefulSet/team-b/svc
+    verdict: StartsAfterScaleUp
+    answer: 'It starts after adding 1 node to a100-80g: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested.'
+    remedy: ''
+    pending:
+    - team-b/svc-0
+    starting: 0
+    queue: ''
+    flavors: []
+    scaleUp:
+    - group: a100-80g
+      nodes: 1
+    shortfalls: []
+    behind: ''
+    provisional: null
+    preemptedBy: ''
+    victims: []
+    created: '2026-11-30T06:41:18Z'
+    wants:
+    - pods: 1
+      resource: nvidia.com/gpu
+      amount: 2
+      model: ''
+      text: 2 GPUs
+    scheduled: 0
+    cause:
+      kind: ScaleUp
+      text: 'On 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested.'
+      pod: team-b/svc-0
+      obstacle:
+        kind: Conflict
+        text: 'on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested'
+        nodes: 3
+        node: gpu-a100-1
+        resource: ''
+        requested: 0
+        free: 0
+        allocatable: 0
+        group: ''
+        limit: ''
+        evidence:
+        - On gpu-a100-1, the devices are held by team-c/pretrain.
+        - 'Other nodes: 1 against its other constraints, 2 without its devices.'
+    evidence:
+    - On gpu-a100-1, the devices are held by team-c/pretrain.
+    - 'Other nodes: 1 against its other constraints, 2 without its devices.'
+    advice:
+    - kind: AddNode
+      text: Wait for the autoscaler, or add the nodes yourself.
+      command: ''

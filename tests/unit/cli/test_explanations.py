@@ -141,7 +141,9 @@ PLAIN_DEVICE = {
 
 
 @pytest.mark.parametrize("replacements", [{}, PLAIN_DEVICE], ids=["hami", "plain"])
-def test_a_holder_of_equal_priority_is_named_with_both_remedies(plan, why, edited, replacements):
+def test_a_holder_of_equal_priority_is_named_but_not_stopped_if_it_is_of_the_same_job(
+    plan, why, edited, replacements
+):
     case = edited("rollout-holds-the-card", replacements)
 
     code, pod = why(case, "ml/llm-7c9b4-b")
@@ -150,7 +152,6 @@ def test_a_holder_of_equal_priority_is_named_with_both_remedies(plan, why, edite
     assert by_node(pod, "sentence")["gpu-1"].endswith("; devices held by ml/llm-5d8f7-a")
     assert [(change["kind"], change["after"], change["pods"]) for change in pod["changes"]] == [
         ("RaiseMaxSize", "2", []),
-        ("ReleaseDevices", "", ["ml/llm-5d8f7-a"]),
     ]
     assert plan(case)[1]["stuck"][0]["causes"] == ["On node gpu-1: devices held by ml/llm-5d8f7-a."]
 

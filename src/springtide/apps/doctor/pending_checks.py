@@ -13,8 +13,8 @@ from springtide.apps.why.run import WhyRequest, evaluate_input, explain
 from springtide.base.clock import Clock
 from springtide.base.formatting import join_truncated, pluralize
 from springtide.base.timestamps import format_timestamp
-from springtide.engine.devices.reasons import NODE_UNREGISTERED
 from springtide.engine.explain import ChangeKind
+from springtide.engine.explain.changes import ObstacleKind
 from springtide.model.admission import Admission, AdmissionState
 from springtide.model.pod import Pod
 from springtide.state.checks.scheduler_activity import is_untried
@@ -67,7 +67,7 @@ def check_pending(
         label, others = f"Pod/{entry.pods[0]}", _also(entry.pods[1:])
         problem = next(filter(None, (problems.get(f"Pod/{key}") for key in entry.pods)), "")
         if not rejected.isdisjoint(entry.pods) or (is_wanted and is_blocked):
-            yield Finding(CHECK, label, entry.answer + _causes(entry) + others, _remedy(entry))
+            yield Finding(CHECK, label, entry.answer + others, _remedy(entry))
         elif problem:
             message = problem[0].upper() + problem[1:]
             yield Finding(CHECK, label, message, f"Run springtide why {entry.pods[0]}.")
@@ -85,6 +85,8 @@ def _is_stuck(entry: PodWhy) -> bool:
     if entry.state is not State.WAITING:
         return entry.state is State.DENIED
     has_room = any(verdict.fits for verdict in entry.verdicts)
+    if entry.obstacle and entry.obstacle.kind is ObstacleKind.IN_USE:
+        return False
     return not (entry.fits or has_room) and _NEEDS_ROOM.isdisjoint(c.kind for c in entry.changes)
 
 
@@ -103,13 +105,6 @@ def _rejected_by_queues(decoded: DecodedInput, admissions: Mapping[str, Admissio
         for pod in pods
         if (admission := admissions.get(pod.uid)) and admission.state is AdmissionState.NEVER
     }
-
-
-def _causes(entry: PodWhy) -> str:
-    rejections = (item for item in entry.verdicts if entry.state is State.WAITING and not item.fits)
-    # Most nodes may have no devices at all, which says the least.
-    first = min(rejections, key=lambda item: item.reason == NODE_UNREGISTERED, default=None)
-    return f" On {first.nodes[0]}: {first.sentence or first.reason}." if first else ""
 
 
 def _remedy(entry: PodWhy) -> str:

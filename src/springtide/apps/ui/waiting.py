@@ -1,6 +1,6 @@
 """Groups the unscheduled pods into jobs, and joins each job with its verdict and its queue's quota."""
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Final
@@ -12,8 +12,7 @@ from springtide.apps.headroom.display_names import format_requests, requests_of
 from springtide.apps.headroom.report import QueueRoom
 from springtide.apps.why.job_selection import SelectedJob
 from springtide.apps.why.report import JobWhy, PodWhy, State, Verdict, WhyReport
-from springtide.model.pod import Pod
-from springtide.state.pod_owners import workload_name
+from springtide.apps.why.waiting import created, unscheduled_jobs, with_scheduled
 from springtide.wire.documents import DecodedInput
 
 VERDICTS_MAX: Final = 1_000
@@ -65,26 +64,12 @@ class WaitingJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 def pending_jobs(decoded: DecodedInput) -> list[SelectedJob]:
     """Return the workloads that have unscheduled pods, the oldest first."""
-    by_name = defaultdict(list)
-    for pod in chain(decoded.pods, decoded.manifests):
-        if not (pod.node_name or pod.is_finished or pod.is_terminating):
-            by_name[workload_name(pod)].append(pod)
-    jobs = []
-    for label, pods in by_name.items():
-        kind, namespace, name = label.split("/", 2)
-        pods.sort(key=lambda pod: (len(pod.name), pod.name))
-        jobs.append(SelectedJob(kind=kind, namespace=namespace, name=name, pods=tuple(pods)))
-    return sorted(jobs, key=lambda job: (not (created := _created(job.pods)), created, job.label))
+    return unscheduled_jobs(chain(decoded.pods, decoded.manifests))
 
 
 def jobs_to_evaluate(decoded: DecodedInput) -> tuple[SelectedJob, ...]:
-    """Return the oldest jobs, with their scheduled pods, on which a verdict depends too."""
-    selected = {job.label: job for job in pending_jobs(decoded)[:VERDICTS_MAX]}
-    scheduled = defaultdict(list)
-    for pod in decoded.pods if selected else ():
-        if pod.node_name and not (pod.is_finished or pod.is_terminating):
-            scheduled[workload_name(pod)].append(pod)
-    return tuple(replace(job, pods=(*scheduled[name], *job.pods)) for name, job in selected.items())
+    """Return the oldest jobs, with their scheduled pods."""
+    return with_scheduled(pending_jobs(decoded)[:VERDICTS_MAX], decoded.pods)
 
 
 def waiting_jobs(
@@ -102,7 +87,7 @@ def waiting_jobs(
             job=job.label,
             pods=keys,
             requests=[(count, text) for text, count in shapes.items()],
-            created=_created(job.pods),
+            created=created(job.pods),
         )
         explained = [entries[key] for key in keys if key in entries]
         worst = min(explained, key=lambda entry: entry.fits, default=None)
@@ -114,10 +99,6 @@ def waiting_jobs(
         rows.append(row)
     order = list(CAUSES.values())
     return sorted(rows, key=lambda row: order.index(row.cause))
-
-
-def _created(pods: Sequence[Pod]) -> str:
-    return min((pod.created for pod in pods if pod.created), default="")
 
 
 def _with_verdict(row: WaitingJob, job: JobWhy, pod: PodWhy | None) -> WaitingJob:

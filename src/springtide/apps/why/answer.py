@@ -3,24 +3,39 @@
 Most functions return what follows "It", so that the subject is chosen last.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from enum import Enum
+from itertools import islice
 from typing import Final
+
+from msgspec.structs import replace
 
 from springtide.apps.plan.compose import format_added
 from springtide.apps.plan.gang_report import gang_report
+from springtide.apps.why.advice import ADVICE_MAX, pod_advice, sentence
 from springtide.apps.why.cause import Cause, CauseKind, Diagnosis, Remedy, RemedyKind
+from springtide.apps.why.demand import format_quantity
+from springtide.apps.why.obstacle import describe_obstacle
 from springtide.apps.why.report import (
     AddedNodes,
+    Advice,
+    CauseReport,
     JobWhy,
+    ObstacleReport,
+    PodWhy,
     QuotaHolder,
     ShortfallReport,
     Verdict,
     Victim,
 )
+from springtide.apps.why.waiting import created
 from springtide.base.formatting import pluralize
+from springtide.engine.explain.changes import ChangeKind, ObstacleKind
 from springtide.engine.scaleup.plan_types import ConstraintKind
-from springtide.model.admission import AdmissionState, QuotaShortfall
+from springtide.engine.scaleup.unschedulable import LIMIT
+from springtide.model.admission import Admission, AdmissionState, QuotaShortfall
 from springtide.model.capacity_request import Condition, ProvisioningRequest, RequestState
+from springtide.model.problem import InputProblem
 from springtide.state.queues.admission import describe_hold
 from springtide.state.reporting.text import join_words, with_detail
 from springtide.state.reporting.upcoming import describe_awaited
@@ -36,11 +51,25 @@ _DELAYS: Final = {
     CauseKind.NAMESPACE_QUOTA,
     CauseKind.NODES_IN_USE,
 }
+_FOR_ROOM: Final = {CauseKind.SCALE_UP, CauseKind.NODES_IN_USE}
+_WITHOUT_NEW_NODES: Final = {ChangeKind.RESTORE_NODE, ChangeKind.MOVE_PODS}
+_YES: Final = {Verdict.STARTS_NOW, Verdict.AFTER_SCALE_UP}
+_NEVER: Final = {
+    CauseKind.POD_DENIED,
+    CauseKind.POD_FITS_NOWHERE,
+    CauseKind.CONSTRAINT,
+    CauseKind.TOO_LARGE,
+}
+_JOB_CHANGES: Final = {
+    RemedyKind.FEWER_PODS,
+    RemedyKind.FEWER_PODS_PER_DOMAIN,
+    RemedyKind.WIDER_DOMAIN,
+}
 _CHANGES: Final = {
     RemedyKind.FEWER_PODS: "run at most {pods}",
     RemedyKind.FEWER_PODS_PER_DOMAIN: "put fewer pods in one domain",
     RemedyKind.WIDER_DOMAIN: "allow a wider domain",
-    RemedyKind.LARGER_DOMAIN: "add nodes to one",
+    RemedyKind.LARGER_DOMAIN: "add nodes to one domain",
     RemedyKind.LARGER_GROUP: "allow {more_nodes} in group {subject}",
     RemedyKind.ADD_NODES: "add nodes that fit its pods",
     RemedyKind.POD_CHANGE: "{text}",
@@ -58,10 +87,8 @@ _SENTENCES: Final = {
 def job_report(diagnosis: Diagnosis) -> JobWhy:
     """Return the entry of the report. A doubt makes the verdict provisional."""
     cause, doubt, hold = diagnosis.cause, diagnosis.doubt, diagnosis.cause.hold
-    subject, remedy = "It", _describe_remedies(cause.remedies)
-    verdict, provisional = cause.verdict, None
+    verdict, provisional, remedy = cause.verdict, None, _describe_remedies(cause.remedies)
     if doubt and verdict is not Verdict.UNKNOWN:
-        subject = "It cannot be evaluated in full. Apart from that, it"
         remedy = ": ".join(filter(None, (doubt.object, doubt.field, doubt.message)))
         verdict, provisional = Verdict.UNKNOWN, verdict
     describe = _describe_capacity if diagnosis.capacity_object else _describe_job
@@ -69,7 +96,7 @@ def job_report(diagnosis: Diagnosis) -> JobWhy:
     return JobWhy(
         job=diagnosis.job,
         verdict=verdict,
-        answer=f"{subject} {describe(diagnosis)}",
+        answer=f"It {describe(diagnosis)}",
         remedy=remedy,
         pending=tuple(pod.key for pod in diagnosis.pending),
         starting=diagnosis.starting,
@@ -81,13 +108,72 @@ def job_report(diagnosis: Diagnosis) -> JobWhy:
         provisional=provisional,
         preempted_by=cause.preempted_by,
         victims=cause.victims,
+        created=created(diagnosis.pending),
+        wants=diagnosis.wants,
+        scheduled=diagnosis.size - len(diagnosis.pending),
+        cause=_cause_report(diagnosis),
+        evidence=obstacle.evidence if (obstacle := _nearest(cause)) else (),
+        advice=tuple(islice(_advice(diagnosis), ADVICE_MAX)),
     )
+
+
+def _cause_report(diagnosis: Diagnosis) -> CauseReport:
+    cause, reason = diagnosis.cause, _reason(diagnosis)
+    if diagnosis.doubt and cause.verdict in _YES:
+        reason = _doubt(diagnosis.doubt)
+    elif cause.hold and cause.hold.state is AdmissionState.WAITING and cause.hold.shortfalls:
+        reason = _lacking_quota(cause.hold)
+    elif cause.hold and cause.hold.cause:
+        reason = cause.hold.cause
+    return CauseReport(
+        kind=_camel_case(cause.kind),
+        text=sentence(reason or f"it {_describe_cause(diagnosis)}"),
+        pod=cause.alone.pods[0] if cause.alone else "",
+        obstacle=_nearest(cause),
+    )
+
+
+def _lacking_quota(hold: Admission) -> str:
+    first = min(hold.shortfalls, key=lambda item: "/" not in item.resource)
+    held = f", with {pluralize(len(first.holders), 'job')} admitted" if first.holders else ""
+    return f"the queue {hold.queue} is {format_quantity(first.resource, first.missing)} short{held}"
+
+
+def _camel_case(kind: Enum) -> str:
+    return kind.name.title().replace("_", "")
+
+
+def _nearest(cause: Cause) -> ObstacleReport | None:
+    return cause.alone.obstacle if cause.alone else None
+
+
+def _doubt(problem: InputProblem) -> str:
+    """Return a problem without its remedy, which is printed with the incomplete result."""
+    return problem.message.partition(". ")[0].rstrip(".")
+
+
+def _describe_finding(diagnosis: Diagnosis) -> str:
+    """Return the verdict with its cause. With a doubt, it reads neither as yes nor as never."""
+    cause, doubt, text = diagnosis.cause, diagnosis.doubt, _describe_cause(diagnosis)
+    if doubt is None or cause.verdict is Verdict.UNKNOWN:
+        return text
+    if cause.kind is CauseKind.HAS_ROOM:
+        return f"has room now, but may not start: {_doubt(doubt)}"
+    if cause.kind is CauseKind.SCALE_UP:
+        return f"needs {_new_nodes(cause)}, but may not start even then: {_doubt(doubt)}"
+    return text if cause.kind in _NEVER else f"apparently {text}"
 
 
 def _describe_job(diagnosis: Diagnosis) -> str:
     cause, size = diagnosis.cause, diagnosis.size
-    sentences = [f"{_describe_cause(diagnosis)}."]
-    if diagnosis.starting and cause.kind in _DELAYS and cause.verdict is not Verdict.NEVER:
+    sentences = [f"{_describe_finding(diagnosis)}."]
+    is_counted = cause.kind in _FOR_ROOM and not _nearest(cause)
+    if (
+        diagnosis.starting
+        and not is_counted
+        and cause.kind in _DELAYS
+        and cause.verdict is not Verdict.NEVER
+    ):
         verb = "starts" if diagnosis.starting == 1 else "start"
         sentences.append(f"{diagnosis.starting} of its {len(diagnosis.pending)} pods {verb} now.")
     if cause.kind in {CauseKind.HAS_ROOM, CauseKind.SCALE_UP} and diagnosis.admissions:
@@ -111,7 +197,7 @@ def _describe_cause(diagnosis: Diagnosis) -> str:  # noqa: C901, PLR0912 - one c
         case CauseKind.HAS_ROOM:
             text = "starts now"
         case CauseKind.SCALE_UP:
-            text = f"starts after adding {format_added(cause.added)}"
+            text = f"starts after adding {format_added(cause.added)}: {_reason(diagnosis)}"
         case CauseKind.NODES_STARTING:
             text = f"waits for {describe_awaited(cause.awaited)}"
         case CauseKind.SCALE_UP_FAILED:
@@ -124,7 +210,7 @@ def _describe_cause(diagnosis: Diagnosis) -> str:  # noqa: C901, PLR0912 - one c
         case CauseKind.NAMESPACE_QUOTA:
             text = "waits for the quota of its namespace"
         case CauseKind.NODES_IN_USE:
-            text = ": ".join(filter(None, ("waits for other jobs to free nodes", _obstacle(cause))))
+            text = f"waits for nodes: {_reason(diagnosis)}"
         case CauseKind.POD_NOT_EVALUATED:
             text = f"cannot be evaluated: its pod {cause.pod} {cause.pod_reason}"
         case CauseKind.CHIP_HOLDERS_UNKNOWN:
@@ -138,25 +224,80 @@ def _describe_cause(diagnosis: Diagnosis) -> str:  # noqa: C901, PLR0912 - one c
 
 
 def _describe_never(diagnosis: Diagnosis) -> str:
-    cause, pending = diagnosis.cause, len(diagnosis.pending)
+    cause = diagnosis.cause
     goal = "get its capacity" if diagnosis.capacity_object else "start"
-    if cause.unplaced < pending:
+    if cause.unplaced < diagnosis.size:
         goal = "run all its pods at once"
+    verb = "may" if diagnosis.doubt else "can"
+    return f"{verb} never {goal}{_flavors(diagnosis)}: {_reason(diagnosis)}"
+
+
+def _reason(diagnosis: Diagnosis) -> str:
+    """Return the clause that follows the verdict, or '' if the two are worded as one."""
+    cause, nearest = diagnosis.cause, _nearest(diagnosis.cause)
     match cause.kind:
+        case CauseKind.SCALE_UP:
+            reason = nearest.text if nearest else _too_little_room(diagnosis)
+        case CauseKind.NODES_IN_USE:
+            reason = _no_room(diagnosis)
         case CauseKind.POD_DENIED:
             reason = f"its pod {cause.pod} {cause.pod_reason}"
         case CauseKind.POD_FITS_NOWHERE:
-            reason = f"its pod {cause.pod} fits no node, even an empty one"
+            reason = _fits_nowhere(diagnosis)
         case CauseKind.CONSTRAINT:
             reason = _obstacle(cause) or "no node takes its pods"
-        case _:
-            assert cause.kind is CauseKind.TOO_LARGE
-            reason = (
-                f"{cause.fitting} of its {pluralize(pending, 'pod')} would fit if nothing else ran"
-            )
+        case CauseKind.TOO_LARGE:
+            pods = pluralize(len(diagnosis.pending), "pod")
+            reason = f"{cause.fitting} of its {pods} would fit if nothing else ran"
             if cause.gang and cause.gang.constraint:
                 reason += f" ({cause.gang.constraint})"
-    return f"can never {goal}{_flavors(diagnosis)}: {reason}"
+        case _:
+            reason = ""
+    return reason
+
+
+def _fits_nowhere(diagnosis: Diagnosis) -> str:
+    nearest = _nearest(diagnosis.cause)
+    if nearest is None:
+        return "no node takes its pods"
+    text = describe_obstacle(nearest)
+    if nearest.kind is not ObstacleKind.IN_USE:
+        return text
+    if scheduled := diagnosis.size - len(diagnosis.pending):
+        return f"beside its own {pluralize(scheduled, 'scheduled pod')}, {text}"
+    return f"even without other jobs, {text}"
+
+
+def _no_room(diagnosis: Diagnosis) -> str:
+    """Return why neither the nodes nor new ones take a job, which they would if others ended."""
+    cause, nearest = diagnosis.cause, _nearest(diagnosis.cause)
+    gang, obstacle = cause.gang, cause.obstacle
+    if gang and (gang.constraint or not obstacle):
+        return _obstacle(cause)
+    text = nearest.text if nearest else _too_little_room(diagnosis)
+    rejection = dict(obstacle.on_groups).get(obstacle.closest) if obstacle else None
+    if obstacle and gang and gang.nodes_needed:
+        needed = pluralize(gang.nodes_needed, "new node")
+        return f"{text}, and {obstacle.closest} may add {gang.nodes_allowed} of the {needed} needed"
+    if obstacle and rejection and rejection.rule == LIMIT:
+        return f"{text}, and {obstacle.closest} cannot grow: {with_detail(rejection)}"
+    return describe_obstacle(nearest) if nearest else text
+
+
+def _too_little_room(diagnosis: Diagnosis) -> str:
+    """Describe a job whose pod would fit on its own."""
+    gang, pending = diagnosis.cause.gang, len(diagnosis.pending)
+    fitting = gang.tally.running - gang.gang.scheduled_count if gang else diagnosis.starting
+    if fitting > 0:
+        return f"there is room for only {fitting} of its {pluralize(pending, 'pod')}"
+    if pending > 1:
+        return f"the free room does not hold its {pending} pods beside the other pending ones"
+    return "other pending pods take the free room first"
+
+
+def _new_nodes(cause: Cause) -> str:
+    parts = [f"{pluralize(count, 'new node')} of {name}" for name, count in cause.added.items()]
+    return join_words(parts) if parts else "new nodes"
 
 
 def _describe_capacity(diagnosis: Diagnosis) -> str:
@@ -224,16 +365,44 @@ def _quote(condition: Condition) -> str:
     return f"Its status is {condition.type}={condition.status}" + (f' ("{text}").' if text else ".")
 
 
+def _advice(diagnosis: Diagnosis) -> Iterator[Advice]:
+    """Yield what would help, in the order to try it."""
+    cause = diagnosis.cause
+    if cause.alone and cause.kind is CauseKind.POD_FITS_NOWHERE:
+        yield from pod_advice(cause.alone)
+        return
+    remedies = sorted(cause.remedies, key=lambda remedy: remedy.kind in _JOB_CHANGES)
+    for remedy in remedies:
+        yield Advice(kind=_camel_case(remedy.kind), text=sentence(_describe_remedy(remedy)))
+    if cause.alone and cause.kind in _FOR_ROOM:
+        yield from _room_advice(diagnosis, cause.alone)
+
+
+def _room_advice(diagnosis: Diagnosis, alone: PodWhy) -> Iterator[Advice]:
+    """Yield the changes that make room for a pod. Which nodes to add is the plan's decision."""
+    cause = diagnosis.cause
+    changes = [item for item in alone.changes if item.kind is not ChangeKind.ADD_NODE]
+    if cause.kind is CauseKind.SCALE_UP:
+        if not created(diagnosis.pending):
+            return
+        text = "Wait for the autoscaler, or add the nodes yourself."
+        yield Advice(kind=ChangeKind.ADD_NODE.value, text=text)
+        changes = [item for item in changes if item.kind in _WITHOUT_NEW_NODES]
+    is_partial = len(diagnosis.pending) - diagnosis.starting > 1
+    yield from pod_advice(replace(alone, changes=tuple(changes)), is_partial=is_partial)
+
+
+def _describe_remedy(remedy: Remedy) -> str:
+    return (_CHANGES.get(remedy.kind) or _SENTENCES[remedy.kind]).format(
+        subject=remedy.subject,
+        text=remedy.text,
+        pods=pluralize(remedy.count, "pod"),
+        more_nodes=pluralize(remedy.count, "more node") if remedy.count else "more nodes",
+    )
+
+
 def _describe_remedies(remedies: Sequence[Remedy]) -> str:
-    texts = [
-        (_CHANGES.get(remedy.kind) or _SENTENCES[remedy.kind]).format(
-            subject=remedy.subject,
-            text=remedy.text,
-            pods=pluralize(remedy.count, "pod"),
-            more_nodes=pluralize(remedy.count, "more node") if remedy.count else "more nodes",
-        )
-        for remedy in remedies
-    ]
+    texts = list(map(_describe_remedy, remedies))
     if not remedies or remedies[0].kind in _SENTENCES:
         return " ".join(texts)
     if len(texts) > 1:

@@ -5,7 +5,7 @@ from enum import Enum, auto
 
 import msgspec
 
-from springtide.apps.why.report import Verdict, Victim
+from springtide.apps.why.report import PodDemand, PodWhy, Verdict, Victim
 from springtide.engine.scaleup.plan_types import GangResult
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.admission import Admission
@@ -74,6 +74,7 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
     - Scale-ups: `awaited` has the nodes that are on their way, by group; one without a name is ''.
       `failure` is why the last scale-up of `group` failed, which is retried in `retry_s` seconds.
     - Preemption: `preempted_by` is Kueue or kube-scheduler, which evicts the `victims`.
+    - `alone` explains a pod on its own: on the nodes as they are, or on idle ones for `NEVER`.
     - `remedies` are alternatives, in the order in which to offer them.
     """
 
@@ -94,6 +95,7 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
     retry_s: float | None = None
     preempted_by: str = ""
     victims: tuple[Victim, ...] = ()
+    alone: PodWhy | None = None
     remedies: tuple[Remedy, ...] = ()
 
 
@@ -114,6 +116,7 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     admissions: tuple[Admission, ...]
     capacity_object: ProvisioningRequest | CapacityBuffer | None
     doubt: InputProblem | None
+    wants: tuple[PodDemand, ...] = ()
 
     @property
     def flavors(self) -> tuple[str, ...]:

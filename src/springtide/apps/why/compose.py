@@ -3,12 +3,14 @@
 Sentences refer to the pod as "it", so that equivalent pods share them. The renderer adds the names.
 """
 
-from collections.abc import Iterator, Sequence
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
+from springtide.apps.why.obstacle import describe_obstacle
 from springtide.apps.why.pod_selection import SelectedPod
 from springtide.apps.why.report import (
     NO_CHANGE,
@@ -17,11 +19,13 @@ from springtide.apps.why.report import (
     MoveReport,
     NodeDevices,
     NodesVerdict,
+    ObstacleReport,
     PodWhy,
     State,
 )
 from springtide.base.formatting import pluralize
-from springtide.engine.explain import ChangeKind, PodExplanation, SuggestedChange
+from springtide.engine.explain import PodExplanation, SuggestedChange
+from springtide.engine.explain.changes import ChangeKind, ObstacleKind
 from springtide.engine.explain.device_results import DeviceResult, devices_on
 from springtide.engine.explain.explanation import RowsVerdict, describe_rejection
 from springtide.engine.explain.units import join_truncated
@@ -30,19 +34,17 @@ from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.pod import Pod
 from springtide.state.gang_policies.gang_fit import describe_gang
+from springtide.state.pod_owners import workload_name
 from springtide.state.reporting.sections import GangPlaces, GroupVerdict
 
 REASONS_MAX: Final = 3
 NODES_MAX: Final = 3
+_NEEDS_NODE: Final = "needs a new node"
+_WAITS: Final = "waits for nodes"
 _SCHEDULABLE_STATES: Final = frozenset({State.WAITING, State.NOMINATED})
 _WOULD_FIT: Final = {
     State.GATED: "Without them it would fit",
     State.QUEUED: "Once admitted it would fit",
-}
-_NOWHERE: Final = {
-    0: "It fits nowhere: there is no node.",
-    1: "It does not fit on the only node.",
-    2: "It fits on neither of the 2 nodes.",
 }
 
 
@@ -57,6 +59,9 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
     groups: tuple[GroupVerdict, ...]
     message: str
     remedy: str
+    obstacle: ObstacleReport | None = None
+    victim_jobs: Mapping[str, str] = {}
+    """The workload of each pod that a change would end."""
 
     def entry_for(self, selected: SelectedPod, gang: GangPlaces | None, caveat: str = "") -> PodWhy:
         """Return the entry for one pod, with its gang if it has one, and the caveat if it fits."""
@@ -68,26 +73,45 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
             describe_gang(gang) if gang else "",
             caveat if fits else "",
         )
-        headline = " ".join(filter(None, sentences))
+        headline, changes = " ".join(filter(None, sentences)), self._changes_for(selected.pod)
         return PodWhy(
             pods=(selected.pod.key,),
             state=selected.state,
             fits=fits,
             node=selected.node,
             answer=headline,
-            chain=" ".join([headline, *self._reason_sentences(), *self._remedy_sentences()]),
+            chain=" ".join([headline, *self._reason_sentences(), *self._remedy_sentences(changes)]),
             message=self.message,
             last_message=selected.pod.scheduled_message,
             verdicts=self.verdicts,
-            changes=self.changes,
+            changes=changes,
             groups=self.groups,
             remedy=self.remedy,
             gang=gang,
+            obstacle=self.obstacle,
+        )
+
+    def _changes_for(self, pod: Pod) -> tuple[ChangeReport, ...]:
+        """Return the changes without those that end other pods of the pod's own job."""
+        if not self.victim_jobs:
+            return self.changes
+        job = workload_name(pod)
+        return tuple(
+            change
+            for change in self.changes
+            if change.moves or all(self.victim_jobs[key] != job for key in change.pods)
         )
 
     def _headline(self, state: State, gang: GangPlaces | None) -> str:
-        if not self.fits:
-            return _NOWHERE.get(self.nodes, f"It fits on none of the {self.nodes} nodes.")
+        if self.obstacle:
+            verdict = "fits no node"
+            if self.changes and self.changes[0].kind is ChangeKind.ADD_NODE:
+                verdict = _NEEDS_NODE
+            elif self.obstacle.kind is ObstacleKind.IN_USE:
+                verdict = _WAITS
+            elif self.obstacle.kind is ObstacleKind.NO_NODES:
+                verdict = "fits nowhere"
+            return f"It {verdict}: {describe_obstacle(self.obstacle)}."
         fits = "It passes the Kubernetes filters" if gang and gang.constraint else "It fits"
         prefix = _WOULD_FIT.get(state, fits)
         listed = join_truncated(list(self.names[:NODES_MAX]), limit=NODES_MAX)
@@ -108,11 +132,11 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
         if omitted > 0:
             yield f"There {'is 1 other reason' if omitted == 1 else f'are {omitted} other reasons'}."
 
-    def _remedy_sentences(self) -> Iterator[str]:
+    def _remedy_sentences(self, changes: Sequence[ChangeReport]) -> Iterator[str]:
         if self.remedy:
             yield self.remedy
-        elif self.changes or (not self.fits and self.nodes):
-            yield _smallest_change(self.changes)
+        elif changes or (not self.fits and self.nodes):
+            yield _smallest_change(changes)
 
 
 def _smallest_change(changes: Sequence[ChangeReport]) -> str:
@@ -142,8 +166,14 @@ def beside_others(entry: PodWhy, obstacle: UnschedulablePods) -> PodWhy:
     groups = (
         GroupVerdict(group=n, reason=why.text, detail=why.detail) for n, why in closed.items()
     )
+    answer = entry.answer
+    if all(change.kind is not ChangeKind.ADD_NODE for change in changes):
+        answer = answer.replace(_NEEDS_NODE, _WAITS, 1)
     chain = entry.chain.replace(_smallest_change(entry.changes), _smallest_change(changes))
-    return replace(entry, changes=changes, groups=(*entry.groups, *groups), chain=chain)
+    chain = chain.replace(entry.answer, answer, 1)
+    return replace(
+        entry, answer=answer, changes=changes, groups=(*entry.groups, *groups), chain=chain
+    )
 
 
 def _nodes_phrase(nodes: Sequence[str], total: int) -> str:
@@ -160,6 +190,7 @@ def compose_explanation(
     message: str,
     remedy: str,
     shows_all_nodes: bool,
+    obstacle: ObstacleReport | None = None,
 ) -> ClassExplanation:
     """Convert the engine's explanation to report records, without pod names."""
     names = tables.ledger.names
@@ -189,6 +220,12 @@ def compose_explanation(
         ),
         message=message,
         remedy=remedy,
+        obstacle=obstacle,
+        victim_jobs={
+            victim.key: workload_name(victim)
+            for change in explanation.changes
+            for victim in change.pods
+        },
     )
 
 
@@ -266,4 +303,5 @@ def _change(change: SuggestedChange) -> ChangeReport:
             MoveReport(pod=move.pod.key, source=move.source, destination=move.destination)
             for move in change.moves
         ),
+        command=shlex.join(change.command),
     )

@@ -3,7 +3,11 @@
 from collections.abc import Iterable, Sequence
 from functools import cache
 
+from msgspec.structs import replace
+
 from springtide.apps.why.compose import ClassExplanation, compose_explanation
+from springtide.apps.why.demand import Demands
+from springtide.apps.why.obstacle import find_obstacle
 from springtide.apps.why.pod_selection import SelectedPod
 from springtide.apps.why.report import PodWhy, State
 from springtide.base.clock import Clock
@@ -21,6 +25,7 @@ from springtide.state.checks.devices import webhook_remedy
 from springtide.state.checks.remedies import accelerator_remedy, config_remedy
 from springtide.state.gang_policies.gang_fit import GangFitCache
 from springtide.state.queues.admission import AdmittedState
+from springtide.state.reporting.prices import PriceList
 from springtide.state.scale_down import scale_down_input
 from springtide.wire.documents import DecodedInput
 
@@ -41,6 +46,8 @@ class PodExplainer:
         self._decoded = decoded
         self._shows_all_nodes = shows_all_nodes
         self._overlay = Overlay(state.snapshot.ledger)
+        self.demands = Demands(state.snapshot)
+        prices = PriceList.of(decoded)
         self._explain_input = ExplainInput(
             tables=state.tables,
             classifier=state.classifier,
@@ -49,19 +56,28 @@ class PodExplainer:
             groups=state.snapshot.groups,
             clock=clock,
             move_search=cache(self._move_search),
+            price_of=lambda group: prices.group_price(group.name).hourly,
         )
         self._prepared_input = self._explain_input
+        self._quick_input = replace(self._explain_input, searches=False)
         self._gangs = gangs
-        self._cache: dict[tuple[PodClass, State], ClassExplanation] = {}
+        self._cache: dict[tuple[PodClass, State, bool], ClassExplanation] = {}
 
     def prepare(self, pods: Iterable[Pod]) -> None:
         """Do the work on new nodes once for the pods that will be explained."""
         self._prepared_input = with_templates(self._explain_input, pods)
+        self._quick_input = replace(self._prepared_input, searches=False)
 
-    def explain(self, selected: SelectedPod, caveat: str = "") -> PodWhy:
-        """Evaluate an unscheduled pod against the nodes. `caveat` is a sentence that follows a fit."""
+    def explain(self, selected: SelectedPod, caveat: str = "", *, searches: bool = True) -> PodWhy:
+        """Evaluate an unscheduled pod against the nodes. `caveat` is a sentence that follows a fit.
+
+        Unless it `searches`, the entry has no predicted message and no change but scale-ups.
+        """
         pod, gang = selected.pod, self._gangs.for_pod(selected.pod)
-        entry = self._explain_selected(selected).entry_for(selected, gang, caveat)
+        entry = self._explain_selected(selected, searches=searches).entry_for(
+            selected, gang, caveat
+        )
+        entry = replace(entry, wants=self.demands.of([pod])[0])
         if entry.fits or selected.state is not State.WAITING or not self._gangs.starts(pod):
             return entry
         text = f"It fits once the pods of its gang that it must be near are scheduled. {caveat}".rstrip()
@@ -69,34 +85,41 @@ class PodExplainer:
             pods=entry.pods, state=entry.state, fits=True, answer=text, chain=text, gang=gang
         )
 
-    def _explain_selected(self, selected: SelectedPod) -> ClassExplanation:
+    def _explain_selected(self, selected: SelectedPod, *, searches: bool) -> ClassExplanation:
         if selected.pod.uid in self._overlay.ledger.holdings:
             # A nominated pod must not compete with its own reservation.
             with self._overlay.trial():
                 self._overlay.release(selected.pod.uid)
-                return self._explain_uncached(selected, self._explain_input)
-        key = (self._state.classifier.classify(selected.pod), selected.state)
+                return self._explain_uncached(
+                    selected, replace(self._explain_input, searches=searches)
+                )
+        key = (self._state.classifier.classify(selected.pod), selected.state, searches)
         if key not in self._cache:
-            self._cache[key] = self._explain_uncached(selected, self._prepared_input)
+            inputs = self._prepared_input if searches else self._quick_input
+            self._cache[key] = self._explain_uncached(selected, inputs)
         return self._cache[key]
 
     def _explain_uncached(self, selected: SelectedPod, inputs: ExplainInput) -> ClassExplanation:
         explanation = explain(selected.pod, inputs)
         state = self._state
+        obstacle, message = None, ""
         if not explanation.fits:
+            obstacle = find_obstacle(selected.pod, explanation, inputs)
             # The dry runs have discarded the rejections that only exact placement finds.
             confirmed_rows(state.tables, explanation.pod_class)
+            message = self._message(selected.pod, explanation) if inputs.searches else ""
         return compose_explanation(
             selected.pod,
             explanation,
             tables=state.tables,
-            message="" if explanation.fits else self._message(selected.pod, explanation),
+            message=message,
             remedy=_invalid_request_remedy(explanation.pod_class)
             or webhook_remedy(selected.pod, state.device_models)
             or config_remedy(
                 explanation.pod_class, state.frameworks, state.families, state.snapshot
             )
-            or self._missing_node_remedy(explanation),
+            or (self._missing_node_remedy(explanation) if inputs.searches else ""),
+            obstacle=obstacle,
             shows_all_nodes=self._shows_all_nodes,
         )
 

@@ -51,6 +51,7 @@ def with_hold(entry: PodWhy, hold: Admission) -> PodWhy:
         chain=f"{text} {hold.remedy}".rstrip(),
         changes=(),
         groups=(),
+        obstacle=None,
         remedy=hold.remedy,
     )
 

@@ -9,7 +9,7 @@ from typing import Final, Literal
 
 import msgspec
 
-from springtide.engine.explain.changes import ChangeKind
+from springtide.engine.explain.changes import ChangeKind, ObstacleKind
 from springtide.state.reporting.sections import (
     ExtenderReport,
     GangPlaces,
@@ -52,6 +52,17 @@ class Verdict(StrEnum):
 
 
 STARTING: Final = frozenset({Verdict.SCHEDULED, Verdict.STARTS_NOW})
+VERDICT_TITLES: Final = {
+    Verdict.NEVER: "Never starts",
+    Verdict.WAITS_FOR_NODES: "Waits for nodes",
+    Verdict.WAITS_FOR_QUOTA: "Waits for quota",
+    Verdict.UNKNOWN: "Unknown",
+    Verdict.AFTER_SCALE_UP: "Needs new nodes",
+    Verdict.AFTER_PREEMPTION: "Preempts others",
+    Verdict.STARTS_NOW: "Starts now",
+    Verdict.SCHEDULED: "Scheduled",
+}
+"""The most urgent comes first."""
 
 
 def without_subject(answer: str) -> str:
@@ -109,6 +120,7 @@ class ChangeReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
     `text` describes it. `subject` changes from `before` to `after`, where applicable. The pod then
     fits `node`; `pods` would be evicted. `moves` has their destinations, in the order to follow.
+    `command` makes the change, and is quoted for a POSIX shell.
     """
 
     kind: ChangeKind
@@ -119,6 +131,61 @@ class ChangeReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     node: str = ""
     pods: tuple[str, ...] = ()
     moves: tuple[MoveReport, ...] = ()
+    command: str = ""
+
+
+class PodDemand(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """`pods` that each request an `amount` of a device `resource`, or else of `cpu` in millicores.
+
+    `model` is set if all nodes that they may use have the same GPUs. For DRA, the resource is
+    `resourceClaims`. `text` is one pod's request in words, such as "8 H100".
+    """
+
+    pods: int
+    resource: str
+    amount: int
+    model: str = ""
+    text: str = ""
+
+
+class ObstacleReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """What keeps a pod off the `nodes` that come nearest to taking it; `text` is a clause.
+
+    For a shortage, the nearest `node` has `free` of its `allocatable` `resource`, of which the pod
+    `requested` more. A new node of `group` would help, but for its `limit`.
+    """
+
+    kind: ObstacleKind
+    text: str
+    nodes: int = 0
+    node: str = ""
+    resource: str = ""
+    requested: int = 0
+    free: int = 0
+    allocatable: int = 0
+    group: str = ""
+    limit: str = ""
+    evidence: tuple[str, ...] = ()
+
+
+class Advice(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """A sentence that says what would help, and the `command` for it, if one is safe."""
+
+    kind: str
+    text: str
+    command: str = ""
+
+
+class CauseReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """What decides a verdict, as a sentence and as facts. More kinds may be added.
+
+    `obstacle` is what keeps `pod` off the nodes: as they are, or if nothing else ran for `Never`.
+    """
+
+    kind: str
+    text: str
+    pod: str = ""
+    obstacle: ObstacleReport | None = None
 
 
 class PodWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -126,8 +193,9 @@ class PodWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
     `answer` is the headline, and `chain` adds the reasons and the smallest change. `message` is the
     predicted kube-scheduler message, and `last_message` the pod's actual PodScheduled condition.
-    `changes` are sorted smallest first. `remedy` is set if a configuration blocks the pod or a kind
-    of node is missing. `fits` is false while the pod's gang is below its minimum.
+    `changes` are in the order to try them. `remedy` is set if a configuration blocks the pod or a kind
+    of node is missing. `fits` is false while the pod's gang is below its minimum. `obstacle`
+    is set if no node takes the pod.
     """
 
     pods: tuple[str, ...]
@@ -143,6 +211,8 @@ class PodWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     groups: tuple[GroupVerdict, ...] = ()
     remedy: str = ""
     gang: GangPlaces | None = None
+    wants: PodDemand | None = None
+    obstacle: ObstacleReport | None = None
 
 
 class AddedNodes(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -187,6 +257,9 @@ class JobWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     `pending` pods, `starting` start now. `provisional` is the verdict that an unknown one would be
     if nothing were missing. `behind` is the job that blocks its queue. `victims` are preempted for
     it by `preemptedBy`: Kueue or kube-scheduler.
+
+    The pending pods, the first of which was `created` then, have these `wants`, and `scheduled`
+    others have a node. `evidence` supports the `cause`, and `advice` is in the order to try it.
     """
 
     job: str
@@ -203,12 +276,27 @@ class JobWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     provisional: Verdict | None = None
     preempted_by: str = ""
     victims: tuple[Victim, ...] = ()
+    created: str = ""
+    wants: tuple[PodDemand, ...] = ()
+    scheduled: int = 0
+    cause: CauseReport | None = None
+    evidence: tuple[str, ...] = ()
+    advice: tuple[Advice, ...] = ()
+
+
+class WaitingJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """The oldest `jobs` of the `total` that have unscheduled pods, which wait for `devices`."""
+
+    total: int
+    devices: str
+    jobs: tuple[JobWhy, ...]
 
 
 class WhyReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The result of `springtide why`. If `fits`, every pod runs, has finished or fits.
 
     `jobs` are those that were named or given as manifests. If `fits`, they all start now.
+    Without any, `waiting` has the verdicts on the cluster's own jobs, which `fits` does not cover.
     """
 
     api_version: Literal["springtide.io/v1alpha1"] = "springtide.io/v1alpha1"
@@ -220,3 +308,4 @@ class WhyReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     problems: tuple[ProblemReport, ...]
     input: InputReport
     jobs: tuple[JobWhy, ...] = ()
+    waiting: WaitingJobs | None = None

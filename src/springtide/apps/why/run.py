@@ -1,21 +1,32 @@
 """Computes the `why` report. Pending pods are evaluated one by one, and new pods also together."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec.structs import replace
 
+from springtide.apps.why import job_selection
 from springtide.apps.why.autoscaler import autoscaler_notes
 from springtide.apps.why.competition import find_competition
 from springtide.apps.why.compose import beside_others
+from springtide.apps.why.demand import format_devices
 from springtide.apps.why.explainer import PodExplainer
 from springtide.apps.why.job_names import job_label
 from springtide.apps.why.job_selection import SelectedJob
 from springtide.apps.why.pod_names import PodSelection
 from springtide.apps.why.pod_selection import SelectedPod, select_jobs, select_pods
 from springtide.apps.why.pod_status import describe_status, fit_caveat, with_events, with_hold
-from springtide.apps.why.report import STARTING, JobWhy, PodWhy, State, Verdict, WhyReport
+from springtide.apps.why.report import (
+    STARTING,
+    JobWhy,
+    PodWhy,
+    State,
+    Verdict,
+    WaitingJobs,
+    WhyReport,
+)
+from springtide.apps.why.waiting import unscheduled_jobs, with_scheduled
 from springtide.base.clock import Clock
 from springtide.base.verbosity import LogLevel, VerboseLogger
 from springtide.engine.explain import ChangeKind
@@ -57,6 +68,10 @@ class WhyRequest(msgspec.Struct, frozen=True, kw_only=True):
     """More jobs to give a verdict. Their unscheduled pods must be among those that are selected."""
     plan: ScaleUpPlan | None = None
     """A reliable plan for the same pending pods, which the verdicts then do not compute again."""
+    waiting_max: int = 0
+    """How many of the cluster's waiting jobs get a verdict, if nothing is selected."""
+    is_brief: bool = False
+    """Search for changes only where the default output shows them: not for each pod of a job."""
 
 
 def run(
@@ -93,7 +108,10 @@ def explain(
 
     # 2. Explain each pod on its own.
     policy_jobs = find_policy_jobs(decoded, state)
-    entries = _explain_pods(evaluation, pods, policy_jobs, request, clock=clock, reporter=reporter)
+    explainer = _explainer(evaluation, policy_jobs, request, clock)
+    queue = [] if jobs else _waiting_jobs(decoded, pods, request)
+    covered = {pod.key for job in (*jobs, *queue) for pod in job.pods} if request.is_brief else ()
+    entries = _explain_pods(evaluation, pods, explainer, covered, reporter)
 
     # 3. New pods are created at once, so one that fits alone may not fit beside the others.
     waiting = [item.pod for item in pods if item.state is State.WAITING]
@@ -107,21 +125,34 @@ def explain(
     pod_problems = list(_check(evaluation, evaluated, entries))
 
     # 5. Give each job its verdict, beside all other pending pods.
+    listed = with_scheduled(queue[: request.waiting_max], decoded.pods)
     verdicts, plan_problems = _judge_jobs(
         evaluation,
-        jobs,
+        jobs or listed,
         evaluated,
-        entries,
+        dict(entries) if queue else entries,
         pod_problems=pod_problems,
         shared=shared,
         plan=request.plan,
+        explainer=explainer,
+        advises=not request.is_brief or len(queue) <= 1,
         clock=clock,
     )
+    waiting = None
+    if queue:
+        # The list only informs: the result is still whether each pod fits.
+        devices = format_devices(pod for job in queue for pod in job.pods)
+        waiting = WaitingJobs(total=len(queue), devices=devices, jobs=tuple(verdicts))
+        verdicts, plan_problems = [], []
 
     # 6. Compose the report.
     merged = _merge_equal(entries.values())
     _log_results(merged, reporter.tell)
-    others = 0 if verdicts else len(state.snapshot.pending) - max(len(new_pods), 1)
+    others = (
+        0
+        if verdicts or (queue and request.is_brief)
+        else len(state.snapshot.pending) - max(len(new_pods), 1)
+    )
     outcome = evaluation.conclude(
         problems=(*shared, *pod_problems, *plan_problems),
         notes=(
@@ -137,6 +168,7 @@ def explain(
     return WhyReport(
         fits=outcome.is_success,
         jobs=tuple(verdicts),
+        waiting=waiting,
         pods=merged,
         not_evaluated=not_evaluated(evaluated),
         extenders=outcome.extenders,
@@ -160,22 +192,36 @@ def _select(
     return jobs, [item for item in pods if item.pod.uid not in surplus]
 
 
+def _waiting_jobs(
+    decoded: DecodedInput, pods: Sequence[SelectedPod], request: WhyRequest
+) -> list[SelectedJob]:
+    """Return the jobs of the cluster's unscheduled pods, unless something was selected."""
+    selection = request.names
+    if not request.waiting_max or selection.pods or selection.selector:
+        return []
+    return [] if job_selection.new_pods(decoded) else unscheduled_jobs(item.pod for item in pods)
+
+
+def _explainer(
+    evaluation: Evaluation, policy_jobs: "PolicyJobs | None", request: WhyRequest, clock: Clock
+) -> PodExplainer:
+    state = evaluation.state
+    existing = ExistingNodes(state.tables, Overlay(state.snapshot.ledger), state.classifier)
+    gangs = GangFitCache(state.snapshot.gangs, existing, policy_jobs)
+    return PodExplainer(
+        evaluation.decoded, state, gangs, clock=clock, shows_all_nodes=request.tells_all_nodes
+    )
+
+
 def _explain_pods(
     evaluation: Evaluation,
     pods: Sequence[SelectedPod],
-    policy_jobs: "PolicyJobs | None",
-    request: WhyRequest,
-    *,
-    clock: Clock,
+    explainer: PodExplainer,
+    covered: Container[str],
     reporter: Reporter,
 ) -> dict[str, PodWhy]:
-    """Return each pod's entry by its name."""
+    """Return each pod's entry by its name. Those that a verdict has `covered` get no search."""
     decoded, state = evaluation.decoded, evaluation.state
-    existing = ExistingNodes(state.tables, Overlay(state.snapshot.ledger), state.classifier)
-    gangs = GangFitCache(state.snapshot.gangs, existing, policy_jobs)
-    explainer = PodExplainer(
-        decoded, state, gangs, clock=clock, shows_all_nodes=request.tells_all_nodes
-    )
     explainer.prepare(selected.pod for selected in pods if selected.state in _EVALUATED_STATES)
     owners, events, entries = PodOwners(decoded), PodEvents(decoded), {}
     for number, selected in enumerate(pods, start=1):
@@ -184,7 +230,9 @@ def _explain_pods(
         if selected.state not in _EVALUATED_STATES:
             entries[pod.key] = describe_status(selected, state, events.of(pod))
             continue
-        entry = explainer.explain(selected, fit_caveat(pod, owners))
+        entry = explainer.explain(
+            selected, fit_caveat(pod, owners), searches=pod.key not in covered
+        )
         entries[pod.key] = (
             with_hold(entry, state.admissions[pod.uid])
             if state.holds(pod)
@@ -202,6 +250,8 @@ def _judge_jobs(
     pod_problems: Sequence[InputProblem],
     shared: Sequence[InputProblem],
     plan: ScaleUpPlan | None,
+    explainer: PodExplainer,
+    advises: bool,
     clock: Clock,
 ) -> tuple[list[JobWhy], list[InputProblem]]:
     """Return the verdicts, and the problems that planning for the jobs has added.
@@ -216,7 +266,8 @@ def _judge_jobs(
 
     labels = {job.label for job in jobs}
     shared = (*(item for item in evaluation.problems if item.object not in labels), *shared)
-    evaluator, verdicts, added = JobEvaluator(evaluation, jobs, clock, plan), [], []
+    evaluator = JobEvaluator(evaluation, jobs, clock, plan, explainer, advises=advises)
+    verdicts, added = [], []
     for job in jobs:
         own = [item for item in evaluation.problems if item.object == job.label]
         if not is_complete(pod_problems):
@@ -250,7 +301,7 @@ def _check(
 
 def _is_unplaced(entry: PodWhy) -> bool:
     """Return whether the pods fit neither an existing node nor a new one."""
-    return bool(entry.message) and all(
+    return entry.obstacle is not None and all(
         change.kind is not ChangeKind.ADD_NODE for change in entry.changes
     )
 

@@ -49,7 +49,10 @@ _NOT_CHANGES: Final = frozenset({ChangeKind.ADD_NODE, ChangeKind.FREE_PODS, Chan
 
 
 class JobEvaluator:
-    """Evaluates the `jobs` beside the other pending pods, for which the caller may have a `plan`."""
+    """Evaluates the `jobs` beside the other pending pods, for which the caller may have a `plan`.
+
+    Unless it `advises`, no change to a pod is searched for.
+    """
 
     def __init__(
         self,
@@ -57,7 +60,12 @@ class JobEvaluator:
         jobs: Sequence[SelectedJob],
         clock: Clock,
         plan: ScaleUpPlan | None,
+        explainer: PodExplainer,
+        *,
+        advises: bool,
     ) -> None:
+        self._explainer = explainer
+        self._advises = advises
         self._evaluation = evaluation
         self._decoded = decoded = evaluation.decoded
         self._state = state = evaluation.state
@@ -78,6 +86,7 @@ class JobEvaluator:
         pending = tuple(self._unscheduled[pod.key] for pod in kept if pod.key in self._unscheduled)
         planned = self._planner.plan_for(pending) if pending else None
         cause, problems = self._decide(planned, replace(job, pods=kept), pending)
+        cause = self._with_pod(cause, planned, pending) if planned else cause
         capacity_object = self._capacity_objects.get(job.label)
         diagnosis = Diagnosis(
             job=job.label,
@@ -88,6 +97,7 @@ class JobEvaluator:
             starting=sum(pod.key in planned.now for pod in pending) if planned else 0,
             admissions=tuple(self._admissions(pending)),
             capacity_object=capacity_object,
+            wants=self._explainer.demands.of(pending),
             doubt=next((problem for problem in (*known, *problems) if problem.is_blocking), None),
         )
         return job_report(diagnosis), problems
@@ -104,6 +114,18 @@ class JobEvaluator:
             uid for item in self._admissions(job.pods) if item.is_surplus for uid in item.pods
         }
         return tuple(pod for pod in job.pods if pod.uid not in surplus)
+
+    def _with_pod(self, cause: Cause, planned: JobPlan, pending: Sequence[Pod]) -> Cause:
+        """Add the explanation of a pod that the existing nodes have no room for."""
+        if cause.kind not in {CauseKind.SCALE_UP, CauseKind.NODES_IN_USE}:
+            return cause
+        left_out = planned.unplaced(pending) or [p for p in pending if p.key not in planned.now]
+        # A gang is left out as a whole, also its small pods.
+        pod = max(left_out, key=lambda pod: bool(accelerator_request(pod.spec)[1]))
+        # A job that is not submitted yet, and gets its nodes by itself, needs no advice.
+        searches = self._advises and bool(cause.kind is CauseKind.NODES_IN_USE or pod.created)
+        selected = SelectedPod(pod=pod, state=State.WAITING)
+        return replace(cause, alone=self._explainer.explain(selected, searches=searches))
 
     def _admissions(self, pods: Sequence[Pod]) -> list[Admission]:
         by_uid = self._state.admissions
@@ -215,12 +237,14 @@ class JobEvaluator:
             clock=self._clock,
             shows_all_nodes=False,
         )
-        alone = explainer.explain(SelectedPod(pod=pod, state=State.WAITING))
+        alone = explainer.explain(SelectedPod(pod=pod, state=State.WAITING), searches=self._advises)
         if alone.fits or any(change.kind is ChangeKind.ADD_NODE for change in alone.changes):
             return _too_large(cause, obstacle, placed=pending - len(unplaced))
         changes = (change.text for change in alone.changes if change.kind not in _NOT_CHANGES)
         remedies = _advice(alone.remedy) or _advice(next(changes, ""), RemedyKind.POD_CHANGE)
-        return replace(cause, kind=CauseKind.POD_FITS_NOWHERE, pod=pod.name, remedies=remedies)
+        return replace(
+            cause, kind=CauseKind.POD_FITS_NOWHERE, pod=pod.name, alone=alone, remedies=remedies
+        )
 
 
 def _left_out(plan: JobPlan, pod: Pod, verdict: Verdict, kind: CauseKind) -> Cause:

@@ -16,6 +16,7 @@ from springtide.cli.flags import Flags, PolicyFlags
 from springtide.cli.input import InputFlags, read_input
 from springtide.cli.options import is_piped
 from springtide.cli.output.formats import DisplayFlags, print_report
+from springtide.cli.output.layout import ROWS_MAX
 from springtide.cli.output.progress import Stopwatch, open_reporter
 from springtide.cli.output.warning import print_problems
 from springtide.cli.why import remote
@@ -27,6 +28,8 @@ if TYPE_CHECKING:
 
 _ENGINE: Final = "springtide.apps.why.run"
 """Takes about as long to import as a small cluster to list, and is unused if an extender answers."""
+_WAITING_MAX: Final = {"table": ROWS_MAX, "name": 0}
+_LISTED_MAX: Final = 100
 
 
 class WhyFlags(Flags, frozen=True):
@@ -89,6 +92,8 @@ def execute(flags: WhyFlags, *, queries_extender: bool) -> WhyReport:
                 names=flags.selection,
                 policies=flags.policy.to_policies(),
                 tells_all_nodes=flags.all_nodes,
+                waiting_max=_WAITING_MAX.get(flags.display.output, _LISTED_MAX),
+                is_brief=flags.display.output == "table" and not flags.all_nodes,
             )
             report = run(decoded, request, clock=stopwatch.clock, onlooker=reporter)
     table = partial(render, report, stopwatch.stop(), shows_all_nodes=flags.all_nodes)

@@ -9,12 +9,9 @@ from msgspec.structs import replace
 from springtide.apps.why.report import (
     NO_CHANGE,
     ChangeReport,
-    JobWhy,
     NodeDevices,
     NodesVerdict,
     PodWhy,
-    State,
-    Verdict,
     WhyReport,
     without_subject,
 )
@@ -22,18 +19,36 @@ from springtide.cli.output.layout import INDENT, TableStyle, paragraph, rows_tab
 from springtide.cli.output.names import abbreviate
 from springtide.cli.output.notes import footer, note_lines
 from springtide.cli.output.progress import CommandTimings
+from springtide.cli.why.summary import answers, job_answer, waiting_table
+from springtide.edge.machine import MachineWallClock
 from springtide.engine.explain.changes import ChangeKind
 
 FITS: Final = "fits"
-_STARTS: Final = frozenset({Verdict.STARTS_NOW, Verdict.AFTER_SCALE_UP, Verdict.AFTER_PREEMPTION})
 COLLAPSED_GROUPS_MIN: Final = 3
 DEVICE_HEADERS: Final = ("NODE", "DEVICE", "TYPE", "FREE MIB", "CORES", "SLOTS", "REASON")
 
 
 def render(
-    report: WhyReport, timings: CommandTimings, style: TableStyle, *, shows_all_nodes: bool = False
+    report: WhyReport,
+    timings: CommandTimings,
+    style: TableStyle,
+    *,
+    shows_all_nodes: bool = False,
 ) -> str:
-    pods = report.pods if style.is_wide or shows_all_nodes else _beyond_verdicts(report)
+    """Return the answers, or with `-o wide` or `--all-nodes` the listing of every pod."""
+    now_s = MachineWallClock().unix_s()
+    is_listing = style.is_wide or shows_all_nodes
+    sections = [
+        [] if report.pods or report.jobs else ["There is no pending pod to explain."],
+        *(_listing if is_listing else answers)(report, style, now_s),
+        note_lines(report.input, style, report.not_evaluated),
+        footer(report.input.objects, report.problems, timings, style, verb="Explained"),
+    ]
+    return "\n\n".join("\n".join(lines) for lines in sections if any(lines))
+
+
+def _listing(report: WhyReport, style: TableStyle, now_s: float) -> Iterator[list[str]]:
+    pods = report.pods
     detailed = [item for item in pods if item.verdicts or not item.fits]
     settled = [item for item in pods if item not in detailed]
     if len(pods) == 1:
@@ -41,45 +56,14 @@ def render(
     shown = detailed[: style.rows_max]
     omitted = sum(len(item.pods) for item in detailed[len(shown) :])
     more = f"{omitted} more pods; -o wide lists them." if omitted else ""
-    sections = (
-        [] if report.pods or report.jobs else ["There is no pending pod to explain."],
-        *(_job(job, style) for job in report.jobs),
-        *(lines for item in shown for lines in _pod(item, style)),
-        paragraph(more, width=style.width),
-        _settled(settled, style),
-        note_lines(report.input, style, report.not_evaluated),
-        footer(report.input.objects, report.problems, timings, style, verb="Explained"),
-    )
-    return "\n\n".join("\n".join(lines) for lines in sections if any(lines))
-
-
-def _job(job: JobWhy, style: TableStyle) -> list[str]:
-    name = job.job.replace("/", " ", 1)
-    lines = paragraph(f"{name} {without_subject(job.answer)}", width=style.width)
-    # What leaves a provisional verdict open has been printed as an incomplete result.
-    is_news = job.remedy and not job.provisional
-    remedy = paragraph(job.remedy, width=style.width, indent=INDENT) if is_news else []
-    return [*(click.style(line, bold=True) for line in lines), *remedy]
-
-
-def _beyond_verdicts(report: WhyReport) -> list[PodWhy]:
-    """Return the entries that say more than the verdicts on their jobs."""
-    starting = {pod for job in report.jobs if job.verdict in _STARTS for pod in job.pending}
-    queued = {pod for job in report.jobs if job.queue for pod in job.pending}
-    answers = {pod: job.answer for job in report.jobs for pod in job.pending}
-    return [
-        item
-        for item in report.pods
-        if not starting.issuperset(item.pods)
-        and not _repeats(item, answers.get(item.pods[0], ""))
-        and not (item.state in {State.QUEUED, State.GATED} and queued.issuperset(item.pods))
-    ]
-
-
-def _repeats(item: PodWhy, answer: str) -> bool:
-    """Return whether no node rejects the pods, and `answer` has their gang's constraint."""
-    constraint = item.gang.constraint if item.gang else ""
-    return bool(constraint) and constraint in answer and all(v.fits for v in item.verdicts)
+    if report.waiting:
+        yield from waiting_table(report.waiting, style, now_s)
+    for job in report.jobs:
+        yield from job_answer(job, style)
+    for item in shown:
+        yield from _pod(item, style)
+    yield paragraph(more, width=style.width)
+    yield _settled(settled, style)
 
 
 def _pod(item: PodWhy, style: TableStyle) -> Iterator[list[str]]:

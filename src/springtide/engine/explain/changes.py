@@ -1,11 +1,11 @@
-"""Suggested changes, ranked from least to most disruptive.
+"""Suggested changes, in the order in which an operator would try them.
 
-The tiers are: relax a placement constraint, reduce a request, raise a quota, move pods, preempt
-pods, add a node, raise a group's maximum size, cut a request by more than half or switch to another
-resource, and stop pods that preemption would not evict. Within a tier, the smaller change is first.
+What keeps the pod's intent comes first: a new node, which an autoscaler adds by itself; what the
+owner evidently meant; and what an operator can do. Then come changes to the pod, and last the end
+of pods that preemption would not evict. Within a tier, the smaller change is first.
 """
 
-from enum import StrEnum
+from enum import IntEnum, StrEnum, auto
 from typing import Final
 
 import msgspec
@@ -33,32 +33,55 @@ class ChangeKind(StrEnum):
     MOVE_PODS = "MovePods"
 
 
-_TIER_RELAX: Final = 0
-_TIER_REDUCE: Final = 1
-_TIER_QUOTA: Final = 2
-_TIER_MOVE: Final = 3
-_TIER_PREEMPT: Final = 4
-_TIER_ADD_NODE: Final = 5
-_TIER_MAX_SIZE: Final = 6
-_TIER_REWORK: Final = 7
-_TIER_STOP: Final = 8
+class ObstacleKind(StrEnum):
+    """What keeps a pod off some nodes, from the nearest to the farthest. The values are stable."""
+
+    CONFLICT = "Conflict"
+    IN_USE = "InUse"
+    CONSTRAINT = "Constraint"
+    DEVICE_FAULT = "DeviceFault"
+    UNAVAILABLE = "Unavailable"
+    TAINT = "Taint"
+    TOO_SMALL = "TooSmall"
+    NOT_OFFERED = "NotOffered"
+    SELECTOR = "Selector"
+    INVALID = "Invalid"
+    NO_NODES = "NoNodes"
+
+
 HALF: Final = 0.5
+
+
+class _Tier(IntEnum):
+    ADD_NODE = auto()
+    INTENDED = auto()
+    RESTORE = auto()
+    QUOTA = auto()
+    MOVE = auto()
+    MAX_SIZE = auto()
+    PREEMPT = auto()
+    RELAX = auto()
+    REDUCE = auto()
+    REWORK = auto()
+    STOP = auto()
+
+
 _TIERS: Final = {
-    ChangeKind.LIFT_GATES: _TIER_RELAX,
-    ChangeKind.ADD_TOLERATION: _TIER_RELAX,
-    ChangeKind.DROP_NODE_SELECTOR: _TIER_RELAX,
-    ChangeKind.DROP_AFFINITY: _TIER_RELAX,
-    ChangeKind.DROP_ANNOTATION: _TIER_RELAX,
-    ChangeKind.DROP_HOST_PORT: _TIER_RELAX,
-    ChangeKind.RESTORE_NODE: _TIER_RELAX,
-    ChangeKind.ASK_LESS: _TIER_REDUCE,
-    ChangeKind.RAISE_QUOTA: _TIER_QUOTA,
-    ChangeKind.MOVE_PODS: _TIER_MOVE,
-    ChangeKind.FREE_PODS: _TIER_PREEMPT,
-    ChangeKind.ADD_NODE: _TIER_ADD_NODE,
-    ChangeKind.RAISE_MAX_SIZE: _TIER_MAX_SIZE,
-    ChangeKind.SWITCH_RESOURCE: _TIER_REWORK,
-    ChangeKind.RELEASE_DEVICES: _TIER_STOP,
+    ChangeKind.ADD_NODE: _Tier.ADD_NODE,
+    ChangeKind.LIFT_GATES: _Tier.INTENDED,
+    ChangeKind.RESTORE_NODE: _Tier.RESTORE,
+    ChangeKind.RAISE_QUOTA: _Tier.QUOTA,
+    ChangeKind.MOVE_PODS: _Tier.MOVE,
+    ChangeKind.RAISE_MAX_SIZE: _Tier.MAX_SIZE,
+    ChangeKind.FREE_PODS: _Tier.PREEMPT,
+    ChangeKind.ADD_TOLERATION: _Tier.RELAX,
+    ChangeKind.DROP_NODE_SELECTOR: _Tier.RELAX,
+    ChangeKind.DROP_AFFINITY: _Tier.RELAX,
+    ChangeKind.DROP_ANNOTATION: _Tier.RELAX,
+    ChangeKind.DROP_HOST_PORT: _Tier.RELAX,
+    ChangeKind.ASK_LESS: _Tier.REDUCE,
+    ChangeKind.SWITCH_RESOURCE: _Tier.REWORK,
+    ChangeKind.RELEASE_DEVICES: _Tier.STOP,
 }
 
 
@@ -76,6 +99,7 @@ class SuggestedChange(msgspec.Struct, frozen=True, kw_only=True):
     `subject` (a resource, taint, label, annotation, node or group) changes from `before` to
     `after`, where it has a value. The pod then fits `node`. `pods` are the pods to remove, or to
     move as in `moves`. `pod` is the modified pod, if it changes. `size` ranks changes within a tier.
+    A change to the pod `is_intended` if its owner evidently meant it. `command` makes the change.
     """
 
     kind: ChangeKind
@@ -88,6 +112,8 @@ class SuggestedChange(msgspec.Struct, frozen=True, kw_only=True):
     moves: tuple[PodMove, ...] = ()
     pod: Pod | None = None
     size: float = 1.0
+    is_intended: bool = False
+    command: tuple[str, ...] = ()
 
 
 def smallest_first(changes: list[SuggestedChange]) -> tuple[SuggestedChange, ...]:
@@ -95,7 +121,9 @@ def smallest_first(changes: list[SuggestedChange]) -> tuple[SuggestedChange, ...
     return tuple(sorted(changes, key=lambda change: (_tier(change), change.size)))
 
 
-def _tier(change: SuggestedChange) -> int:
+def _tier(change: SuggestedChange) -> _Tier:
+    if change.is_intended and change.kind is not ChangeKind.RESTORE_NODE:
+        return _Tier.INTENDED
     if change.kind is ChangeKind.ASK_LESS and change.size > HALF:
-        return _TIER_REWORK
+        return _Tier.REWORK
     return _TIERS[change.kind]

@@ -43,7 +43,9 @@ def suggest_device_changes(
             _switch(pod, resource, name, trial) for name in causes.substitutes(resource, rows)
         )
         yield from islice(filter(None, switches), SUBSTITUTES_MAX)
-    yield from filter(None, (_switch(pod, *names, trial) for names in _misspellings(pod, trial)))
+    for names in _misspellings(pod, trial):
+        if change := _switch(pod, *names, trial):
+            yield replace(change, is_intended=True)
 
 
 def _misspellings(pod: Pod, trial: PodTrial) -> Iterator[tuple[str, str]]:

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property
+from operator import attrgetter
 from typing import Final
 
 import msgspec
@@ -46,6 +47,7 @@ from springtide.engine.scaleup.volume_causes import volume_cause
 from springtide.engine.scheduler.framework.dynamic_resources import DynamicResources
 from springtide.engine.scheduler.preemption import EvictablePods
 from springtide.engine.scheduler.preemption.pods_by_node import PodsByNode
+from springtide.model.node_group import NodeGroup
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
@@ -58,7 +60,8 @@ class ExplainInput(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     """The cluster state to evaluate against. Dry runs use the overlay and restore it.
 
     `move_search` is called only for a device pod that does not fit. Without it, no pod is moved.
-    `templates` may have the results of some classes on new nodes.
+    `templates` may have the results of some classes on new nodes. Unless it `searches`, the only
+    changes are scale-ups, which cost no dry run.
     """
 
     tables: ClassTables
@@ -69,6 +72,8 @@ class ExplainInput(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     clock: Clock
     move_search: Callable[[], MoveSearch] | None = None
     templates: Sequence[EstimationContext] = ()
+    price_of: Callable[[NodeGroup], float | None] = attrgetter("price")
+    searches: bool = True
 
     @cached_property
     def device_causes(self) -> DeviceCauses:
@@ -233,6 +238,9 @@ def _changes(
     pod: Pod, pod_class: PodClass, results: Sequence[NewNodeResult], inputs: ExplainInput
 ) -> Iterator[SuggestedChange]:
     tables, overlay, evictable = inputs.tables, inputs.overlay, inputs.evictable
+    yield from suggest_scale_ups(results, inputs.price_of)
+    if not inputs.searches:
+        return
     trial = PodTrial(tables, inputs.classifier)
     yield from _pod_changes(pod, trial)
     yield from suggest_fewer_devices(pod_class, tables)
@@ -241,7 +249,6 @@ def _changes(
         yield from inputs.move_search().suggest(pod)
     lower = list(suggest_preemption(pod, pod_class, tables, overlay=overlay, evictable=evictable))
     yield from lower or release_devices(pod_class, tables, overlay=overlay, evictable=evictable)
-    yield from suggest_scale_ups(results)
     if all(result.rejection is not None for result in results):
         yield from _on_new_nodes(pod, results, inputs)
 

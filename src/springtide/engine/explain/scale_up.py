@@ -1,7 +1,6 @@
 """Suggests node groups in which one new node would fit the pod."""
 
-import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
 
@@ -16,6 +15,7 @@ from springtide.engine.scaleup.limits import EstimationLimiter, EstimationThresh
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scaleup.quotas import CapacityTracker
 from springtide.engine.templates.builder import NodeTemplate
+from springtide.model.node_group import NodeGroup
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
@@ -111,15 +111,16 @@ def add_template_nodes(results: Sequence[NewNodeResult]) -> dict[int, str]:
     }
 
 
-def suggest_scale_ups(results: Sequence[NewNodeResult]) -> Iterator[SuggestedChange]:
-    """Yield a scale-up for each group that fits the pod, cheapest first."""
-    for result in sorted(results, key=_price):
-        if result.rejection is None:
-            yield _add_node(result.group)
+def suggest_scale_ups(
+    results: Sequence[NewNodeResult], price_of: Callable[[NodeGroup], float | None]
+) -> Iterator[SuggestedChange]:
+    """Yield a scale-up for each group that fits the pod, cheapest first and unknown prices last."""
     # A higher limit is worth proposing only if no group helps within its own.
-    if all(item.rejection is not None for item in results):
-        full = (item for item in sorted(results, key=_price) if item.rejection == LIMIT)
-        yield from (_higher_limit(item.group) for item in full)
+    helpful = [item.group for item in results if item.rejection is None]
+    groups = helpful or [item.group for item in results if item.rejection == LIMIT]
+    if len(groups) > 1:
+        groups.sort(key=lambda sized: ((price := price_of(sized.group)) is None, price or 0))
+    return map(_add_node if helpful else _higher_limit, groups)
 
 
 def _higher_limit(sized: SizedGroup) -> SuggestedChange:
@@ -132,12 +133,6 @@ def _higher_limit(sized: SizedGroup) -> SuggestedChange:
         after=str(after),
         node=new_node_name(group.name),
     )
-
-
-def _price(result: NewNodeResult) -> float:
-    """Return the node price as a sort key; unknown prices come last."""
-    price = result.group.group.price
-    return math.inf if price is None else price
 
 
 def _add_node(sized: SizedGroup) -> SuggestedChange:

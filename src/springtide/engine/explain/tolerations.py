@@ -15,9 +15,11 @@ from springtide.engine.explain.changes import ChangeKind, SuggestedChange
 from springtide.engine.explain.trial import PodTrial
 from springtide.engine.scaleup.causes import format_taint, untolerated
 from springtide.engine.scheduler.framework.node_unschedulable import UNSCHEDULABLE
+from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates.sanitize import REMOVED_TAINTS, TRANSIENT_TAINTS
 from springtide.model.node import Node
 from springtide.model.pod import Pod
+from springtide.model.resources import lookup
 
 CONDITION_TAINT_PREFIX: Final = "node.kubernetes.io/"
 _TEMPORARY: Final = REMOVED_TAINTS.union(TRANSIENT_TAINTS)
@@ -40,7 +42,7 @@ def suggest_tolerations(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
         changes = (
             _change(pod, group, trial)
             for group in groups
-            if _has_condition_taint(group.missing) is is_condition
+            if has_condition_taint(group.missing) is is_condition
         )
         change = next((item for item in changes if item is not None), None)
         if change is not None:
@@ -51,28 +53,33 @@ def _taint_groups(pod: Pod, trial: PodTrial) -> list[_TaintGroup]:
     """Group otherwise feasible rows by untolerated taints, fewest first."""
     by_taints: dict[Missing, list[int]] = {}
     ledger = trial.tables.ledger
-    rows = trial.candidates(_with_tolerations(pod, (_ALL,)))
+    rows = trial.candidates(tolerating_all(pod))
     kinds = zip(ledger.taintset[rows].tolist(), ledger.unschedulable[rows].tolist(), strict=True)
     known: dict[tuple[int, bool], Missing] = {}
     for row, kind in zip(rows.tolist(), kinds, strict=True):
         if kind not in known:
-            known[kind] = _missing(pod, ledger.nodes[row])
+            known[kind] = missing_tolerations(pod, ledger.nodes[row])
         by_taints.setdefault(known[kind], []).append(row)
     groups = [_TaintGroup(missing, rows) for missing, rows in by_taints.items() if missing]
     return sorted(groups, key=lambda group: len(group.missing))
 
 
-def _missing(pod: Pod, node: Node) -> Missing:
+def missing_tolerations(pod: Pod, node: Node) -> Missing:
+    """Return the taints that keep a pod off a node; a cordon counts as one."""
     cordon = replace(node, taints=(UNSCHEDULABLE,)) if node.is_unschedulable else None
     tolerations = pod.spec.tolerations
     missing = untolerated(node, tolerations)
     return frozenset((*missing, *(untolerated(cordon, tolerations) if cordon else ())))
 
 
-def _has_condition_taint(missing: Missing) -> bool:
+def has_condition_taint(missing: Missing) -> bool:
     return any(
         taint.key.startswith(CONDITION_TAINT_PREFIX) or taint.key in _TEMPORARY for taint in missing
     )
+
+
+def tolerating_all(pod: Pod) -> Pod:
+    return _with_tolerations(pod, (_ALL,))
 
 
 def _with_tolerations(pod: Pod, more: tuple[Toleration, ...]) -> Pod:
@@ -87,7 +94,7 @@ def _change(pod: Pod, group: _TaintGroup, trial: PodTrial) -> SuggestedChange | 
     if row is None:
         return None
     names = " and ".join(map(format_taint, taints))
-    is_condition = _has_condition_taint(group.missing)
+    is_condition = has_condition_taint(group.missing)
     node = trial.name(row)
     return SuggestedChange(
         kind=ChangeKind.RESTORE_NODE if is_condition else ChangeKind.ADD_TOLERATION,
@@ -96,11 +103,25 @@ def _change(pod: Pod, group: _TaintGroup, trial: PodTrial) -> SuggestedChange | 
         node=node,
         pod=changed,
         size=float(len(taints)),
+        is_intended=_is_meant_for(pod, trial.tables.ledger.nodes[row]),
+        command=("kubectl", "uncordon", node) if _is_cordon(taints) else (),
     )
 
 
+def _is_meant_for(pod: Pod, node: Node) -> bool:
+    """Return whether a pod selects its nodes, or requests the devices that this one has."""
+    spec = pod.spec
+    if spec.node_selector or spec.required_node_terms or spec.device_claims:
+        return True
+    return any("/" in name and lookup(node.allocatable, name) for name in pod_requests(spec))
+
+
+def _is_cordon(taints: list[Taint]) -> bool:
+    return all(taint.key == UNSCHEDULABLE.key for taint in taints)
+
+
 def _restore_message(node: str, taints: list[Taint]) -> str:
-    if all(taint.key == UNSCHEDULABLE.key for taint in taints):
+    if _is_cordon(taints):
         return f"uncordon node {node}"
     names = " and ".join(map(format_taint, taints))
     return f"restore node {node}, which is tainted {names}"

@@ -151,7 +151,7 @@ def test_falls_back_to_the_cluster_without_a_usable_extender_response(
     code, server = run_why(tmp_path, "team/train", script=respond_with(reply), ports=(443,))
 
     assert code == 1
-    assert "Insufficient cpu" in capsys.readouterr().out
+    assert "a pod needs 9 CPUs" in capsys.readouterr().out
     assert server.count("/api/v1/pods") == 1
 
 
@@ -163,7 +163,7 @@ def test_falls_back_to_the_cluster_when_listing_services_is_forbidden(
     code, _ = run_why(tmp_path, "team/train", script=script, ports=(443,))
 
     assert code == 1
-    assert "Insufficient cpu" in capsys.readouterr().out
+    assert "a pod needs 9 CPUs" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(

@@ -56,9 +56,12 @@ def test_an_export_contains_the_reports_of_the_other_commands(name, tmp_path, ca
         run([command, "-f", path, "-o", "json"])
         report = json.loads(capsys.readouterr().out)
         section = sections[report["kind"].lower()]
-        # The page also has verdicts on stored jobs, which the command gives when they are named.
+        # The page also has verdicts on stored jobs, which the command lists as waiting.
         assert all(job in section["jobs"] for job in report.get("jobs", ()))
-        assert section | {"input": None, "jobs": None} == report | {"input": None, "jobs": None}
+        waiting = report.get("waiting") or {"jobs": ()}
+        assert all(job in section["jobs"] for job in waiting["jobs"])
+        ignored = dict.fromkeys(("input", "jobs", "waiting"))
+        assert section | ignored == report | ignored
 
 
 @pytest.mark.parametrize(

@@ -32,8 +32,8 @@ def test_one_move_is_advised_before_stopping_a_pod():
 
     changes = run(decoded(objects), WhyRequest(), clock=FixedClock()).pods[0].changes
 
-    assert [change.kind for change in changes] == ["AskLess", "MovePods", "ReleaseDevices"]
-    assert (changes[1].text, changes[1].node) == ("move default/web from a to b", "a")
+    assert [change.kind for change in changes] == ["MovePods", "AskLess", "ReleaseDevices"]
+    assert (changes[0].text, changes[0].node) == ("move default/web from a to b", "a")
 
 
 @pytest.mark.parametrize(
@@ -111,7 +111,7 @@ def test_the_table_gives_the_steps_of_a_chain_in_order():
     ]
 
     result = CliRunner().invoke(
-        springtide, ["why", "-f", "-"], json.dumps([*NODES, *pods, PENDING])
+        springtide, ["why", "-f", "-", "-o", "wide"], json.dumps([*NODES, *pods, PENDING])
     )
 
     assert (

@@ -208,7 +208,10 @@ def test_daemon_set_pod_is_evaluated_against_the_nodes() -> None:
     report = why_report(pod("d", cpu=2, daemon_of="ds"))
 
     assert only(report).state is State.WAITING
-    assert only(report).answer == "It does not fit on the only node."
+    assert (
+        only(report).answer
+        == "It fits no node: a pod needs 2 CPUs, and the largest eligible node has 1."
+    )
 
 
 # The chain
@@ -224,7 +227,8 @@ def test_chain_joins_summary_reasons_and_smallest_change() -> None:
     report = why_report(pod("p", cpu=2), nodes=nodes)
 
     assert only(report).chain == (
-        "It fits on none of the 3 nodes. On 2 nodes: cpu: largest free is 1 of 1, 2 requested. On node "
+        "It fits no node: it does not tolerate the taint team:NoSchedule of n3. "
+        "On 2 nodes: cpu: largest free is 1 of 1, 2 requested. On node "
         "n3: not tolerated: team:NoSchedule. Smallest change: tolerate the taint team:NoSchedule; "
         "then it fits on n3."
     )

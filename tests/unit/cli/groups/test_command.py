@@ -91,7 +91,7 @@ def test_group_by_label_applies_to_every_command(cli, plan, report):
     ]
     flags = ("--group-by-label", "team")
     assert added(plan(objects, *flags)) == {"red": 1}
-    assert "to group red (1 → 2)" in cli("why", objects, *flags)[1]
+    assert "adding 1 node to red" in cli("why", objects, *flags)[1]
     assert '"red"' in json.dumps(report("headroom", objects, *flags))
     assert "Did you mean team?" in cli("plan", objects, "--group-by-label", "teams")[1]
 

@@ -21,7 +21,7 @@ def test_pod_that_does_not_fit_exits_with_1(capsys: Captured) -> None:
 
     printed = capsys.readouterr()
     assert code == 1
-    assert printed.out.startswith("team-b/big-0 fits on none of the 6 nodes.")
+    assert printed.out.startswith("Pod team-b/big-0 (1 GPU) fits no node: on 3 nodes, all 8")
     assert printed.err == ""
 
 
@@ -29,7 +29,7 @@ def test_running_pod_exits_with_0(capsys: Captured) -> None:
     code = run(["why", "-n", "team-b", "embed-0", "-f", WARM])
 
     assert code == 0
-    assert capsys.readouterr().out.startswith("team-b/embed-0 is on node gpu-")
+    assert capsys.readouterr().out.startswith("Pod team-b/embed-0 is on node gpu-")
 
 
 @pytest.mark.parametrize(
@@ -89,7 +89,7 @@ def test_warnings_flag_reports_input_problems(tmp_path: Path, capsys: Captured) 
     assert "Node/n" in printed.err
     assert "It fits nowhere" not in printed.out
     assert "\nIncomplete: " in printed.out
-    assert "default/p fits nowhere: there is no node." in printed.out
+    assert "Pod default/p (1 pod) may never start: no nodes available" in printed.out
 
 
 def test_reads_piped_standard_input() -> None:

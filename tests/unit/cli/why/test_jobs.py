@@ -85,7 +85,8 @@ def test_a_waiting_job_names_the_missing_quota_and_its_holders(command, verdict)
 
     assert (shortfall["resource"], shortfall["requested"], shortfall["missing"]) == (GPU, 8, 2)
     assert " ".join(text.split()).startswith(
-        "Job default/train waits for 2 more nvidia.com/gpu of quota in Volcano's queue team, held by "
+        "Job default/train (1 pod of 8 GPUs) waits for 2 more nvidia.com/gpu of quota in Volcano's "
+        "queue team, held by "
         "default/etl (8) and default/eval (2). To start it now, raise the capability of queue team "
         "to 18 nvidia.com/gpu."
     )
@@ -460,7 +461,7 @@ def test_a_job_that_fits_no_domain_gets_the_smallest_change_and_one_explanation(
     text = " ".join(command("why", objects, output="table")[1].split())
 
     assert "can never start with flavor gpu: it needs 3 pods in one rack domain" in text
-    assert "Smallest change: run at most 2 pods" in text
+    assert "1. Add nodes to one domain. 2. Run at most 2 pods." in text
     assert text.count("has room for 2") == 1
 
 

@@ -1,4 +1,4 @@
-"""The sections of the why table."""
+"""The sections of the listing that `why` prints with `-o wide` or `--all-nodes`."""
 
 from collections.abc import Sequence
 
@@ -61,7 +61,7 @@ def change(
 
 
 def lines(*explanations: PodWhy, style: TableStyle | None = None) -> list[str]:
-    """Return the lines of the text without colour."""
+    """Return the lines of the listing without colour."""
     report = WhyReport(
         fits=False,
         pods=explanations,
@@ -69,7 +69,8 @@ def lines(*explanations: PodWhy, style: TableStyle | None = None) -> list[str]:
         problems=(),
         input=InputReport(objects=3, kinds={"Pod": 3}, nodes=2, pods=3, skipped=0),
     )
-    return click.unstyle(render(report, TIMES, style or TableStyle())).splitlines()
+    text = render(report, TIMES, style or TableStyle(), shows_all_nodes=True)
+    return click.unstyle(text).splitlines()
 
 
 def test_summary_comes_first_and_timing_last_in_wide_output() -> None:

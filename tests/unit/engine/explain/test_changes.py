@@ -8,12 +8,14 @@ def change(kind: ChangeKind, size: float = 1.0) -> SuggestedChange:
     return SuggestedChange(kind=kind, text="do it", subject="it", node="n", size=size)
 
 
-def test_order_is_toleration_then_smaller_request_then_eviction_then_scale_up() -> None:
+def test_order_is_scale_up_then_repair_then_eviction_then_changes_to_the_pod() -> None:
     kinds = [
-        ChangeKind.ADD_NODE,
-        ChangeKind.FREE_PODS,
         ChangeKind.ASK_LESS,
-        ChangeKind.ADD_TOLERATION,
+        ChangeKind.DROP_NODE_SELECTOR,
+        ChangeKind.FREE_PODS,
+        ChangeKind.MOVE_PODS,
+        ChangeKind.RESTORE_NODE,
+        ChangeKind.ADD_NODE,
     ]
 
     ordered = smallest_first([change(kind, 0.4) for kind in kinds])

@@ -66,8 +66,8 @@ def test_suggests_restoring_a_not_ready_node() -> None:
     suggestions = changes(node("n1", taints=[NOT_READY]), node("n2", taints=[NEW]))
 
     assert [change.text for change in suggestions] == [
-        "tolerate the taint new:NoSchedule",
         "restore node n1, which is tainted node.kubernetes.io/not-ready:NoExecute",
+        "tolerate the taint new:NoSchedule",
     ]
 
 

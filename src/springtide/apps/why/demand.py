@@ -1,0 +1,120 @@
+"""What pods ask for, in the words of their owner: devices by model, or else CPUs."""
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+import numpy as np
+
+from springtide.apps.why.report import PodDemand
+from springtide.base.formatting import pluralize
+from springtide.base.resource_names import CPU, MEMORY, PODS
+from springtide.engine.scheduler.framework.interface import RowSelection
+from springtide.engine.scheduler.framework.node_affinity import NodeAffinity
+from springtide.engine.scheduler.framework.requests import pod_requests
+from springtide.engine.templates.builder import NodeTemplate
+from springtide.model.accelerators import accelerator_family, labelled_product
+from springtide.model.pod import Pod, PodSpec
+from springtide.model.resources import format_amount, lookup
+from springtide.state.reporting.text import format_resource, join_words
+from springtide.state.snapshot import ClusterSnapshot
+
+_MODEL: Final = re.compile(r"(?:^|[-_ ])((?:[ABHLPTV]|G[BH]|MI)\d{1,3}[GSX]?)(?=$|[-_ ])")
+_NOUNS: Final = {"nvidia.com/gpu": "GPU", "amd.com/gpu": "GPU", "google.com/tpu": "TPU", CPU: "CPU"}
+_CLAIMS: Final = "resourceClaims"
+
+
+class Demands:
+    """Describes the requests of pods in one cluster, once for each spec."""
+
+    def __init__(self, snapshot: ClusterSnapshot) -> None:
+        self._snapshot = snapshot
+        self._affinity = NodeAffinity()
+        self._by_spec: dict[PodSpec, tuple[str, int, str]] = {}
+
+    def of(self, pods: Iterable[Pod]) -> tuple[PodDemand, ...]:
+        """Return the pods by what each requests, those with most devices first."""
+        counts = Counter[tuple[str, int, str]]()
+        for spec, count in Counter(pod.spec for pod in pods).items():
+            if spec not in self._by_spec:
+                resource, amount = main_request(spec)
+                self._by_spec[spec] = resource, amount, self._model(spec, resource)
+            counts[self._by_spec[spec]] += count
+        demands = (_demand(count, *request) for request, count in counts.items())
+        return tuple(sorted(demands, key=lambda item: (item.resource == CPU, -item.pods)))
+
+    def _model(self, spec: PodSpec, resource: str) -> str:
+        """Return the model of a pod's GPUs, if all nodes that it may use have the same."""
+        if _NOUNS.get(resource) != "GPU":
+            return ""
+        models = set(map(_short_model, set(self._products(spec, resource))))
+        return models.pop() if len(models) == 1 else ""
+
+    def _products(self, spec: PodSpec, resource: str) -> Iterator[str]:
+        ledger = self._snapshot.ledger
+        rows = np.arange(ledger.count)
+        matches = self._affinity.matching_rows(spec, ledger, RowSelection(rows, rows))
+        nodes = [
+            node for row, node in enumerate(ledger.nodes) if matches is None or bool(matches[row])
+        ]
+        if spec.required_node_terms is None:
+            # A pool without nodes may have another model.
+            templates = (item.template for item in self._snapshot.groups)
+            nodes += (
+                template.node
+                for template in templates
+                if isinstance(template, NodeTemplate)
+                and all(template.node.labels.get(key) == value for key, value in spec.node_selector)
+            )
+        for node in nodes:
+            if lookup(node.capacity or node.allocatable, resource):
+                yield labelled_product(node.labels, resource)
+
+
+def main_request(spec: PodSpec) -> tuple[str, int]:
+    """Return the devices that a pod requests, or else its claims, or else its CPU."""
+    requests = pod_requests(spec)
+    for resource, amount in requests.items():
+        if amount and accelerator_family(resource):
+            return resource, amount
+    return (_CLAIMS, len(spec.device_claims)) if spec.device_claims else (CPU, requests.get(CPU, 0))
+
+
+def _short_model(product: str) -> str:
+    """Return `H100` for `NVIDIA-H100-80GB-HBM3`, or '' for a MIG instance or an unknown name."""
+    match = _MODEL.search(product.upper())
+    return match[1] if match and "MIG" not in product.upper() else ""
+
+
+def format_quantity(resource: str, amount: int, adjective: str = "") -> str:
+    """Return `8 GPUs`, `2 free CPUs` or `16Gi of free memory`."""
+    number, space = format_amount(resource, amount), f"{adjective} " if adjective else ""
+    noun = "NPU" if accelerator_family(resource) == "Ascend" else _NOUNS.get(resource)
+    if resource == _CLAIMS:
+        return pluralize(amount, "device claim")
+    if resource == PODS:
+        return pluralize(amount, f"{space}pod slot")
+    if noun:
+        return f"{number} {space}{noun}{'' if number == '1' else 's'}"
+    if resource in {MEMORY, "ephemeral-storage"}:
+        return f"{number} of {space}{resource}"
+    return format_resource(resource, amount, adjective)
+
+
+def _demand(pods: int, resource: str, amount: int, model: str) -> PodDemand:
+    text = f"{amount} {model}" if model else format_quantity(resource, amount)
+    return PodDemand(
+        pods=pods, resource=resource, amount=amount, model=model, text=text if amount else ""
+    )
+
+
+def format_devices(pods: Iterable[Pod]) -> str:
+    """Return the devices of all these pods, such as `56 GPUs and 8 NPUs`; or ''."""
+    totals = Counter[str]()
+    for spec, count in Counter(pod.spec for pod in pods).items():
+        resource, amount = main_request(spec)
+        if resource != CPU:
+            totals[resource] += count * amount
+    parts = [format_quantity(resource, amount) for resource, amount in totals.most_common()]
+    return join_words(parts) if parts else ""

@@ -1,0 +1,264 @@
+"""Words the obstacle that decides for a pod, and the evidence for it."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.apps.why.demand import format_quantity
+from springtide.apps.why.report import ObstacleReport
+from springtide.base.formatting import join_truncated, pluralize
+from springtide.base.resource_names import PODS
+from springtide.engine.explain import ExplainInput, PodExplanation
+from springtide.engine.explain.changes import ObstacleKind
+from springtide.engine.explain.explanation import describe_rejection
+from springtide.engine.explain.nearest import (
+    UNSUITABLE,
+    RejectedRows,
+    allocatable,
+    by_obstacle,
+    free,
+)
+from springtide.engine.explain.scale_up import add_template_nodes
+from springtide.engine.explain.tolerations import missing_tolerations
+from springtide.engine.explain.trial import PodTrial
+from springtide.engine.scaleup.causes import device_holders, format_taint, format_terms
+from springtide.engine.scaleup.unschedulable import LIMIT
+from springtide.model.pod import Pod
+from springtide.model.resources import format_amount
+from springtide.state.pod_owners import workload_name
+from springtide.state.reporting.text import join_words, with_detail
+
+HOLDERS_MAX: Final = 2
+_SET_ASIDE: Final = {
+    ObstacleKind.CONFLICT: "in conflict with other pods",
+    ObstacleKind.IN_USE: "full",
+    ObstacleKind.CONSTRAINT: "against its other constraints",
+    ObstacleKind.DEVICE_FAULT: "with faulty devices",
+    ObstacleKind.UNAVAILABLE: "cordoned or not ready",
+    ObstacleKind.TAINT: "tainted",
+    ObstacleKind.TOO_SMALL: "too small",
+    ObstacleKind.NOT_OFFERED: "without its devices",
+    ObstacleKind.SELECTOR: "not selected",
+}
+
+
+def find_obstacle(pod: Pod, explanation: PodExplanation, inputs: ExplainInput) -> ObstacleReport:
+    """Return why a pod fits no node. If no node is of the right kind, new nodes count too."""
+    if rejection := explanation.pod_class.rejection:
+        text = f"its request is invalid: {with_detail(rejection)}"
+        return ObstacleReport(kind=ObstacleKind.INVALID, text=text)
+    existing = _Obstacles(pod, inputs, {})
+    limited = [
+        (result.group.group.name, result.rejection)
+        for result in explanation.groups
+        if result.rejection
+        and (result.rejection.rule == LIMIT or result.rejection == result.group.blocked_by)
+    ]
+    if limited or any(result.rejection is None for result in explanation.groups):
+        report = existing.report(is_final=False)
+        if any(result.rejection is None for result in explanation.groups):
+            return report
+        name, rejection = limited[0]
+        return replace(report, group=name, limit=with_detail(rejection))
+    report = existing.report(is_final=True)
+    if report.kind in UNSUITABLE or report.kind is ObstacleKind.NO_NODES:
+        with inputs.overlay.trial():
+            if new := add_template_nodes(explanation.groups):
+                return _Obstacles(pod, inputs, new).report(is_final=True)
+    return report
+
+
+def describe_obstacle(obstacle: ObstacleReport) -> str:
+    """Return the obstacle as a clause, with the limit that keeps a new node from helping."""
+    limit = f", and {obstacle.group} cannot grow: {obstacle.limit}" if obstacle.limit else ""
+    return f"{obstacle.text}{limit}"
+
+
+class _Obstacles:
+    """The nodes that reject one pod. `new` has the names of the rows that are templates."""
+
+    def __init__(self, pod: Pod, inputs: ExplainInput, new: Mapping[int, str]) -> None:
+        self._pod, self._inputs, self._ledger = pod, inputs, inputs.tables.ledger
+        self._trial = PodTrial(inputs.tables, inputs.classifier, new)
+        self._class = self._trial.class_of(pod)
+        self._by_kind = by_obstacle(pod, self._trial, inputs.device_causes)
+
+    def report(self, *, is_final: bool) -> ObstacleReport:
+        """Return the nearest obstacle. Unless it `is_final`, a new node would not have it."""
+        if not self._by_kind:
+            return ObstacleReport(kind=ObstacleKind.NO_NODES, text="there is no node")
+        kind, items = next(iter(self._by_kind.items()))
+        largest = max(items, key=lambda item: len(item.rows))
+        noun = "node" if is_final else "existing node"
+        match kind:
+            case ObstacleKind.IN_USE:
+                report = self._in_use(items)
+            case ObstacleKind.TOO_SMALL:
+                report = self._too_small(items, noun)
+            case ObstacleKind.NOT_OFFERED:
+                report = self._not_offered(largest, noun)
+            case ObstacleKind.SELECTOR:
+                report = self._not_selected(_rows(items), noun)
+            case ObstacleKind.TAINT | ObstacleKind.UNAVAILABLE:
+                report = self._tainted(largest)
+            case _:
+                report = self._rejected(largest)
+        evidence = (*report.evidence, *self._set_aside(kind))
+        return replace(report, nodes=self._count(_rows(items)), evidence=evidence)
+
+    def _in_use(self, items: Sequence[RejectedRows]) -> ObstacleReport:
+        rows = _rows(items)
+        short = list(dict.fromkeys(name for item in items for name in item.resources))
+        everywhere = [name for name in short if all(name in item.resources for item in items)]
+        # Without a resource that all nodes lack, the nearest ones have the devices but not the rest.
+        nearest = items if everywhere else [min(items, key=lambda item: "/" in item.resources[0])]
+        resource = (everywhere or nearest[0].resources)[0]
+        amount, row = self._most(free(self._ledger, resource, _rows(nearest)), _rows(nearest))
+        report = self._with_amounts(ObstacleKind.IN_USE, resource, row)
+        needs = [self._quantity(name, "free") for name in everywhere[:1] or short]
+        subject = f"none of the {len(rows)} eligible nodes has"
+        if len(rows) == 1:
+            subject = "the only eligible node does not have"
+        text = f"{subject} {join_words(needs)}"
+        if resource == PODS:
+            text = f"every eligible node is at its limit of {pluralize(report.allocatable, 'pod')}"
+            return replace(report, text=text)
+        state = (
+            f"{format_amount(resource, amount)} of {format_quantity(resource, report.allocatable)}"
+        )
+        holders = self._holders(next(item for item in nearest if row in item.rows), row)
+        where = report.node if len(rows) == 1 else f"The nearest, {report.node},"
+        evidence = f"{where} has {state} free{f' beside {holders}' if holders else ''}."
+        return replace(report, text=text, evidence=(evidence,))
+
+    def _holders(self, item: RejectedRows, row: int) -> str:
+        residents = self._inputs.evictable.residents
+        held = device_holders(item.rejection, self._ledger, [row], residents)
+        counts = Counter(workload_name(pod).partition("/")[2] for _, pods in held for pod in pods)
+        names = [name for name, _ in counts.most_common(HOLDERS_MAX)]
+        if others := len(counts) - len(names):
+            names.append(pluralize(others, "other job"))
+        return join_words(names) if names else ""
+
+    def _too_small(self, items: Sequence[RejectedRows], noun: str) -> ObstacleReport:
+        # Nodes that are short of CPU or memory have the devices.
+        resource = min((item.resources[0] for item in items), key=lambda name: "/" in name)
+        rows = _rows([item for item in items if item.resources[0] == resource])
+        size, row = self._most(allocatable(self._ledger, resource, rows), rows)
+        report = self._with_amounts(ObstacleKind.TOO_SMALL, resource, row)
+        text = (
+            f"a pod needs {self._quantity(resource)}, and the largest eligible {noun} has "
+            f"{format_amount(resource, size)}"
+        )
+        evidence = (f"The largest is {report.node}.",) if row in self._trial.new else ()
+        return replace(report, text=text, evidence=evidence)
+
+    def _not_offered(self, item: RejectedRows, noun: str) -> ObstacleReport:
+        if not item.resources:
+            return self._rejected(item)
+        (resource,) = item.resources
+        eligible = "selected " if ObstacleKind.SELECTOR in self._by_kind else ""
+        rows = _rows(self._by_kind[item.kind])
+        instead = self._inputs.device_causes.describe(item.rejection, rows)
+        text = "; ".join(filter(None, (f"no {eligible}{noun} offers {resource}", instead)))
+        return replace(self._with_amounts(item.kind, resource, item.rows[0]), text=text)
+
+    def _not_selected(self, rows: Sequence[int], noun: str) -> ObstacleReport:
+        spec, nodes = self._pod.spec, [self._ledger.nodes[row] for row in rows]
+        report = ObstacleReport(kind=ObstacleKind.SELECTOR, text="")
+        for key, value in spec.node_selector:
+            values = {node.labels[key] for node in nodes if key in node.labels}
+            if value not in values:
+                others = f"The nodes have the values {join_truncated(sorted(values), limit=8)}."
+                return replace(
+                    report,
+                    text=f"no {noun} has the label {key}={value}",
+                    evidence=(others if values else f"No {noun} has that key.",),
+                )
+        terms = [f"{key}={value}" for key, value in spec.node_selector]
+        terms += [format_terms(spec.required_node_terms)] if spec.required_node_terms else []
+        if not terms:
+            return self._rejected(self._by_kind[ObstacleKind.SELECTOR][0])
+        return replace(report, text=f"no {noun} matches {' and '.join(terms)}")
+
+    def _tainted(self, item: RejectedRows) -> ObstacleReport:
+        node, name = self._ledger.nodes[item.rows[0]], self._trial.name(item.rows[0])
+        taints = join_words(sorted(map(format_taint, missing_tolerations(self._pod, node))))
+        where = self._where(item.rows)
+        if item.kind is ObstacleKind.TAINT:
+            text = f"it does not tolerate the taint {taints} of {where}"
+        else:
+            state = "cordoned" if node.is_unschedulable else f"tainted {taints}"
+            text = f"{where} would suit it, but {'is' if len(item.rows) == 1 else 'are'} {state}"
+        return ObstacleReport(kind=item.kind, text=text, node=name)
+
+    def _rejected(self, item: RejectedRows) -> ObstacleReport:
+        """Return an obstacle that its filter describes."""
+        causes, row = self._inputs.device_causes, item.rows[0]
+        report = ObstacleReport(kind=item.kind, text="", node=self._trial.name(row))
+        if item.kind is ObstacleKind.DEVICE_FAULT:
+            if not item.resources:
+                return replace(report, text=causes.describe(item.rejection, item.rows))
+            report = self._with_amounts(item.kind, item.resources[0], row)
+            return replace(report, text=causes.faults(item.resources[0])[row].cause)
+        detail = describe_rejection(
+            self._pod,
+            self._class,
+            item.rejection,
+            item.rows,
+            tables=self._inputs.tables,
+            causes=causes,
+        )
+        holders = self._holders(item, row)
+        return replace(
+            report,
+            text=f"on {self._where(item.rows)}, {detail}",
+            evidence=(f"On {report.node}, the devices are held by {holders}.",) if holders else (),
+        )
+
+    def _set_aside(self, nearest: ObstacleKind) -> Iterator[str]:
+        """Yield one sentence for all nodes that are farther from taking the pod."""
+        counts = {kind: self._count(_rows(items)) for kind, items in self._by_kind.items()}
+        parts = [
+            f"{count} {_SET_ASIDE[kind]}"
+            for kind, count in counts.items()
+            if count and kind is not nearest
+        ]
+        if parts:
+            yield f"Other nodes: {', '.join(parts)}."
+
+    def _with_amounts(self, kind: ObstacleKind, resource: str, row: int) -> ObstacleReport:
+        return ObstacleReport(
+            kind=kind,
+            text="",
+            node=self._trial.name(row),
+            resource=resource,
+            requested=self._requested(resource),
+            free=free(self._ledger, resource, [row])[0],
+            allocatable=allocatable(self._ledger, resource, [row])[0],
+        )
+
+    def _most(self, amounts: Sequence[int], rows: Sequence[int]) -> tuple[int, int]:
+        """Return the largest amount with its row; of several, that of the first name."""
+        most = max(amounts)
+        tied = (row for row, amount in zip(rows, amounts, strict=True) if amount == most)
+        return most, min(tied, key=lambda row: (row in self._trial.new, self._trial.name(row)))
+
+    def _requested(self, resource: str) -> int:
+        return dict(self._class.amounts).get(resource, 1)
+
+    def _quantity(self, resource: str, adjective: str = "") -> str:
+        return format_quantity(resource, self._requested(resource), adjective)
+
+    def _count(self, rows: Sequence[int]) -> int:
+        return sum(row not in self._trial.new for row in rows)
+
+    def _where(self, rows: Sequence[int]) -> str:
+        count = self._count(rows)
+        return f"{count} nodes" if count > 1 else self._trial.name(min(rows))
+
+
+def _rows(items: Sequence[RejectedRows]) -> list[int]:
+    return [row for item in items for row in item.rows]

@@ -1,0 +1,39 @@
+"""Groups the unscheduled pods of a cluster into jobs, for the list of `why` and for the page."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+
+from msgspec.structs import replace
+
+from springtide.apps.why.job_selection import SelectedJob
+from springtide.model.pod import Pod
+from springtide.state.pod_owners import workload_name
+
+
+def unscheduled_jobs(pods: Iterable[Pod]) -> list[SelectedJob]:
+    """Return the workloads of these pods with their unscheduled ones, the oldest first."""
+    by_name = defaultdict(list)
+    for pod in pods:
+        if not (pod.node_name or pod.is_finished or pod.is_terminating):
+            by_name[workload_name(pod)].append(pod)
+    jobs = []
+    for label, members in by_name.items():
+        kind, namespace, name = label.split("/", 2)
+        members.sort(key=lambda pod: (len(pod.name), pod.name))
+        jobs.append(SelectedJob(kind=kind, namespace=namespace, name=name, pods=tuple(members)))
+    return sorted(jobs, key=lambda job: (not (since := created(job.pods)), since, job.label))
+
+
+def with_scheduled(jobs: Sequence[SelectedJob], pods: Iterable[Pod]) -> tuple[SelectedJob, ...]:
+    """Return the jobs with their scheduled pods, on which a verdict also depends."""
+    namespaces, scheduled = {job.namespace for job in jobs}, defaultdict(list)
+    for pod in pods if jobs else ():
+        is_active = pod.node_name and not (pod.is_finished or pod.is_terminating)
+        if is_active and pod.namespace in namespaces:
+            scheduled[workload_name(pod)].append(pod)
+    return tuple(replace(job, pods=(*scheduled[job.label], *job.pods)) for job in jobs)
+
+
+def created(pods: Sequence[Pod]) -> str:
+    """Return when the oldest pod was created, or '' for a manifest."""
+    return min((pod.created for pod in pods if pod.created), default="")

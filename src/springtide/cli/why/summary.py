@@ -1,0 +1,195 @@
+"""The default output of `springtide why`: an answer for each job or pod, or the waiting jobs."""
+
+import shlex
+import textwrap
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from itertools import islice
+from typing import Final
+
+import click
+
+from springtide.apps.why.advice import ADVICE_MAX, pod_advice
+from springtide.apps.why.report import (
+    VERDICT_TITLES,
+    Advice,
+    JobWhy,
+    PodDemand,
+    PodWhy,
+    State,
+    Verdict,
+    WaitingJobs,
+    WhyReport,
+    without_subject,
+)
+from springtide.base.escaping import escape_controls
+from springtide.base.formatting import pluralize
+from springtide.base.resource_names import CPU
+from springtide.cli.output.layout import GAP, INDENT, TableStyle, paragraph
+
+_COLOURS: Final = {
+    Verdict.SCHEDULED: "green",
+    Verdict.STARTS_NOW: "green",
+    Verdict.AFTER_SCALE_UP: "cyan",
+    Verdict.AFTER_PREEMPTION: "cyan",
+    Verdict.NEVER: "red",
+}
+_WAITS: Final = "yellow"
+_SETTLED: Final = frozenset({State.RUNNING, State.FINISHED})
+_HEADERS: Final = ("JOB", "WANTS", "AGE", "VERDICT")
+_AGE_UNITS: Final = (("d", 86_400), ("h", 3_600), ("m", 60))
+_SHAPES_MAX: Final = 2
+
+
+def answers(report: WhyReport, style: TableStyle, now_s: float) -> Iterator[list[str]]:
+    """Yield the sections. A single waiting job gets its whole answer instead of a row."""
+    waiting, jobs = report.waiting, report.jobs
+    if waiting and waiting.total > 1:
+        yield from waiting_table(waiting, style, now_s)
+    elif waiting:
+        jobs = waiting.jobs
+    for job in jobs:
+        yield from job_answer(job, style)
+    pods = _beyond_jobs(report)
+    shown = pods[: style.rows_max]
+    for item in shown:
+        yield from _pod(item, style)
+    if omitted := sum(len(item.pods) for item in pods[len(shown) :]):
+        yield [f"{omitted} more pods; -o wide lists them."]
+
+
+def _beyond_jobs(report: WhyReport) -> list[PodWhy]:
+    """Return the entries of the pods that no verdict on a job covers."""
+    if report.waiting:
+        return [item for item in report.pods if item.node and item.state is not State.NOMINATED]
+    pending = {pod for job in report.jobs for pod in job.pending}
+    return [
+        item
+        for item in report.pods
+        if not pending.issuperset(item.pods) and not (report.jobs and item.state in _SETTLED)
+    ]
+
+
+def job_answer(job: JobWhy, style: TableStyle) -> Iterator[list[str]]:
+    wants = _format_demands(job.wants)
+    if job.scheduled and wants:
+        wants += f"; {job.scheduled} more scheduled"
+    subject = job.job.replace("/", " ", 1) + (f" ({wants})" if wants else "")
+    yield _headline(subject, job.answer, _COLOURS.get(job.verdict, _WAITS), style)
+    yield _evidence(job.evidence, style)
+    yield _advice(job.advice, style)
+
+
+def _format_demands(demands: Sequence[PodDemand]) -> str:
+    """Return `4 pods of 8 H100 and 1 other pod`."""
+    shown = [item for item in demands if item.resource != CPU][:_SHAPES_MAX] or demands[:1]
+    parts = [" of ".join(filter(None, (pluralize(item.pods, "pod"), item.text))) for item in shown]
+    if others := sum(item.pods for item in demands) - sum(item.pods for item in shown):
+        parts.append(pluralize(others, "other pod"))
+    return " and ".join(parts)
+
+
+def _pod(item: PodWhy, style: TableStyle) -> Iterator[list[str]]:
+    each = item.wants.text if item.wants else ""
+    subject = f"Pod {item.pods[0]}" + (f" ({each})" if each else "")
+    yield _headline(subject, item.answer, "green" if item.fits else _WAITS, style)
+    evidence = list(item.obstacle.evidence if item.obstacle else ())
+    if not item.obstacle and item.last_message:
+        evidence.append(f"Last scheduler message: {item.last_message}")
+    if others := len(item.pods) - 1:
+        evidence.append(f"The same holds for {pluralize(others, 'other pod')}.")
+    yield _evidence(evidence, style)
+    yield _advice(list(islice(pod_advice(item), ADVICE_MAX)), style)
+
+
+def _headline(subject: str, answer: str, colour: str, style: TableStyle) -> list[str]:
+    lines = paragraph(f"{subject} {without_subject(answer)}", width=style.width)
+    return [click.style(line, fg=colour, bold=True) for line in lines]
+
+
+def _evidence(sentences: Sequence[str], style: TableStyle) -> list[str]:
+    return paragraph(" ".join(sentences), width=style.width) if sentences else []
+
+
+def _advice(advice: Sequence[Advice], style: TableStyle) -> list[str]:
+    if len(advice) == 1 and not advice[0].command:
+        return paragraph(advice[0].text, width=style.width)
+    lines = ["What would help:"] if advice else []
+    for number, item in enumerate(advice, start=1):
+        label = f"{INDENT}{number}. "
+        first, *rest = paragraph(item.text, width=style.width, indent=" " * len(label))
+        lines += [label + first.lstrip(), *rest]
+        if item.command:
+            # A command is never wrapped, so that it can be copied.
+            lines.append(f"{' ' * len(label)}{INDENT}{escape_controls(item.command)}")
+    return lines
+
+
+def waiting_table(waiting: WaitingJobs, style: TableStyle, now_s: float) -> Iterator[list[str]]:
+    """Yield the count, and a row and a line with the cause for each job, the most urgent first."""
+    devices = f" for {waiting.devices}" if waiting.devices else ""
+    verb = "waits" if waiting.total == 1 else "wait"
+    total = paragraph(f"{pluralize(waiting.total, 'job')} {verb}{devices}.", width=style.width)
+    yield [click.style(line, bold=True) for line in total]
+    order = list(VERDICT_TITLES)
+    jobs = sorted(waiting.jobs, key=lambda job: order.index(job.verdict))
+    rows = [_row(job, now_s) for job in jobs]
+    widths = [max(map(len, column)) for column in zip(_HEADERS, *rows, strict=True)]
+    if style.width:
+        # A long name pushes its own row aside, and is never cut.
+        widths[0] = min(widths[0], style.width - sum(widths[1:]) - len(GAP) * (len(widths) - 1))
+    lines = [click.style(_line(_HEADERS, widths, None), bold=True)] if style.has_headers else []
+    for job, row in zip(jobs, rows, strict=True):
+        text = _line((*row[:-1], ""), widths, style.width and style.width - len(row[-1]))
+        lines.append(text + click.style(row[-1], fg=_COLOURS.get(job.verdict, _WAITS)))
+        if job.cause and job.verdict is not Verdict.STARTS_NOW:
+            lines.append(INDENT + _shortened(job.cause.text, style))
+    if omitted := waiting.total - len(jobs):
+        hint = "name one to see it" if style.is_wide else "-o wide lists more"
+        lines.append(f"... and {pluralize(omitted, 'newer job')}; {hint}.")
+    yield lines
+    kind, namespace, name = jobs[0].job.split("/", 2)
+    command = shlex.join(["springtide", "why", "-n", namespace, f"{kind.lower()}/{name}"])
+    lead = "For the evidence and what would help, name a job:"
+    yield [] if style.is_wide else [lead, INDENT + escape_controls(command)]
+
+
+def _row(job: JobWhy, now_s: float) -> tuple[str, str, str, str]:
+    wants = ""
+    if job.wants:
+        first, each = job.wants[0], job.wants[0].text
+        wants = f"{first.pods} × {each}" if each else pluralize(first.pods, "pod")
+        wants += " +" if len(job.wants) > 1 else ""
+    name, verdict = job.job.partition("/")[2], VERDICT_TITLES[job.verdict].lower()
+    return escape_controls(name), escape_controls(wants), _age(job.created, now_s), verdict
+
+
+def _line(cells: Sequence[str], widths: Sequence[int], width: int | None) -> str:
+    """Return a row. If a long name leaves no room, the columns after it are left out."""
+    *padded, last = cells
+    line = ""
+    for index, cell in enumerate(padded):
+        end = sum(widths[: index + 1]) + len(GAP) * index
+        longer = (line + cell).ljust(end) + GAP
+        if index and width and len(longer) > width:
+            break
+        line = longer
+    return line + last
+
+
+def _shortened(text: str, style: TableStyle) -> str:
+    text = escape_controls(text)
+    if style.width is None or style.is_wide:
+        return text
+    width = style.width - len(INDENT)
+    return textwrap.shorten(text, width, placeholder=" ...", break_on_hyphens=False)
+
+
+def _age(created: str, now_s: float) -> str:
+    """Return the age in its largest unit, or '-' if it is unknown."""
+    try:
+        seconds = max(int(now_s - datetime.fromisoformat(created).timestamp()), 0)
+    except ValueError:
+        return "-"
+    ages = (f"{seconds // size}{unit}" for unit, size in _AGE_UNITS if seconds >= size)
+    return next(ages, f"{seconds}s")
