@@ -6,7 +6,7 @@ placed atomically, in priority and input order, and their surplus pods join the 
 gang that must share a topology domain is always placed atomically.
 """
 
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from typing import Final
 
 import msgspec
@@ -42,18 +42,25 @@ class GangAllocation(msgspec.Struct, frozen=True):
 
 
 def allocate_gangs(
-    pods: Sequence[Pod], gangs: Sequence[Gang], target: PlacementTarget
+    pods: Sequence[Pod],
+    gangs: Sequence[Gang],
+    target: PlacementTarget,
+    *,
+    probe: Callable[[Sequence[Pod]], tuple[Pod, ...]] | None = None,
 ) -> GangAllocation:
-    """Place the pods, giving each gang at least its minimum or nothing."""
+    """Place the pods, giving each gang at least its minimum or nothing.
+
+    `probe` places pods like the target, but may leave out those that cannot affect a gang.
+    """
     if not gangs:
         return GangAllocation(target.place(pods))
     target.fork()
-    unplaced = target.place(pods)
+    # A colocated gang may cause a scale-up in one domain although it fits another. With such a
+    # gang, this pass only finds the others that fall short.
+    confined = {gang.identity for gang in gangs if gang.topology or colocated(gang)}
+    unplaced = probe(pods) if probe and confined else target.place(pods)
     uids = {pod.uid for pod in unplaced}
-    # A colocated gang may have caused a scale-up in one domain although it fits another.
-    if unmet := [
-        gang for gang in gangs if gang.topology or not is_met(gang, uids) or colocated(gang)
-    ]:
+    if unmet := [gang for gang in gangs if gang.identity in confined or not is_met(gang, uids)]:
         target.revert()
         return _GangAllocator(pods, gangs, target).run(unmet + _partial(gangs, uids, target))
     if not (partial := _partial(gangs, uids, target)):

@@ -126,7 +126,8 @@ class _Planner:
         pods, spare = self.inputs.pending, list(filter(is_spare, self.inputs.pending))
         if spare:
             pods = list(filterfalse(is_spare, pods))
-        allocation = allocate_gangs(pods, self.inputs.gangs, self)
+        gangs_only = partial(self.place, for_gangs_only=True)
+        allocation = allocate_gangs(pods, self.inputs.gangs, self, probe=gangs_only)
         if spare:
             allocation = replace(allocation, unplaced=(*allocation.unplaced, *self.place(spare)))
         if self.inputs.options.raises_to_minimum:
@@ -172,7 +173,13 @@ class _Planner:
         }
         return list_domains(key, self.overlay.ledger, templates)
 
-    def place(self, pods: Sequence[Pod], domain: TopologyDomain | None = None) -> tuple[Pod, ...]:
+    def place(
+        self,
+        pods: Sequence[Pod],
+        domain: TopologyDomain | None = None,
+        *,
+        for_gangs_only: bool = False,
+    ) -> tuple[Pod, ...]:
         """Fill the current nodes, then scale up in rounds; return the unplaced pods."""
         classifier = self.inputs.classifier
         # 1. Drop the cached estimates, whose keys are unique only within one call, and the pods
@@ -197,6 +204,9 @@ class _Planner:
         components: dict[int, list[Pod]] = {}
         for pod in unplaced:
             components.setdefault(self.component_of.get(pod.uid, 0), []).append(pod)
+        if for_gangs_only:
+            numbers = {self.component_of.get(p.uid, 0) for g in self.inputs.gangs for p in g.pods}
+            components = {number: own for number, own in components.items() if number in numbers}
         left: set[str] = set()
         placed = len(pods) - len(unplaced)
         for own in components.values():

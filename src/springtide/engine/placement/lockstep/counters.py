@@ -1,6 +1,6 @@
 """Counts placed pods by topology domain, for all orders at once. Every inter-pod rule reads one."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import TypeVar
 
 import msgspec
@@ -37,10 +37,12 @@ class Domains:
             if key is None
             else topology_domains(ledger, key)
         )
-        self._is_own = np.bincount(self._all[rows], minlength=self._all_size) > 0
-        self._is_own[0] = True
-        self.codes: Rows = self._is_own.cumsum()[self._all[rows]] - 1
-        self.size = int(self._is_own.sum())
+        # Numbered by their first rows, the domains of hostnames are in the order of the rows.
+        self._own = np.array(list(dict.fromkeys((0, *self._all[rows].tolist()))))
+        self.size = len(self._own)
+        numbers = np.zeros(self._all_size, np.intp)
+        numbers[self._own] = np.arange(self.size)
+        self.codes: Rows = numbers[self._all[rows]]
         self._is_per_row = np.array_equal(self.codes, np.arange(1, len(rows) + 1))
         self._by_domain = np.argsort(self.codes, kind="stable")
         self._starts = np.flatnonzero(np.diff(self.codes[self._by_domain], prepend=-1))
@@ -48,7 +50,7 @@ class Domains:
     def sums(self, values: Int64 | Bool) -> tuple[Int64, Int64]:
         """Sum values of all the ledger's rows by domain: for these domains, and for the others."""
         sums = np.bincount(self._all, values, self._all_size).astype(np.int64)
-        return sums[self._is_own], sums[~self._is_own]
+        return sums[self._own], np.delete(sums, self._own)
 
     def by_node(self, values: npt.NDArray[_ScalarT]) -> npt.NDArray[_ScalarT]:
         """Turn [O, D] into [O, N]."""
@@ -81,28 +83,58 @@ class Counter:
         self.users = list(terms)
         self.gains: Int32 = np.array([term.gains for term in terms.values()], np.int32).T.copy()
         self.counted: Bool = np.array([term.counted for term in terms.values()]).T.copy()
-        self._is_counted: Bool = self.gains != 0
         self._slots = np.full(len(self.gains), -1)
         self._slots[self.users] = np.arange(len(terms))
         zeros = np.zeros(domains.size)
         starts = [zeros if term.start is None else term.start for term in terms.values()]
-        self._start = np.array(starts, np.int32)
-        self._counts: Int32 = self._start[None][:0]
-        self.bytes_per_order = self._start.nbytes
-
-    def reset(self, orders: int) -> None:
-        self._counts = np.tile(self._start, (orders, 1, 1))
-
-    def add(self, orders: Rows, workloads: Rows, nodes: Rows) -> None:
-        """Count one placed pod in each of the orders."""
-        at, slots = true_cells(self._is_counted[workloads])
-        if len(at):
-            gains = self.gains[workloads[at], slots] * self.counted[nodes[at], slots]
-            self._counts[orders[at], slots, self.domains.codes[nodes[at]]] += gains
+        # The last row stays 0. It is that of the workloads that are no users.
+        self.start: Int32 = np.array([*starts, zeros], np.int32)
+        self.counts: Int32 = self.start[None][:0]
+        """[O, users + 1, D], a view of the `Counters`."""
 
     def read(self, orders: Rows, workloads: Rows) -> tuple[Rows, Rows, Int32]:
         """Return the positions of the workloads that are users, their numbers as users, and counts."""
         slots = self._slots[workloads]
         positions = (slots >= 0).nonzero()[0]
         slots = slots[positions]
-        return positions, slots, self._counts[orders[positions], slots]
+        return positions, slots, self.counts[orders[positions], slots]
+
+    def read_all(self, orders: Rows, workloads: Rows) -> Int32:
+        """Return the counts [O, D], which are 0 for a workload that is no user."""
+        return self.counts[orders, self._slots[workloads]]
+
+
+class Counters:
+    """Keeps the counts of all counters in one array, so that one operation counts a pod in all."""
+
+    def __init__(self, counters: Sequence[Counter], workloads: int, nodes: int) -> None:
+        self._counters = counters
+        # Cell 0 takes what a term does not count.
+        cells, gains = [np.zeros((1, nodes), np.intp)], [np.zeros((workloads, 1), np.int32)]
+        self._size = 1
+        for counter in counters:
+            firsts = self._size + counter.domains.size * np.arange(len(counter.users))
+            cells.append((firsts[:, None] + counter.domains.codes) * counter.counted.T)
+            gains.append(counter.gains)
+            self._size += counter.start.size
+        self._cells, all_gains = np.concatenate(cells), np.concatenate(gains, axis=1)
+        # For each workload, the terms that count its pods, filled up with others.
+        most = np.count_nonzero(all_gains, axis=1).max()
+        self._terms = np.argsort(all_gains == 0, axis=1, kind="stable")[:, :most].copy()
+        self._gains = np.take_along_axis(all_gains, self._terms, axis=1)
+        self._counts: Int32 = np.zeros(0, np.int32)
+        self.bytes_per_order = self._size * self._counts.itemsize
+
+    def reset(self, orders: int) -> None:
+        counts, first = np.zeros((orders, self._size), np.int32), 1
+        for counter in self._counters:
+            own = counts[:, first : first + counter.start.size]
+            counter.counts = own.reshape(orders, *counter.start.shape)
+            counter.counts[:] = counter.start
+            first += counter.start.size
+        self._counts = counts.ravel()
+
+    def add(self, orders: Rows, workloads: Rows, nodes: Rows) -> None:
+        """Count one placed pod in each of the orders."""
+        cells = self._cells[self._terms.take(workloads, axis=0), nodes[:, None]]
+        self._counts[cells + (orders * self._size)[:, None]] += self._gains.take(workloads, axis=0)

@@ -7,7 +7,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.lockstep.counters import NotModelledError
+from springtide.engine.placement.lockstep.counters import Counters, NotModelledError
 from springtide.engine.placement.lockstep.filters import Filters
 from springtide.engine.placement.lockstep.resources import Resources
 from springtide.engine.placement.lockstep.scope import Scope
@@ -87,8 +87,10 @@ class Problem:
         self.resources = Resources(scope, usable[:, rows])
         self.filters = Filters(scope)
         self.scores = Scores(scope, scorer, sizes)
-        self.counters = (*self.filters.counters, *self.scores.counters)
-        size = sum(counter.bytes_per_order for counter in self.counters)
+        self.counters = Counters(
+            (*self.filters.counters, *self.scores.counters), len(workloads), len(rows)
+        )
+        size = self.counters.bytes_per_order
         size += (len(rows) + len(self.pods)) * _BYTES_PER_ITEM + 2 * len(rows) * len(workloads)
         self.orders_max = max(1, BYTES_MAX // size)
         """How many orders may be replayed at once."""

@@ -41,8 +41,7 @@ class _Lockstep:
         nodes, self._nobody = len(problem.names), len(resources.shape_of)
         self._first_new = nodes - problem.new_nodes
         problem.filters.reset(count)
-        for counter in problem.counters:
-            counter.reset(count)
+        problem.counters.reset(count)
         self._empty = resources.evaluate(np.arange(nodes), resources.used, shapes_left=True)
         start = self._empty.T.copy()
         start[:, self._first_new :] = NO_FIT
@@ -191,8 +190,7 @@ class _Lockstep:
         resources, pods = self._problem.resources, self._pods[orders, positions]
         self._nodes[orders, pods], self._placed_at[orders, pods] = nodes, self._step
         self._queue[orders, positions] = self._nobody
-        for counter in self._problem.counters:
-            counter.add(orders, workloads, nodes)
+        self._problem.counters.add(orders, workloads, nodes)
         shapes = resources.shape_of[workloads]
         self._left[orders, shapes] -= 1
         used = self._used[orders, nodes] + resources.added.T[shapes]

@@ -161,9 +161,9 @@ class _Spread:
             excluded = ~feasible * _FAR
         raw = self._offsets[workloads]
         for counter in self.counters:
-            users, _, counts = counter.read(orders, workloads)
-            factors = np.log(counter.domains.count(feasible[users]) + 2.0).astype(np.float32)
-            raw[users] += counter.domains.by_node(counts.astype(np.float32) * factors[:, None])
+            counts = counter.read_all(orders, workloads).astype(np.float32)
+            counts *= np.log(counter.domains.count(feasible) + 2.0).astype(np.float32)[:, None]
+            raw += counter.domains.by_node(counts)
         np.floor(raw, out=raw)
         highest = (raw - excluded).max(axis=1, keepdims=True, initial=1)
         lowest = (raw + excluded).min(axis=1, keepdims=True)
