@@ -16,7 +16,7 @@ from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.state.evaluation import Evaluation
-from springtide.state.gang_policies.gang_fit import find_policy_jobs
+from springtide.state.gang_policies.gang_fit import uses_policies
 from springtide.state.prediction import scoring_input
 from springtide.state.reporting.upcoming import upcoming_names
 
@@ -52,7 +52,7 @@ class JobPlanner:
     def _components(self) -> list[PlanInput]:
         decoded, state = self._evaluation.decoded, self._evaluation.plannable
         # Gang policies have rules between jobs that components do not know.
-        if find_policy_jobs(decoded, state):
+        if uses_policies(decoded, state):
             return []
         inputs = plan_input(state, PlanRequest(policies=self._evaluation.policies), self._clock)
         return split_input(inputs, scoring_input(decoded, state))

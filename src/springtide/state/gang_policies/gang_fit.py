@@ -24,15 +24,19 @@ if TYPE_CHECKING:
     from springtide.state.gang_policies.policy_jobs import PolicyJobs
 
 
-def find_policy_jobs(decoded: DecodedInput, state: ClusterState) -> "PolicyJobs | None":
-    """Return the jobs with gang policies, or None if the input uses none."""
-    if not (
+def uses_policies(decoded: DecodedInput, state: ClusterState) -> bool:
+    return bool(
         decoded.config_maps
         or with_excess_resources(state.snapshot.pending, decoded.pod_groups)
         or any(pod.scheduled_reason in HELD_REASONS for pod in state.snapshot.pending)
         or any(_needs_policy(group.annotations) for group in decoded.pod_groups)
         or any(_needs_policy(pod.annotations) for pod in state.snapshot.pending)
-    ):
+    )
+
+
+def find_policy_jobs(decoded: DecodedInput, state: ClusterState) -> "PolicyJobs | None":
+    """Return the jobs with gang policies, or None if the input uses none."""
+    if not uses_policies(decoded, state):
         return None
     # Imported late to keep start-up fast.
     from springtide.state.gang_policies.policy_jobs import PolicyJobs  # noqa: PLC0415

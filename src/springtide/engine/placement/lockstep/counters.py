@@ -1,16 +1,17 @@
 """Counts placed pods by topology domain, for all orders at once. Every inter-pod rule reads one."""
 
 from collections.abc import Mapping, Sequence
-from typing import TypeVar
+from typing import Final, TypeVar, cast
 
 import msgspec
 import numpy as np
 import numpy.typing as npt
 
 from springtide.engine.scheduler.framework.topology import topology_domains
-from springtide.model.columns import Bool, Int32, Int64, Rows
+from springtide.model.columns import Bool, Float32, Int32, Int64, Rows
 from springtide.model.ledger import Ledger
 
+_FEW_DOMAINS: Final = 8
 _ScalarT = TypeVar("_ScalarT", bound=np.generic)
 
 
@@ -20,7 +21,7 @@ class NotModelledError(Exception):
 
 def true_cells(mask: Bool) -> tuple[Rows, Rows]:
     """Return what `nonzero` does for a matrix, several times as fast."""
-    cells = np.flatnonzero(mask)
+    cells = mask.ravel().nonzero()[0]
     rows = cells // mask.shape[1]
     return rows, cells - rows * mask.shape[1]
 
@@ -44,6 +45,10 @@ class Domains:
         numbers[self._own] = np.arange(self.size)
         self.codes: Rows = numbers[self._all[rows]]
         self._is_per_row = np.array_equal(self.codes, np.arange(1, len(rows) + 1))
+        self._members: Float32 | None = None
+        """[D, N]. With few domains, a product with this matrix is the fastest way to map them."""
+        if self.size <= _FEW_DOMAINS and not self._is_per_row:
+            self._members = (np.arange(self.size)[:, None] == self.codes).astype(np.float32)
         self._by_domain = np.argsort(self.codes, kind="stable")
         self._starts = np.flatnonzero(np.diff(self.codes[self._by_domain], prepend=-1))
 
@@ -54,11 +59,15 @@ class Domains:
 
     def by_node(self, values: npt.NDArray[_ScalarT]) -> npt.NDArray[_ScalarT]:
         """Turn [O, D] into [O, N]."""
+        if self._members is not None and values.dtype == np.float32:
+            return cast("npt.NDArray[_ScalarT]", np.dot(values, self._members))
         return values[:, 1:] if self._is_per_row else values.take(self.codes, axis=1)
 
     def count(self, nodes: Bool) -> Int64:
         """Return in how many domains each order has some of the `nodes` [O, N]."""
-        if not self._is_per_row:
+        if self._members is not None:
+            nodes = np.dot(nodes, self._members.T) > 0
+        elif not self._is_per_row:
             nodes = np.logical_or.reduceat(
                 nodes.take(self._by_domain, axis=1), self._starts, axis=1
             )

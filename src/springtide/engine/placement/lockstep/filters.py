@@ -6,7 +6,12 @@ from typing import Final
 
 import numpy as np
 
-from springtide.engine.placement.lockstep.counters import Counter, NotModelledError, Term
+from springtide.engine.placement.lockstep.counters import (
+    Counter,
+    NotModelledError,
+    Term,
+    true_cells,
+)
 from springtide.engine.placement.lockstep.scope import Scope
 from springtide.engine.scheduler.framework.inter_pod_affinity import scope_of
 from springtide.engine.scheduler.framework.node_ports import conflicts
@@ -157,13 +162,14 @@ class _Spread:
         self._slack, self._domains_min = np.array(slack), np.array(domains_min)
         self._lowest_elsewhere = np.array(lowest_elsewhere)
         self._was_domain: Bool = np.array(is_domain)
+        self._adds_domain = self.counter.counted & ~self._was_domain.T[domains.codes]
         self.reset(0)
 
     def reset(self, orders: int) -> None:
         self._is_domain = np.tile(self._was_domain, (orders, 1, 1))
 
     def join(self, orders: Rows, nodes: Rows) -> None:
-        at, slots = self.counter.counted[nodes].nonzero()
+        at, slots = true_cells(self._adds_domain.take(nodes, axis=0))
         self._is_domain[orders[at], slots, self.counter.domains.codes[nodes[at]]] = True
 
     def apply(self, orders: Rows, workloads: Rows, feasible: Bool) -> None:

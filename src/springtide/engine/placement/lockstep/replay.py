@@ -60,6 +60,7 @@ class _Lockstep:
         self._nodes = np.full((count, self._end), PENDING)
         self._placed_at = np.zeros((count, self._end), np.intp)
         self._joined_at = np.full((count, problem.new_nodes), np.iinfo(np.intp).max)
+        self._is_sampled = nodes > max(problem.samples.min(), NODES_MIN)
         self._step = 0
 
     def run(self) -> Outcomes:
@@ -168,7 +169,8 @@ class _Lockstep:
             self._is_open[orders[~fits], workloads[~fits]] = False
             orders, positions, workloads = orders[fits], positions[fits], workloads[fits]
             scores, feasible = scores[fits], feasible[fits]
-        self._sample(orders, feasible)
+        if self._is_sampled:
+            self._sample(orders, feasible)
         down, right = self._rng.randint(_TIE_SHIFTS, size=2)
         totals = scores + self._ties[down : down + len(orders), right : right + scores.shape[1]]
         problem.scores.add(totals, orders, workloads, self._joins[orders], feasible)
@@ -177,8 +179,6 @@ class _Lockstep:
     def _sample(self, orders: Rows, feasible: Bool) -> None:
         """In a large cluster, keep only the nodes that one search finds from a random start."""
         samples = self._problem.samples[self._joins[orders]]
-        if feasible.shape[1] <= max(samples.min(initial=feasible.shape[1]), NODES_MIN):
-            return
         counts = feasible.sum(axis=1)
         some = (counts > samples).nonzero()[0]
         starts = (self._rng.rand(len(some)) * counts[some]).astype(np.int32)[:, None]

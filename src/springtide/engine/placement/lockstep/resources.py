@@ -86,7 +86,10 @@ class Resources:
 
     def evaluate(self, nodes: Rows, used: Int64, *, shapes_left: Bool | bool) -> Scores:
         """Return the score [nodes, S] on nodes with this usage, or `NO_FIT`, also if none is left."""
-        allocatable, fits = self._allocatable.take(nodes, axis=1), self._usable[nodes] & shapes_left
+        allocatable, fits = (
+            self._allocatable.take(nodes, axis=1),
+            self._usable.take(nodes, axis=0) & shapes_left,
+        )
         for resource in self._checked:
             fits &= (allocatable[resource] - used[resource])[:, None] >= self._needed[resource]
         at, shapes = true_cells(fits)
@@ -99,7 +102,7 @@ class Resources:
                 usage, total = used[resource], allocatable[resource][at]
                 if is_nonzero and spec.name in _DEFAULTED:
                     usage = usage + used[resource - len(_DEFAULTED)]
-                if is_scalar_resource(spec.name):
+                if spec.name not in _DEFAULTED and is_scalar_resource(spec.name):
                     total = total * (requested != 0)
                 result.append(
                     ScoredResource(

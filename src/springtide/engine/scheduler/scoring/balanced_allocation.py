@@ -43,59 +43,25 @@ class BalancedAllocation:
 
 
 def balance_scores(amounts: Sequence[ScoredResource], rows: int) -> Int64:
-    after = _balance([amount.used + amount.requested for amount in amounts], amounts, rows)
-    before = _balance([amount.used for amount in amounts], amounts, rows)
-    return HALF + (HALF + after - before) // 2
+    if len(amounts) < PAIR:
+        return np.full(rows, HALF + HALF // 2, np.int64)
+    allocatable = np.array([amount.allocatable for amount in amounts])[:, None]
+    used = np.array([(amount.used + amount.requested, amount.used) for amount in amounts])
+    counted = allocatable != 0
+    fractions = np.minimum(used / or_one(allocatable), 1.0) * counted
+    after, before = ((1 - _deviation(fractions, counted)) * SCORE_MAX).astype(np.int64)
+    scores: Int64 = HALF + (HALF + after - before) // 2
+    return scores
 
 
-def _balance(used: Sequence[Int64], amounts: Sequence[ScoredResource], rows: int) -> Int64:
-    """Return 100 times (1 minus the standard deviation of the utilizations)."""
-    fractions = _Fractions(rows)
-    for usage, amount in zip(used, amounts, strict=True):
-        fractions.add(usage, amount.allocatable)
-    return ((1 - fractions.deviation()) * SCORE_MAX).astype(np.int64)
-
-
-class _Fractions:
-    """Per-row utilization of each resource that the node has."""
-
-    def __init__(self, rows: int) -> None:
-        self._fractions: list[Float64] = []
-        self._counted: list[Bool] = []
-        self._count: Int64 = np.zeros(rows, np.int64)
-        self._total: Float64 = np.zeros(rows)
-
-    def add(self, used: Int64, allocatable: Int64) -> None:
-        counted = allocatable != 0
-        fraction = np.where(counted, np.minimum(used / or_one(allocatable), 1.0), 0.0)
-        self._fractions.append(fraction)
-        self._counted.append(counted)
-        self._count += counted
-        self._total += fraction
-
-    def deviation(self) -> Float64:
-        """Return the standard deviation per row."""
-        if not self._fractions:
-            return self._total
-        # For two values it is half their difference, which has less rounding error.
-        of_two = np.where(self._count == PAIR, self._range() / PAIR, 0.0)
-        if len(self._fractions) <= PAIR:
-            return of_two
-        return np.where(self._count > PAIR, self._general_deviation(), of_two)
-
-    def _general_deviation(self) -> Float64:
-        count = or_one(self._count)
-        mean = self._total / count
-        squares = np.zeros_like(mean)
-        for value, counted in zip(self._fractions, self._counted, strict=True):
-            squares += np.where(counted, (value - mean) * (value - mean), 0.0)
-        return np.sqrt(squares / count)
-
-    def _range(self) -> Float64:
-        if len(self._fractions) == PAIR:
-            return np.abs(self._fractions[0] - self._fractions[1])
-        highest = np.maximum.reduce(self._fractions)
-        pairs = zip(self._fractions, self._counted, strict=True)
-        lowest = np.minimum.reduce([np.where(counted, value, 1.0) for value, counted in pairs])
-        span: Float64 = highest - lowest
-        return span
+def _deviation(fractions: Float64, counted: Bool) -> Float64:
+    """Return the standard deviation of the utilizations of the resources, the first axis."""
+    # For two values it is half their difference, which has less rounding error.
+    if len(fractions) == PAIR:
+        of_two: Float64 = np.abs(fractions[0] - fractions[1]) * (counted[0] & counted[1]) / PAIR
+        return of_two
+    count = counted.sum(axis=0)
+    span = fractions.max(axis=0) - np.where(counted, fractions, 1.0).min(axis=0)
+    distances = (fractions - sum(fractions) / or_one(count)) * counted
+    general = np.sqrt(sum(distances * distances) / or_one(count))
+    return np.where(count == PAIR, span / PAIR, general)

@@ -49,9 +49,7 @@ def resource_scorer(strategy: ScoringStrategy) -> ResourceScorer:
 
 
 def _least_allocated(needed: Int64, allocatable: Int64) -> Int64:
-    return np.where(
-        needed > allocatable, 0, (allocatable - needed) * SCORE_MAX // or_one(allocatable)
-    )
+    return np.maximum(allocatable - needed, 0) * SCORE_MAX // or_one(allocatable)
 
 
 def _most_allocated(needed: Int64, allocatable: Int64) -> Int64:
@@ -71,7 +69,7 @@ def _average(
     sums: Int64 = np.zeros(rows, np.int64)
     weights: Int64 = np.zeros(rows, np.int64)
     for amount in amounts:
-        weight = np.where(amount.allocatable == 0, 0, amount.weight)
+        weight = (amount.allocatable != 0) * amount.weight
         sums += weight * score_one(amount.used + amount.requested, amount.allocatable)
         weights += weight
     return sums // or_one(weights)
