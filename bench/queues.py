@@ -1,6 +1,6 @@
 """What Kueue's queues add to `springtide plan` on 5,000 nodes, and what topology gangs cost there.
 
-200 ClusterQueues in 20 cohorts have two flavors each. 2,000 admitted Workloads hold most of their
+200 ClusterQueues in 20 cohorts have two flavors each, and preempt. 2,000 admitted Workloads hold most of their
 quota. 10,000 are pending, with 1 to 8 pods each and a command line of their own; their jobs are not
 in the input, so their pods are extra work too. Kueue has not looked at one in twenty yet.
 
@@ -116,6 +116,7 @@ def kueue_objects(rng: random.Random) -> Iterator[Json]:
             "cohortName": f"cohort-{number % COHORTS}",
             "namespaceSelector": {},
             "queueingStrategy": "BestEffortFIFO" if number % 7 else "StrictFIFO",
+            "preemption": {"withinClusterQueue": "LowerPriority", "reclaimWithinCohort": "Any"},
             "resourceGroups": [resource_group],
         }
         name = f"queue-{number}"

@@ -16,6 +16,7 @@ PREBUILT_LABEL: Final = f"{GROUP}/prebuilt-workload-name"
 POD_GROUP_SIZE: Final = f"{GROUP}/pod-group-total-count"
 ROLE_HASH: Final = f"{GROUP}/role-hash"
 PARTIAL_ADMISSION: Final = f"{GROUP}/job-min-parallelism"
+TIME_LIMIT_LABEL: Final = f"{GROUP}/max-exec-time-seconds"
 ADMISSION_GATE: Final = f"{GROUP}/admission"
 DEFAULT_QUEUE: Final = "default"
 

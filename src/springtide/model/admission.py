@@ -38,6 +38,8 @@ class PodSetUpdate(msgspec.Struct, frozen=True, kw_only=True):
     `topology` is the name of the Topology by which Kueue places them, if their flavor has one and
     they have no nodes yet. `topology_request` is the JSON of that field of their Workload.
     `own_tolerations`, if set, are the only ones of the pods that count in the choice of nodes.
+    With a topology, `node_requirements` select the nodes that Kueue has chosen. If it has found
+    none, `has_other_flavors` says that new nodes of another flavor might do as well.
     """
 
     pods: tuple[str, ...]
@@ -65,6 +67,9 @@ class Admission(msgspec.Struct, frozen=True, kw_only=True):
     - `quota_queue`: the queue that has the quota, if that is another: Kueue's ClusterQueue
     - `quote`: what the queue's own status says
     - `is_surplus`: for `WAITING`; the job starts without these pods, which are not created
+    - `victims`: for `WAITING`; it is admitted once these jobs, as `Kind/namespace/name`, are evicted
+    - `lacks_room`: there is quota, but no room in the topology. It is `ADMITTED` only for the
+      planner to add nodes, or to explain why none would do.
     - `missing_kinds`: for `UNKNOWN`, the kubectl resources that the input lacks. Only then are
       the pods planned for, as if they were admitted unchanged.
     """
@@ -84,6 +89,8 @@ class Admission(msgspec.Struct, frozen=True, kw_only=True):
     cause: str = ""
     quota_queue: str = ""
     is_surplus: bool = False
+    victims: tuple[str, ...] = ()
+    lacks_room: bool = False
 
     @property
     def flavors(self) -> tuple[str, ...]:
@@ -96,6 +103,19 @@ class Admission(msgspec.Struct, frozen=True, kw_only=True):
     def holds_pods(self) -> bool:
         """Return whether no node must be planned for the pods."""
         return self.state is not AdmissionState.ADMITTED and not self.missing_kinds
+
+
+class Wait(msgspec.Struct, frozen=True, kw_only=True):
+    """The jobs, as `namespace/name`, that are `ahead` of a waiting one in its queue.
+
+    It starts once the running jobs `must_end` have ended. By the time limits of all jobs, it is
+    admitted at `latest_start_s`, which is `within_s` from now, if no job overtakes it.
+    """
+
+    ahead: tuple[str, ...] = ()
+    must_end: tuple[str, ...] = ()
+    latest_start_s: float | None = None
+    within_s: float = 0
 
 
 class QueueName(NamedTuple):

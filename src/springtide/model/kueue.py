@@ -41,6 +41,7 @@ class ClusterQueue(msgspec.Struct, frozen=True, kw_only=True):
 
     - `avoids_borrowing`, `avoids_preemption`: the search goes on past a flavor that needs it
     - `prefers_preemption`: a flavor that needs preemption is better than one that needs borrowing
+    - `borrowing_threshold`: the highest priority that it `preempts_to_borrow`
     - `checks`: the flavors to which each admission check applies; none stands for all
     - `reserved`, `pending`: from the status; `reserved` is None without one
     - `inactive`: Kueue's message if the queue's Active condition is false
@@ -59,6 +60,7 @@ class ClusterQueue(msgspec.Struct, frozen=True, kw_only=True):
     preempts_within: str = NEVER
     reclaims: str = NEVER
     preempts_to_borrow: bool = False
+    borrowing_threshold: int | None = None
     orders_by_usage: bool = False
     has_fair_share: bool = False
     checks: Mapping[str, frozenset[str]] = {}
@@ -83,6 +85,14 @@ class Flavor(msgspec.Struct, frozen=True, kw_only=True):
     topology: str = ""
 
 
+class TopologyNeed(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """The level of the one domain that a pod set needs or prefers, and its slices' levels and sizes."""
+
+    required: str = ""
+    preferred: str = ""
+    slices: tuple[tuple[str, int], ...] = ()
+
+
 class PodSet(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=False):
     """`count` equal pods, of which Kueue may admit as few as `min_count`.
 
@@ -99,6 +109,7 @@ class PodSet(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=Fals
     requests: AmountList | None = None
     levels: tuple[str, ...] | None = None
     group: str = ""
+    topology: TopologyNeed = TopologyNeed()
     topology_request: bytes = b""
 
 
@@ -123,6 +134,8 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     - `message`: Kueue's reason for not admitting it
     - `pending_checks`: the admission checks that are not ready, with their messages
     - `is_elastic`: it replaces a Workload of its job that has another size
+    - `reserved_at`, `admitted_at`: when it got its quota, and when it passed its checks too
+    - `limit_s`: how long it may still run, counted from its admission
     """
 
     namespace: str
@@ -143,6 +156,11 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     are_pods_ready: bool = False
     pending_checks: tuple[tuple[str, str], ...] = ()
     is_elastic: bool = False
+    is_evicted: bool = False
+    uid: str = ""
+    reserved_at: str = ""
+    admitted_at: str = ""
+    limit_s: int | None = None
 
     @property
     def has_quota(self) -> bool:
@@ -152,6 +170,11 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     def label(self) -> str:
         """Return `namespace/name` of its job."""
         return f"{self.namespace}/{self.job or self.name}"
+
+    @property
+    def full_label(self) -> str:
+        """Return `Kind/namespace/name` of its job."""
+        return f"{self.job_kind}/{self.label}"
 
 
 class HeldJob(msgspec.Struct, frozen=True, kw_only=True, gc=False):

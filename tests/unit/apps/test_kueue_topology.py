@@ -117,6 +117,7 @@ def test_a_group_of_gated_pods_is_planned_as_one_gang():
         )
     cluster.others["workload"] = kueue.workload("g", "q", 2, 8, kind="Pod")
     cluster.others["workload"]["metadata"]["name"] = "g"
+    cluster.others["workload"]["spec"]["podSets"][0]["topologyRequest"] = {"required": RACK}
 
     plan, _, _ = reports(cluster)
 
@@ -129,8 +130,17 @@ def test_a_malformed_request_is_incomplete():
     assert (plan.fitting, "podset-slice-size" in blocking(plan)) == ((), True)
 
 
-def test_a_job_that_might_get_another_flavor_is_incomplete():
+def test_a_job_without_room_in_its_first_flavor_gets_the_next():
+    cluster = with_kueue(job(3, required_topology=RACK), flavors=("other", "gpu"), a=3)
+
+    (verdict,) = reports(cluster)[2].jobs
+
+    assert (verdict.verdict, verdict.flavors) == ("StartsNow", ("gpu",))
+
+
+def test_a_job_for_which_any_of_several_flavors_might_grow_is_incomplete():
     cluster = with_kueue(job(3, required_topology=RACK), flavors=("gpu", "other"), a=2)
+    cluster.add_groups(group("a"))
 
     assert "Kueue may try another flavor" in blocking(reports(cluster)[0])
 
@@ -141,8 +151,8 @@ def test_an_assignment_holds_its_nodes_before_its_pods_exist(assignment):
 
     plan, _, why = reports(cluster)
 
-    assert (plan.gangs[-1].is_met, why.fits) == (False, False)
-    assert "the best, x/b, has room for 1" in plan.gangs[-1].why
+    assert (plan.fitting, why.jobs[0].verdict) == ((), "WaitsForNodes")
+    assert f"{RACK} domain" in why.jobs[0].answer
 
 
 @pytest.mark.parametrize("state", ["bound", "gated", "released"])

@@ -28,8 +28,10 @@ from springtide.apps.why.report import (
     Verdict,
     Victim,
 )
+from springtide.apps.why.wait_text import describe_wait
 from springtide.apps.why.waiting import created
-from springtide.base.formatting import pluralize
+from springtide.base.formatting import join_truncated, pluralize
+from springtide.base.timestamps import format_timestamp
 from springtide.engine.explain.changes import ChangeKind, ObstacleKind
 from springtide.engine.scaleup.plan_types import ConstraintKind
 from springtide.engine.scaleup.unschedulable import LIMIT
@@ -58,6 +60,7 @@ _NEVER: Final = {
     CauseKind.POD_DENIED,
     CauseKind.POD_FITS_NOWHERE,
     CauseKind.CONSTRAINT,
+    CauseKind.ASSIGNED_NODES,
     CauseKind.TOO_LARGE,
 }
 _JOB_CHANGES: Final = {
@@ -78,6 +81,7 @@ _SENTENCES: Final = {
     RemedyKind.LOWER_MIN_RESOURCES: "Lower the minResources, or add nodes: none is planned for pods that do not exist.",
     RemedyKind.NAMESPACE_QUOTA: "Its pod {subject} {text}.",
     RemedyKind.PREEMPT: "It may start sooner by preempting pods of lower priority.",
+    RemedyKind.FILL_NODES: "Let each pod request more than half of a node, or remove what keeps the pods apart.",
     RemedyKind.NEW_REQUEST: "Create a new request.",
     RemedyKind.CHECK_AUTOSCALER: "No autoscaler has accepted it; check that one serves the class {subject}.",
     RemedyKind.ADVICE: "{text}",
@@ -92,6 +96,7 @@ def job_report(diagnosis: Diagnosis) -> JobWhy:
         remedy = ": ".join(filter(None, (doubt.object, doubt.field, doubt.message)))
         verdict, provisional = Verdict.UNKNOWN, verdict
     describe = _describe_capacity if diagnosis.capacity_object else _describe_job
+    wait = cause.wait
     admission = hold or next(iter(diagnosis.admissions), None)
     return JobWhy(
         job=diagnosis.job,
@@ -114,6 +119,10 @@ def job_report(diagnosis: Diagnosis) -> JobWhy:
         cause=_cause_report(diagnosis),
         evidence=obstacle.evidence if (obstacle := _nearest(cause)) else (),
         advice=tuple(islice(_advice(diagnosis), ADVICE_MAX)),
+        place=len(wait.ahead) + 1 if wait else None,
+        ahead=wait.ahead[:HOLDERS_MAX] if wait else (),
+        must_end=wait.must_end if wait else (),
+        latest_start=format_timestamp(wait.latest_start_s) if wait and wait.latest_start_s else "",
     )
 
 
@@ -182,6 +191,9 @@ def _describe_job(diagnosis: Diagnosis) -> str:
             sentences.append(
                 f"{first.system}'s queue {first.queue} admits it{_flavors(diagnosis)}."
             )
+    if cause.victims and cause.kind is not CauseKind.PREEMPTION:
+        sentences.append(f"{cause.preempted_by} preempts {_victims(cause.victims)} for it.")
+    sentences += describe_wait(cause.wait)
     if diagnosis.surplus:
         sentences.append(f"Kueue lowers its parallelism from {size + diagnosis.surplus} to {size}.")
     return " ".join(sentences)
@@ -244,6 +256,11 @@ def _reason(diagnosis: Diagnosis) -> str:
             reason = f"its pod {cause.pod} {cause.pod_reason}"
         case CauseKind.POD_FITS_NOWHERE:
             reason = _fits_nowhere(diagnosis)
+        case CauseKind.ASSIGNED_NODES:
+            reason = (
+                f"Kueue assigns its pods to {join_truncated([*cause.assigned])}, "
+                "where they cannot all bind. It ignores host ports, pod affinity and volumes"
+            )
         case CauseKind.CONSTRAINT:
             reason = _obstacle(cause) or "no node takes its pods"
         case CauseKind.TOO_LARGE:

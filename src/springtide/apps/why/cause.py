@@ -8,7 +8,7 @@ import msgspec
 from springtide.apps.why.report import PodDemand, PodWhy, Verdict, Victim
 from springtide.engine.scaleup.plan_types import GangResult
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
-from springtide.model.admission import Admission
+from springtide.model.admission import Admission, Wait
 from springtide.model.capacity_request import CapacityBuffer, Condition, ProvisioningRequest
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
@@ -27,6 +27,7 @@ class RemedyKind(Enum):
     LOWER_MIN_RESOURCES = auto()
     NAMESPACE_QUOTA = auto()
     PREEMPT = auto()
+    FILL_NODES = auto()
     NEW_REQUEST = auto()
     CHECK_AUTOSCALER = auto()
     ADVICE = auto()
@@ -58,6 +59,7 @@ class CauseKind(Enum):
     POD_DENIED = auto()
     POD_FITS_NOWHERE = auto()
     CONSTRAINT = auto()
+    ASSIGNED_NODES = auto()
     TOO_LARGE = auto()
     DELETED = auto()
     REQUEST_ENDED = auto()
@@ -75,6 +77,7 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
       `failure` is why the last scale-up of `group` failed, which is retried in `retry_s` seconds.
     - Preemption: `preempted_by` is Kueue or kube-scheduler, which evicts the `victims`.
     - `alone` explains a pod on its own: on the nodes as they are, or on idle ones for `NEVER`.
+    - Kueue: the nodes or domains that it has `assigned`, and the `wait` in its queue.
     - `remedies` are alternatives, in the order in which to offer them.
     """
 
@@ -96,6 +99,8 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
     preempted_by: str = ""
     victims: tuple[Victim, ...] = ()
     alone: PodWhy | None = None
+    assigned: tuple[str, ...] = ()
+    wait: Wait | None = None
     remedies: tuple[Remedy, ...] = ()
 
 

@@ -135,7 +135,23 @@ def _idle_input(decoded: DecodedInput, job: Sequence[Pod]) -> DecodedInput:
             or any(selector.matches(pod.labels) for selector in selectors)
         )
 
-    pods = remaining(decoded.pods)
+    # A failed scale-up is retried.
+    failed = {name for name, status in decoded.scale_ups.items() if status.failure}
+    return replace(
+        with_pods(decoded, remaining(decoded.pods)),
+        groups=tuple(
+            replace(g, scale_up_blocked_by="") if g.name in failed else g for g in decoded.groups
+        ),
+        manifests=remaining(decoded.manifests),
+        held_jobs=(),
+        # The nodes that Kueue has assigned to other jobs are free too.
+        kueue=decoded.kueue and replace(decoded.kueue, workloads=()),
+        quotas=tuple(replace(quota, used=()) for quota in decoded.quotas),
+    )
+
+
+def with_pods(decoded: DecodedInput, pods: tuple[Pod, ...]) -> DecodedInput:
+    """Return the input with only these stored pods, in which the others' devices are free."""
     uids = {pod.uid for pod in pods}
     claims = {
         key: replace(claim, allocation=None, reserved_for=())
@@ -143,19 +159,8 @@ def _idle_input(decoded: DecodedInput, job: Sequence[Pod]) -> DecodedInput:
         else claim
         for key, claim in decoded.device_objects.claims.items()
     }
-    # A failed scale-up is retried.
-    failed = {name for name, status in decoded.scale_ups.items() if status.failure}
-    return replace(
-        decoded,
-        groups=tuple(
-            replace(g, scale_up_blocked_by="") if g.name in failed else g for g in decoded.groups
-        ),
-        pods=pods,
-        manifests=remaining(decoded.manifests),
-        held_jobs=(),
-        device_objects=replace(decoded.device_objects, claims=claims),
-        quotas=tuple(replace(quota, used=()) for quota in decoded.quotas),
-    )
+    objects = replace(decoded.device_objects, claims=claims)
+    return replace(decoded, pods=pods, device_objects=objects)
 
 
 def _with_queue_gangs(idle: ClusterSnapshot, admitted: ClusterSnapshot) -> ClusterSnapshot:

@@ -260,6 +260,10 @@ class JobWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
     The pending pods, the first of which was `created` then, have these `wants`, and `scheduled`
     others have a node. `evidence` supports the `cause`, and `advice` is in the order to try it.
+
+    A job that waits for Kueue has its `place` in its ClusterQueue, from 1, and the first 100 jobs
+    `ahead` of it. It starts once the running jobs `mustEnd` have ended. By the jobs' time limits,
+    Kueue admits it at `latestStart`, if no job overtakes it.
     """
 
     job: str
@@ -282,6 +286,10 @@ class JobWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     cause: CauseReport | None = None
     evidence: tuple[str, ...] = ()
     advice: tuple[Advice, ...] = ()
+    place: int | None = None
+    ahead: tuple[str, ...] = ()
+    must_end: tuple[str, ...] = ()
+    latest_start: str = ""
 
 
 class WaitingJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

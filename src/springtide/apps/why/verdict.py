@@ -1,7 +1,8 @@
 """Decides the cause of a job's verdict, from its queue's decision and the plan that `plan` would make."""
 
-from collections.abc import Iterator, Sequence
-from typing import Final
+from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
@@ -38,6 +39,11 @@ from springtide.state.checks.scale_ups import (
 from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_fit import GangFitCache
 from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE, accelerator_request
+from springtide.state.queues.admission import AdmittedState
+from springtide.wire.documents import DecodedInput
+
+if TYPE_CHECKING:
+    from springtide.apps.why.preempted_cluster import PreemptedCluster
 
 _ENDED: Final = ("Failed", "CapacityRevoked", "BookingExpired")
 _HELD: Final = {
@@ -45,6 +51,7 @@ _HELD: Final = {
     AdmissionState.NEVER: Verdict.NEVER,
     AdmissionState.UNKNOWN: Verdict.UNKNOWN,
 }
+_WAITING: Final = frozenset({Verdict.WAITS_FOR_QUOTA, Verdict.WAITS_FOR_NODES})
 _NOT_CHANGES: Final = frozenset({ChangeKind.ADD_NODE, ChangeKind.FREE_PODS, ChangeKind.MOVE_PODS})
 
 
@@ -69,6 +76,7 @@ class JobEvaluator:
         self._evaluation = evaluation
         self._decoded = decoded = evaluation.decoded
         self._state = state = evaluation.state
+        self._jobs = jobs
         self._clock = clock
         self._planner = JobPlanner(evaluation, clock, plan)
         self._capacity_objects = capacity_objects(decoded)
@@ -82,11 +90,20 @@ class JobEvaluator:
         self, job: SelectedJob, known: Sequence[InputProblem]
     ) -> tuple[JobWhy, list[InputProblem]]:
         """Return the verdict, and the problems that its plan adds to the `known` ones."""
+        diagnosis, problems = self.diagnose(job, known)
+        return job_report(diagnosis), problems
+
+    def diagnose(
+        self, job: SelectedJob, known: Sequence[InputProblem]
+    ) -> tuple[Diagnosis, list[InputProblem]]:
+        if victims := [name for item in self._admissions(job.pods) for name in item.victims]:
+            return self._after_preemption(job, known, dict.fromkeys(victims))
         kept = self._kept(job)
         pending = tuple(self._unscheduled[pod.key] for pod in kept if pod.key in self._unscheduled)
         planned = self._planner.plan_for(pending) if pending else None
         cause, problems = self._decide(planned, replace(job, pods=kept), pending)
         cause = self._with_pod(cause, planned, pending) if planned else cause
+        cause = self._with_kueue(cause, pending)
         capacity_object = self._capacity_objects.get(job.label)
         diagnosis = Diagnosis(
             job=job.label,
@@ -100,7 +117,7 @@ class JobEvaluator:
             wants=self._explainer.demands.of(pending),
             doubt=next((problem for problem in (*known, *problems) if problem.is_blocking), None),
         )
-        return job_report(diagnosis), problems
+        return diagnosis, problems
 
     def obstacles(self, job: SelectedJob) -> Iterator[tuple[Pod, UnschedulablePods]]:
         """Yield the pods that the job's plan leaves out, each with its own reason."""
@@ -140,6 +157,9 @@ class JobEvaluator:
             return self._not_starting(planned, job, unplaced)
         problems = planned.problems_of(pending)
         if all(pod.key in planned.now for pod in pending):
+            # The planner may find a packing that Kueue does not try.
+            if any(item.lacks_room for item in self._admissions(pending)):
+                return Cause(verdict=Verdict.WAITS_FOR_NODES, kind=CauseKind.NODES_IN_USE), problems
             return Cause(verdict=Verdict.STARTS_NOW, kind=CauseKind.HAS_ROOM), problems
         decoded, needing = self._decoded, planned.needing_scale_up(pending)
         if failed := unexplained_failure(decoded, needing):
@@ -186,6 +206,52 @@ class JobEvaluator:
         failed = failed_scale_up(self._decoded, unplaced) if is_open else None
         return failed_for_pod(*failed) if failed else None
 
+    def _after_preemption(
+        self, job: SelectedJob, known: Sequence[InputProblem], names: Iterable[str]
+    ) -> tuple[Diagnosis, list[InputProblem]]:
+        """Diagnose a job for which Kueue evicts others, which may not free the nodes it needs."""
+        cluster, after = self._preempted
+        pods = [pod for pod in job.pods if pod.key in self._unscheduled]
+        unchecked = list(cluster.evaluation.check(pods))
+        diagnosis, problems = after.diagnose(job, (*known, *unchecked))
+        cause = diagnosis.cause
+        if cause.kind is CauseKind.HAS_ROOM:
+            cause = Cause(verdict=Verdict.AFTER_PREEMPTION, kind=CauseKind.PREEMPTION)
+        cause = replace(cause, preempted_by="Kueue", victims=cluster.describe(names))
+        return replace(diagnosis, cause=cause, starting=0), [*unchecked, *problems]
+
+    @cached_property
+    def _preempted(self) -> "tuple[PreemptedCluster, JobEvaluator]":
+        from springtide.apps.why.preempted_cluster import PreemptedCluster  # noqa: PLC0415 - loads Kueue
+
+        cluster = PreemptedCluster(self._evaluation)
+        after = cluster.evaluation
+        explainer = self._explainer_in(after.decoded, after.state)
+        return cluster, JobEvaluator(after, self._jobs, self._clock, None, explainer, advises=False)
+
+    def _explainer_in(self, decoded: DecodedInput, state: AdmittedState) -> PodExplainer:
+        """Return the explainer of a hypothetical cluster."""
+        existing = ExistingNodes(state.tables, Overlay(state.snapshot.ledger), state.classifier)
+        gangs = GangFitCache((), existing)
+        return PodExplainer(decoded, state, gangs, clock=self._clock, shows_all_nodes=False)
+
+    def _with_kueue(self, cause: Cause, pending: Sequence[Pod]) -> Cause:
+        """Add when a job that waits in Kueue's queue starts, or the nodes that Kueue has chosen."""
+        kueue, admissions = self._state.kueue, self._admissions(pending)
+        if kueue is None or not admissions:
+            return cause
+        updates = (update for item in admissions for update in item.updates if update.topology)
+        chosen = [update.node_requirements[-1] for update in updates if update.node_requirements]
+        if chosen and cause.kind in {CauseKind.TOO_LARGE, CauseKind.CONSTRAINT}:
+            assigned = tuple(sorted({name for item in chosen for name in item.values}))
+            remedy = Remedy(kind=RemedyKind.FILL_NODES)
+            return replace(
+                cause, kind=CauseKind.ASSIGNED_NODES, assigned=assigned, remedies=(remedy,)
+            )
+        if cause.verdict in _WAITING and len(admissions) == 1:
+            return replace(cause, wait=kueue.wait_of(admissions[0]))
+        return cause
+
     def _waiting(self, planned: JobPlan, unplaced: Sequence[Pod]) -> Cause:
         """Return the cause for a job that its queue admits, and that would fit if others ended."""
         quota = Cause(verdict=Verdict.WAITS_FOR_QUOTA, kind=CauseKind.NAMESPACE_QUOTA)
@@ -228,15 +294,7 @@ class JobEvaluator:
         obstacle = cause.obstacle
         if obstacle is None or not (obstacle.on_nodes or obstacle.on_groups):
             return replace(cause, remedies=_constraint_remedies(cause.gang))
-        pod, state = obstacle.pods[0], idle.state
-        existing = ExistingNodes(state.tables, Overlay(state.snapshot.ledger), state.classifier)
-        explainer = PodExplainer(
-            idle.decoded,
-            state,
-            GangFitCache((), existing),
-            clock=self._clock,
-            shows_all_nodes=False,
-        )
+        pod, explainer = obstacle.pods[0], self._explainer_in(idle.decoded, idle.state)
         alone = explainer.explain(SelectedPod(pod=pod, state=State.WAITING), searches=self._advises)
         if alone.fits or any(change.kind is ChangeKind.ADD_NODE for change in alone.changes):
             return _too_large(cause, obstacle, placed=pending - len(unplaced))
@@ -254,7 +312,8 @@ def _left_out(plan: JobPlan, pod: Pod, verdict: Verdict, kind: CauseKind) -> Cau
 
 
 def _held(hold: Admission) -> Cause:
-    verdict, remedies = _HELD[hold.state], _advice(hold.remedy)
+    verdict = Verdict.WAITS_FOR_NODES if hold.lacks_room else _HELD[hold.state]
+    remedies = _advice(hold.remedy)
     return Cause(verdict=verdict, kind=CauseKind.QUEUE, hold=hold, remedies=remedies)
 
 

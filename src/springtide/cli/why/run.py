@@ -113,6 +113,8 @@ def passes(
         allowed.add(Verdict.AFTER_SCALE_UP)
     if preemption or waiting:
         allowed.add(Verdict.AFTER_PREEMPTION)
+    elif any(job.victims for job in report.jobs):
+        return False
     if waiting:
         allowed |= {Verdict.WAITS_FOR_QUOTA, Verdict.WAITS_FOR_NODES}
     verdicts = {job.provisional or job.verdict for job in report.jobs}

@@ -1,7 +1,9 @@
-"""Kueue's admission without preemption, as of Kueue 0.17.
+"""Kueue's admission, as of Kueue 0.17.
 
-`quota` is the tree of cohorts and ClusterQueues, `requests` what a pod set is charged, and `flavors`
-the search for the flavors of one Workload. `scheduler` admits Workloads in Kueue's order, `doubts`
-finds the decisions that preemption or fair sharing could change, and `remedies` the smallest change
-for a Workload that can never be admitted.
+`quota` is the tree of cohorts and ClusterQueues, `requests` what a pod set is charged, `domains` the
+room in a topology, and `preemption` the choice of victims. `flavors` combines them in the search for
+one Workload, and `scheduler` admits Workloads in Kueue's order.
+
+For those that are left, `doubts` finds what fair sharing could change, `remedies` what they lack,
+`new_nodes` those that a scale-up may help, and `forecast` when they start.
 """

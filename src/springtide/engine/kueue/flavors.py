@@ -1,4 +1,4 @@
-"""Chooses the flavors of one Workload in one ClusterQueue."""
+"""Chooses the flavors of one Workload in one ClusterQueue, with their room and its victims."""
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -12,11 +12,15 @@ from msgspec.structs import replace
 from springtide.base.resource_names import PODS
 from springtide.base.selectors import NodeSelectorTerm, any_term_matches
 from springtide.base.taints import first_untolerated
-from springtide.engine.kueue.quota import QuotaNode
+from springtide.engine.kueue.domains import Domains, Placement, place_pod_sets
+from springtide.engine.kueue.preemption import Preemptor
+from springtide.engine.kueue.quota import Holder, QuotaNode, without
 from springtide.engine.kueue.requests import charged_requests
 from springtide.engine.scheduler.framework.requests import resource_names
 from springtide.model.kueue import (
+    MULTIKUEUE,
     NEVER,
+    PROVISIONING,
     ClusterQueue,
     Flavor,
     FlavorResource,
@@ -36,11 +40,17 @@ _ANY_NODE: Final = Flavor()
 
 
 class Mode(IntEnum):
-    """`BLOCKED` is Kueue's mode Preempt: the queue could claim the quota, but it is in use."""
+    """The outcomes of a search, from the worst to the best.
+
+    `BLOCKED`: the queue could claim the quota or room, but may not evict those who use it.
+    `RECLAIM` is a `PREEMPT` of other queues' Workloads only, and only ranks flavors.
+    """
 
     NO_FIT = 0
     BLOCKED = 1
-    FIT = 2
+    PREEMPT = 2
+    RECLAIM = 3
+    FIT = 4
 
 
 class Choice(msgspec.Struct, frozen=True, gc=False):
@@ -76,7 +86,8 @@ class Attempt(NamedTuple):
     """The outcome of one search, with a flavor for each choice unless the mode is `NO_FIT`.
 
     Kueue resumes a failed search after the flavors that it has tried: at `resume`, if that is set.
-    `passed` is the quota that was in use in the flavors that the search went past.
+    `placements` are where its pods go once the `victims` have left. A blocked Workload has those
+    that it would get if no other ran.
     """
 
     mode: Mode
@@ -85,7 +96,8 @@ class Attempt(NamedTuple):
     usage: Mapping[FlavorResource, int] = {}
     borrowing: int = 0
     resume: tuple[int, ...] = ()
-    passed: tuple[tuple[FlavorResource, int], ...] = ()
+    placements: tuple[Placement, ...] = ()
+    victims: tuple[Holder, ...] = ()
 
     @property
     def depends_on_order(self) -> bool:
@@ -98,6 +110,15 @@ class Attempt(NamedTuple):
         return len(chosen) > len({group for group, _ in chosen})
 
 
+class _Option(NamedTuple):
+    """One flavor for a choice. `contested` is its quota that is in use."""
+
+    position: int
+    borrowing: int
+    contested: tuple[FlavorResource, ...]
+    following: int = 0
+
+
 class FlavorAssigner:
     """The flavor search of one ClusterQueue. Flavors that are not in `objects` accept every pod."""
 
@@ -108,8 +129,18 @@ class FlavorAssigner:
         objects: KueueObjects,
         config: KueueConfig,
         like: "FlavorAssigner | None" = None,
+        *,
+        domains: Mapping[str, Domains] = {},
     ) -> None:
-        """`like` is the search of a queue with the same resource groups, whose demands are reused."""
+        """`like` is the search of a queue with the same resource groups, whose demands are reused.
+
+        Only the flavors that have `domains` are searched for room.
+        """
+        self.domains = {
+            name: domains[name]
+            for name in queue.flavors
+            if name in domains and not _places_later(queue, name, objects)
+        }
         self.queue = queue
         self.node = node
         self.capacity = cache(node.capacity)
@@ -137,10 +168,15 @@ class FlavorAssigner:
             requests[PODS] = pod_set.count
         return requests
 
-    def assign(self, pod_sets: tuple[PodSet, ...], resume: Sequence[int] = ()) -> Attempt:
+    def assign(
+        self,
+        pod_sets: tuple[PodSet, ...],
+        resume: Sequence[int] = (),
+        preemptor: Preemptor | None = None,
+    ) -> Attempt:
         """Search once. If the pod sets do not fit, but fewer pods may run, search for the most."""
-        attempt = self._search(self.demand(pod_sets), resume)
-        if attempt.mode is Mode.FIT or not (spare := sum(map(_spare_pods, pod_sets))):
+        attempt = self._search(self.demand(pod_sets), resume, preemptor)
+        if attempt.mode > Mode.BLOCKED or not (spare := sum(map(_spare_pods, pod_sets))):
             return attempt
 
         def reduced(removed: int) -> Attempt:
@@ -148,10 +184,23 @@ class FlavorAssigner:
                 replace(item, count=item.count - _spare_pods(item) * removed // spare)
                 for item in pod_sets
             )
-            return self._search(self.demand(smaller), resume)
+            return self._search(self.demand(smaller), resume, preemptor)
 
-        fewest = bisect_left(range(spare + 1), Mode.FIT, key=lambda n: reduced(n).mode)
+        fewest = bisect_left(range(spare + 1), 1, key=lambda n: reduced(n).mode > Mode.BLOCKED)
         return reduced(fewest) if fewest <= spare else attempt
+
+    def confined(self, attempt: Attempt) -> list[tuple[Domains, PodSet]]:
+        """Return the pod sets of an attempt that need room, with the domains of their flavor."""
+        if not self.domains:
+            return []
+        by_index = {
+            index: self.domains[flavor]
+            for choice, flavor in zip(attempt.demand.choices, attempt.flavors, strict=True)
+            if flavor in self.domains
+            for index in choice.members
+        }
+        pod_sets = attempt.demand.pod_sets
+        return [(by_index[n], pod_sets[n]) for n in sorted(by_index) if pod_sets[n].count]
 
     def lacks_quota(self, pod_sets: tuple[PodSet, ...]) -> bool:
         """Return True if no search can fit the pod sets now. This is much faster than searching."""
@@ -159,12 +208,12 @@ class FlavorAssigner:
         return not all(choice.fits_under(self.node.available) for choice in choices)
 
     def attempts(self, pod_sets: tuple[PodSet, ...]) -> Iterator[Attempt]:
-        """Yield Kueue's successive searches while the usage stays as it is."""
+        """Yield Kueue's successive searches, if none is admitted and the usage stays as it is."""
         resume: tuple[int, ...] = ()
         for _ in range(ATTEMPTS_MAX):
             attempt = self.assign(pod_sets, resume)
             yield attempt
-            if attempt.mode is Mode.FIT or not (resume := attempt.resume):
+            if not (resume := attempt.resume):
                 return
 
     def closest_usage(self, demand: Demand, limit: Callable[[FlavorResource], int]) -> Usage:
@@ -191,19 +240,14 @@ class FlavorAssigner:
             usage |= closest
         return usage
 
-    def possible_needs(self, pod_sets: tuple[PodSet, ...]) -> Iterator[tuple[FlavorResource, int]]:
-        """Yield what the pod sets would use of the flavors that are large enough for them."""
-        demand = self.smallest_demand(pod_sets)
-        yield from self.closest_usage(demand, self.node.available).items()
-        for choice in demand.choices:
-            for position in choice.candidates:
-                needs = _needs(choice, position, {})
-                if all(amount <= self.capacity(key) for key, amount in needs.items()):
-                    yield from needs.items()
+    @cached_property
+    def roomless(self) -> "FlavorAssigner":
+        """Return the search of this queue by its quota alone."""
+        return FlavorAssigner(self.queue, self.node, self._objects, self._config, self)
 
     @cached_property
     def idle(self) -> "FlavorAssigner":
-        """Return the search of this queue as it would be if nothing ran."""
+        """Return the search of this queue by its quota alone, as it would be if nothing ran."""
         quotas = {key: Quota(nominal=self.capacity(key)) for key in self.queue.quotas}
         return FlavorAssigner(self.queue, QuotaNode(quotas), self._objects, self._config, self)
 
@@ -292,68 +336,116 @@ class FlavorAssigner:
         ignores_uncovered = self._config.ignores_undeclared
         return Demand(pod_sets, tuple(choices), () if ignores_uncovered else (*sorted(uncovered),))
 
-    def _search(self, demand: Demand, resume: Sequence[int]) -> Attempt:
+    def _search(
+        self, demand: Demand, resume: Sequence[int], preemptor: Preemptor | None
+    ) -> Attempt:
+        """Choose flavors by their quota. For want of room, only a later search tries others."""
         if demand.uncovered:
             return Attempt(Mode.NO_FIT, demand)
         usage: Usage = {}
         flavors: list[str] = []
-        passed: list[tuple[FlavorResource, int]] = []
+        contested: set[FlavorResource] = set()
         following = [0] * len(demand.choices)
-        mode, borrowing = Mode.FIT, 0
+        borrowing = 0
         for index, choice in enumerate(demand.choices):
-            best = self._best_flavor(choice, resume[index] if resume else 0, usage, passed)
+            best = self._best_flavor(choice, resume[index] if resume else 0, usage, preemptor)
             if best is None:
                 # Kueue forgets the other flavors of the pod sets that failed.
                 for earlier in range(index):
                     following[earlier] *= demand.choices[earlier].members != choice.members
                 return Attempt(Mode.NO_FIT, demand, resume=_resume(following))
-            fit, height, position, following[index] = best
-            usage |= _needs(choice, position, usage)
-            flavors.append(choice.group.flavors[position])
-            mode, borrowing = min(mode, fit), max(borrowing, height)
-        return Attempt(
-            mode, demand, tuple(flavors), usage, borrowing, _resume(following), tuple(passed)
-        )
+            usage |= _needs(choice, best.position, usage)
+            flavors.append(choice.group.flavors[best.position])
+            contested.update(best.contested)
+            following[index], borrowing = best.following, max(borrowing, best.borrowing)
+        attempt = Attempt(Mode.FIT, demand, tuple(flavors), usage, borrowing, _resume(following))
+
+        return self._with_room(attempt, contested, preemptor)
+
+    def _with_room(
+        self, attempt: Attempt, contested: set[FlavorResource], preemptor: Preemptor | None
+    ) -> Attempt:
+        """Finish a search whose flavors have quota, or would have but for the `contested` one."""
+        demand, usage = attempt.demand, attempt.usage
+        # 1. Look for room: now, or else once all other Workloads have ended.
+        confined = self.confined(attempt)
+        if not contested and (placements := place_pod_sets(confined)) is not None:
+            return attempt._replace(placements=placements) if placements else attempt
+        if (placements := place_pod_sets(confined, "empty")) is None:
+            return attempt._replace(mode=Mode.NO_FIT)
+
+        # 2. Look for victims. Any Workload in the flavors of a confined pod set may be in its way.
+        for choice, flavor in zip(demand.choices, attempt.flavors, strict=True):
+            if any(demand.pod_sets[n] is item for n in choice.members for _, item in confined):
+                contested.update(key for key in usage if key[0] == flavor)
+        if preemptor is not None:
+            needs = {key: amount for key, amount in usage.items() if amount}
+            victims = preemptor.victims(
+                needs, contested, lambda: place_pod_sets(confined) is not None
+            )
+            if victims:
+                with without(victims):
+                    placements = place_pod_sets(confined) or ()
+                return attempt._replace(mode=Mode.PREEMPT, placements=placements, victims=victims)
+        return attempt._replace(mode=Mode.BLOCKED, placements=placements)
 
     def _best_flavor(
-        self, choice: Choice, start: int, usage: Usage, passed: list[tuple[FlavorResource, int]]
-    ) -> tuple[Mode, int, int, int] | None:
-        """Return the flavor's mode, borrowing height and position, and where a search would resume."""
-        best, best_rank = None, (0, 0)
+        self, choice: Choice, start: int, usage: Usage, preemptor: Preemptor | None
+    ) -> _Option | None:
+        queue, best, best_rank = self.queue, None, (0, 0)
         for position in choice.candidates:
             if position < start:
                 continue
             needs = _needs(choice, position, usage)
-            mode, height = self._fit(needs)
-            if mode is Mode.NO_FIT:
+            contested = tuple([key for key, n in needs.items() if n > self.node.available(key)])
+            if not all(self._may_claim(key, needs[key]) for key in contested):
                 continue
-            if mode is Mode.BLOCKED:
-                passed += needs.items()
-            elif not (height and self.queue.avoids_borrowing):
-                return mode, height, position, (position + 1) % len(choice.group.flavors)
-            rank = (-height, int(mode)) if self.queue.prefers_preemption else (int(mode), -height)
-            if best is None or rank > best_rank:
-                best, best_rank = (mode, height, position, 0), rank
+            fits = [self._fit(*item, preemptor) for item in needs.items()]
+            mode, height = worst = min(fits, key=self._rank)
+            option = _Option(position, max(height for _, height in fits), contested)
+            goes_on = mode is Mode.BLOCKED or (mode < Mode.FIT and queue.avoids_preemption)
+            if not (goes_on or (height and queue.avoids_borrowing)):
+                return option._replace(following=(position + 1) % len(choice.group.flavors))
+            if best is None or self._rank(worst) > best_rank:
+                best, best_rank = option, self._rank(worst)
         return best
 
-    def _fit(self, needs: Usage) -> tuple[Mode, int]:
-        """Return the mode of one flavor, and how high in the tree it borrows."""
-        node, mode = self.node, Mode.FIT
-        for key, amount in needs.items():
-            if amount > node.available(key):
-                if amount > self.capacity(key) or not self.may_claim(key, amount):
-                    return Mode.NO_FIT, 0
-                mode = Mode.BLOCKED
-        return mode, max(node.borrowing_height(key, amount) for key, amount in needs.items())
+    def _rank(self, fit: tuple[Mode, int]) -> tuple[int, int]:
+        mode, height = fit
+        return (-height, mode) if self.queue.prefers_preemption else (mode, -height)
 
-    def may_claim(self, key: FlavorResource, amount: int) -> bool:
+    def _fit(
+        self, key: FlavorResource, amount: int, preemptor: Preemptor | None
+    ) -> tuple[Mode, int]:
+        """Return the mode of one resource, and how high in the tree it borrows."""
+        node = self.node
+        if amount <= node.available(key):
+            return Mode.FIT, node.borrowing_height(key, amount)
+        if not (victims := preemptor.victims({key: amount}, (key,)) if preemptor else ()):
+            return Mode.BLOCKED, node.borrowing_height(key, amount)
+        mode = Mode.PREEMPT if any(item.node is node for item in victims) else Mode.RECLAIM
+        with without(victims):
+            return mode, node.borrowing_height(key, amount)
+
+    def _may_claim(self, key: FlavorResource, amount: int) -> bool:
         """Return whether Kueue would look for Workloads to preempt for this much quota."""
         node = self.node
-        return (
+        return amount <= self.capacity(key) and (
             amount <= node.total[key]
             or self.preempts_to_borrow
             or node.borrowing_height(key, amount) < node.path[-1].height
         )
+
+
+def _places_later(queue: ClusterQueue, flavor: str, objects: KueueObjects) -> bool:
+    """Return whether Kueue reserves quota first, because an admission check provides the nodes."""
+    for name, scope in queue.checks.items():
+        controller = objects.checks[name].controller if name in objects.checks else ""
+        if controller == MULTIKUEUE or (
+            controller == PROVISIONING and flavor in (scope or {flavor})
+        ):
+            return True
+    return False
 
 
 def _spare_pods(pod_set: PodSet) -> int:

@@ -1,10 +1,16 @@
 """The tree of cohorts and ClusterQueues, and the quota that each can use."""
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from functools import cached_property
+from math import inf
+from typing import TYPE_CHECKING
 
-from springtide.model.kueue import ClusterQueue, Cohort, FlavorResource, Quota
+from springtide.model.kueue import ClusterQueue, Cohort, FlavorResource, Quota, Workload
+
+if TYPE_CHECKING:
+    from springtide.engine.kueue.domains import Placement
 
 _NO_QUOTA = Quota()
 
@@ -13,12 +19,16 @@ class QuotaNode:
     """A ClusterQueue or a cohort.
 
     `total` includes what the children lend, and `usage` what they use beyond the part that they
-    keep to themselves. `height` is 0 for a ClusterQueue.
+    keep to themselves. `height` is 0 for a ClusterQueue. A root has the `unseen` usage of its tree:
+    the quota that a queue's status shows, but no Workload of the input.
     """
 
     def __init__(self, quotas: Mapping[FlavorResource, Quota]) -> None:
         self.quotas = quotas
         self.parent: QuotaNode | None = None
+        self.children: list[QuotaNode] = []
+        self.holders: dict[Holder, None] = {}
+        self.unseen: list[tuple[QuotaNode, FlavorResource]] = []
         self.height = 0
         self.total = Counter({key: quota.nominal for key, quota in quotas.items()})
         self.kept: dict[FlavorResource, int] = {}
@@ -49,6 +59,10 @@ class QuotaNode:
         unlimited = self.kept.get(key, 0) + self.parent.capacity(key)
         return unlimited if limit is None else min(unlimited, self.total[key] + limit)
 
+    def borrows(self, keys: Iterable[FlavorResource]) -> bool:
+        """Return whether the node uses more than its own quota of any of these."""
+        return any(self.usage.get(key, 0) > self.total[key] for key in keys)
+
     def borrowing_height(self, key: FlavorResource, amount: int) -> int:
         """Return the height of the lowest node whose own quota covers this much more usage."""
         for node in self.path:
@@ -77,6 +91,54 @@ class QuotaNode:
         return max(0, kept - used) + shared
 
 
+class Holder:
+    """A Workload with its quota in the queue `node`, and its room in the flavors with a topology.
+
+    It has held them `since_s`, which is infinite if it is only about to be admitted.
+    """
+
+    __slots__ = ("node", "placements", "since_s", "usage", "workload")
+
+    def __init__(
+        self,
+        workload: Workload,
+        node: QuotaNode,
+        usage: Mapping[FlavorResource, int],
+        placements: "tuple[Placement, ...]" = (),
+        since_s: float = inf,
+    ) -> None:
+        self.workload = workload
+        self.node = node
+        self.usage = usage
+        self.placements = placements
+        self.since_s = since_s
+
+    def count(self, sign: int) -> None:
+        """Add its usage, or with -1 take that away, without changing who the holders are."""
+        for key, amount in self.usage.items():
+            self.node.add(key, sign * amount)
+        for placement in self.placements:
+            placement.add_to(placement.domains.free, -sign)
+
+    def start(self) -> None:
+        self.count(1)
+        self.node.holders[self] = None
+
+    def end(self) -> None:
+        self.count(-1)
+        del self.node.holders[self]
+
+
+@contextmanager
+def without(holders: Collection[Holder]) -> Iterator[None]:
+    """Leave out the usage of these holders for a while."""
+    for holder in holders:
+        holder.count(-1)
+    yield
+    for holder in holders:
+        holder.count(1)
+
+
 def build_tree(
     queues: Iterable[ClusterQueue], cohorts: Mapping[str, Cohort]
 ) -> dict[str, QuotaNode]:
@@ -102,6 +164,7 @@ def build_tree(
         cohort_node(name)
     for node in sorted((*leaves.values(), *inner.values()), key=lambda node: -len(node.path)):
         if node.parent is not None:
+            node.parent.children.append(node)
             node.kept = {
                 key: max(0, node.total[key] - quota.lending_limit)
                 for key, quota in node.quotas.items()

@@ -12,6 +12,7 @@ from springtide.engine.kueue.flavors import Demand, FlavorAssigner, Mode
 from springtide.engine.kueue.scheduler import QueueState
 from springtide.model.admission import QuotaShortfall
 from springtide.model.kueue import FlavorResource, PodSet
+from springtide.model.node import HOSTNAME_LABEL
 from springtide.model.resources import format_amount
 
 
@@ -28,6 +29,7 @@ class Explainer:
     def __init__(self) -> None:
         self.obstacle = cache(_obstacle)
         self.shortfalls = cache(self._shortfalls)
+        self.missing_room = cache(_missing_room)
         self._available = cache(lambda queue: cache(queue.node.available))
         self._shortfall = cache(self._to_shortfall)
         self._holders = cache(_holders)
@@ -41,7 +43,7 @@ class Explainer:
         lacking = [item for item in usage.items() if item[1] > available(item[0])]
         if not lacking:
             # Kueue's own search settles for other flavors than those that fit.
-            usage = dict(assigner.assign(pod_sets).usage)
+            usage = dict(assigner.roomless.assign(pod_sets).usage)
             lacking = [item for item in usage.items() if item[1] > available(item[0])]
         return tuple([self._shortfall(queue, key, amount) for key, amount in lacking])
 
@@ -55,6 +57,27 @@ class Explainer:
         )
 
 
+def _missing_room(queue: QueueState, pod_sets: tuple[PodSet, ...]) -> str:
+    """Return, as a clause, the room that pod sets lack in the first flavor with quota; or ''."""
+    assigner = queue.assigner
+    smallest = assigner.smallest_demand(pod_sets).pod_sets
+    for attempt in assigner.roomless.attempts(smallest) if assigner.domains else ():
+        confined = assigner.confined(attempt) if attempt.mode is Mode.FIT else []
+        flavors = join_truncated([name for name in attempt.flavors if name in assigner.domains][:1])
+        for domains, pod_set in confined:
+            if (most := domains.most_pods(pod_set, domains.free)) < pod_set.count:
+                pods = pluralize(pod_set.count, "pod") + (
+                    f" of {pod_set.name}" * bool(pod_sets[1:])
+                )
+                if level := pod_set.topology.required:
+                    where = "node" if level == HOSTNAME_LABEL else f"{level} domain"
+                    return f"no {where} of flavor {flavors} has room for its {pods}; the best has room for {most}"
+                return f"the nodes of flavor {flavors} have room for {most} of its {pods}"
+        if confined:
+            return f"the nodes of flavor {flavors} have no room for all its pod sets together"
+    return ""
+
+
 def _limiting_queues(queue: QueueState, key: FlavorResource, amount: int) -> tuple[QueueState, ...]:
     """Return the queues whose Workloads must end: only its own, if it is at its borrowing limit."""
     node, limit = queue.node, queue.node.quota(key).borrowing_limit
@@ -64,9 +87,10 @@ def _limiting_queues(queue: QueueState, key: FlavorResource, amount: int) -> tup
 
 def _holders(queues: Sequence[QueueState], key: FlavorResource) -> tuple[tuple[str, int], ...]:
     holders = (
-        (workload.label, amount)
+        (holder.workload.label, amount)
         for queue in queues
-        for workload, amount in queue.holders.get(key, ())
+        for holder in queue.node.holders
+        if (amount := holder.usage.get(key))
     )
     return tuple(sorted(holders, key=lambda holder: (-holder[1], holder[0])))
 

@@ -1,64 +1,91 @@
 """Admits pending Workloads in Kueue's order, until no further one fits."""
 
 from collections import defaultdict, deque
-from collections.abc import Iterable, Mapping, Sequence
-from typing import NamedTuple
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from functools import cached_property
+from math import inf
+from typing import Final
 
+from springtide.base.timestamps import parse_timestamp
+from springtide.engine.kueue.domains import Domains, Placement, place_pod_sets
 from springtide.engine.kueue.flavors import ATTEMPTS_MAX, Attempt, FlavorAssigner, Mode, Usage
-from springtide.engine.kueue.quota import QuotaNode, build_tree
-from springtide.model.kueue import FlavorResource, KueueConfig, KueueObjects, PodSet, Workload
+from springtide.engine.kueue.preemption import Preemptor
+from springtide.engine.kueue.quota import Holder, QuotaNode, build_tree, without
+from springtide.model.kueue import NEVER, KueueConfig, KueueObjects, PodSet, Workload
 
-
-class Holder(NamedTuple):
-    workload: Workload
-    amount: int
+EVICTIONS_MAX: Final = 4
+"""After so many evictions in one run, a Workload is not queued again. This ends any cycle."""
 
 
 class Entry:
     """A pending Workload in its ClusterQueue, and what became of it.
 
-    It is admitted if `admitted` is set. If it is not, and `behind` is set, that Workload keeps it
-    from being tried or reserves the quota that it would borrow.
+    It is admitted if `admitted` is set, but only once its `victims` have been evicted: by itself, or
+    by another entry that leaves enough for it. If it is not admitted and `behind` is set, that
+    Workload keeps it from being tried or reserves the quota that it would borrow.
     """
 
-    __slots__ = ("admitted", "behind", "failures", "queue", "resume", "workload")
+    __slots__ = (
+        "admitted", "behind", "failures", "preemptor", "queue", "resume", "victims", "workload",
+    )  # fmt: skip
 
-    def __init__(self, workload: Workload, queue: "QueueState") -> None:
+    def __init__(
+        self, workload: Workload, queue: "QueueState", *, may_preempt: bool = True
+    ) -> None:
         self.workload = workload
         self.queue = queue
+        self.preemptor = (
+            Preemptor(workload, queue.spec, queue.node, shares_fairly=queue.shares_fairly)
+            if may_preempt and queue.preempts
+            else None
+        )
         self.admitted: Attempt | None = None
+        self.victims: tuple[Holder, ...] = ()
         self.behind: Workload | None = None
         self.resume: tuple[int, ...] = ()
         self.failures = 0
+
+    @property
+    def is_whole(self) -> bool:
+        """Return whether it is admitted with all its pods."""
+        return self.admitted is not None and self.admitted.demand.pod_sets == self.workload.pod_sets
 
 
 class QueueState:
     """A ClusterQueue with its usage. `tree` has all queues that share its root, itself included."""
 
-    def __init__(self, assigner: FlavorAssigner, tree: list["QueueState"]) -> None:
+    def __init__(
+        self, assigner: FlavorAssigner, tree: list["QueueState"], config: KueueConfig
+    ) -> None:
         self.assigner = assigner
         self.spec = assigner.queue
         self.node = assigner.node
         self.tree = tree
-        self.holders: dict[FlavorResource, list[Holder]] = defaultdict(list)
         self.pending: deque[Entry] = deque()
-        self.unfit: set[tuple[PodSet, ...]] = set()
+        self.preempts = not self.spec.preempts_within == self.spec.reclaims == NEVER
+        self._has_fair_sharing = config.has_fair_sharing or self.spec.has_fair_share
         tree.append(self)
 
-    def hold(self, workload: Workload, usage: Iterable[tuple[FlavorResource, int]]) -> None:
-        totals: Usage = {}
-        for key, amount in usage:
-            totals[key] = totals.get(key, 0) + amount
-        for key, amount in totals.items():
-            if amount:
-                self.node.add(key, amount)
-                self.holders[key].append(Holder(workload, amount))
+    @property
+    def shares_fairly(self) -> bool:
+        return self._has_fair_sharing and len(self.tree) > 1
+
+    @cached_property
+    def arena(self) -> object:
+        """Return what queues that compete have in common: their tree, or nodes in a topology."""
+        return Domains if any(other.assigner.domains for other in self.tree) else self.node.path[-1]
 
 
 def build_queues(
-    objects: KueueObjects, config: KueueConfig, *, has_all_workloads: bool
+    objects: KueueObjects,
+    config: KueueConfig,
+    domains: Mapping[str, Domains],
+    placements_of: Callable[[Workload], tuple[Placement, ...]],
+    *,
+    has_all_workloads: bool,
 ) -> dict[str, QueueState]:
-    """Return the usable ClusterQueues with the quota that is reserved in them.
+    """Return the usable ClusterQueues with the quota and the room that is reserved in them.
 
     Unless the input `has_all_workloads`, a queue's status shows the usage of the others.
     """
@@ -69,33 +96,56 @@ def build_queues(
     alike: dict[object, FlavorAssigner] = {}
     for spec in usable:
         node = nodes[spec.name]
-        assigner = FlavorAssigner(spec, node, objects, config, alike.get(spec.groups))
+        assigner = FlavorAssigner(
+            spec, node, objects, config, alike.get(spec.groups), domains=domains
+        )
         alike.setdefault(spec.groups, assigner)
-        queues[spec.name] = QueueState(assigner, trees[node.path[-1]])
+        queues[spec.name] = QueueState(assigner, trees[node.path[-1]], config)
     for workload in objects.workloads:
-        if queue := queues.get(workload.cluster_queue):
-            queue.hold(workload, (item for entry in workload.assignments for item in entry.usage))
+        if workload.cluster_queue:
+            usage: Usage = {}
+            for key, amount in (item for entry in workload.assignments for item in entry.usage):
+                usage[key] = usage.get(key, 0) + amount
+            # A Workload of a queue that is not known still takes its room.
+            node = nodes.get(workload.cluster_queue) or QuotaNode({})
+            since_s = parse_timestamp(workload.reserved_at)
+            Holder(workload, node, usage, placements_of(workload), since_s).start()
     for queue in () if has_all_workloads else queues.values():
         for key, amount in (queue.spec.reserved or {}).items():
-            queue.node.add(key, max(0, amount - queue.node.usage.get(key, 0)))
+            if (unseen := amount - queue.node.usage.get(key, 0)) > 0:
+                queue.node.add(key, unseen)
+                queue.node.path[-1].unseen.append((queue.node, key))
     return queues
 
 
-def admit(entries: Iterable[Entry]) -> None:
-    """Decide the entries, and add the usage of the admitted ones to their queues."""
-    trees: dict[QuotaNode, dict[QueueState, None]] = defaultdict(dict)
-    for entry in sorted(entries, key=lambda entry: queue_order(entry.workload)):
-        entry.queue.pending.append(entry)
-        trees[entry.queue.node.path[-1]][entry.queue] = None
-    for queues in trees.values():
-        _admit_in_tree(list(queues))
+def admit(entries: Iterable[Entry], queues: Iterable[QueueState]) -> list[Entry]:
+    """Decide the entries, and change the usage of their `queues`. Return all that then wait."""
+    by_arena: dict[object, list[Entry]] = defaultdict(list)
+    for entry in entries:
+        by_arena[entry.queue.arena].append(entry)
+    rivals: dict[object, list[QueueState]] = defaultdict(list)
+    for queue in queues:
+        rivals[queue.arena].append(queue)
+    waiting = []
+    for arena, members in by_arena.items():
+        scheduler = Scheduler(rivals[arena], members)
+        scheduler.run()
+        waiting += scheduler.waiting
+    return waiting
 
 
-def reserve_for_heads(queues: Iterable[QueueState]) -> None:
+@contextmanager
+def reserved_for_heads(queues: Iterable[QueueState]) -> Iterator[None]:
     """After `admit`, count as used what the heads that block their queues keep from a new job."""
+    reservations = []
     for queue in queues:
         if queue.pending:
-            _reserve(queue, queue.assigner.assign(queue.pending[0].workload.pod_sets))
+            head = queue.pending[0]
+            reservations.append(_reservation(head, queue.assigner.assign(head.workload.pod_sets)))
+            reservations[-1].count(1)
+    yield
+    for reservation in reservations:
+        reservation.count(-1)
 
 
 def queue_order(workload: Workload) -> tuple[int, bool, str, str, int, str]:
@@ -106,77 +156,174 @@ def queue_order(workload: Workload) -> tuple[int, bool, str, str, int, str]:
     return -workload.priority, not queued, queued, stem, len(name), name
 
 
-def _admit_in_tree(queues: Sequence[QueueState]) -> None:
-    # A cycle that admits nothing can still move a head on to other flavors. It ends once that repeats.
-    seen: set[tuple[tuple[Entry, tuple[int, ...]], ...]] = set()
-    while len(seen) < ATTEMPTS_MAX:
-        heads = [head for queue in queues if (head := _nominate(queue))]
-        state = tuple((entry, entry.resume) for entry, _ in heads)
-        if state in seen:
-            break
-        seen.add(state)
-        if _run_cycle(heads):
-            seen.clear()
-    for queue in queues:
-        for entry in list(queue.pending)[1:]:
-            entry.behind = queue.pending[0].workload
+class Scheduler:
+    """Kueue's scheduling cycles over queues that compete. Admitted entries hold from `now_s`."""
+
+    def __init__(self, queues: Sequence[QueueState], entries: Iterable[Entry]) -> None:
+        self._queues = {queue.node: queue for queue in queues}
+        self.waiting = list(entries)
+        self.started: dict[Holder, Entry] = {}
+        self.now_s = inf
+        self._evicted: list[Holder] = []
+        self._evictions: dict[int, int] = defaultdict(int)
+        self._unfit: set[tuple[QueueState, tuple[PodSet, ...]]] = set()
+        self._has_freed = False
+
+    def run(self) -> None:
+        """Admit what fits. What was set aside is tried again only once a preemptor is through."""
+        self._has_freed = True
+        while self._has_freed:
+            self._has_freed = False
+            self._unfit.clear()
+            for queue in self._queues.values():
+                queue.pending.clear()
+            self.waiting.sort(key=lambda entry: queue_order(entry.workload))
+            for entry in self.waiting:
+                entry.resume, entry.failures, entry.behind = (), 0, None
+                entry.queue.pending.append(entry)
+            self._run_cycles()
+            self.waiting = [e for e in dict.fromkeys(self.waiting) if e.admitted is None]
+        for queue in self._queues.values():
+            for entry in list(queue.pending)[1:]:
+                entry.behind = queue.pending[0].workload
+
+    def _run_cycles(self) -> None:
+        # A cycle that admits nothing can still move a head on to other flavors. It ends once that repeats.
+        seen: set[tuple[tuple[Entry, tuple[int, ...]], ...]] = set()
+        while len(seen) < ATTEMPTS_MAX:
+            heads = [head for queue in self._queues.values() if (head := self._nominate(queue))]
+            state = tuple((entry, entry.resume) for entry, _ in heads)
+            if state in seen:
+                break
+            seen.add(state)
+            if self._run_cycle(heads):
+                seen.clear()
+
+    def _nominate(self, queue: QueueState) -> tuple[Entry, Attempt] | None:
+        """Return the head of a queue. BestEffortFIFO sets aside the Workloads that do not fit."""
+        assigner, is_strict = queue.assigner, queue.spec.is_strict_fifo
+        while queue.pending:
+            entry = queue.pending[0]
+            pod_sets = entry.workload.pod_sets
+            # Until something is evicted, what did not fit will not.
+            is_unfit = not (is_strict or entry.preemptor) and (
+                assigner.lacks_quota(pod_sets) or (queue, pod_sets) in self._unfit
+            )
+            if not is_unfit:
+                attempt = assigner.assign(pod_sets, entry.resume, entry.preemptor)
+                if attempt.mode > Mode.BLOCKED or is_strict:
+                    return entry, attempt
+                entry.resume, entry.failures = attempt.resume, entry.failures + 1
+                if entry.resume and entry.failures < ATTEMPTS_MAX:
+                    continue
+                self._unfit.add((queue, pod_sets))
+            queue.pending.popleft().behind = None
+        return None
+
+    def _run_cycle(self, heads: list[tuple[Entry, Attempt]]) -> bool:
+        """Serve the heads that still fit when it is their turn, and return whether any did."""
+        heads.sort(key=lambda head: (head[1].borrowing, queue_order(head[0].workload)))
+        reservations: list[Holder] = []
+        has_served = False
+        for entry, attempt in heads:
+            node = entry.queue.node
+            entry.behind, entry.resume = None, ()
+            if attempt.mode <= Mode.BLOCKED:
+                entry.resume = attempt.resume
+                reservations.append(_reservation(entry, attempt))
+                reservations[-1].count(1)
+            elif (holder := _still_fitting(entry, attempt)) is None:
+                lacking = [key for key, n in attempt.usage.items() if n > node.available(key)]
+                reservers = (
+                    other.workload
+                    for other in reservations
+                    if any(map(other.usage.get, lacking)) or (other.placements and not lacking)
+                )
+                entry.behind = next(reservers, None)
+            elif attempt.victims:
+                # It stays the head, and searches anew once its victims have left.
+                self._evict(entry, attempt.victims)
+                reservations.append(holder)
+                holder.count(1)
+                has_served = True
+            else:
+                self._admit(entry, attempt._replace(placements=holder.placements), holder)
+                has_served = True
+        for reservation in reservations:
+            reservation.count(-1)
+        return has_served
+
+    def _admit(self, entry: Entry, attempt: Attempt, holder: Holder) -> None:
+        entry.victims = entry.victims or self._needed_evictions(holder)
+        entry.queue.pending.popleft().admitted = attempt
+        holder.since_s = self.now_s
+        holder.start()
+        self.started[holder] = entry
+
+    def _evict(self, preemptor: Entry, victims: Sequence[Holder]) -> None:
+        self._has_freed = True
+        self._unfit.clear()
+        for victim in victims:
+            victim.end()
+            workload = victim.workload
+            if entry := self.started.pop(victim, None):
+                # It has not started yet, so the preemptor needs only what that one needed.
+                preemptor.victims += entry.victims
+                entry.admitted, entry.victims = None, ()
+            else:
+                preemptor.victims += (victim,)
+                self._evicted.append(victim)
+                entry = Entry(workload, self._queues[victim.node])
+            self._evictions[id(workload)] += 1
+            # Kueue deletes plain pods. A job is suspended, and waits again.
+            is_deleted = workload.job_kind == "Workload" and workload.has_quota
+            if workload.is_active and not is_deleted:
+                if self._evictions[id(workload)] < EVICTIONS_MAX:
+                    self.waiting.append(entry)
+                elif entry in self.waiting:
+                    self.waiting.remove(entry)
+
+    def _needed_evictions(self, holder: Holder) -> tuple[Holder, ...]:
+        """Return the victims of other entries whose quota or room a Workload gets."""
+        root, needed = holder.node.path[-1], []
+        near = [victim for victim in self._evicted if victim.node.path[-1] is root]
+        for key, amount in holder.usage.items() if near else ():
+            sharing = [victim for victim in near if victim.usage.get(key)]
+            if amount > max(0, holder.node.available(key) - sum(v.usage[key] for v in sharing)):
+                needed += sharing
+        for own in holder.placements:
+            for victim in self._evicted:
+                others = (item.counts for item in victim.placements if item.domains is own.domains)
+                if any(not own.counts.keys().isdisjoint(counts) for counts in others):
+                    needed.append(victim)
+        return tuple(dict.fromkeys(needed))
 
 
-def _nominate(queue: QueueState) -> tuple[Entry, Attempt] | None:
-    """Return the head of a queue. BestEffortFIFO sets aside the Workloads that do not fit."""
-    while queue.pending:
-        entry = queue.pending[0]
-        pod_sets = entry.workload.pod_sets
-        # Usage only grows, so what did not fit will not.
-        is_unfit = pod_sets in queue.unfit or (
-            not queue.spec.is_strict_fifo and queue.assigner.lacks_quota(pod_sets)
-        )
-        if not is_unfit:
-            attempt = queue.assigner.assign(pod_sets, entry.resume)
-            if attempt.mode is Mode.FIT or queue.spec.is_strict_fifo:
-                return entry, attempt
-            entry.resume, entry.failures = attempt.resume, entry.failures + 1
-            if entry.resume and entry.failures < ATTEMPTS_MAX:
-                continue
-            queue.unfit.add(pod_sets)
-        queue.pending.popleft().behind = None
-    return None
+def _still_fitting(entry: Entry, attempt: Attempt) -> Holder | None:
+    """Return what a head would hold, unless an earlier head of the cycle has taken some of it."""
+    node = entry.queue.node
+    if any(victim not in victim.node.holders for victim in attempt.victims):
+        return None
+    with without(attempt.victims):
+        placements: tuple[Placement, ...] | None = attempt.placements
+        if any(amount > node.available(key) for key, amount in attempt.usage.items()):
+            placements = None
+        elif attempt.placements:
+            placements = (
+                attempt.placements if all(map(Placement.fits, attempt.placements)) else None
+            )
+            placements = placements or place_pod_sets(entry.queue.assigner.confined(attempt))
+    return None if placements is None else Holder(entry.workload, node, attempt.usage, placements)
 
 
-def _run_cycle(heads: list[tuple[Entry, Attempt]]) -> bool:
-    """Admit the heads that still fit when it is their turn, and return whether any did."""
-    heads.sort(key=lambda head: (head[1].borrowing, queue_order(head[0].workload)))
-    reservations: list[tuple[Entry, FlavorResource, int]] = []
-    has_admitted = False
-    for entry, attempt in heads:
-        queue, node = entry.queue, entry.queue.node
-        entry.behind = None
-        if attempt.mode is not Mode.FIT:
-            entry.resume = attempt.resume
-            reservations += ((entry, *item) for item in _reserve(queue, attempt).items())
-        elif lacking := [
-            key for key, amount in attempt.usage.items() if amount > node.available(key)
-        ]:
-            entry.resume = ()
-            reservers = (other for other, key, amount in reservations if amount and key in lacking)
-            entry.behind = next((other.workload for other in reservers), None)
-        else:
-            queue.hold(entry.workload, attempt.usage.items())
-            queue.pending.popleft().admitted = attempt
-            has_admitted = True
-    for entry, key, amount in reservations:
-        entry.queue.node.add(key, -amount)
-    return has_admitted
-
-
-def _reserve(queue: QueueState, attempt: Attempt) -> Mapping[FlavorResource, int]:
-    """Keep others from borrowing the quota of a blocked head, unless it can take that back."""
-    if attempt.mode is not Mode.BLOCKED or queue.spec.reclaims == "Any":
-        return {}
-    node, reserved = queue.node, {}
+def _reservation(entry: Entry, attempt: Attempt) -> Holder:
+    """Return what a blocked head keeps from others, unless it can always take that back."""
+    node = entry.queue.node
+    if attempt.mode is not Mode.BLOCKED or entry.queue.spec.reclaims == "Any":
+        return Holder(entry.workload, node, {})
+    reserved = {}
     for key, amount in attempt.usage.items():
         limit = node.quota(key).borrowing_limit if attempt.borrowing else 0
         room = amount if limit is None else node.total[key] + limit - node.usage.get(key, 0)
         reserved[key] = max(0, min(amount, room))
-        node.add(key, reserved[key])
-    return reserved
+    return Holder(entry.workload, node, reserved, attempt.placements)

@@ -1,22 +1,27 @@
 """Runs Kueue's admission on an input, and words the decision on each job."""
 
 from collections.abc import Iterator, Sequence
-from functools import cache
+from functools import cache, cached_property
 from typing import Final
 
 from msgspec.structs import replace
 
 from springtide.base import kueue_keys
+from springtide.base.formatting import join_truncated, pluralize
 from springtide.base.kueue_keys import TOPOLOGY_GATE
+from springtide.base.selectors import NodeSelectorRequirement
 from springtide.base.taints import Toleration
+from springtide.engine.kueue.domains import Placement
 from springtide.engine.kueue.doubts import fair_sharing_entries, find_doubts
+from springtide.engine.kueue.flavors import Attempt
+from springtide.engine.kueue.new_nodes import has_nodes, needing_nodes
 from springtide.engine.kueue.remedies import Explainer
 from springtide.engine.kueue.scheduler import (
     Entry,
     QueueState,
     admit,
     queue_order,
-    reserve_for_heads,
+    reserved_for_heads,
 )
 from springtide.model.admission import (
     Admission,
@@ -24,16 +29,20 @@ from springtide.model.admission import (
     PodSetUpdate,
     QueueQuota,
     QuotaShortfall,
+    Wait,
 )
 from springtide.model.capacity_request import ProvisioningRequest, RequestState
 from springtide.model.kueue import MULTIKUEUE, PROVISIONING, Flavor, PodSetAssignment, Workload
 from springtide.model.node import HOSTNAME_LABEL
 from springtide.state.kueue.jobs import Job
 from springtide.state.kueue.queues import Hold, KueueQueues, never, unknown, waiting
+from springtide.state.kueue.waiting import WaitingLine
 from springtide.wire.documents import DecodedInput
 
 SYSTEM: Final = "Kueue"
 _NO_QUOTA: Final = waiting("")
+_PREEMPTING: Final = "Pending the preemption of"
+"""The part of Kueue's message that shows that it has found Workloads to preempt."""
 _JOINTS: Final = {
     AdmissionState.NEVER: ", which can never admit it: ",
     AdmissionState.WAITING: ": ",
@@ -42,9 +51,15 @@ _JOINTS: Final = {
 
 
 class KueueDecisions:
-    """Admits the stored Workloads that wait, and the new ones of `jobs`, as Kueue would now."""
+    """Admits the stored Workloads that wait, and the new ones of `jobs`, as Kueue would now.
 
-    def __init__(self, decoded: DecodedInput, jobs: Sequence[Job]) -> None:
+    A cluster that `can_grow` has node groups, which may add the room that a job lacks.
+    """
+
+    def __init__(
+        self, decoded: DecodedInput, jobs: Sequence[Job], *, can_grow: bool = False
+    ) -> None:
+        self._can_grow = can_grow
         self._decoded = decoded
         self._jobs = jobs
         self.has_new_jobs = any(job.is_new for job in jobs)
@@ -64,15 +79,17 @@ class KueueDecisions:
         stored = (w for w in objects.workloads if not w.has_quota and id(w) not in replaced)
         for workload in (*stored, *(job.workload for job in jobs if job.is_new and not job.hold)):
             self._outcomes[id(workload)] = self._enqueue(workload)
-        entries = [entry for entry in self._outcomes.values() if isinstance(entry, Entry)]
-        fair = fair_sharing_entries(entries, queues.config)
-        admit(entries)
-        self._doubts = find_doubts(entries, fair, queues.config)
+        self._entries = entries = [e for e in self._outcomes.values() if isinstance(e, Entry)]
+        fair = fair_sharing_entries(entries)
+        self._waiting = admit(entries, queues.states.values())
+        self._doubts = find_doubts(entries, fair)
+        self._needing_nodes = needing_nodes(entries, can_grow=can_grow)
         self._unready = next(
             (w for w in objects.workloads if w.is_admitted and not w.are_pods_ready), None
         )
 
-    def admissions(self) -> Iterator[Admission]:
+    def admissions(self, *, after_preemption: bool = False) -> Iterator[Admission]:
+        """Yield the decisions on the jobs: now, or once all `victims` have been evicted."""
         for job in self._jobs:
             workload = job.workload
             if job.hold:
@@ -82,7 +99,32 @@ class KueueDecisions:
             elif isinstance(outcome := self._outcomes[id(workload)], Hold):
                 yield self._held(job, outcome)
             else:
-                yield from self._decide(job, outcome)
+                yield from self._decide(job, outcome, after_preemption=after_preemption)
+
+    def victims(self) -> dict[str, Workload]:
+        """Return the Workloads that Kueue is about to evict, by the names in the decisions."""
+        holders = (holder for entry in self._entries for holder in entry.victims)
+        return {holder.workload.full_label: holder.workload for holder in holders}
+
+    def wait_of(self, admission: Admission) -> Wait | None:
+        """Return when a job that waits for quota or room starts. This runs the admission again."""
+        entry = self._waiting_by_pod.get(admission.pods[0])
+        return self._line.wait_of(entry) if entry else None
+
+    @cached_property
+    def _waiting_by_pod(self) -> dict[str, Entry]:
+        waiting = set(self._waiting)
+        outcomes = ((job, self._outcomes.get(id(job.workload))) for job in self._jobs)
+        return {
+            uid: entry
+            for job, entry in outcomes
+            if isinstance(entry, Entry) and entry in waiting
+            for uid in _uids(job)
+        }
+
+    @cached_property
+    def _line(self) -> WaitingLine:
+        return WaitingLine(self._decoded, self.queues, self._waiting)
 
     def held_jobs(self) -> Iterator[Admission]:
         """Yield the decisions on the jobs whose pods were only named, in the order of the queues."""
@@ -98,10 +140,14 @@ class KueueDecisions:
                 yield admission
 
     def quotas(self) -> Iterator[QueueQuota]:
-        """Yield the quota that is left. This must be the last use of the decisions."""
+        """Yield the quota that is left."""
         states = self.queues.states
         used = {name: dict(queue.node.usage) for name, queue in states.items()}
-        reserve_for_heads(states.values())
+        with reserved_for_heads(states.values()):
+            left = {
+                name: {key: queue.node.available(key) for key in queue.spec.quotas}
+                for name, queue in states.items()
+            }
         for name, spec in sorted(self._objects.cluster_queues.items()):
             queue = states.get(name)
             hold = self.queues.stopped(name) or (queue and self.queues.blind_spot(queue))
@@ -115,7 +161,7 @@ class KueueDecisions:
                     flavor=key[0],
                     resource=key[1],
                     used=used.get(name, {}).get(key, 0),
-                    available=queue.node.available(key) if queue and not hold else 0,
+                    available=left[name][key] if queue and not hold else 0,
                     node_selector=flavor.node_labels,
                     tolerations=flavor.tolerations,
                     problem=hold.cause if hold else "",
@@ -133,35 +179,47 @@ class KueueDecisions:
         if workload.is_elastic:
             return unknown("it resizes a running job, which is not evaluated")
         # What Kueue has said may no longer hold once a queue is changed.
-        return Entry(
-            replace(workload, message="") if self._objects.has_changes else workload, queue
-        )
+        if self._objects.has_changes:
+            workload = replace(workload, message="")
+        # Kueue has looked for Workloads to preempt before it wrote its message.
+        may_preempt = not workload.message or _PREEMPTING in workload.message
+        return Entry(workload, queue, may_preempt=may_preempt)
 
-    def _decide(self, job: Job, entry: Entry) -> Iterator[Admission]:
+    def _decide(
+        self, job: Job, entry: Entry, *, after_preemption: bool = False
+    ) -> Iterator[Admission]:
         queue, workload = entry.queue, entry.workload
-        if hold := self.queues.request_doubt(workload, queue):
+        attempt = entry.admitted or self._needing_nodes.get(entry)
+        if hold := self.queues.request_doubt(workload, queue) or _uneven_slices(entry, attempt):
             yield self._held(job, hold)
-        elif entry.admitted is None:
+        elif attempt is None:
             yield self._rejected(job, entry)
+        elif hold := self._admission_doubt(job, entry, attempt):
+            yield self._held(job, hold)
+        elif entry.admitted and entry.victims and not after_preemption:
+            victims = {item.workload.full_label: item.workload.label for item in entry.victims}
+            hold = waiting(f"Kueue preempts {join_truncated(list(victims.values()))} first")
+            yield replace(self._held(job, hold), victims=tuple(victims))
         else:
-            assignments = queue.assigner.assignments(entry.admitted)
-            if hold := self._admission_doubt(job, entry, assignments):
-                yield self._held(job, hold)
-            else:
-                yield from self._admitted(job, queue.spec.name, assignments)
+            assignments = queue.assigner.assignments(attempt)
+            yield from self._admitted(job, queue.spec.name, assignments, entry)
 
     def _rejected(self, job: Job, entry: Entry) -> Admission:
         queue, pod_sets = entry.queue, entry.workload.pod_sets
         if obstacle := self._explainer.obstacle(queue, pod_sets):
             return self._held(job, never(obstacle.cause, obstacle.remedy + self._unseen(queue)))
         behind = entry.behind.label if entry.behind else ""
+        shortfalls = self._explainer.shortfalls(queue, pod_sets)
+        room = "" if shortfalls or behind else self._explainer.missing_room(queue, pod_sets)
         if doubt := self._doubts.get(entry):
-            hold = unknown(f"it lacks quota, but {doubt}", _watch(job.workload))
+            hold = unknown(f"{room or 'it lacks quota'}, but {doubt}", _watch(job.workload))
+        elif behind:
+            hold = waiting(f"{behind} is ahead of it", _watch(job.workload))
+        elif room:
+            return replace(self._held(job, waiting(room)), lacks_room=True)
         else:
-            hold = (
-                waiting(f"{behind} is ahead of it", _watch(job.workload)) if behind else _NO_QUOTA
-            )
-        return self._held(job, hold, self._explainer.shortfalls(queue, pod_sets), behind)
+            hold = _NO_QUOTA
+        return self._held(job, hold, shortfalls, behind)
 
     def _unseen(self, queue: QueueState) -> str:
         """Return a sentence on the objects that could give a queue more quota, if any are missing."""
@@ -170,23 +228,21 @@ class KueueDecisions:
             return ""
         return f" The input has no Cohort {cohort}; if the cluster has one, add it."
 
-    def _admission_doubt(
-        self, job: Job, entry: Entry, assignments: Sequence[PodSetAssignment]
-    ) -> Hold | None:
+    def _admission_doubt(self, job: Job, entry: Entry, attempt: Attempt) -> Hold | None:
         """Return why a job for which there is quota may not be admitted all the same."""
         workload = entry.workload
         if hold := self.queues.blind_spot(entry.queue):
             return hold
         if doubt := self._doubts.get(entry):
             return unknown(f"there is quota for it, but {doubt}", _watch(workload))
-        if not job.is_ordered and entry.admitted and entry.admitted.depends_on_order:
+        if not job.is_ordered and attempt.depends_on_order:
             remedy = f"Name each pod's role in the annotation {kueue_keys.ROLE_HASH}."
             return unknown("which of its pods get which flavor depends on a hash", remedy)
         if self.queues.config.blocks_until_ready and self._unready:
             return waiting(f"the pods of {self._unready.label} must be ready first")
-        # With a topology, Kueue also waits for room on the nodes, which a scale-up can provide.
-        needs_room = any(self._flavor_of(item.flavors).topology for item in assignments)
-        return None if needs_room else self._contradiction(job, workload)
+        # Kueue has a reason to hold a job back while it lacks nodes, or while its victims leave.
+        is_unplaced = self._flavor_of(attempt.flavors).topology and not attempt.placements
+        return None if is_unplaced or entry.victims else self._contradiction(job, workload)
 
     def _contradiction(self, job: Job, workload: Workload) -> Hold | None:
         """Return a hold if the job is in the cluster, where Kueue should have admitted it already."""
@@ -202,7 +258,11 @@ class KueueDecisions:
         return None
 
     def _admitted(
-        self, job: Job, cluster_queue: str, assignments: Sequence[PodSetAssignment]
+        self,
+        job: Job,
+        cluster_queue: str,
+        assignments: Sequence[PodSetAssignment],
+        entry: Entry | None = None,
     ) -> Iterator[Admission]:
         flavors = {flavor for item in assignments for flavor in item.flavors}
         check = None if job.is_released else self._check_hold(job.workload, cluster_queue, flavors)
@@ -221,11 +281,10 @@ class KueueDecisions:
         if not (is_applied or is_uniform or job.pods.keys() <= by_name.keys()):
             yield self._held(job, unknown("it is not known which of its pods get which flavor"))
             return
-        pod_sets, queue = job.workload.pod_sets, self._objects.cluster_queues.get(cluster_queue)
+        pod_sets = job.workload.pod_sets
         requests = {item.name if pod_sets[1:] else "": item.topology_request for item in pod_sets}
-        has_other_flavors = not job.workload.has_quota and any(
-            group.flavors[1:] for group in (queue.groups if queue else ())
-        )
+        lacks_room = entry in self._needing_nodes
+        placements = entry.admitted.placements if entry and entry.admitted else ()
         updates = []
         for role, pods in job.pods.items():
             item = by_name.get(role) or (assignments[0] if is_uniform else None)
@@ -242,6 +301,7 @@ class KueueDecisions:
                     ),
                     node_selector=() if job.is_released else flavor.node_labels,
                     tolerations=() if job.is_released else flavor.tolerations,
+                    node_requirements=_chosen_nodes(placements, role if pod_sets[1:] else None),
                     removed_gates=(
                         kueue_keys.ADMISSION_GATE,
                         *([TOPOLOGY_GATE] if topology else ()),
@@ -249,7 +309,7 @@ class KueueDecisions:
                     flavors=names,
                     topology=topology,
                     topology_request=requests.get(role, requests.get("", b"")),
-                    has_other_flavors=has_other_flavors,
+                    has_other_flavors=self._may_grow_elsewhere(entry),
                     own_tolerations=self._seen_tolerations(job.workload, role, flavor),
                 )
             )
@@ -262,12 +322,20 @@ class KueueDecisions:
             updates=tuple(updates),
             caveat=f"{check.cause} first, which is not predicted." if check else "",
             quota_queue=cluster_queue,
+            lacks_room=lacks_room,
         )
         if rest := tuple(uid for uid in _uids(job) if uid not in admitted):
             reason = (
                 f"is not created, because Kueue lowers its job's parallelism to {len(admitted)}"
             )
             yield replace(self._held(job, waiting("")), pods=rest, reason=reason, is_surplus=True)
+
+    def _may_grow_elsewhere(self, entry: Entry | None) -> bool:
+        """Return whether it needs new nodes in any case, and other flavors accept it too."""
+        if not (entry and self._can_grow and (attempt := self._needing_nodes.get(entry))):
+            return False
+        has_choice = any(len(choice.candidates) > 1 for choice in attempt.demand.choices)
+        return has_choice and not has_nodes(entry.queue.assigner, attempt)
 
     def _seen_tolerations(
         self, workload: Workload, role: str, flavor: Flavor
@@ -359,6 +427,31 @@ class KueueDecisions:
             tolerations=tuple(entry for flavor in flavors for entry in flavor.tolerations),
             topology=next((flavor.topology for flavor in flavors if flavor.topology), ""),
         )
+
+
+def _uneven_slices(entry: Entry, attempt: Attempt | None) -> Hold | None:
+    """Return a hold if Kueue would assign no node to the pods of a last, incomplete slice."""
+    for item in attempt.demand.pod_sets if attempt else entry.workload.pod_sets:
+        for _, size in item.topology.slices[:1]:
+            if size > 0 and (rest := item.count % size) and (attempt or item.min_count is None):
+                return never(
+                    f"its {pluralize(item.count, 'pod')} are no multiple of its slices of {size}, "
+                    f"so Kueue would give {rest} of them no node",
+                    f"Run {item.count - rest + size} pods, or change {kueue_keys.SLICE_SIZE}.",
+                )
+    return None
+
+
+def _chosen_nodes(
+    placements: Sequence[Placement], pod_set: str | None
+) -> tuple[NodeSelectorRequirement, ...]:
+    """Return what confines the pods of a set, or of the only one, to the domains that they get."""
+    return tuple(
+        NodeSelectorRequirement(key=key, operator="In", values=values)
+        for item in placements
+        if pod_set in {None, item.pod_set.name}
+        for key, values in item.domains.labels_of(item.counts).items()
+    )
 
 
 def _uids(job: Job) -> tuple[str, ...]:

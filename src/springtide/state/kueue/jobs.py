@@ -24,7 +24,7 @@ from springtide.wire.k8s.controllers.fields import to_field
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 from springtide.wire.k8s.gang_links import parse_size
 from springtide.wire.k8s.kueue.config import FRAMEWORKS
-from springtide.wire.k8s.kueue.topology import annotated_levels
+from springtide.wire.k8s.kueue.topology import annotated_levels, annotated_need
 from springtide.wire.k8s.workloads import WorkloadEntry
 
 _POD: Final = "pod"
@@ -207,12 +207,16 @@ class _JobFinder:
                     spec=self._submitted_spec(members[0]),
                     min_count=parse_size(minimum) or None,
                     levels=annotated_levels(members[0].annotations),
+                    topology=annotated_need(members[0].annotations),
                     group=members[0].annotations.get(GROUP_NAME, ""),
                 )
                 for role, members in by_role.items()
             ),
             priority=next(priorities, first.spec.priority) if priority is None else priority,
             queued=first.created,
+            job_kind=owner.key.kind if owner else "Pod",
+            owner_uids=(owner.uid,) if owner else (),
+            limit_s=parse_size(labels.get(kueue_keys.TIME_LIMIT_LABEL, "")) or None,
         )
         is_gated = _is_gated(first) and not self._owners.is_manifest(first)
         is_submitted = is_gated or (owner is not None and not owner.is_manifest)

@@ -11,6 +11,7 @@ from springtide.engine.kueue.scheduler import QueueState, build_queues
 from springtide.model.admission import AdmissionState
 from springtide.model.kueue import ClusterQueue, KueueConfig, KueueObjects, Workload
 from springtide.model.pod import Pod
+from springtide.state.kueue.room import FlavorRoom
 from springtide.state.pod_owners import PodOwners
 from springtide.wire.documents import DecodedInput
 
@@ -66,7 +67,14 @@ class KueueQueues:
         self._owners = PodOwners(decoded)
         # Kueue's Workload shares its name with that of Kubernetes.
         self._has_all_workloads = self._is_listed("Workload") and self._is_listed("ClusterQueue")
-        self.states = build_queues(objects, self.config, has_all_workloads=self._has_all_workloads)
+        room = FlavorRoom(decoded, objects)
+        self.states = build_queues(
+            objects,
+            self.config,
+            room.domains,
+            room.placements_of,
+            has_all_workloads=self._has_all_workloads,
+        )
         self.resolve = cache(self._resolve)
         self.stopped = cache(self._stopped)
         self.blind_spot = cache(self._blind_spot)

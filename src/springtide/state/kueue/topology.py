@@ -1,7 +1,7 @@
 """Kueue's topology-aware scheduling: jobs that need room on nodes, and the room that it assigned."""
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 import numpy as np
 from msgspec.structs import replace
@@ -31,9 +31,9 @@ from springtide.wire.k8s.kueue.topology import annotated_request, read_assignmen
 
 
 def with_topology_gangs(
-    decoded: DecodedInput, snapshot: ClusterSnapshot, admissions: Iterable[Admission]
+    decoded: DecodedInput, snapshot: ClusterSnapshot, admissions: Sequence[Admission]
 ) -> tuple[ClusterSnapshot, dict[str, Admission]]:
-    """Make a gang of each job that Kueue admits only if all its pods fit their topology.
+    """Make a gang of each job that Kueue places by a topology, on its chosen nodes or on new ones.
 
     Also returns new decisions, by pod UID, on the jobs whose topology cannot be evaluated.
     """
@@ -72,7 +72,10 @@ def with_topology_gangs(
     counts = Counter(gang.identity for gang in gangs)
     gangs = [g if counts[g.identity] == 1 else replace(g, name=g.pods[0].name) for g in gangs]
     rest = snapshot.without_pending({pod.uid for gang in gangs for pod in gang.pods}).gangs
-    return replace(snapshot, gangs=(*rest, *gangs)), decisions
+    # Among equals, the planner must leave a job the nodes that Kueue has chosen for it.
+    turns = {uid: 1 if item.lacks_room else -1 for item in admissions for uid in item.pods}
+    ordered = tuple(sorted(snapshot.pending, key=lambda pod: turns.get(pod.uid, 0)))
+    return replace(snapshot, pending=ordered, gangs=(*rest, *gangs)), decisions
 
 
 def _job_block(
@@ -120,7 +123,7 @@ class AssignedCapacity:
         self._unbound: dict[tuple[str, str], list[Pod]] = defaultdict(list)
         for pod in (*snapshot.pending, *(pod for pod, _ in snapshot.blocked)):
             if pod.uid not in snapshot.ledger.holdings and not pod.is_terminating:
-                for key in _job_keys(pod):
+                for key in job_keys(pod):
                     self._unbound[key].append(pod)
 
     def hold(self, objects: KueueObjects) -> ClusterSnapshot:
@@ -159,7 +162,7 @@ class AssignedCapacity:
         keys = [(workload.namespace, key) for key in (workload.name, *workload.owner_uids)]
 
         def is_member(pod: Pod) -> bool:
-            return any(key in keys for key in _job_keys(pod)) and _is_in(pod, pod_set, workload)
+            return any(key in keys for key in job_keys(pod)) and _is_in(pod, pod_set, workload)
 
         unbound = {pod.uid: pod for key in keys for pod in self._unbound.get(key, ())}
         waiting = [p for p in unbound.values() if p.uid not in self._nominated and is_member(p)]
@@ -211,7 +214,7 @@ class AssignedCapacity:
         return self._rows[keys].get(tuple(labels.values()), [])
 
 
-def _job_keys(pod: Pod) -> Iterator[tuple[str, str]]:
+def job_keys(pod: Pod) -> Iterator[tuple[str, str]]:
     """Yield a pod's namespace with its Workload's name, or with each UID that may own that."""
     if name := pod.annotations.get(WORKLOAD_ANNOTATION):
         yield pod.namespace, name

@@ -83,7 +83,7 @@ def apply_queues(
     state = AdmittedState(**asdict(submitted))
     # Kueue comes first: Volcano sees only the pods that Kueue has released.
     if Queues.KUEUE in queues and (kueue := kueue_decisions(decoded, state)):
-        state = _record(decoded, state, kueue.admissions())
+        state = with_admissions(decoded, state, kueue.admissions())
         state = replace(state, held_jobs=tuple(kueue.held_jobs()), kueue=kueue)
     if Queues.VOLCANO not in queues:
         return state
@@ -94,7 +94,9 @@ def apply_queues(
         # Imported late to keep start-up fast.
         from springtide.state.queues.volcano import volcano_admissions  # noqa: PLC0415
 
-        state = _record(decoded, state, volcano_admissions(decoded, state.released(), malformed))
+        state = with_admissions(
+            decoded, state, volcano_admissions(decoded, state.released(), malformed)
+        )
     return state
 
 
@@ -141,6 +143,8 @@ def describe_hold(admission: Admission) -> str:
     """Return why a queue holds pods back, as a clause that follows "it"."""
     is_short = admission.state is AdmissionState.WAITING and admission.shortfalls
     text = _describe_shortfalls(admission) if is_short else admission.reason
+    if admission.lacks_room and admission.cause:
+        text = f"waits for nodes in {_queue_name(admission)}: {admission.cause}"
     if admission.state is AdmissionState.NEVER and admission.cause:
         text = f"can never start in {_queue_name(admission)}: {admission.cause}"
     return f'{text}. {admission.system} reports: "{admission.quote}"' if admission.quote else text
@@ -191,9 +195,10 @@ def updated_pod(pod: Pod, update: PodSetUpdate) -> Pod:
     return pod if spec == pod.spec else replace(pod, spec=spec)
 
 
-def _record(
+def with_admissions(
     decoded: DecodedInput, state: AdmittedState, admissions: Iterable[Admission]
 ) -> AdmittedState:
+    """Return the state with these decisions, and the changes that they make to pods."""
     if not (admissions := tuple(admissions)):
         return state
     updates = {uid: item for entry in admissions for item in entry.updates for uid in item.pods}

@@ -26,4 +26,6 @@ def kueue_decisions(decoded: DecodedInput, state: ClusterState) -> "KueueDecisio
     from springtide.state.kueue.jobs import find_jobs  # noqa: PLC0415
 
     jobs = find_jobs(decoded, (*state.snapshot.pending, *blocked))
-    return KueueDecisions(decoded, jobs) if jobs or decoded.held_jobs else None
+    if not (jobs or decoded.held_jobs):
+        return None
+    return KueueDecisions(decoded, jobs, can_grow=bool(state.snapshot.groups))

@@ -19,7 +19,7 @@ from tests.support.builders.kueue import (
     running,
     workload,
 )
-from tests.support.builders.queued_jobs import api_object, gpu_node
+from tests.support.builders.queued_jobs import api_object, gpu_node, gpu_pool
 
 REJECTED = rejected("insufficient unused quota")
 STORED = {"uid": "uid-train", "creationTimestamp": "2026-03-01T10:00:00Z"}
@@ -63,27 +63,23 @@ def stored(objects):
     return [item | {"metadata": item["metadata"] | {"uid": item["kind"]}} for item in objects]
 
 
-@pytest.mark.parametrize(
-    "objects",
-    [
-        pytest.param(
-            [*stored([flavor("gpu"), *queue("q", {"gpu": 4})]), queue("q", {"gpu": 8})[0]],
-            id="raised_quota",
-        ),
-        pytest.param(
-            [
-                kueue_object("Topology", "t", {"levels": [{"nodeLabel": "pool"}]}),
-                flavor("gpu", topologyName="t"),
-                *queue("q", {"gpu": 8}),
-            ],
-            id="topology",
-        ),
-    ],
-)
-def test_a_rejected_job_that_may_be_admitted_now_is_planned_for(objects):
+def test_a_rejected_job_is_planned_for_once_its_quota_is_raised():
+    objects = [*stored([flavor("gpu"), *queue("q", {"gpu": 4})]), queue("q", {"gpu": 8})[0]]
+
     report = plan(read([*objects, TRAIN], with_held_pods=False))
 
     assert len(report["fitting"]) == 3
+
+
+@pytest.mark.parametrize(("gpus", "size"), [(4, 2), (2, 1)])
+def test_a_job_rejected_in_a_topology_is_planned_for_only_if_it_lacks_room(gpus, size):
+    topology = kueue_object("Topology", "t", {"levels": [{"nodeLabel": "pool"}]})
+    objects = [topology, flavor("gpu", topologyName="t"), *queue("q", {"gpu": 16}), gpu_pool(9)]
+
+    train = workload("train", "q", 3, gpus, status=REJECTED)
+    report = plan(read([*objects, train], with_held_pods=False))
+
+    assert (report["groups"][0]["sizeAfter"], len(report["apart"])) == (size, 3 * (size == 1))
 
 
 @pytest.mark.parametrize("with_held_pods", [False, True])

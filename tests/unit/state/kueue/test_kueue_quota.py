@@ -307,50 +307,6 @@ def test_manifest_of_a_queue_replaces_the_stored_one(decide):
     assert before.quote == "insufficient quota"
 
 
-WITHIN = {"preemption": {"withinClusterQueue": "LowerPriority"}}
-RECLAIM = {"preemption": {"reclaimWithinCohort": "Any"}, "cohortName": "c"}
-
-
-@pytest.mark.parametrize(
-    ("objects", "expected"),
-    [
-        ([*queue("q", {"a": 4}, **WITHIN), running("r", "q", "a", 4, priority=-1)], "Unknown"),
-        ([*queue("q", {"a": 4}, **WITHIN), running("r", "q", "a", 4)], "Waiting"),
-        ([*queue("q", {"a": 4}), running("r", "q", "a", 4, priority=-1)], "Waiting"),
-        (
-            [*queue("q", {"a": 4}, **RECLAIM), *queue("p", {"a": 0}, cohortName="c"), running("r", "p", "a", 4)],
-            "Unknown",
-        ),
-        ([*queue("q", {"a": 4, "b": 4}, **WITHIN), running("r", "q", "a", 4, priority=-1)], "b"),
-        (
-            [
-                *queue("q", {"a": 4, "b": 4}, flavorFungibility={"whenCanPreempt": "Preempt"}, **WITHIN),
-                running("r", "q", "a", 4, priority=-1),
-            ],
-            "Unknown",
-        ),
-    ],
-)  # fmt: skip
-def test_job_is_unknown_only_if_preemption_could_change_the_decision(decide, objects, expected):
-    admission = decide(objects, job("j", "q", 2))["j"]
-
-    assert (outcome(admission), "may preempt" in admission.reason) == (
-        expected,
-        expected == "Unknown",
-    )
-
-
-def test_job_is_unknown_if_a_preemptor_may_take_the_free_quota(decide):
-    preemptor = workload("big", "q", 4, priority=9, status=rejected("Pending the preemption of 1"))
-
-    decisions = decide(
-        queue("q", {"a": 4}, **WITHIN), running("r", "q", "a"), preemptor, job("j", "q")
-    )
-
-    assert "ml/big may take its quota" in decisions["j"].reason
-    assert decisions["big"].quote == "Pending the preemption of 1"
-
-
 @pytest.mark.parametrize(("quota", "expected"), [(1, "Unknown"), (2, "a")])
 def test_fair_sharing_matters_only_if_jobs_compete(decide, quota, expected):
     objects = [configuration(fairSharing={}), cohort("c", quotas={"a": quota})]

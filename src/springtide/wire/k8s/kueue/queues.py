@@ -40,6 +40,7 @@ def to_cluster_queue(obj: CustomResource) -> kueue.ClusterQueue:
         preempts_within=preemption.within_cluster_queue,
         reclaims=preemption.reclaim_within_cohort,
         preempts_to_borrow=preemption.borrow_within_cohort.policy != kueue.NEVER,
+        borrowing_threshold=preemption.borrow_within_cohort.max_priority_threshold,
         orders_by_usage=spec.admission_scope.admission_mode == "UsageBasedAdmissionFairSharing",
         has_fair_share=status.fair_sharing.weighted_share is not None,
         checks=dict.fromkeys(spec.admission_checks, frozenset[str]())

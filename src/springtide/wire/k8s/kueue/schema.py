@@ -38,6 +38,7 @@ class FlavorFungibility(ApiStruct, frozen=True):
 
 class BorrowWithinCohort(ApiStruct, frozen=True):
     policy: Literal["Never", "LowerPriority"] = "Never"
+    max_priority_threshold: int | None = None
 
 
 class Preemption(ApiStruct, frozen=True):
@@ -145,6 +146,7 @@ class WorkloadSpec(ApiStruct, frozen=True):
     queue_name: str = ""
     priority: int = 0
     active: bool = True
+    maximum_execution_time_seconds: Count | None = None
 
 
 class PodSetAssignment(ApiStruct, frozen=True):
@@ -187,6 +189,8 @@ class WorkloadStatus(ApiStruct, frozen=True):
     resource_requests: tuple[PodSetRequests, ...] = ()
     admission_checks: tuple[CheckState, ...] = ()
     requeue_state: RequeueState = RequeueState()
+    accumulated_past_execution_time_seconds: Count = 0
+    accumulated_past_exexcution_time_seconds: Count = 0  # So v1beta1 spells it.
 
 
 class Transformation(ApiStruct, frozen=True):

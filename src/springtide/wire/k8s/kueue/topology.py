@@ -15,6 +15,7 @@ from springtide.base.kueue_keys import (
     SLICE_SIZE,
     TOPOLOGY_ANNOTATIONS,
 )
+from springtide.model.kueue import TopologyNeed
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.decode_cache import decode_typed
 from springtide.wire.k8s.gang_links import parse_size
@@ -47,6 +48,11 @@ class TopologyRequest(ApiStruct, frozen=True):
         labels = (self.required, self.preferred, *(layer.topology for layer in self.layers))
         levels = tuple(filter(None, labels))
         return levels if levels or self.unconstrained is not None else None
+
+    @property
+    def need(self) -> TopologyNeed:
+        slices = tuple((layer.topology, layer.size) for layer in self.layers)
+        return TopologyNeed(required=self.required, preferred=self.preferred, slices=slices)
 
     @property
     def layers(self) -> tuple[SliceLayer, ...]:
@@ -120,6 +126,11 @@ def annotated_levels(annotations: Mapping[str, str]) -> tuple[str, ...] | None:
     if TOPOLOGY_ANNOTATIONS.isdisjoint(annotations):
         return None
     return _unchecked_request(annotations).levels or ()
+
+
+def annotated_need(annotations: Mapping[str, str]) -> TopologyNeed:
+    """Return the `need` of a pod template's request, as far as that can be read."""
+    return _unchecked_request(annotations).need
 
 
 def _unchecked_request(annotations: Mapping[str, str]) -> TopologyRequest:

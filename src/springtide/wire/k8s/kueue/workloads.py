@@ -110,6 +110,11 @@ class WorkloadConverter:
                 if check.state != "Ready"
             ),
             is_elastic=_REPLACES in metadata.annotations,
+            is_evicted=evicted is not None,
+            uid=metadata.uid,
+            reserved_at=_since(met.get("QuotaReserved")),
+            admitted_at=_since(met.get("Admitted")),
+            limit_s=_limit_s(spec, status),
         )
 
     def missing_pods(self, item: CustomObject, workload: kueue.Workload) -> MissingPods:
@@ -146,6 +151,7 @@ class WorkloadConverter:
                 requests=None if recorded is None else self._per_pod(*recorded),
                 levels=topology.levels,
                 group=topology.pod_set_group_name,
+                topology=topology.need,
                 topology_request=request,
             )
             self._pod_sets[key] = pod_set
@@ -202,6 +208,18 @@ class WorkloadConverter:
                 )
             )
         return tuple(assignments)
+
+
+def _since(condition: Condition | None) -> str:
+    return (condition and condition.last_transition_time) or ""
+
+
+def _limit_s(spec: schema.WorkloadSpec, status: schema.WorkloadStatus) -> int | None:
+    if spec.maximum_execution_time_seconds is None:
+        return None
+    used_s = status.accumulated_past_execution_time_seconds
+    used_s += status.accumulated_past_exexcution_time_seconds
+    return max(0, spec.maximum_execution_time_seconds - used_s)
 
 
 def _recorded_total(

@@ -86,6 +86,7 @@ class JobSpec(ApiStruct, frozen=True):
     pod_failure_policy: Raw = ABSENT
     scheduling: Raw = ABSENT
     completion_mode: str = ""
+    active_deadline_seconds: int | None = None
 
 
 class JobStatus(ApiStruct, frozen=True):
@@ -94,6 +95,7 @@ class JobStatus(ApiStruct, frozen=True):
     conditions: tuple[Condition, ...] = ()
     failed: int = 0
     failed_indexes: str | None = None
+    start_time: str | None = None
 
 
 class Job(ApiStruct, frozen=True, tag="Job", tag_field="kind"):

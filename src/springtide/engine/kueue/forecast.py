@@ -1,0 +1,154 @@
+"""Says when a waiting Workload starts, by running the admission again as other Workloads end."""
+
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import cached_property
+from math import inf
+from typing import Final
+
+from springtide.engine.kueue.quota import Holder
+from springtide.engine.kueue.scheduler import Entry, QueueState, Scheduler, queue_order
+from springtide.model.kueue import Workload
+
+TRIES_MAX: Final = 100_000
+"""How often Workloads are tried, for the times and again for the jobs that must end."""
+SEARCH_TRIES: Final = 25
+"""What one try counts for if it searches for victims or for room."""
+
+EndOf = Callable[[Workload, float | None], float]
+"""Returns when a Workload ends at the latest, given its start if that is yet to come."""
+
+
+class Forecast:
+    """Answers for the `waiting` entries of queues that compete. It leaves the queues as they are."""
+
+    def __init__(self, queues: Sequence[QueueState], waiting: Iterable[Entry]) -> None:
+        self._queues = queues
+        self._waiting = sorted(waiting, key=lambda entry: queue_order(entry.workload))
+        self._starts: dict[int, float] = {}
+        self._is_replayed = False
+        self._tries = 0
+
+    def ahead(self, entry: Entry) -> list[Workload]:
+        """Return the Workloads before an entry in its ClusterQueue."""
+        return [other.workload for other in self._before(entry) if other.queue is entry.queue]
+
+    def latest_start_s(self, entry: Entry, now_s: float, end_of: EndOf) -> float | None:
+        """Return when it is admitted if every Workload runs up to its limit, and no other comes."""
+        if not self._is_replayed and id(entry.workload) not in self._starts:
+            # One question needs only the beginning; a second one gets the whole replay.
+            until = None if self._starts else entry.workload
+            with self._trial():
+                self._is_replayed = self._replay(until, now_s, end_of)
+        return self._starts.get(id(entry.workload))
+
+    def must_end(self, entry: Entry) -> list[Workload]:
+        """Return few running Workloads whose end lets it start, beside those that are ahead of it.
+
+        None of them could be left out. There are none if one that is ahead has to end too.
+        """
+        rivals = [*self._before(entry), entry]
+        cost = sum(map(_cost, rivals))
+
+        def starts(ended: Collection[Holder]) -> bool:
+            self._tries += cost + len(ended)
+            if self._tries > TRIES_MAX:
+                return False
+            entries = [Entry(item.workload, item.queue) for item in rivals]
+            with self._trial():
+                for holder in ended:
+                    holder.end()
+                Scheduler(self._queues, entries).run()
+            return entries[-1].admitted is not None
+
+        fewest: list[Holder] = []
+        for order in self._orders(entry) if self._tries <= TRIES_MAX else ():
+            if len(fewest) == 1 or not starts(order):
+                break
+            ended = order[: bisect_left(range(len(order)), 1, key=lambda n: starts(order[:n]))]
+            for holder in reversed(ended[:-1]):
+                if starts(rest := [other for other in ended if other is not holder]):
+                    ended = rest
+            fewest = ended if not fewest or len(ended) < len(fewest) else fewest
+        return [holder.workload for holder in fewest] if self._tries <= TRIES_MAX else []
+
+    def _before(self, entry: Entry) -> list[Entry]:
+        return self._waiting[: self._positions[entry]]
+
+    @cached_property
+    def _positions(self) -> dict[Entry, int]:
+        return {entry: position for position, entry in enumerate(self._waiting)}
+
+    def _orders(self, entry: Entry) -> Iterator[list[Holder]]:
+        """Yield orders in which to try the holders: for each flavor, by size and by domain."""
+        assigner, holders = entry.queue.assigner, self._holders()
+        demand = assigner.smallest_demand(entry.workload.pod_sets)
+        for needs in (n for choice in demand.choices for n in choice.candidates.values()):
+            lacking = {key: n for key, n in needs.items() if n > assigner.node.available(key)}
+            shares = {
+                holder: sum(
+                    holder.usage.get(key, 0) / n for key, n in (lacking or needs).items() if n
+                )
+                for holder in holders
+            }
+            largest = sorted(holders, key=lambda holder: (-shares[holder], holder.workload.label))
+            yield largest
+            if domains := next((assigner.domains.get(flavor) for flavor, _ in needs), None):
+                required = (item.topology.required for item in demand.pod_sets)
+                level = next((label for label in required if label in domains.levels), None)
+                owners = domains.owners[domains.levels.index(level) if level else -1]
+                by_domain: dict[int, dict[Holder, None]] = defaultdict(dict)
+                for holder in largest:
+                    for placement in holder.placements:
+                        for leaf in placement.counts if placement.domains is domains else ():
+                            by_domain[owners[leaf]][holder] = None
+                emptiest = (h for group in sorted(by_domain.values(), key=len) for h in group)
+                yield list(dict.fromkeys((*emptiest, *largest)))
+
+    def _replay(self, until: Workload | None, now_s: float, end_of: EndOf) -> bool:
+        """Note the start of each Workload. Return False if that stopped early, with `until`."""
+        scheduler = Scheduler(self._queues, (Entry(e.workload, e.queue) for e in self._waiting))
+        ends = {
+            holder: end_of(holder.workload, now_s if holder.since_s == inf else None)
+            for holder in self._holders()
+        }
+        tries = 0
+        while scheduler.waiting and tries < TRIES_MAX:
+            first = min(ends, key=ends.__getitem__, default=None)
+            if first is None or ends[first] == inf:
+                break
+            now_s = max(now_s, ends.pop(first))
+            if first not in first.node.holders:
+                continue  # It was preempted.
+            first.end()
+            scheduler.started.pop(first, None)
+            scheduler.now_s = now_s
+            tries += sum(map(_cost, scheduler.waiting))
+            scheduler.run()
+            for holder in scheduler.started:
+                if holder not in ends:
+                    ends[holder] = end_of(holder.workload, now_s)
+                    self._starts.setdefault(id(holder.workload), now_s)
+            if id(until) in self._starts:
+                return False
+        return True
+
+    def _holders(self) -> list[Holder]:
+        return [holder for queue in self._queues for holder in queue.node.holders]
+
+    @contextmanager
+    def _trial(self) -> Iterator[None]:
+        before = [(queue, dict(queue.node.holders), queue.pending.copy()) for queue in self._queues]
+        yield
+        for queue, holders, pending in before:
+            for holder in queue.node.holders.keys() - holders.keys():
+                holder.count(-1)
+            for holder in holders.keys() - queue.node.holders.keys():
+                holder.count(1)
+            queue.node.holders, queue.pending = holders, pending
+
+
+def _cost(entry: Entry) -> int:
+    return SEARCH_TRIES if entry.queue.preempts or entry.queue.assigner.domains else 1

@@ -1,0 +1,229 @@
+"""Verdicts on a cluster that Kueue has filled: room, preemption, and when a job starts."""
+
+import json
+
+import pytest
+
+from springtide.cli.main import run
+from tests.support.builders import kueue
+from tests.support.builders.queued_jobs import api_object, gpu_node, gpu_pool, pod_spec
+
+RACK, HOST = "example.com/rack", "kubernetes.io/hostname"
+IN_A_RACK = {"metadata": {"annotations": {f"{kueue.GROUP}/podset-required-topology": RACK}}}
+PREEMPTS = {"preemption": {"withinClusterQueue": "LowerPriority"}}
+START = "2026-03-01T10:00:00Z"
+
+
+def cluster(nodes="a0 a1", *, quota=16, has_topology=False, **spec):
+    """Return nodes of 8 GPUs, whose names start with their rack, and the queue `q`."""
+    levels = [{"nodeLabel": RACK}, {"nodeLabel": HOST}]
+    return [
+        *(gpu_node(name, **{RACK: name[0]}) for name in nodes.split()),
+        kueue.kueue_object("Topology", "t", {"levels": levels}),
+        kueue.flavor("gpu", topologyName="t" if has_topology else ""),
+        *kueue.queue("q", {"gpu": quota}, **spec),
+    ]
+
+
+def running(name, nodes, gpus=8, *, has_topology=False, minutes=None, **spec):
+    """Return a Workload of low priority that was admitted at `START`, and its pods."""
+    names = nodes.split()
+    limit = {} if minutes is None else {"maximumExecutionTimeSeconds": minutes * 60}
+    item = kueue.running(name, "q", "gpu", len(names), gpus, **{"priority": -1, **limit, **spec})
+    for condition in item["status"]["conditions"]:
+        condition["lastTransitionTime"] = START
+    if has_topology:
+        domains = [{"values": [node], "count": 1} for node in names]
+        (assignment,) = item["status"]["admission"]["podSetAssignments"]
+        assignment["topologyAssignment"] = {"levels": [HOST], "domains": domains}
+    owners = item["metadata"]["ownerReferences"]
+    pods = [
+        api_object("v1", "Pod", key, pod_spec(gpus, nodeName=node), {"phase": "Running"},
+                   namespace="ml", uid=key, ownerReferences=owners)
+        for node in names
+        for key in [f"{name}-{node}"]
+    ]  # fmt: skip
+    return [item, *pods]
+
+
+def waiting(name, pods, gpus=8, *, request=None, **spec):
+    item = kueue.workload(name, "q", pods, gpus, status=kueue.rejected("no room"), **spec)
+    item["spec"]["podSets"][0]["topologyRequest"] = request
+    return item
+
+
+@pytest.fixture
+def ask(tmp_path, capsys):
+    """Return a function that gives the exit code and the report on these objects."""
+
+    def call(objects, *flags, command="why"):
+        path = tmp_path / "input.json"
+        path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+        name = ["-n", "ml", "job/j"] if command == "why" else []
+        code = run([command, "-f", str(path), *name, "-o", "json", *flags])
+        report = json.loads(capsys.readouterr().out)
+        return code, report["jobs"][0] if command == "why" else report
+
+    return call
+
+
+def victims(job):
+    return [victim["job"] for victim in job["victims"]]
+
+
+@pytest.mark.parametrize(("quota", "verdict"), [(16, "WaitsForQuota"), (99, "WaitsForNodes")])
+def test_a_job_waits_while_assignments_fill_its_topology(ask, quota, verdict):
+    full = [*cluster(quota=quota, has_topology=True), *running("x", "a0 a1", has_topology=True)]
+
+    code, job = ask([*full, kueue.job("j", "q")], "--allow-waiting")
+
+    assert (code, job["verdict"], job["mustEnd"]) == (0, verdict, ["ml/x"])
+
+
+def test_a_job_that_no_rack_can_hold_never_starts_even_while_it_lacks_quota(ask):
+    busy = [*cluster("a0 b0", has_topology=True), *running("x", "a0", has_topology=True)]
+
+    assert ask([*busy, kueue.job("j", "q", 2, 8, pod=IN_A_RACK)])[1]["verdict"] == "Never"
+
+
+@pytest.mark.parametrize(
+    ("strategy", "verdict"), [("StrictFIFO", "WaitsForQuota"), ("BestEffortFIFO", "StartsNow")]
+)
+def test_a_job_that_waits_for_a_rack_holds_no_quota_but_blocks_a_strict_queue(
+    ask, strategy, verdict
+):
+    objects = cluster(quota=17, has_topology=True, queueingStrategy=strategy)
+    objects += [
+        *running("x", "a0", 1, has_topology=True),
+        waiting("big", 2, request={"required": RACK}),
+    ]
+
+    assert ask([*objects, kueue.job("j", "q")])[1]["verdict"] == verdict
+
+
+def test_a_job_is_admitted_with_the_pods_for_which_there_is_room(ask):
+    metadata = {"annotations": {f"{kueue.GROUP}/job-min-parallelism": "1"}}
+    manifest = kueue.job("j", "q", 4, 8, metadata=metadata)
+
+    code, job = ask([*cluster(quota=99, has_topology=True), manifest])
+
+    assert (code, job["starting"]) == (0, 2)
+
+
+@pytest.mark.parametrize(("gpus", "verdict"), [(4, "Never"), (8, "StartsNow")])
+def test_pods_with_a_host_port_start_only_if_kueue_puts_them_apart(ask, gpus, verdict):
+    manifest = kueue.job("j", "q", 2, gpus)
+    (container,) = manifest["spec"]["template"]["spec"]["containers"]
+    container["ports"] = [{"containerPort": 80, "hostPort": 80}]
+
+    job = ask([*cluster(has_topology=True), manifest])[1]
+
+    assert (job["verdict"], "to a0," in job["answer"]) == (verdict, verdict == "Never")
+
+
+def test_a_count_that_the_slice_size_does_not_divide_is_rejected(ask):
+    slices = {"podset-slice-required-topology": HOST, "podset-slice-size": "2"}
+    metadata = {"annotations": {f"{kueue.GROUP}/{key}": value for key, value in slices.items()}}
+
+    code, job = ask(
+        [*cluster(has_topology=True), kueue.job("j", "q", 5, pod={"metadata": metadata})]
+    )
+
+    assert (code, job["verdict"], "Run 6 pods" in job["remedy"]) == (1, "Never", True)
+
+
+@pytest.mark.parametrize(("flags", "expected"), [([], 1), (["--allow-preemption"], 0)])
+def test_a_job_starts_after_preemption(ask, flags, expected):
+    full = [*cluster(**PREEMPTS), *running("x", "a0"), *running("y", "a1", priority=-2)]
+
+    code, job = ask([*full, kueue.job("j", "q", 1, 8)], *flags)
+
+    assert (code, job["verdict"], job["preemptedBy"]) == (
+        expected,
+        "StartsAfterPreemption",
+        "Kueue",
+    )
+    assert job["victims"] == [{"job": "Job/ml/y", "pods": 1, "devices": 8}]
+
+
+def test_preemption_for_room_evicts_only_jobs_of_the_rack_that_it_frees(ask):
+    objects = cluster("a0 a1 b0 b1", quota=99, has_topology=True, **PREEMPTS)
+    for node, priority in {"a0": -3, "a1": 5, "b0": -1}.items():
+        objects += running(f"on-{node}", node, 1, has_topology=True, priority=priority)
+
+    job = ask([*objects, kueue.job("j", "q", 2, 8, pod=IN_A_RACK)])[1]
+
+    assert (job["verdict"], victims(job)) == ("StartsAfterPreemption", ["Job/ml/on-b0"])
+
+
+@pytest.mark.parametrize(
+    ("pools", "verdict"), [([], "WaitsForNodes"), ([gpu_pool(3)], "StartsAfterScaleUp")]
+)
+def test_preemption_that_frees_quota_but_no_node_does_not_start_a_job(ask, pools, verdict):
+    full = [*running("x", "a0 a1", 4), *running("y", "a0 a1", 4, priority=5)]
+    objects = [*cluster(**PREEMPTS), *full, *pools, kueue.job("j", "q", 1, 8)]
+
+    code, job = ask(objects, "--allow-scale-up")
+
+    assert (code, job["verdict"], victims(job)) == (1, verdict, ["Job/ml/x"])
+
+
+@pytest.mark.parametrize("has_topology", [False, True])
+def test_no_node_is_planned_for_a_job_that_preempts(ask, has_topology):
+    objects = cluster(quota=99 if has_topology else 16, has_topology=has_topology, **PREEMPTS)
+    objects += [*running("x", "a0 a1", has_topology=has_topology), gpu_pool(9)]
+
+    _, plan = ask([*objects, kueue.job("j", "q", 1, 8)], command="plan")
+
+    assert [group["sizeAfter"] for group in plan["groups"]] == [2]
+    assert "Kueue preempts ml/x" in plan["apart"][0]["reason"]
+
+
+def test_new_nodes_are_planned_only_for_the_jobs_that_the_quota_covers(ask):
+    objects = [*cluster(quota=24, has_topology=True), *running("x", "a0 a1", has_topology=True)]
+    pool = gpu_pool(9)
+    pool["groups"][0]["template"] = {"labels": {RACK: "a"}}
+    jobs = [kueue.job(name, "q", 1, 8) for name in "jk"]
+
+    _, plan = ask([*objects, pool, *jobs], command="plan")
+
+    assert [group["sizeAfter"] for group in plan["groups"]] == [3]
+
+
+def test_a_waiting_job_gets_its_place_and_the_latest_start(ask):
+    objects = [*cluster(), *running("x", "a0", minutes=30), *running("y", "a1", minutes=90)]
+
+    job = ask([*objects, waiting("first", 1), kueue.job("j", "q", 1, 8)])[1]
+
+    assert (job["place"], job["ahead"], job["mustEnd"]) == (2, ["ml/first"], ["ml/x", "ml/y"])
+    assert (job["latestStart"], "1 h 30 min" in job["answer"]) == ("2026-03-01T11:30:00Z", True)
+
+
+@pytest.mark.parametrize(("limit", "expected"), [(600, "2026-03-01T10:40:00Z"), (None, "")])
+def test_the_limit_of_a_job_ahead_counts_from_its_own_start(ask, limit, expected):
+    objects = [*cluster(), *running("x", "a0 a1", minutes=30)]
+    first = waiting("first", 2, maximumExecutionTimeSeconds=limit)
+
+    job = ask([*objects, first, kueue.job("j", "q")])[1]
+
+    assert (job["latestStart"], job["mustEnd"]) == (expected, [])
+
+
+def test_the_deadline_of_a_job_is_a_time_limit(ask):
+    stored = kueue.job("x", "q", 2, 8, metadata={"uid": "uid-x"})
+    stored["spec"] |= {"suspend": False, "activeDeadlineSeconds": 120}
+    stored["status"] = {"active": 2, "startTime": "2026-03-01T10:00:05Z"}
+
+    job = ask([*cluster(), *running("x", "a0 a1"), stored, kueue.job("j", "q")])[1]
+
+    assert job["latestStart"] == "2026-03-01T10:02:05Z"
+
+
+def test_the_jobs_that_must_end_are_those_of_the_emptiest_rack(ask):
+    objects = cluster("a0 a1 b0 b1", quota=99, has_topology=True)
+    for name, node, gpus in (("x", "a0", 8), ("y", "a1", 8), ("z", "b0", 1)):
+        objects += running(name, node, gpus, has_topology=True)
+
+    job = ask([*objects, kueue.job("j", "q", 2, 8, pod=IN_A_RACK)])[1]
+
+    assert (job["mustEnd"], job["latestStart"]) == (["ml/z"], "")
