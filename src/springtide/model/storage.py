@@ -59,6 +59,11 @@ class VolumeClaim(msgspec.Struct, frozen=True, kw_only=True):
         """Return `namespace/name`."""
         return f"{self.namespace}/{self.name}"
 
+    @property
+    def provisioned_name(self) -> str:
+        """Return the name of the volume that a new claim is assumed to get at once."""
+        return f"new volume of {self.key}"
+
 
 class ClaimReference(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """A volume's claimRef; without a UID it matches any claim of that name."""

@@ -23,7 +23,8 @@ from springtide.state.capacity.bookings import (
 from springtide.state.checks.completeness import is_complete, pending_problems, queued_problems
 from springtide.state.checks.events import FAILED_SCALE_UP, PodEvents
 from springtide.state.checks.evidence import with_quoted_denials
-from springtide.state.checks.pods import has_hidden_request
+from springtide.state.checks.gap import Gap
+from springtide.state.checks.pods import PodChecks, has_hidden_request
 from springtide.state.checks.pools import pool_problems
 from springtide.state.cluster_state import ClusterState, ConnectExtenders, build_cluster_state
 from springtide.state.extenders.clients import assume_extenders_agree
@@ -187,6 +188,14 @@ class Evaluation:
         uids = {pod.uid for pod in self.unevaluated}
         return replace(state, snapshot=state.snapshot.without_pending(uids))
 
+    def blocker(self, pod: Pod) -> Gap | None:
+        """Return what keeps an unscheduled pod from starting even if it gets a node."""
+        return self._pod_checks.blocker(pod)
+
+    @cached_property
+    def _pod_checks(self) -> PodChecks:
+        return PodChecks(self.decoded, self.state)
+
     def check(
         self,
         pods: Sequence[Pod],
@@ -194,15 +203,19 @@ class Evaluation:
         fitting: Iterable[Pod] = (),
         unplaced: Sequence[Pod] = (),
         scaled_up: Collection[str] = (),
+        with_certain: bool = True,
     ) -> Iterator[InputProblem]:
         """Yield the problems of a prediction for these unscheduled pods.
 
         It puts `fitting` on existing nodes, adds nodes to the `scaled_up` groups, and finds no
-        node for `unplaced`.
+        node for `unplaced`. A report that states each pod's `blocker` itself goes without
+        `with_certain`.
         """
         decoded, state = self.decoded, self.state
         released = [pod for pod in pods if not state.holds(pod)]
-        yield from pending_problems(decoded, state, released, fitting=fitting)
+        yield from pending_problems(
+            decoded, state, released, fitting=fitting, with_certain=with_certain
+        )
         yield from queued_problems(decoded, state, filter(state.holds, pods))
         # Where a scale-up has failed, it does not matter which other pools there are.
         events = PodEvents(decoded)

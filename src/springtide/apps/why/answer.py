@@ -213,7 +213,7 @@ def _describe_cause(diagnosis: Diagnosis) -> str:  # noqa: C901, PLR0912 - one c
         case CauseKind.NODES_STARTING:
             text = f"waits for {describe_awaited(cause.awaited)}"
         case CauseKind.SCALE_UP_FAILED:
-            text = f"waits for nodes: {_failure(cause)}"
+            text = f"waits for nodes: {_reason(diagnosis)}"
         case CauseKind.PREEMPTION:
             text = f"starts after {cause.preempted_by} preempts {_victims(cause.victims)}"
         case CauseKind.QUEUE:
@@ -223,6 +223,9 @@ def _describe_cause(diagnosis: Diagnosis) -> str:  # noqa: C901, PLR0912 - one c
             text = "waits for the quota of its namespace"
         case CauseKind.NODES_IN_USE:
             text = f"waits for nodes: {_reason(diagnosis)}"
+        case CauseKind.POD_BLOCKED:
+            verb = "can never start" if cause.verdict is Verdict.NEVER else "waits for a volume"
+            text = f"{verb}: {cause.pod_reason}"
         case CauseKind.POD_NOT_EVALUATED:
             text = f"cannot be evaluated: its pod {cause.pod} {cause.pod_reason}"
         case CauseKind.CHIP_HOLDERS_UNKNOWN:
@@ -244,7 +247,7 @@ def _describe_never(diagnosis: Diagnosis) -> str:
     return f"{verb} never {goal}{_flavors(diagnosis)}: {_reason(diagnosis)}"
 
 
-def _reason(diagnosis: Diagnosis) -> str:
+def _reason(diagnosis: Diagnosis) -> str:  # noqa: C901 - one case for each kind
     """Return the clause that follows the verdict, or '' if the two are worded as one."""
     cause, nearest = diagnosis.cause, _nearest(diagnosis.cause)
     match cause.kind:
@@ -252,6 +255,10 @@ def _reason(diagnosis: Diagnosis) -> str:
             reason = nearest.text if nearest else _too_little_room(diagnosis)
         case CauseKind.NODES_IN_USE:
             reason = _no_room(diagnosis)
+        case CauseKind.SCALE_UP_FAILED:
+            reason = _failure(cause)
+        case CauseKind.POD_BLOCKED:
+            reason = cause.pod_reason
         case CauseKind.POD_DENIED:
             reason = f"its pod {cause.pod} {cause.pod_reason}"
         case CauseKind.POD_FITS_NOWHERE:

@@ -57,6 +57,7 @@ class CauseKind(Enum):
     POD_NOT_EVALUATED = auto()
     CHIP_HOLDERS_UNKNOWN = auto()
     POD_DENIED = auto()
+    POD_BLOCKED = auto()
     POD_FITS_NOWHERE = auto()
     CONSTRAINT = auto()
     ASSIGNED_NODES = auto()

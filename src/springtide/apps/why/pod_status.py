@@ -14,6 +14,7 @@ from springtide.model.device import Allocation
 from springtide.model.event import WarningEvent
 from springtide.model.pod import Pod
 from springtide.state.checks.evidence import describe_reservation, quote
+from springtide.state.checks.gap import Gap
 from springtide.state.checks.pods import has_hidden_request
 from springtide.state.checks.scheduler_activity import is_untried
 from springtide.state.cluster_state import ClusterState
@@ -54,6 +55,15 @@ def with_hold(entry: PodWhy, hold: Admission) -> PodWhy:
         obstacle=None,
         remedy=hold.remedy,
     )
+
+
+def with_blocker(entry: PodWhy, gap: Gap | None) -> PodWhy:
+    """Return the entry of a pod that would not start on any node that it gets."""
+    if gap is None:
+        return entry
+    text = f"It cannot start: {gap.message}"
+    entry = replace(entry, fits=False, verdicts=(), changes=(), groups=(), remedy=gap.remedy)
+    return replace(entry, answer=text, chain=f"{text} {gap.remedy}")
 
 
 def with_events(entry: PodWhy, events: Events) -> PodWhy:

@@ -16,7 +16,13 @@ from springtide.apps.why.job_names import job_label
 from springtide.apps.why.job_selection import SelectedJob
 from springtide.apps.why.pod_names import PodSelection
 from springtide.apps.why.pod_selection import SelectedPod, select_jobs, select_pods
-from springtide.apps.why.pod_status import describe_status, fit_caveat, with_events, with_hold
+from springtide.apps.why.pod_status import (
+    describe_status,
+    fit_caveat,
+    with_blocker,
+    with_events,
+    with_hold,
+)
 from springtide.apps.why.report import (
     STARTING,
     JobWhy,
@@ -122,10 +128,11 @@ def explain(
 
     # 4. Find what these answers rest on without knowing it, which no verdict may rely on either.
     shared = (*(policy_jobs.problems if policy_jobs else ()), *competition.problems)
-    pod_problems = list(_check(evaluation, evaluated, entries))
+    listed = with_scheduled(queue[: request.waiting_max], decoded.pods)
+    judged = {pod.key for job in jobs for pod in job.pods}
+    pod_problems = list(_check(evaluation, evaluated, entries, judged))
 
     # 5. Give each job its verdict, beside all other pending pods.
-    listed = with_scheduled(queue[: request.waiting_max], decoded.pods)
     verdicts, plan_problems = _judge_jobs(
         evaluation,
         jobs or listed,
@@ -233,6 +240,7 @@ def _explain_pods(
         entry = explainer.explain(
             selected, fit_caveat(pod, owners), searches=pod.key not in covered
         )
+        entry = with_blocker(entry, evaluation.blocker(pod))
         entries[pod.key] = (
             with_hold(entry, state.admissions[pod.uid])
             if state.holds(pod)
@@ -272,7 +280,7 @@ def _judge_jobs(
         own = [item for item in evaluation.problems if item.object == job.label]
         if not is_complete(pod_problems):
             keys = {pod.key for pod in job.pods}
-            own += _check(evaluation, [pod for pod in pods if pod.key in keys], entries)
+            own += _check(evaluation, [pod for pod in pods if pod.key in keys], entries, keys)
         verdict, problems = evaluator.evaluate(job, (*own, *shared))
         verdicts.append(verdict)
         added += problems
@@ -284,7 +292,10 @@ def _judge_jobs(
 
 
 def _check(
-    evaluation: Evaluation, pods: Sequence[Pod], entries: Mapping[str, PodWhy]
+    evaluation: Evaluation,
+    pods: Sequence[Pod],
+    entries: Mapping[str, PodWhy],
+    judged: Container[str],
 ) -> Iterator[InputProblem]:
     fitting, unplaced, scaled_up = [], [], set[str]()
     for pod in pods:
@@ -293,10 +304,14 @@ def _check(
         entry = entries[pod.key]
         if entry.fits:
             fitting.append(pod)
-        if has_hidden_request(pod) or _is_unplaced(entry):
+        # More pools help no pod that is blocked, and a verdict knows best whether they matter.
+        is_decided = pod.key in judged or evaluation.blocker(pod)
+        if has_hidden_request(pod) or (_is_unplaced(entry) and not is_decided):
             unplaced.append(pod)
         scaled_up.update(item.subject for item in entry.changes if item.kind is ChangeKind.ADD_NODE)
-    return evaluation.check(pods, fitting=fitting, unplaced=unplaced, scaled_up=scaled_up)
+    return evaluation.check(
+        pods, fitting=fitting, unplaced=unplaced, scaled_up=scaled_up, with_certain=False
+    )
 
 
 def _is_unplaced(entry: PodWhy) -> bool:

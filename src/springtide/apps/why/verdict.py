@@ -15,6 +15,7 @@ from springtide.apps.why.idle_cluster import IdleClusters
 from springtide.apps.why.job_plan import JobPlan, JobPlanner
 from springtide.apps.why.job_selection import SelectedJob
 from springtide.apps.why.pod_selection import SelectedPod
+from springtide.apps.why.preemption import Preemptions, is_predictable
 from springtide.apps.why.report import JobWhy, State, Verdict
 from springtide.base.clock import Clock
 from springtide.engine.explain import ChangeKind
@@ -79,6 +80,7 @@ class JobEvaluator:
         self._jobs = jobs
         self._clock = clock
         self._planner = JobPlanner(evaluation, clock, plan)
+        self._preemptions = Preemptions(evaluation.plannable)
         self._capacity_objects = capacity_objects(decoded)
         snapshot = state.snapshot
         others = (pod for pod, _ in (*snapshot.blocked, *snapshot.denied))
@@ -153,6 +155,34 @@ class JobEvaluator:
     ) -> tuple[Cause, list[InputProblem]]:
         if planned is None:
             return Cause(verdict=Verdict.SCHEDULED, kind=CauseKind.SCHEDULED), []
+        cause, problems = self._by_plan(planned, job, pending)
+        if blocked := self._blocked(cause, pending):
+            return blocked, []
+        needs_room = cause.verdict in {Verdict.AFTER_SCALE_UP, Verdict.WAITS_FOR_NODES}
+        if needs_room and (preemption := self._preemptions.of(pending)):
+            if preemption.suffices:
+                cause = Cause(verdict=Verdict.AFTER_PREEMPTION, kind=CauseKind.PREEMPTION)
+                problems = []
+            cause = replace(cause, preempted_by="kube-scheduler", victims=preemption.victims)
+        return cause, problems
+
+    def _blocked(self, cause: Cause, pending: Sequence[Pod]) -> Cause | None:
+        """Return the cause for a job whose pod would not start on its node, if that decides."""
+        starts = cause.verdict in {Verdict.STARTS_NOW, Verdict.AFTER_SCALE_UP}
+        for pod in () if cause.kind is CauseKind.POD_DENIED else pending:
+            if (gap := self._evaluation.blocker(pod)) and (starts or not gap.passes):
+                return Cause(
+                    verdict=Verdict.WAITS_FOR_NODES if gap.passes else Verdict.NEVER,
+                    kind=CauseKind.POD_BLOCKED,
+                    pod=pod.name,
+                    pod_reason=gap.message.removesuffix("."),
+                    remedies=_advice(gap.remedy),
+                )
+        return None
+
+    def _by_plan(
+        self, planned: JobPlan, job: SelectedJob, pending: Sequence[Pod]
+    ) -> tuple[Cause, list[InputProblem]]:
         if unplaced := planned.unplaced(pending):
             return self._not_starting(planned, job, unplaced)
         problems = planned.problems_of(pending)
@@ -262,7 +292,8 @@ class JobEvaluator:
         pod = unplaced[0]
         if (obstacle := planned.obstacle(pod)) and obstacle.shortages:
             return replace(quota, obstacle=obstacle)
-        may_preempt = pod.spec.may_preempt and any(
+        is_unmodelled = pod.spec.may_preempt and not is_predictable(pod, self._state)
+        may_preempt = is_unmodelled and any(
             other.node_name and not other.is_finished and other.spec.priority < pod.spec.priority
             for other in self._decoded.pods
         )

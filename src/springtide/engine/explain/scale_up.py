@@ -64,6 +64,8 @@ def evaluate_groups(
         if context is None:
             assert isinstance(sized.template, Rejection)
             results.append(NewNodeResult(group=sized, rejection=sized.template))
+        elif sized.upcoming and context.rejections[pod_class] is None:
+            results.append(NewNodeResult(group=sized, rejection=None, context=context))
         elif sized.blocked_by is not None:
             reason = context.rejections[pod_class] or sized.blocked_by
             results.append(NewNodeResult(group=sized, rejection=reason))
@@ -117,6 +119,7 @@ def suggest_scale_ups(
     """Yield a scale-up for each group that fits the pod, cheapest first and unknown prices last."""
     # A higher limit is worth proposing only if no group helps within its own.
     helpful = [item.group for item in results if item.rejection is None]
+    helpful = [sized for sized in helpful if sized.upcoming] or helpful
     groups = helpful or [item.group for item in results if item.rejection == LIMIT]
     if len(groups) > 1:
         groups.sort(key=lambda sized: ((price := price_of(sized.group)) is None, price or 0))
@@ -137,6 +140,15 @@ def _higher_limit(sized: SizedGroup) -> SuggestedChange:
 
 def _add_node(sized: SizedGroup) -> SuggestedChange:
     group = sized.group
+    if sized.upcoming:
+        names = sized.upcoming_names if sized.upcoming == 1 else ()
+        node = f"node {names[0]}" if names else f"a node of group {group.name}"
+        return SuggestedChange(
+            kind=ChangeKind.ADD_NODE,
+            text=f"wait for {node}, which is starting",
+            subject=group.name,
+            node=new_node_name(group.name),
+        )
     count = group.max_size - sized.size if group.is_zero_or_max else 1
     after = sized.size + count
     nodes = "1 more node" if count == 1 else f"all {count} nodes (zero-or-max scaling)"

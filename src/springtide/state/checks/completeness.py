@@ -21,7 +21,8 @@ from springtide.state.checks.evidence import (
     scheduler_rejections,
     stalled_binds,
 )
-from springtide.state.checks.pods import Gap, PodChecks, has_hidden_request
+from springtide.state.checks.gap import Gap
+from springtide.state.checks.pods import PodChecks, has_hidden_request
 from springtide.state.checks.snapshot_losses import lost_pods, snapshot_problems
 from springtide.state.queues.admission import (
     AdmittedState,
@@ -43,13 +44,14 @@ def is_complete(problems: Iterable[InputProblem]) -> bool:
 
 
 def unevaluated_pods(
-    decoded: DecodedInput, state: AdmittedState, pods: Iterable[Pod]
+    decoded: DecodedInput, state: AdmittedState, pods: Iterable[Pod], *, with_certain: bool = True
 ) -> list[UnevaluatedPods]:
     """Return those of `pods` that cannot be evaluated, by cause. They may be pending or running."""
     checks, pods = PodChecks(decoded, state), tuple(pods)
+    gaps = ((pod, gap) for pod in pods for gap in checks.gaps(pod))
     return [
         *(UnevaluatedPods(*entry) for entry in lost_pods(decoded, pods)),
-        *_by_cause(decoded, ((pod, gap) for pod in pods for gap in checks.gaps(pod))),
+        *_by_cause(decoded, (item for item in gaps if with_certain or not item[1].is_certain)),
     ]
 
 
@@ -61,13 +63,20 @@ def unevaluated_test(decoded: DecodedInput, state: AdmittedState) -> Callable[[P
 
 
 def pending_problems(
-    decoded: DecodedInput, state: AdmittedState, pods: Sequence[Pod], *, fitting: Iterable[Pod]
+    decoded: DecodedInput,
+    state: AdmittedState,
+    pods: Sequence[Pod],
+    *,
+    fitting: Iterable[Pod],
+    with_certain: bool = True,
 ) -> Iterator[InputProblem]:
     """Yield the problems of a prediction for pending `pods`, of which `fitting` need no new node."""
     yield from missing_cluster(decoded)
     yield from _problems(decoded, scheduler_rejections(state, fitting))
     yield from _problems(decoded, contradictions(decoded, state, pods))
-    yield from (group.problem for group in unevaluated_pods(decoded, state, pods))
+    yield from (
+        group.problem for group in unevaluated_pods(decoded, state, pods, with_certain=with_certain)
+    )
     selector = state.device_models
     missed = (
         (pod, remedy)
@@ -199,7 +208,7 @@ def _gap_problem(
     return InputProblem(
         source="" if gap.resources else decoded.sources.get(name, ""),
         object=name,
-        message=f"{gap.message}{count}{remedy}",
+        message=" ".join(filter(None, (gap.message, gap.remedy))) + count + remedy,
         is_blocking=True,
         lacks_objects=bool(gap.resources),
     )

@@ -10,8 +10,6 @@ from collections.abc import Container, Hashable, Iterator, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
-import msgspec
-
 from springtide.base import kueue_keys
 from springtide.base.kueue_keys import HARD_ANNOTATIONS, PREFERRED, UNCONSTRAINED
 from springtide.engine.scheduler.framework.requests import pod_requests
@@ -20,6 +18,8 @@ from springtide.model.admission import AdmissionState
 from springtide.model.gang import GangApi
 from springtide.model.node import Node
 from springtide.model.pod import Pod
+from springtide.model.resources import lookup
+from springtide.state.checks.gap import Gap
 from springtide.state.checks.scheduler_activity import SchedulerActivity
 from springtide.state.checks.volumes import VolumeChecks
 from springtide.state.extenders.classification import classify_extenders
@@ -70,13 +70,6 @@ _ANNOTATIONS: Final = frozenset({*_SHARING, *_TOPOLOGY, *_KUEUE_PLACED, QUEUE_AN
 _LABELS: Final = frozenset({kueue_keys.MANAGED_LABEL})
 
 
-class Gap(msgspec.Struct, frozen=True):
-    """Why a pod is not evaluated, and the kubectl resources that would close the gap, if any."""
-
-    message: str
-    resources: tuple[str, ...] = ()
-
-
 class PodChecks:
     """The checks of one input, with their results cached for equivalent pods."""
 
@@ -88,6 +81,7 @@ class PodChecks:
         self._schedulers = SchedulerActivity(decoded, state)
         self._extenders = classify_extenders(decoded.scheduler, state.families)
         self._cache: dict[Hashable, tuple[Gap, ...]] = {}
+        self._blockers: dict[Hashable, Gap | None] = {}
         self._missing: dict[Hashable, tuple[Pod, tuple[Gap, ...]]] = {}
 
     def gaps(self, pod: Pod) -> tuple[Gap, ...]:
@@ -105,6 +99,15 @@ class PodChecks:
         if gaps is None:
             gaps = self._cache[key] = tuple(self._check(pod))
         return gaps
+
+    def blocker(self, pod: Pod) -> Gap | None:
+        """Return what is certain to keep an unscheduled pod from starting."""
+        key = pod.spec, pod.namespace, pod.owner
+        if key not in self._blockers:
+            gaps = (*self._volumes.gaps(pod), *self._multi_share_gaps(pod))
+            certain = (gap for gap in gaps if gap.is_certain)
+            self._blockers[key] = min(certain, key=lambda gap: gap.passes, default=None)
+        return self._blockers[key]
 
     def queue_gaps(self, pod: Pod) -> tuple[Gap, ...]:
         """Return the gaps that matter while a queue holds the pod back."""
@@ -140,7 +143,7 @@ class PodChecks:
     def _check(self, pod: Pod) -> Iterator[Gap]:
         yield from _field_gaps(pod)
         if pod.spec.volumes and not pod.node_name:
-            yield from map(Gap, self._volumes.problems(pod))
+            yield from self._volumes.gaps(pod)
         yield from self.sharing_gaps(pod)
         yield from self._multi_share_gaps(pod)
         yield from self._scheduler_gaps(pod)
@@ -160,13 +163,18 @@ class PodChecks:
         snapshot, tables = self._state.snapshot, self._state.tables
         rows = tables.candidates(self._state.classifier.classify(pod)).tolist()
         nodes = [snapshot.ledger.nodes[row] for row in rows] or self._templates
-        for node in nodes:
-            if label := next((pair for pair in _ONE_SHARE if pair in node.labels.items()), None):
-                yield Gap(
-                    f"a container requests several {name}, which the device plugin rejects on "
-                    f"nodes with {'='.join(label)}. Request 1, or exclude those nodes."
-                )
-                return
+        labels = [
+            next((pair for pair in _ONE_SHARE if pair in node.labels.items()), None)
+            for node in nodes
+            if lookup(node.allocatable, name)
+        ]
+        if label := next(filter(None, labels), None):
+            yield Gap(
+                f"a container requests several {name}, which the device plugin rejects on "
+                f"nodes with {'='.join(label)}.",
+                remedy="Request 1, or exclude those nodes.",
+                is_certain=bool(rows) and all(labels),
+            )
 
     @cached_property
     def _templates(self) -> list[Node]:

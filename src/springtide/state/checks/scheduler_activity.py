@@ -1,6 +1,7 @@
 """Infers from the stored pods which schedulers a cluster has, and whether they are working."""
 
 from functools import cached_property
+from itertools import chain
 from typing import Final
 
 from springtide.base.annotations import NODE
@@ -20,6 +21,7 @@ _MODELLED: Final = _BUILT_IN | {
     "springtide-gang",
     "scheduler-plugins-scheduler",
 }
+_USER_SCHEDULER: Final = "user-scheduler"
 
 
 class SchedulerActivity:
@@ -31,13 +33,23 @@ class SchedulerActivity:
 
     def is_modelled(self, name: str) -> bool:
         """Return whether the scheduler's rules are known. HAMi's is recognized under any name."""
-        return name in _MODELLED or name in self._profiles or name in self._device_schedulers
+        is_known = name in _MODELLED or name in self._profiles or name in self._device_schedulers
+        return is_known or self._is_user_scheduler(name)
+
+    def _is_user_scheduler(self, name: str) -> bool:
+        """JupyterHub's chart runs a kube-scheduler of its own, which only scores nodes differently."""
+        pods = chain(self._decoded.pods, self._decoded.manifests)
+        return name.endswith(_USER_SCHEDULER) and any(
+            pod.labels.get("component") == _USER_SCHEDULER for pod in pods
+        )
 
     def is_absent(self, name: str) -> bool:
         """Return whether a dump has no trace of a scheduler that users install themselves."""
         if name in _BUILT_IN or name in self._profiles or not self.has_conditions:
             return False
         decoded = self._decoded
+        if self._is_user_scheduler(name):
+            return False
         if {"volcano": decoded.queues, HAMI_SCHEDULER: decoded.profiles}.get(name):
             return False
         return name not in self._newest_handled and not any(

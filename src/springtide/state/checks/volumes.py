@@ -10,39 +10,39 @@ from springtide.model.node import HOSTNAME_LABEL
 from springtide.model.pod import Pod
 from springtide.model.storage import VolumeClaim
 from springtide.model.volumes import ClaimVolume
+from springtide.state.checks.gap import Gap
+from springtide.state.checks.provisioners import ProvisionerChecks
 from springtide.state.cluster_state import ClusterState
+from springtide.state.pod_owners import workload_name
 from springtide.wire.documents import DecodedInput
 
 _CLASS_PREFIX: Final = ".storageclass.storage.k8s.io/"
 
 
 class VolumeChecks:
-    """Checks the claims of unscheduled pods against other pods and against storage quotas."""
+    """Checks the claims of unscheduled pods against their provisioners, other pods and quotas."""
 
     def __init__(self, decoded: DecodedInput, state: ClusterState) -> None:
         self._decoded = decoded
         self._state = state
         self._storage = decoded.storage
+        lists_drivers = "CSIDriver" in decoded.listed_kinds
+        self._provisioners = ProvisionerChecks(decoded.storage, lists_drivers=lists_drivers)
 
-    def problems(self, pod: Pod) -> Iterator[str]:
+    def gaps(self, pod: Pod) -> Iterator[Gap]:
         for key in _claim_keys(pod):
             if (claim := self._storage.claims.get(key)) is None:
                 continue
-            if self._may_split(pod, claim):
-                holder = next((user for user in self._users[key] if user.node_name), None)
-                other = f"{holder.key} on node {holder.node_name}" if holder else "other pods"
-                yield (
-                    f"it shares the ReadWriteOnce claim {key} with {other}, and cannot start on "
-                    "another node, which the scheduler does not check. Give each pod its own "
-                    "claim, use ReadWriteMany, or require pod affinity by hostname."
-                )
+            if gap := self._provisioners.gap(claim) or self._sharing_gap(pod, claim):
+                yield gap
             if key in self._storage.new_claims and (excess := self._excess(claim)):
-                yield f"its new claims would be denied: {excess}. Raise the quota, or request less."
+                remedy = "Raise the quota, or request less."
+                yield Gap(f"its new claims would be denied: {excess}.", remedy=remedy)
 
-    def _may_split(self, pod: Pod, claim: VolumeClaim) -> bool:
-        """Return whether the pods that use a claim may land on different nodes."""
+    def _sharing_gap(self, pod: Pod, claim: VolumeClaim) -> Gap | None:
+        """Return the gap if the pods that use a claim may land on different nodes."""
         if not claim.is_single_node or len(users := self._users[claim.key]) < 2:  # noqa: PLR2004
-            return False
+            return None
         volume, storage_class = (
             self._storage.volumes.get(claim.volume),
             self._storage.classes.get(claim.class_name),
@@ -52,12 +52,24 @@ class VolumeChecks:
         if not is_attached or any(
             term.topology_key == HOSTNAME_LABEL for term in pod.spec.neighbours.affinity
         ):
-            return False
+            return None
         state = self._state
         rows = state.tables.candidates(state.classifier.classify(pod)).tolist()
         nodes = {state.snapshot.ledger.names[row] for row in rows}
         # Without a feasible node, the pod may get a new one.
-        return len({user.node_name for user in users if user.node_name} | (nodes or {""})) > 1
+        if len({user.node_name for user in users if user.node_name} | (nodes or {""})) == 1:
+            return None
+        holder = next((user for user in users if user.node_name), None)
+        other = f"{holder.key} on node {holder.node_name}" if holder else "other pods"
+        is_apart = holder is not None and holder.node_name not in nodes
+        passes = holder is not None and workload_name(holder) != workload_name(pod)
+        return Gap(
+            f"it shares the ReadWriteOnce claim {claim.key} with {other}, and cannot start on "
+            "another node, which the scheduler does not check.",
+            remedy="Give each pod its own claim, use ReadWriteMany, or require pod affinity by hostname.",
+            is_certain=is_apart and (passes or bool(nodes)),
+            passes=passes,
+        )
 
     def _excess(self, claim: VolumeClaim) -> str:
         """Describe a quota that the namespace's new claims exceed together, or return ''."""

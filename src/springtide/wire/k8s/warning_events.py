@@ -92,7 +92,9 @@ def read_warning(data: bytes | msgspec.Raw) -> tuple[str, WarningEvent] | None:
     )
     return "/".join(filter(None, (about.kind, about.namespace, about.name))), WarningEvent(
         reason=event.reason,
-        message=" ".join((event.message or event.note)[:MESSAGE_CHARS_MAX].split()),
+        message=" ".join((event.message or event.note)[:MESSAGE_CHARS_MAX].split()).removesuffix(
+            "."
+        ),
         component=component,
         uid=about.uid,
         seen_s=max(map(parse_timestamp, times))

@@ -9,6 +9,7 @@ from springtide.model.pod import Pod
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.table import RUNTIME_KINDS
+from springtide.wire.k8s.dormant import is_dormant
 from springtide.wire.k8s.kinds import DECODERS, group_of
 from springtide.wire.k8s.pods import to_owner
 from springtide.wire.k8s.workloads import (
@@ -75,8 +76,7 @@ class WorkloadCollector:
         for source, obj in self.unsupported:
             uid, parent = obj.metadata.uid, to_owner(obj.metadata)
             has_parent = parent is not None and (parent.uid in uids or parent.kind == "Pod")
-            # A stored CronJob needs no capacity between its runs.
-            if not uid or not (uid in owners or has_parent or obj.kind == "CronJob"):
+            if not uid or not (uid in owners or has_parent or is_dormant(obj)):
                 yield source, obj
 
 

@@ -7,6 +7,7 @@ unchanged, even in malformed objects.
 
 from typing import Any, Final
 
+from springtide.wire.k8s.controllers.kserve import CLAIM_SCHEME
 from springtide.wire.snapshot.objects import Object
 
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
@@ -29,8 +30,12 @@ def redact_object(value: Object, *, keeps_arguments: bool = False) -> Object:
     return {
         key: _redact_value(item, key, keeps_arguments)
         for key, item in value.items()
-        if key not in _ANYWHERE and key not in _DRIVER_FIELDS
+        if (key not in _ANYWHERE and key not in _DRIVER_FIELDS) or _is_on_claim(key, item)
     }
+
+
+def _is_on_claim(key: str, value: object) -> bool:
+    return key == "storageUri" and isinstance(value, str) and value.startswith(CLAIM_SCHEME)
 
 
 def _redact_value(value: Any, field: str, keeps_arguments: bool) -> Any:  # noqa: FBT001  handed down

@@ -10,6 +10,7 @@ from springtide.wire.k8s.controllers import kserve, ray, trainer
 from springtide.wire.k8s.controllers.fields import steps
 from springtide.wire.k8s.controllers.table import COMPLETION_INDEX, TABLE
 from springtide.wire.k8s.custom_objects import to_custom_object
+from springtide.wire.k8s.dormant import is_dormant
 
 _REPLICA_TYPES: Final = ("Master", "Worker", "Chief", "PS", "Evaluator", "Launcher", "Scheduler")
 _IDENTITY: Final = ("name", "generateName", "namespace", "uid", "ownerReferences")
@@ -56,6 +57,9 @@ def placeholder(value: dict[str, Any], group: str, kind: str) -> dict[str, Any] 
         or unknown_workloads.runs_pods(kind, value.get("spec"))
         or _is_unknown_manifest(value, group, kind)
     ):
+        return None
+    item = to_custom_object(msgspec.json.encode(value), group=group, kind=kind, source="")
+    if item and item.resource.metadata.uid and is_dormant(item.resource):
         return None
     metadata = value["metadata"] if isinstance(value.get("metadata"), dict) else {}
     return {

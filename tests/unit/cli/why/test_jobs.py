@@ -555,8 +555,8 @@ def test_a_job_that_lacks_the_queue_that_kueue_demands_is_told_so(verdict):
     assert job["answer"].startswith("It can never start in Kueue: it names no queue")
 
 
-def test_a_job_that_waits_for_pods_of_lower_priority_may_preempt_them(verdict):
-    job = verdict(*ETL, queue("team", 32), batch_job("train", 2, priority=10))
+def test_a_gang_that_waits_for_pods_of_lower_priority_may_preempt_them(verdict):
+    job = verdict(*ETL, queue("team", 32), volcano_job("train", 2, priority=10))
 
     assert (job["verdict"], job["remedy"]) == (
         "WaitsForNodes",

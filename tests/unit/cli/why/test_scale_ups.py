@@ -122,6 +122,14 @@ def test_a_node_that_is_overdue_or_leaving_is_not_waited_for(reports, evidence):
     assert added(reports.json("plan", [*CLUSTER, PENDING, evidence])[1]) == 1
 
 
+def test_a_pod_is_told_to_wait_for_the_last_node_that_its_group_may_have(reports):
+    objects = [node("a"), BUSY, gpu_pool(2), node("b", 1, gpus=False), PENDING]
+
+    (entry,) = reports.json("why", objects, "default/train")[1]["pods"]
+
+    assert "wait for node b" in entry["changes"][0]["text"]
+
+
 def test_a_claim_and_its_node_count_once(reports):
     registered = claim(
         "gpu-x7k2p", node_name="b", Launched=True, Initialized="ResourceNotRegistered"

@@ -12,6 +12,7 @@ FRAMEWORKS: Final = (
     "lightgbm", "paddle",
 )  # fmt: skip
 EXPLAINERS: Final = ("art", "alibi", "aix")
+CLAIM_SCHEME: Final = "pvc://"
 _CONTAINER: Final = "kserve-container"
 _GPUS: Final = ("nvidia.com/gpu", "amd.com/gpu", "intel.com/gpu", "habana.ai/gaudi")
 _BACKEND: Final = 'annotations["multinode/executor-backend"]'
@@ -43,9 +44,32 @@ def resolve(root: Field, runtimes: Mapping[tuple[str, str], Field], caveats: lis
     components = {}
     for name, spec in specs.items():
         metadata = {key: spec[key].mapping() for key in ("labels", "annotations")}
-        template = {"metadata": merge(root["metadata"].value, metadata), "spec": spec.mapping()}
+        component = root["spec"]["predictor" if name == "worker" else name]
+        pod = spec.mapping()
+        if claims := _model_claims(component):
+            pod = pod | {"volumes": [*(field.value for field in spec.select("volumes.*")), *claims]}
+        template = {"metadata": merge(root["metadata"].value, metadata), "spec": pod}
         components[name] = {"replicas": counts[name], "template": template}
     return Field({"spec": components})
+
+
+def _model_claims(component: Field) -> list[dict[str, Any]]:
+    """Return the volumes that KServe's webhook adds for the models that are on claims."""
+    paths = [f"{key}.storageUri" for key in ("model", *FRAMEWORKS, *EXPLAINERS)]
+    uris = [
+        field.text() for path in (*paths, "storageUris.*.uri") for field in component.select(path)
+    ]
+    variables = component.select("containers.*.env.*")
+    uris += [item["value"].text() for item in variables if item["name"].text() == "STORAGE_URI"]
+    names = {
+        uri.removeprefix(CLAIM_SCHEME).partition("/")[0]
+        for uri in uris
+        if uri.startswith(CLAIM_SCHEME)
+    }
+    return [
+        {"name": f"kserve-pvc-source-{index}", "persistentVolumeClaim": {"claimName": name}}
+        for index, name in enumerate(sorted(names))
+    ]
 
 
 def _with_defaults(component: Field) -> Field:

@@ -147,7 +147,7 @@ class ClaimCreator:
         if (storage_class := self._classes.get(claim.class_name)) is not None:
             if not claim.is_bound and not storage_class.can_provision:
                 self._static_users[claim.class_name].setdefault(key, pod)
-            elif claim.volume == _provisioned_name(claim):
+            elif claim.volume == claim.provisioned_name:
                 self.immediate_classes.add(claim.class_name)
         return True
 
@@ -196,12 +196,8 @@ class ClaimCreator:
         )
 
 
-def _provisioned_name(claim: VolumeClaim) -> str:
-    return f"new volume of {claim.key}"
-
-
 def _provision(claim: VolumeClaim, storage_class: StorageClass) -> PersistentVolume:
-    name = _provisioned_name(claim)
+    name = claim.provisioned_name
     return PersistentVolume(
         name=name,
         class_name=storage_class.name,

@@ -1,0 +1,17 @@
+"""What stands between a pod and a prediction for it."""
+
+import msgspec
+
+
+class Gap(msgspec.Struct, frozen=True):
+    """Why a pod is not evaluated, and the kubectl resources that would close the gap, if any.
+
+    A gap that `is_certain` is no doubt: wherever its scheduler puts the pod, it does not start. If
+    it `passes`, the pod starts once others have ended.
+    """
+
+    message: str
+    resources: tuple[str, ...] = ()
+    remedy: str = ""
+    is_certain: bool = False
+    passes: bool = False
