@@ -126,7 +126,7 @@ def run(
 
     Raises an error for an unknown expander, and the errors of `evaluate`.
     """
-    report, _ = report_and_plan(found, request, clock=clock, rng=rng, reporter=onlooker)
+    report, _, _ = report_and_plan(found, request, clock=clock, rng=rng, reporter=onlooker)
     return report
 
 
@@ -137,8 +137,8 @@ def report_and_plan(
     clock: Clock,
     rng: Rng,
     reporter: Reporter = NULL_REPORTER,
-) -> tuple[PlanReport, ScaleUpPlan]:
-    """Return the report, and the plan that it describes."""
+) -> tuple[PlanReport, ScaleUpPlan, Evaluation]:
+    """Return the report, the plan that it describes, and its input."""
     prices = PriceList.of(decoded)
     # List prices steer a plan only on request, so that by default it is the autoscaler's.
     if request.optimize_s is not None or PriceExpander.name in request.expanders:
@@ -182,7 +182,7 @@ def report_and_plan(
         scheduling=solver.scheduling,
         scored=solver.scored,
     )
-    return with_prices(replace(report, optimization=solver.optimization), prices), plan
+    return with_prices(replace(report, optimization=solver.optimization), prices), plan, evaluation
 
 
 def _check(evaluation: Evaluation, plan: ScaleUpPlan) -> Iterator[InputProblem]:

@@ -60,13 +60,7 @@ class GangTracker:
 
     def observe(self, decoded: DecodedInput, state: ClusterState) -> None:
         """Record the nodes of the ranks, reading only the jobs that changed."""
-        npu_specs = {
-            spec
-            for spec in {pod.spec for pod in decoded.pods}
-            if NPU_RESOURCE.fullmatch(accelerator_request(spec)[0])
-        }
-        pods = tuple(pod for pod in decoded.pods if pod.gang_links or pod.spec in npu_specs)
-        jobs = _gangs(self._inputs.build(replace(decoded, nodes=(), pods=pods), state))
+        jobs = _gangs(self._inputs.build(_gang_pods(decoded), state))
         with self._lock:
             for job in jobs:
                 for task in (*job.terminating, *job.failed):
@@ -78,7 +72,7 @@ class GangTracker:
     def report(self, decoded: DecodedInput, now_s: float) -> GangsReport:
         """Report on a state that has been observed."""
         state = build_cluster_state(decoded, policies=self._policies)
-        jobs, plan = _gangs(build_gang_input(decoded, state)), None
+        jobs, plan = _gangs(build_gang_input(_gang_pods(decoded), state)), None
         with self._lock:
             runs = dict(self._runs)
         if any(job.pending for job in jobs):
@@ -118,6 +112,17 @@ def _running_rank(task: Task, run: _LastRun | None) -> RunningRank:
         node=task.pod.node_name,
         previous_node=run.previous_node if run and run.pod.uid == task.pod.uid else "",
     )
+
+
+def _gang_pods(decoded: DecodedInput) -> DecodedInput:
+    """Return the input without the nodes, and without the stored pods that are in no gang."""
+    npu_specs = {
+        spec
+        for spec in {pod.spec for pod in decoded.pods}
+        if NPU_RESOURCE.fullmatch(accelerator_request(spec)[0])
+    }
+    pods = tuple(pod for pod in decoded.pods if pod.gang_links or pod.spec in npu_specs)
+    return replace(decoded, nodes=(), pods=pods)
 
 
 def _gangs(gang_input: GangInput) -> Sequence[Job]:

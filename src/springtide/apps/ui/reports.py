@@ -25,6 +25,7 @@ from springtide.apps.usage.run import UsageCounter
 from springtide.apps.why.job_selection import new_jobs
 from springtide.apps.why.pod_names import PodSelection
 from springtide.apps.why.report import JobWhy
+from springtide.apps.why.run import explain
 from springtide.base.escaping import escape_json_controls
 from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng
 from springtide.engine.scaledown import ScaleDownOptions
@@ -81,6 +82,15 @@ class ManifestResult(msgspec.Struct, frozen=True):
     jobs: list[JobWhy]
 
 
+class _Planned(msgspec.Struct, frozen=True):
+    """What the verdicts on the same input can reuse of a plan."""
+
+    decoded: DecodedInput
+    report: PlanReport
+    plan: ScaleUpPlan
+    evaluation: Evaluation
+
+
 def encode(report: object) -> bytes:
     """Return JSON in which no cluster text can reorder or hide the text around it."""
     return escape_json_controls(msgspec.json.encode(report))
@@ -120,7 +130,8 @@ class ReportBuilder:
         self._gangs = GangTracker(previous, policies)
         self._devices, self._usage = DeviceLister(), UsageCounter()
         self._clock = MachineClock()
-        self._planned: tuple[DecodedInput, ScaleUpPlan | None] | None = None
+        self._planned: _Planned | None = None
+        self._room: tuple[DecodedInput, headroom.HeadroomReport] | None = None
 
     def with_groups(self, decoded: DecodedInput) -> DecodedInput:
         """Return the input as `count` and the simulations take it."""
@@ -164,61 +175,65 @@ class ReportBuilder:
         policies, clock, now_s = self.policies, self._clock, MachineWallClock().unix_s()
         match name:
             case "plan":
-                report, reusable = self._plan(decoded)
-                self._planned = decoded, reusable
-                return report
+                self._planned = self._plan(decoded)
+                return self._planned.report
             case "why":
-                return self._why(decoded)
+                planned, self._planned = self._planned, None
+                names = PodSelection(with_pending=True)
+                request = why.WhyRequest(names=names, jobs=jobs_to_evaluate(decoded))
+                return self._why(decoded, request, planned)
             case "quotas":
                 return self._quotas(decoded)
             case "consolidation":
                 return consolidate(decoded, ScaleDownOptions(), policies, now_s=now_s, clock=clock)
             case "headroom":
-                return headroom.run(
-                    decoded, headroom.HeadroomRequest(policies=policies), clock=clock
-                )
+                return self._headroom(decoded)
             case _:
                 assert name == "gangs", name
                 return self._gangs.report(decoded, now_s)
 
     def plan_pods(self, decoded: DecodedInput, size: str, count: int) -> PlanReport:
         """Plan with `count` more pods. Raises the errors of `with_pods`."""
-        report, _ = self._plan(what_if.with_pods(decoded, size, count, self.policies))
-        return report
+        return self._plan(what_if.with_pods(decoded, size, count, self.policies)).report
 
     def plan_manifest(self, decoded: DecodedInput, text: bytes) -> ManifestResult:
         """Plan with a manifest. Raises the errors of `with_manifest`."""
         earlier = {job.label for job in new_jobs(decoded, "")}
         decoded = what_if.with_manifest(decoded, text)
-        report, reusable = self._plan(decoded)
-        request = why.WhyRequest(policies=self.policies, plan=reusable)
-        verdicts = why.run(decoded, request, clock=self._clock).jobs
-        return ManifestResult(report, [job for job in verdicts if job.job not in earlier])
+        planned = self._plan(decoded)
+        verdicts = self._why(decoded, why.WhyRequest(), planned).jobs
+        return ManifestResult(planned.report, [job for job in verdicts if job.job not in earlier])
 
-    def _plan(self, decoded: DecodedInput) -> tuple[PlanReport, ScaleUpPlan | None]:
-        """Return the report, and its plan if the verdicts can rest on it."""
+    def _plan(self, decoded: DecodedInput) -> _Planned:
         request = plan.PlanRequest(policies=self.policies)
-        report, result = report_and_plan(decoded, request, clock=self._clock, rng=SeededRng(0))
-        # The report does not say which component is unreliable, and a job need not wait for a buffer.
-        is_reliable = report.scheduling is msgspec.UNSET or report.scheduling.is_reliable
-        return report, result if is_reliable and not decoded.capacity_buffers else None
+        result = report_and_plan(decoded, request, clock=self._clock, rng=SeededRng(0))
+        return _Planned(decoded, *result)
 
-    def _why(self, decoded: DecodedInput) -> why.WhyReport:
-        planned, self._planned = self._planned, None
-        request = why.WhyRequest(
-            names=PodSelection(with_pending=True),
-            policies=self.policies,
-            jobs=jobs_to_evaluate(decoded),
-            plan=planned[1] if planned and planned[0] is decoded else None,
-        )
-        return why.run(decoded, request, clock=self._clock)
+    def _why(
+        self, decoded: DecodedInput, request: why.WhyRequest, planned: _Planned | None
+    ) -> why.WhyReport:
+        request = replace(request, policies=self.policies)
+        # A job need not wait for a buffer.
+        if planned is None or planned.decoded is not decoded or decoded.capacity_buffers:
+            return why.run(decoded, request, clock=self._clock)
+        # The report does not say which component is unreliable.
+        if planned.report.scheduling is msgspec.UNSET or planned.report.scheduling.is_reliable:
+            request = replace(request, plan=planned.plan)
+        if decoded.provisioning_requests:
+            return why.run(decoded, request, clock=self._clock)
+        return explain(planned.evaluation, request, clock=self._clock)
+
+    def _headroom(self, decoded: DecodedInput) -> headroom.HeadroomReport:
+        if self._room is None or self._room[0] is not decoded:
+            request = headroom.HeadroomRequest(policies=self.policies)
+            self._room = decoded, headroom.run(decoded, request, clock=self._clock)
+        return self._room[1]
 
     def _quotas(self, decoded: DecodedInput) -> QueueQuotas:
         if not (decoded.queues or decoded.kueue):
             return QueueQuotas()
-        request = headroom.HeadroomRequest(about=("given",), policies=self.policies)
         local_queues = decoded.kueue.local_queues if decoded.kueue else {}
         return QueueQuotas(
-            headroom.run(decoded, request, clock=self._clock).queues,
+            self._headroom(decoded).queues,
             {"/".join(key): queue.cluster_queue for key, queue in local_queues.items()},
         )
