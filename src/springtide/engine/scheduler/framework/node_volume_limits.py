@@ -75,13 +75,14 @@ class NodeAttachments(msgspec.Struct, frozen=True):
     """The volumes used by a row's pods, and the attachment count per driver.
 
     `claims` is the ledger's own mapping. It is replaced on every change, so its identity validates
-    the cache.
+    the cache. `spare` more volumes of any driver are within the limits.
     """
 
     node: str
     claims: Mapping[str, int] | None
     by_pods: frozenset[Attachable]
     counts: Mapping[str, int]
+    spare: float
 
 
 class AttachmentCache:
@@ -106,7 +107,10 @@ class AttachmentCache:
         used = map(self.of_claim, claims or ())
         by_pods = frozenset(volume for volume in used if volume is not None)
         counts = Counter(driver for driver, _ in by_pods.union(self.attached_to(node)))
-        return NodeAttachments(node, claims, by_pods, counts)
+        csi_node = self.storage.csi_nodes.get(node)
+        limits = csi_node.drivers if csi_node else ()
+        spare = min((n - counts[driver] for driver, n in limits if n is not None), default=np.inf)
+        return NodeAttachments(node, claims, by_pods, counts, spare)
 
     def of_claim(self, key: str) -> Attachable | None:
         """Return a claim's volume, a placeholder if unprovisioned, or None if not attachable."""
@@ -195,6 +199,8 @@ class _VolumeLimitsCheck:
 
     def _check_limits(self, csi_node: CsiNode, ledger: Ledger, row: int) -> int:
         attached = self._attachables.attachments(ledger, row)
+        if len(self._volumes) <= attached.spare:
+            return 0
         new = self._volumes - attached.by_pods
         for driver, limit in csi_node.drivers if new else ():
             if limit is None or driver not in self._drivers:
