@@ -7,7 +7,7 @@ label and extended resource.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from typing import Final, Self
 
@@ -23,7 +23,7 @@ from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.accelerators import DRIVER_RESOURCES, labelled_product, plain_accelerators
 from springtide.model.device import Inventory
 from springtide.model.ledger import Ledger
-from springtide.model.node import Node
+from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.rejection import Rejection
 
@@ -98,10 +98,12 @@ class CapacityTracker:
         self._quotas = tuple(quotas)
         self._remaining = tuple(dict(quota.limits) for quota in quotas)
 
-    def count(self, node: Node, inventories: Iterable[tuple[str, Inventory]] = ()) -> None:
-        """Charge an existing node."""
-        if self._quotas:
-            self._charge(node, node_counts(node, inventories), 1)
+    def count(
+        self, node: Node, inventories: Iterable[tuple[str, Inventory]] = (), copies: int = 1
+    ) -> None:
+        """Charge some copies of a node."""
+        if any(quota.covers(node) for quota in self._quotas):
+            self._charge(node, node_counts(node, inventories), copies)
 
     def allowed(self, template: NodeTemplate, requested: int) -> QuotaAllowance:
         """Return how many of the `requested` nodes the quotas allow."""
@@ -128,8 +130,7 @@ class CapacityTracker:
 
     def consume(self, template: NodeTemplate, count: int) -> None:
         """Charge `count` new nodes."""
-        if self._quotas:
-            self._charge(template.node, node_counts(template.node, template.inventories), count)
+        self.count(template.node, template.inventories, count)
 
     def constraints(self, templates: Sequence[NodeTemplate]) -> Iterator[tuple[list[int], int]]:
         """Yield for each limit what a node of each template takes, and how much is left."""
@@ -174,10 +175,17 @@ def shared_quotas(groups: Iterable[NodeGroup]) -> list[CapacityQuota]:
 def build_tracker(ledger: Ledger, quotas: Sequence[CapacityQuota]) -> CapacityTracker:
     """Return a tracker with all nodes of the ledger charged."""
     tracker = CapacityTracker(quotas)
-    if quotas:
-        for row in range(ledger.count):
-            if row not in ledger.vacant:
-                tracker.count(_with_slices(ledger, row), node_inventories(ledger, row))
+    terms = (term for quota in quotas if quota.selector for term in quota.selector.requirements)
+    reads_hostname = any(term.key == HOSTNAME_LABEL for term in terms)
+    alike: dict[Hashable, list[int]] = {}
+    for row, labelset in enumerate(ledger.labelset[: ledger.count].tolist() if quotas else ()):
+        if row not in ledger.vacant:
+            is_unique = reads_hostname or ledger.slices_at(row) or ledger.inventories_at(row)
+            alike.setdefault(
+                row if is_unique else (labelset, ledger.nodes[row].capacity), []
+            ).append(row)
+    for row, *others in alike.values():
+        tracker.count(_with_slices(ledger, row), node_inventories(ledger, row), 1 + len(others))
     return tracker
 
 
