@@ -3,6 +3,7 @@
 import asyncio
 import gc
 import inspect
+import os
 import signal
 from collections import defaultdict
 from itertools import count
@@ -20,6 +21,9 @@ NOT_APPLICABLE = "not applicable:"
 CLEAN_UP_S = 30
 TIERS = ("e2e", "soak")
 ASYNC_RUNNERS = {"virtual_time": virtual_time.run, "real_time": asyncio.run}
+
+# A report without a dump reads the current cluster, which must never be the developer's.
+os.environ["KUBECONFIG"] = os.devnull
 
 # Property tests draw the same examples in every run. They have no deadline, because timings on a
 # shared machine say nothing about the code; `timeout` in pyproject.toml still ends a test that hangs.

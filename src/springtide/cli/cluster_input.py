@@ -31,7 +31,7 @@ def open_session(
     """Return a session for a block. One that is `reused` stays open."""
     if reused is not None:
         return nullcontext(reused)
-    options = msgspec.structs.replace(_connection_options(cluster), log=reporter.tell)
+    options = msgspec.structs.replace(connection_options(cluster), log=reporter.tell)
     return closing(kube.ClusterSession(options))
 
 
@@ -189,13 +189,16 @@ def dry_run(
         )
     reporter.progress.begin("Submitting new pods in a dry run")
     with translate_errors():
-        results = kube.dry_run_pods(_connection_options(cluster), list(pods.values()))
+        results = kube.dry_run_pods(connection_options(cluster), list(pods.values()))
     return dict(zip(pods, results, strict=True))
 
 
-def _connection_options(cluster: ClusterOptions) -> kube.ConnectionOptions:
+def connection_options(cluster: ClusterOptions) -> kube.ConnectionOptions:
     return kube.ConnectionOptions(
-        kubeconfig=cluster.kubeconfig, context=cluster.context, timeout_s=cluster.timeout_s
+        kubeconfig=cluster.kubeconfig,
+        context=cluster.context,
+        timeout_s=cluster.timeout_s,
+        acts_as=kube.Impersonation(**cluster.acts_as._asdict()),
     )
 
 

@@ -13,7 +13,8 @@ _SHARED_SECTIONS: Final = {
     "Input": "--filename --groups --group-by-label",
     "Price": "--prices --discount --spot-discount",
     "Placement": "--node-policy --device-policy --device-model --strict-hami",
-    "Cluster": "--kubeconfig --context --namespace --all-namespaces --request-timeout "
+    "Cluster": "--kubeconfig --context --namespace --all-namespaces --as --as-group --as-uid "
+    "--request-timeout "
     "--server-dry-run --autoscaler-namespace",
     "Output": "--output --allow-incomplete --warnings --no-headers --v",
 }

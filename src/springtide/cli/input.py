@@ -1,15 +1,19 @@
 """Reads a command's input from files and, if requested, from a live cluster."""
 
+import os
 import sys
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from springtide.base.verbosity import LogLevel
 from springtide.cli.flags import Flags
-from springtide.cli.options import ClusterOptions, resolve_inputs
+from springtide.cli.options import ClusterOptions, is_piped, resolve_inputs
 from springtide.cli.output.progress import READING, reading_message
 from springtide.edge.files import read_lazily
+from springtide.edge.kubeconfig_paths import default_kubeconfigs
 from springtide.edge.machine import MachineClock
 from springtide.state.reporting.reporter import Reporter
 from springtide.wire.documents import DecodedInput, InputDecoder, admit, in_listed_order
@@ -33,9 +37,18 @@ class InputFlags(Flags, frozen=True):
     def resolve(self) -> tuple[tuple[str, ...], ClusterOptions | None]:
         """Return the paths to read, and the cluster if it is selected or is a fallback."""
         paths, cluster = resolve_inputs((*self.paths, *self.filenames), self.cluster)
-        if cluster is None and self.cluster.has_all_namespaces:
+        if cluster is None and (self.cluster.has_all_namespaces or any(self.cluster.acts_as)):
             cluster = self.cluster._replace(fallback_for=paths)
         return (*paths, *self.groups), cluster
+
+    def resolve_report(self) -> tuple[tuple[str, ...], ClusterOptions | None]:
+        """Like `resolve`, but with a kubeconfig at hand, its cluster needs no flag."""
+        # Manifests and --groups alone plan for a cluster that has no nodes yet.
+        is_planned = self.groups and (self.paths or self.filenames or is_piped())
+        if is_planned or self.cluster.has_all_namespaces or not default_kubeconfigs(os.environ):
+            return self.resolve()
+        cluster = self.cluster._replace(has_all_namespaces=True, is_implied=True)
+        return replace(self, cluster=cluster).resolve()
 
 
 def read_input(
@@ -122,7 +135,9 @@ def read_files(
     deciding = cluster.fallback_for if cluster else ()
     sources = load(deciding) if deciding else []
     decoder.reader.read(sources)
-    if decoder.describes_cluster:
+    # An empty pipe is that of a failed kubectl, which may have meant another cluster.
+    is_empty = cluster and cluster.is_implied and deciding and not decoder.has_objects
+    if decoder.describes_cluster or is_empty:
         cluster = None
     others = load(paths[len(deciding) :])
     decoder.reader.read(others)

@@ -38,10 +38,19 @@ DEVICE_POLICIES: Final = (
 )
 
 
+class ActsAs(NamedTuple):
+    """The values of `--as`, `--as-group` and `--as-uid`."""
+
+    user: str = ""
+    groups: tuple[str, ...] = ()
+    uid: str = ""
+
+
 class ClusterOptions(NamedTuple):
     """The flags that select a live cluster. An empty `namespace` means all.
 
-    With `fallback_for`, the cluster is read only if these paths turn out to describe none.
+    With `fallback_for`, the cluster is read only if these paths turn out to describe none. If it
+    `is_implied`, no flag asked for it, and paths without any object stay an error.
     """
 
     kubeconfig: str = ""
@@ -52,17 +61,25 @@ class ClusterOptions(NamedTuple):
     has_dry_run: bool = False
     autoscaler_namespace: str = "kube-system"
     fallback_for: tuple[str, ...] = ()
+    is_implied: bool = False
+    acts_as: ActsAs = ActsAs()
+
+    def in_namespace(self, namespace: str) -> ClusterOptions:
+        """Return the options with the value of `--namespace`."""
+        if namespace and self.has_all_namespaces:
+            raise click.UsageError("--namespace and --all-namespaces are mutually exclusive.")
+        return self._replace(namespace=namespace)
 
     def is_selected(self, *, has_paths: bool) -> bool:
         """Return whether to read the cluster.
 
-        `--kubeconfig`, `--context` and `--server-dry-run` always select it; `-n` and `-A` only
+        `--kubeconfig`, `--context` and `--server-dry-run` always select it; `-n`, `-A` and `--as` only
         without other input.
         """
         if self.kubeconfig or self.context or self.has_dry_run:
             return True
-        selects_pods = bool(self.namespace) or self.has_all_namespaces
-        return selects_pods and not has_paths and not is_piped()
+        is_meant = bool(self.namespace) or self.has_all_namespaces or any(self.acts_as)
+        return is_meant and not has_paths and not is_piped()
 
 
 def resolve_inputs(
@@ -74,7 +91,8 @@ def resolve_inputs(
     if not paths and (sys.stdin is None or sys.stdin.isatty()):
         raise click.UsageError(
             "No input: pass a file or directory, pipe in "
-            "'kubectl get nodes,pods,daemonsets -A -o json', or read the live cluster with -A."
+            "'kubectl get nodes,pods,daemonsets -A -o json', or read a live cluster with -A or "
+            "--kubeconfig."
         )
     return paths or (STDIN,), None
 
@@ -163,14 +181,35 @@ request_timeout_option: Final = click.option(
 )
 
 
+def impersonation_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
+    """Add `--as`, `--as-group` and `--as-uid` as one `acts_as` argument."""
+
+    @wraps(command)
+    def with_user(
+        *args: Any, as_user: str, as_group: tuple[str, ...], as_uid: str, **kwargs: Any
+    ) -> ResultT:
+        return command(*args, acts_as=ActsAs(as_user, as_group, as_uid), **kwargs)
+
+    user = click.option(
+        "--as",
+        "as_user",
+        default="",
+        metavar="USER",
+        help="User or service account to impersonate.",
+    )
+    group = click.option(
+        "--as-group", multiple=True, metavar="GROUP", help="Group to impersonate. May be repeated."
+    )
+    uid = click.option("--as-uid", default="", metavar="UID", help="UID to impersonate.")
+    return user(group(uid(with_user)))
+
+
 def cluster_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     """Add the cluster options, including `--namespace`, as one `cluster` argument."""
 
     @wraps(command)
     def with_cluster(*args: Any, namespace: str, **kwargs: Any) -> ResultT:
-        if namespace and kwargs["cluster"].has_all_namespaces:
-            raise click.UsageError("--namespace and --all-namespaces are mutually exclusive.")
-        kwargs["cluster"] = kwargs["cluster"]._replace(namespace=namespace)
+        kwargs["cluster"] = kwargs["cluster"].in_namespace(namespace)
         return command(*args, **kwargs)
 
     return whole_cluster_options(_NAMESPACE(with_cluster))
@@ -186,6 +225,7 @@ def whole_cluster_options(command: Callable[..., ResultT]) -> Callable[..., Resu
         context: str,
         all_namespaces: bool,
         request_timeout: float,
+        acts_as: ActsAs,
         server_dry_run: bool = False,
         autoscaler_namespace: str = "kube-system",
         **kwargs: Any,
@@ -198,9 +238,11 @@ def whole_cluster_options(command: Callable[..., ResultT]) -> Callable[..., Resu
             request_timeout,
             server_dry_run,
             autoscaler_namespace,
+            acts_as=acts_as,
         )
         return command(*args, cluster=cluster, **kwargs)
 
+    with_cluster = impersonation_options(with_cluster)
     if command.__name__ in _EVALUATES_MANIFESTS:
         with_cluster = _DRY_RUN(with_cluster)
     for option in reversed(_CLUSTER):

@@ -231,6 +231,10 @@ class InputDecoder:
         self._events: dict[str, tuple[WarningEvent, ...]] = {}
 
     @property
+    def has_objects(self) -> bool:
+        return any(self._objects.read_counts.values())
+
+    @property
     def describes_cluster(self) -> bool:
         """Return whether nodes, stored pods or node groups have been read."""
         objects = self._objects

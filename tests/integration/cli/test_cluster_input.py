@@ -157,7 +157,7 @@ def test_files_are_merged_with_the_cluster(tmp_path: Path, capsys: Captured) -> 
     ]
 
 
-@pytest.mark.parametrize("flags", [["-A"], ["-n", "t"], ["--context", "test"]])
+@pytest.mark.parametrize("flags", [[], ["-A"], ["-n", "t"], ["--context", "test"]])
 def test_the_current_cluster_is_read_if_there_is_nothing_else(
     flags: list[str], tmp_path: Path
 ) -> None:
@@ -211,8 +211,10 @@ def test_node_groups_describe_a_cluster_unless_they_come_from_their_flag(
     assert (code == 0, bool(server.requests)) == (is_live, is_live)
 
 
-def test_piped_input_takes_precedence_over_the_current_cluster(tmp_path: Path) -> None:
-    piped = json.dumps({"apiVersion": "v1", **pod("t", "p")}).encode()
+def test_piped_dump_takes_precedence_over_the_current_cluster(tmp_path: Path) -> None:
+    stored = {"apiVersion": "v1", **pod("t", "p")}
+    stored["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
+    piped = json.dumps(stored).encode()
     with api_server([NODE]) as server:
         environ = {**os.environ, "KUBECONFIG": kubeconfig(tmp_path / "config", server.url)}
         done = subprocess.run(

@@ -177,7 +177,7 @@ class _Handler(BaseHTTPRequestHandler):
         request = ListRequest(
             path=parts.path,
             query=dict(parse_qsl(parts.query)),
-            headers=dict(self.headers),
+            headers={name: ", ".join(self.headers.get_all(name, ())) for name in self.headers},
             body=self.rfile.read(int(self.headers.get("Content-Length", "0"))),
         )
         reply = api.reply(request)

@@ -61,7 +61,8 @@ class ConsumerUsage(msgspec.Struct, frozen=True, kw_only=True, rename="camel", g
 class UsageReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The result of `springtide usage`. Workloads are named `Kind/namespace/name`.
 
-    `currency` is empty if the user has set prices.
+    With `-n` or `-l`, `total` and `models` are still those of the cluster, and `nodes` are those of
+    the selected pods. `currency` is empty if the user has set prices.
 
     Prices are per hour, and null if one is unknown. `monthly_idle_price` is what the idle devices
     cost in 730 hours, and `price_sources` say where the prices come from.

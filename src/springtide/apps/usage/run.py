@@ -27,6 +27,7 @@ from springtide.apps.usage.report import (
 from springtide.base import kueue_keys
 from springtide.base.formatting import pluralize
 from springtide.base.generations import GenerationCache
+from springtide.base.selectors import LabelSelector
 from springtide.model.gang import GangApi
 from springtide.model.gang_job import DEFAULT_QUEUE
 from springtide.model.pod import Pod
@@ -38,6 +39,7 @@ from springtide.state.pod_owners import workload_name
 from springtide.state.queues.admission import Queues
 from springtide.state.registry import PlacementPolicies
 from springtide.state.reporting.prices import Price, PriceList, explain_unknown, price_sources
+from springtide.state.reporting.text import format_hourly, format_monthly
 from springtide.state.usage.records import CLAIM, DeviceState
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION
@@ -45,6 +47,18 @@ from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION
 _CRON_RUN: Final = re.compile(r"(.+)-([0-9]{8})")
 _CRON_DELAY_S_MAX: Final = 30 * 86_400
 """A number that is further from the pod's creation is something else, such as a date."""
+
+
+class PodFilter(msgspec.Struct, frozen=True):
+    """The pods to count; an empty `namespace` means all."""
+
+    namespace: str
+    selector: LabelSelector
+
+    def covers(self, holder: str, pod: Pod | None) -> bool:
+        """Return whether a pod counts, or else a claim named `Kind/namespace/name`."""
+        is_inside = self.namespace in {"", holder.split("/")[1]}
+        return is_inside and self.selector.matches(pod.labels if pod else {})
 
 
 class _Totals(NamedTuple):
@@ -92,17 +106,22 @@ class _NodeAccount(msgspec.Struct, frozen=True, kw_only=True):
     charges: Mapping[_ChargeKey, _Charge]
 
 
-def run(decoded: DecodedInput, policies: PlacementPolicies) -> UsageReport:
+def run(
+    decoded: DecodedInput, policies: PlacementPolicies, selection: PodFilter | None = None
+) -> UsageReport:
     """Return the report."""
     # Only running pods hold devices.
     evaluation = evaluate(decoded, policies, scope=None, demand=Demand.NONE, queues=Queues.NONE)
-    return UsageCounter().report(evaluation, DeviceLister().devices(decoded, evaluation.state))
+    return UsageCounter(selection).report(
+        evaluation, DeviceLister().devices(decoded, evaluation.state)
+    )
 
 
 class UsageCounter:
     """Reports on successive states of a cluster, counting only the nodes that changed."""
 
-    def __init__(self) -> None:
+    def __init__(self, selection: PodFilter | None = None) -> None:
+        self._selection = selection
         self._accounts = GenerationCache[_NodeAccount]()
 
     def report(self, evaluation: Evaluation, devices: ClusterDevices) -> UsageReport:
@@ -117,7 +136,11 @@ class UsageCounter:
                 price = price_list.node_price(snapshot.ledger.nodes[row], groups.get(node.group))
                 prices[node.group if node.group in groups else node.name, price] = None
                 pods = snapshot.evictable.residents.on(row)
-                accounts.append(self._accounts.get(node.name, _account, node, pods, price.hourly))
+                accounts.append(
+                    self._accounts.get(
+                        node.name, _account, node, pods, price.hourly, self._selection
+                    )
+                )
         models, charges = defaultdict(list), defaultdict[_ChargeKey, _Charge](_Charge)
         for account in accounts:
             for name, totals in account.models.items():
@@ -126,8 +149,10 @@ class UsageCounter:
                 charges[key].add(charge)
         by_model = {name: _sum(models[name]) for name in sorted(models)}
         total = _device_usage("Total", _sum(by_model.values()))
+        is_all = self._selection is None
         usages = sorted(
-            (account.usage for account in accounts), key=lambda row: name_order(row.name)
+            (account.usage for account in accounts if is_all or account.charges),
+            key=lambda row: name_order(row.name),
         )
         queue_of = _queue_finder(decoded)
         uncounted = tuple(pod for account in accounts for pod in account.uncounted)
@@ -137,8 +162,12 @@ class UsageCounter:
             notes=(*explain_unknown("No price is known for", prices), *price_list.notes()),
         )
         monthly = total.idle_price and round(total.idle_price * HOURS_PER_MONTH, 2)
+        currency = price_list.currency
+        selected = () if is_all else _regroup(charges, lambda *_: "Selected")
         return UsageReport(
-            summary=_summary(total, monthly),
+            summary=_summary(total, monthly, currency)
+            if is_all
+            else _selected_summary(selected, total, currency),
             monthly_idle_price=monthly,
             total=total,
             models=tuple(_device_usage(name, totals) for name, totals in by_model.items()),
@@ -148,12 +177,14 @@ class UsageCounter:
             nodes=tuple(usages),
             problems=outcome.problems,
             input=outcome.input,
-            currency=_currency(decoded),
+            currency=currency,
             price_sources=price_sources(price for _, price in prices),
         )
 
 
-def _account(node: NodeCells, pods: Sequence[Pod], price: float | None) -> _NodeAccount:
+def _account(
+    node: NodeCells, pods: Sequence[Pod], price: float | None, selection: PodFilter | None
+) -> _NodeAccount:
     by_key = {pod.key: pod for pod in pods}
     # Memory tells apart the sizes of MIG instances.
     has_sizes = all(device.memory_mib for device in node.devices)
@@ -170,7 +201,8 @@ def _account(node: NodeCells, pods: Sequence[Pod], price: float | None) -> _Node
             seen.add(share.pod)
             key = _charge_key(pod) if pod else (_holder_name(share.pod), "")
             cost = part * unit_price * weight
-            charges[key].add(_Charge(pod, is_new, part, share.memory_mib, cost, models))
+            if selection is None or selection.covers(key[0], pod):
+                charges[key].add(_Charge(pod, is_new, part, share.memory_mib, cost, models))
     totals = {name: _sum(items) for name, items in rows.items()}
     usage = NodeUsage(
         **asdict(_device_usage(node.name, _sum(totals.values()))) | {"price": price},
@@ -303,7 +335,7 @@ def _queue_finder(decoded: DecodedInput) -> Callable[[Pod], str]:
     return queue_of
 
 
-def _summary(total: DeviceUsage, monthly: float | None) -> str:
+def _summary(total: DeviceUsage, monthly: float | None, currency: str) -> str:
     if not total.devices:
         return "No device was counted."
     text = (
@@ -313,10 +345,13 @@ def _summary(total: DeviceUsage, monthly: float | None) -> str:
     )
     if not monthly:
         return text
-    return f"{text} Idle devices cost {monthly:,.0f} per month."
+    return f"{text} Idle devices cost {format_monthly(monthly, currency)}."
 
 
-def _currency(decoded: DecodedInput) -> str:
-    """List prices are in USD. The user's own may be in any currency."""
-    has_own = decoded.prices.source or any(group.price is not None for group in decoded.groups)
-    return "" if has_own else "USD"
+def _selected_summary(rows: Sequence[ConsumerUsage], total: DeviceUsage, currency: str) -> str:
+    if not rows:
+        return "No selected pod holds a device."
+    (row,) = rows
+    price = f", at {format_hourly(row.price, currency)}" if row.price else ""
+    devices = pluralize(total.devices, "device")
+    return f"The selected pods hold {round(row.devices, 2):g} of the cluster's {devices}{price}."

@@ -33,7 +33,7 @@ def execute(flags: ConsolidateFlags) -> ConsolidationReport:
     """Print and return the report."""
     stopwatch, prices = Stopwatch(), flags.price.to_settings()
     with open_reporter(flags.display.verbosity) as reporter:
-        decoded = read_input(*flags.input.resolve(), reporter=reporter)
+        decoded = read_input(*flags.input.resolve_report(), reporter=reporter)
         decoded = resolve_groups(replace(decoded, prices=prices), label=flags.input.group_by_label)
         stopwatch.end_reading()
         report = run(

@@ -7,11 +7,17 @@ import click
 
 from springtide.cli.exit_codes import INCOMPLETE
 from springtide.cli.help_format import SectionedCommand
-from springtide.cli.options import SuggestingChoice, connection_options, request_timeout_option
+from springtide.cli.options import (
+    SuggestingChoice,
+    connection_options,
+    impersonation_options,
+    request_timeout_option,
+)
 
 
 @click.command(cls=SectionedCommand, short_help="Check a cluster before or after installation.")
 @connection_options
+@impersonation_options
 @click.option(
     "-n",
     "--namespace",

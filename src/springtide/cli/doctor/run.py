@@ -5,6 +5,8 @@ from contextlib import closing
 from itertools import groupby
 from typing import Final
 
+from msgspec.structs import replace
+
 from springtide.apps.doctor.probes import ClusterProbes
 from springtide.apps.doctor.report import DoctorReport
 from springtide.apps.doctor.run import diagnose
@@ -12,7 +14,7 @@ from springtide.base.formatting import pluralize
 from springtide.cli.cluster_input import translate_errors
 from springtide.cli.flags import ConnectionFlags, Flags
 from springtide.cli.input import read_input
-from springtide.cli.options import ClusterOptions
+from springtide.cli.options import ActsAs, ClusterOptions
 from springtide.cli.output.formats import DisplayFlags, print_report
 from springtide.cli.output.layout import paragraph
 from springtide.cli.output.verbosity import verbose_logger
@@ -29,6 +31,7 @@ class DoctorFlags(Flags, frozen=True):
     connection: ConnectionFlags
     display: DisplayFlags
     namespace: str
+    acts_as: ActsAs = ActsAs()
 
 
 def execute(flags: DoctorFlags) -> DoctorReport:
@@ -39,7 +42,8 @@ def execute(flags: DoctorFlags) -> DoctorReport:
 
 
 def _diagnose(flags: DoctorFlags) -> DoctorReport:
-    options = flags.connection.to_options(verbose_logger)
+    acts_as = kube.Impersonation(**flags.acts_as._asdict())
+    options = replace(flags.connection.to_options(verbose_logger), acts_as=acts_as)
     now_s = MachineWallClock().unix_s()
     with closing(kube.ClusterSession(options)) as session, translate_errors():
         cluster: DecodedInput | DocumentError

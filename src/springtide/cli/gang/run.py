@@ -37,7 +37,9 @@ class SimulateFlags(Flags, frozen=True):
 def print_plan(flags: GangPlanFlags) -> GangPlanReport:
     """Print and return the plan."""
     with open_reporter(flags.display.verbosity) as reporter:
-        decoded = read_input(*flags.input.resolve(), reporter=reporter, with_preferences=True)
+        decoded = read_input(
+            *flags.input.resolve_report(), reporter=reporter, with_preferences=True
+        )
         previous = read_input(flags.previous, None, reporter=reporter, with_preferences=True)
         policies, now_s = flags.policy.to_policies(), MachineWallClock().unix_s()
         report = plan_gangs(decoded, previous=previous, policies=policies, now_s=now_s)

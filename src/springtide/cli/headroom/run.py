@@ -66,7 +66,7 @@ def execute(flags: HeadroomFlags) -> HeadroomReport:
 def build_report(flags: HeadroomFlags, reporter: Reporter) -> tuple[HeadroomReport, CommandTimings]:
     """Return the report and its timings."""
     stopwatch = Stopwatch()
-    paths, cluster = flags.input.resolve()
+    paths, cluster = flags.input.resolve_report()
     probes = decode(read(flags.manifests, sys.stdin.buffer))
     decoded = read_input(paths, cluster, reporter=reporter)
     if flags.manifests:

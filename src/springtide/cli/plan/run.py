@@ -48,7 +48,7 @@ def execute(flags: PlanFlags) -> PlanReport:
     """Print and return the report."""
     stopwatch, prices = Stopwatch(), flags.price.to_settings()
     with open_reporter(flags.display.verbosity) as reporter:
-        paths, cluster = flags.input.resolve()
+        paths, cluster = flags.input.resolve_report()
         decoded = read_input(
             paths,
             cluster,

@@ -42,10 +42,8 @@ def serve_cluster(
         probe = replace(cluster_input.read(cluster, _resources(), reporter=reporter), sources=())
     files = replace(files, notes=(*files.notes, *cluster_input.notes(probe), _WORKLOADS_NOTE))
     status = PageStatus(source=probe.name, read_s=MachineWallClock().unix_s(), is_live=True)
-    options = kube.ConnectionOptions(
-        kubeconfig=cluster.kubeconfig,
-        context=cluster.context,
-        timeout_s=cluster.timeout_s,
+    options = replace(
+        cluster_input.connection_options(cluster),
         log=ServerLogger(verbosity),
         watch_pause_s=_WATCH_PAUSE_S,
     )

@@ -37,7 +37,7 @@ class UiFlags(Flags, frozen=True):
 
 def execute(flags: UiFlags) -> None:
     """Export or serve the page."""
-    paths, cluster = flags.input.resolve()
+    paths, cluster = flags.input.resolve_report()
     builder = ReportBuilder(
         flags.policy.to_policies(),
         group_by_label=flags.input.group_by_label,

@@ -27,8 +27,8 @@ Counts allocations, not measured utilization. Reads files, standard input or a l
 Read-only.
 
 \b
-  springtide usage -A
-  springtide usage -A --by workload -o csv
+  springtide usage
+  springtide usage -n team-a --by workload -o csv
   kubectl get nodes,pods -A -o json | springtide usage --by node
 
 Exit codes: 0 success, 1 the result is incomplete, 2 invalid usage or input, 3 cluster unreachable,
@@ -39,7 +39,7 @@ Exit codes: 0 success, 1 the result is incomplete, 2 invalid usage or input, 3 c
 @click.command(
     "usage",
     cls=SectionedCommand,
-    sections={"Report": "--by"},
+    sections={"Report": "--by --selector"},
     help=HELP,
     short_help="Show who uses the devices, and their cost.",
 )
@@ -55,6 +55,12 @@ Exit codes: 0 success, 1 the result is incomplete, 2 invalid usage or input, 3 c
     show_default=True,
     help="Rows of the table and of CSV. JSON and YAML have them all.",
 )
+@click.option(
+    "-n", "--namespace", default="", metavar="NAME", help="Count only the pods in this namespace."
+)
+@click.option(
+    "-l", "--selector", default="", help="Count only the pods with these labels, as in kubectl."
+)
 @format_option(("table", "wide", "json", "yaml", "csv"))
 @allow_incomplete_option
 @policy_options
@@ -62,9 +68,10 @@ Exit codes: 0 success, 1 the result is incomplete, 2 invalid usage or input, 3 c
 @display_options
 @verbose_option
 @click.pass_context
-def usage(ctx: click.Context, /, *, allow_incomplete: bool, **options: Any) -> None:
+def usage(ctx: click.Context, /, *, allow_incomplete: bool, namespace: str, **options: Any) -> None:
     from springtide.cli.usage import run  # noqa: PLC0415 - keeps --help fast
 
+    options["cluster"] = options["cluster"].in_namespace(namespace)
     report = run.execute(run.UsageFlags.from_options(options))
     if not allow_incomplete and any(problem.is_blocking for problem in report.problems):
         ctx.exit(INCOMPLETE)

@@ -7,7 +7,9 @@ from msgspec.structs import replace
 
 from springtide.apps.groups import resolve_groups
 from springtide.apps.usage.report import UsageReport
-from springtide.apps.usage.run import run
+from springtide.apps.usage.run import PodFilter, run
+from springtide.base.selectors import MalformedSelectorError, parse_selector
+from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.flags import Flags, PolicyFlags
 from springtide.cli.input import InputFlags, read_input
 from springtide.cli.output.formats import DisplayFlags, print_report
@@ -29,17 +31,21 @@ class UsageFlags(Flags, frozen=True):
     policy: PolicyFlags
     price: PriceFlags
     by: str
+    selector: str = ""
 
 
 def execute(flags: UsageFlags) -> UsageReport:
     """Print and return the report."""
     stopwatch, prices = Stopwatch(), flags.price.to_settings()
+    selection = _selection(flags)
     with open_reporter(flags.display.verbosity) as reporter:
-        decoded = read_input(*flags.input.resolve(), reporter=reporter, skipped_kinds=SKIPPED_KINDS)
+        decoded = read_input(
+            *flags.input.resolve_report(), reporter=reporter, skipped_kinds=SKIPPED_KINDS
+        )
         decoded = resolve_groups(replace(decoded, prices=prices), label=flags.input.group_by_label)
         stopwatch.end_reading()
         reporter.progress.begin("Counting devices")
-        report = run(decoded, flags.policy.to_policies())
+        report = run(decoded, flags.policy.to_policies(), selection)
     print_report(
         report,
         flags.display,
@@ -48,3 +54,13 @@ def execute(flags: UsageFlags) -> UsageReport:
     )
     print_problems(report.problems, flags.display)
     return report
+
+
+def _selection(flags: UsageFlags) -> PodFilter | None:
+    namespace = flags.input.cluster.namespace
+    if not namespace and not flags.selector:
+        return None
+    try:
+        return PodFilter(namespace, parse_selector(flags.selector))
+    except MalformedSelectorError as error:
+        raise CommandError(f"-l {flags.selector}: {error}", USAGE) from error

@@ -39,6 +39,7 @@ _INPUT_OPTIONS: Final = (
     "context",
     "namespace",
     "all_namespaces",
+    "as_user",
     "server",
 )
 _SUFFIXES: Final = (".json", ".yaml", ".yml", ".gz")

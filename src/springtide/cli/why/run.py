@@ -58,8 +58,9 @@ def execute(flags: WhyFlags, *, queries_extender: bool) -> WhyReport:
     if flags.pods and not (source.groups or source.paths or source.filenames or is_piped()):
         # Like -A, a pod name without other input refers to the current cluster.
         source = replace(source, cluster=source.cluster._replace(has_all_namespaces=True))
-    paths, cluster = source.resolve()
-    if cluster is None and not flags.server:
+    paths, cluster = source.resolve_report()
+    is_live = cluster is not None and not cluster.fallback_for
+    if not is_live and not flags.server:
         # Not to be reported as time spent on the files.
         import_module(_ENGINE)
     stopwatch = Stopwatch()
@@ -69,7 +70,7 @@ def execute(flags: WhyFlags, *, queries_extender: bool) -> WhyReport:
         report = session = None
         if flags.server:
             report = _query_server(flags)
-        elif queries_extender and cluster is not None and not has_jobs:
+        elif queries_extender and cluster is not None and is_live and not has_jobs:
             from springtide.cli import cluster_input  # noqa: PLC0415 - slow to import
 
             session = stack.enter_context(cluster_input.open_session(cluster, reporter))

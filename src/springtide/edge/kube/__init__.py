@@ -15,6 +15,7 @@ from springtide.edge.cluster.errors import (
     MalformedApiResponseError,
     NotServedError,
     ThrottledError,
+    UnauthorizedError,
 )
 from springtide.edge.kube.cluster import KubeCluster
 from springtide.edge.kube.connection import (
@@ -27,6 +28,7 @@ from springtide.edge.kube.dry_run import dry_run_pods
 from springtide.edge.kube.dump import ClusterDump, dump_cluster
 from springtide.edge.kube.events import list_events
 from springtide.edge.kube.factory import machine_timing, open_cluster
+from springtide.edge.kube.impersonation import Impersonation
 from springtide.edge.kube.informer import InformerTiming
 from springtide.edge.kube.read_only import ReadOnlyWatcher, TokenReviews
 from springtide.edge.kube.retry import ApiBackoff
@@ -47,6 +49,7 @@ __all__ = [
     "ConnectionOptions",
     "ForbiddenError",
     "GoneError",
+    "Impersonation",
     "InformerTiming",
     "KubeCluster",
     "KubeConnection",
@@ -58,6 +61,7 @@ __all__ = [
     "ServiceProxyRequest",
     "ThrottledError",
     "TokenReviews",
+    "UnauthorizedError",
     "connect",
     "dry_run_pods",
     "dump_cluster",

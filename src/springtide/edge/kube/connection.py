@@ -32,6 +32,7 @@ from springtide.edge.kube.http_connection import (
     InvalidResponseError,
     OversizedResponseError,
 )
+from springtide.edge.kube.impersonation import Impersonation
 from springtide.edge.kube.kubeconfig import load_kubeconfig
 from springtide.edge.kube.pool import ConnectionPool
 from springtide.edge.kube.transport import JSON, ApiRequest, ApiResponse, Query
@@ -73,6 +74,7 @@ class ConnectionOptions(msgspec.Struct, frozen=True, kw_only=True):
     is_in_cluster: bool = False
     log: VerboseLogger = _NULL_LOGGER
     watch_pause_s: float = 0.0
+    acts_as: Impersonation = Impersonation()
 
 
 class KubeConnection:
@@ -80,6 +82,7 @@ class KubeConnection:
 
     def __init__(self, credentials: Credentials, options: ConnectionOptions, renew: Renew) -> None:
         self.name = credentials.context
+        self.namespace = credentials.namespace
         self._credentials = credentials
         self._options = options
         self._timeout_s = options.timeout_s or NO_TIMEOUT_S
@@ -177,11 +180,12 @@ class KubeConnection:
         bytes_max = RESPONSE_BYTES_MAX if is_read else WRITE_RESPONSE_BYTES_MAX
         return self._pool.send(request.method, _target(request), headers, body, bytes_max)
 
-    def _headers(self, request: ApiRequest) -> dict[str, str]:
-        headers = {
+    def _headers(self, request: ApiRequest) -> dict[str, str | tuple[str, ...]]:
+        headers: dict[str, str | tuple[str, ...]] = {
             "Accept": JSON,
             "Content-Type": request.content_type,
             **request.headers,
+            **self._credentials.impersonation,
             "User-Agent": _USER_AGENT,
         }
         if self._credentials.authorization:
@@ -341,6 +345,6 @@ async def connect(
                 access.kubeconfig, latest.context, environ=environ
             )
             latest = reloaded or latest
-        return await load_credentials(latest, environ)
+        return await load_credentials(latest, environ, access.acts_as)
 
-    return KubeConnection(await load_credentials(latest, environ), access, renew)
+    return KubeConnection(await load_credentials(latest, environ, access.acts_as), access, renew)

@@ -12,6 +12,7 @@ from springtide.edge.cluster.errors import KubeconfigError
 from springtide.edge.http.errors import HttpConfigError
 from springtide.edge.http.tls import client_context
 from springtide.edge.kube.dialer import Dialer
+from springtide.edge.kube.impersonation import FIELDS, Impersonation, impersonation_headers
 from springtide.edge.kube.kubeconfig import Fields, Kubeconfig, single_context
 from springtide.edge.kube.urls import (
     Url,
@@ -26,6 +27,7 @@ from springtide.model.scheduler_config import ExtenderTLSConfig
 SERVICE_ACCOUNT: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 TOKEN_FILE_S: Final = 60.0
 """How often a token file is read again, as in client-go, and the certificate files too."""
+_NO_CREDENTIALS: Final = ("extensions", *FIELDS)
 _TLS_FIELDS: Final = {"caData": "certificate-authority", "certData": "client-certificate"}
 
 
@@ -65,6 +67,8 @@ class Credentials(msgspec.Struct, frozen=True, kw_only=True):
     authorization: str
     lifetime_s: float
     accepts_gzip: bool
+    namespace: str
+    impersonation: Mapping[str, tuple[str, ...]]
 
     def dialer(self) -> Dialer:
         """Raises `KubeconfigError`."""
@@ -95,10 +99,12 @@ def service_account(environ: Mapping[str, str]) -> Kubeconfig:
     return single_context("in-cluster", cluster, {"tokenFile": str(token)})
 
 
-async def load_credentials(kubeconfig: Kubeconfig, environ: Mapping[str, str]) -> Credentials:
+async def load_credentials(
+    kubeconfig: Kubeconfig, environ: Mapping[str, str], acts_as: Impersonation
+) -> Credentials:
     """Read the context's files and run its credential plugin. Raises `KubeconfigError`."""
     try:
-        return await _load(kubeconfig, environ)
+        return await _load(kubeconfig, environ, acts_as)
     except (ValueError, OSError, msgspec.DecodeError) as error:
         raise KubeconfigError(
             f'The context "{kubeconfig.context}" of the kubeconfig cannot be used: '
@@ -106,9 +112,12 @@ async def load_credentials(kubeconfig: Kubeconfig, environ: Mapping[str, str]) -
         ) from error
 
 
-async def _load(kubeconfig: Kubeconfig, environ: Mapping[str, str]) -> Credentials:
+async def _load(
+    kubeconfig: Kubeconfig, environ: Mapping[str, str], acts_as: Impersonation
+) -> Credentials:
     cluster = _convert(kubeconfig.cluster, _Cluster)
     server, proxy = _urls(cluster, environ)
+    impersonation = impersonation_headers(kubeconfig.user, acts_as)
     user, lifetime_s = await _log_in(kubeconfig)
     token = (_token_from_file(user) or user.token).strip()
     if not token.isprintable():
@@ -127,6 +136,8 @@ async def _load(kubeconfig: Kubeconfig, environ: Mapping[str, str]) -> Credentia
         or basic_authorization(server.username, server.password),
         lifetime_s=lifetime_s,
         accepts_gzip=not cluster.disable_compression,
+        namespace=kubeconfig.namespace,
+        impersonation=impersonation,
     )
 
 
@@ -150,7 +161,9 @@ async def _log_in(kubeconfig: Kubeconfig) -> tuple[_User, float]:
     fields = kubeconfig.user
     user = _convert(fields, _User)
     # kubectl ignores unknown fields, but a misspelled one must not make the user anonymous.
-    if user == _User() and (unknown := [k for k in fields if fields[k] and k != "extensions"]):
+    if user == _User() and (
+        unknown := [k for k in fields if fields[k] and k not in _NO_CREDENTIALS]
+    ):
         raise ValueError(f"its user has no credentials, and the unknown field {unknown[0]}")
     if user.exec is not None and user.auth_provider is not None:
         raise ValueError("its user has both exec and auth-provider")

@@ -16,11 +16,10 @@ import msgspec
 
 from springtide.base.suggestions import closest_match
 from springtide.edge.cluster.errors import KubeconfigError
+from springtide.edge.kubeconfig_paths import default_kubeconfigs
 from springtide.wire import yaml
 from springtide.wire.errors import DocumentError
 
-VARIABLE: Final = "KUBECONFIG"
-_HOME: Final = ".kube/config"
 _SECTIONS: Final = {"clusters": "cluster", "users": "user", "contexts": "context"}
 _PATHS: Final = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
 
@@ -30,13 +29,14 @@ Fields = dict[str, Any]
 class Kubeconfig(msgspec.Struct, frozen=True, kw_only=True):
     """The selected context. `document` is a kubeconfig with only that context.
 
-    `user_file` is the file that defines its user.
+    `user_file` is the file that defines its user, and `namespace` is the context's default.
     """
 
     context: str
     server: str
     document: Fields
     user_file: str = ""
+    namespace: str = ""
 
     @property
     def cluster(self) -> Fields:
@@ -63,7 +63,7 @@ def single_context(name: str, cluster: Fields, user: Fields, *, user_file: str =
 
 def load_kubeconfig(path: str, context: str, *, environ: Mapping[str, str]) -> Kubeconfig | None:
     """Return the selected context, or None without a kubeconfig. Raises `KubeconfigError`."""
-    files = [_read(Path(path))] if path else [_read(p) for p in _default_paths(environ)]
+    files = [_read(Path(path))] if path else [_read(p) for p in default_kubeconfigs(environ)]
     if not files:
         return None
     merged = _merge(files)
@@ -99,15 +99,6 @@ def replace_values(path: Path, changes: Mapping[tuple[str, str], str]) -> None:
             file.truncate()
     finally:
         lock.unlink()
-
-
-def _default_paths(environ: Mapping[str, str]) -> list[Path]:
-    listed = environ.get(VARIABLE, "")
-    if listed:
-        paths = (Path(name) for name in listed.split(os.pathsep))
-        return [path for path in paths if path.is_file() or path.is_fifo()]
-    home = Path(environ.get("HOME") or Path.home()) / _HOME
-    return [home] if home.is_file() else []
 
 
 @cache
@@ -193,13 +184,9 @@ def _select_context(merged: Fields, context: str) -> Kubeconfig:
             "any kubeconfig. Add it, or use another --context."
         )
     user = merged["users"].get(user_name, {})
-    if any(user.get(key) for key in ("as", "as-groups", "as-uid", "as-user-extra")):
-        raise KubeconfigError(
-            f'The user "{user_name}" uses impersonation (as), which is not supported. Use a '
-            "context without it."
-        )
     user_file = merged["user-files"].get(user_name, "")
-    return single_context(name, cluster, user, user_file=user_file)
+    selected = single_context(name, cluster, user, user_file=user_file)
+    return msgspec.structs.replace(selected, namespace=_name(chosen_context, "namespace"))
 
 
 def _context_hint(merged: Fields, name: str) -> str:

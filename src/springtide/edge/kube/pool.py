@@ -28,6 +28,9 @@ _PUBLIC_HEADERS: Final = ("Accept", "Accept-Encoding", "Content-Type", "User-Age
 """The only headers that follow a redirect to another origin."""
 _GZIP: Final = zlib.MAX_WBITS | 16
 
+Headers = Mapping[str, str | tuple[str, ...]]
+"""A tuple repeats its header."""
+
 
 class ConnectionPool:
     """Sends requests to one server. The caller sets the timeouts. Failures raise `OSError`."""
@@ -42,7 +45,7 @@ class ConnectionPool:
         self._is_closed = False
 
     async def send(
-        self, method: str, target: str, headers: Mapping[str, str], body: bytes, bytes_max: int
+        self, method: str, target: str, headers: Headers, body: bytes, bytes_max: int
     ) -> ApiResponse:
         """Return the complete response, whatever its status."""
         async with self._write_slots if method in {"POST", "PATCH"} else self._other_slots:
@@ -59,7 +62,7 @@ class ConnectionPool:
             status=connection.status, body=content, retry_after=connection.header(b"retry-after")
         )
 
-    async def open_stream(self, target: str, headers: Mapping[str, str]) -> HttpConnection:
+    async def open_stream(self, target: str, headers: Headers) -> HttpConnection:
         """Send a GET and return after the response headers. The caller calls `discard`."""
         connection = await self._follow("GET", target, headers, b"", None)
         if encoding := _encoding(connection):
@@ -83,7 +86,7 @@ class ConnectionPool:
         self,
         method: str,
         target: str,
-        headers: Mapping[str, str],
+        headers: Headers,
         body: bytes,
         bytes_max: int | None,
     ) -> HttpConnection:
@@ -108,10 +111,12 @@ class ConnectionPool:
                 headers = {name: headers[name] for name in _PUBLIC_HEADERS if name in headers}
         raise InvalidResponseError(f"it redirects more than {REDIRECTS_MAX} times")
 
-    def _encode(
-        self, method: str, url: Url, target: str, headers: Mapping[str, str], body: bytes
-    ) -> bytes:
-        fields = [f"{name}: {value}" for name, value in headers.items()]
+    def _encode(self, method: str, url: Url, target: str, headers: Headers, body: bytes) -> bytes:
+        fields = [
+            f"{name}: {value}"
+            for name, values in headers.items()
+            for value in ((values,) if isinstance(values, str) else values)
+        ]
         if not "".join(fields).isprintable():
             raise ValueError("A request header contains control characters.")
         if body or method != "GET":

@@ -59,6 +59,12 @@ class PriceList:
         """Return the prices of an input whose groups are resolved."""
         return cls(decoded.prices, decoded.groups, decoded.nodes)
 
+    @property
+    def currency(self) -> str:
+        """Return that of the list prices, or '' if the user has set prices, which may be in any."""
+        has_own = self._settings.source or any(g.price is not None for g in self._groups.values())
+        return "" if has_own else "USD"
+
     def node_price(self, node: Node, group: NodeGroup | None = None) -> Price:
         """Return the price of an existing node, which belongs to `group`."""
         return (group and self._given_price(group)) or self._type_price(node, group)

@@ -36,9 +36,15 @@ def format_price(price: float) -> str:
     return f"{price:,.2f}" if price >= 1 else f"{price:.4f}".removesuffix("0").removesuffix("0")
 
 
-def format_hourly(price: float) -> str:
-    """Return `1.50 per hour (1,095 per month)`."""
-    return f"{format_price(price)} per hour ({price * HOURS_PER_MONTH:,.0f} per month)"
+def format_hourly(price: float, currency: str = "") -> str:
+    """Return `1.50 USD per hour (1,095 per month)`."""
+    amount = f"{format_price(price)} {currency}".rstrip()
+    return f"{amount} per hour ({format_monthly(price * HOURS_PER_MONTH)})"
+
+
+def format_monthly(price: float, currency: str = "") -> str:
+    """Return `1,095 USD per month`."""
+    return " ".join(filter(None, (f"{price:,.0f}", currency, "per month")))
 
 
 def format_sources(sources: Sequence[str]) -> str:

@@ -162,15 +162,6 @@ def test_missing_explicit_file_is_an_error(tmp_path: Path) -> None:
         load_kubeconfig(str(tmp_path / "missing"), "", environ={})
 
 
-def test_impersonation_is_rejected(tmp_path: Path) -> None:
-    path = write(
-        tmp_path / "config", contexts={"a": "https://a"}, current="a", **{"as": "somebody"}
-    )
-
-    with pytest.raises(KubeconfigError, match="uses impersonation"):
-        load_kubeconfig(path, "", environ={})
-
-
 def test_replacing_a_value_keeps_the_rest_of_the_text(tmp_path: Path) -> None:
     path = tmp_path / "config"
     text = "# a.b\n- id-token: %s\n- {id-token: %s, name: a.b}\n- id-token: a.bc\n- id-token: axb\n"
