@@ -12,6 +12,7 @@ from springtide.cli.exit_codes import DENIED, UNREACHABLE, USAGE, CommandError
 from springtide.cli.options import ClusterOptions
 from springtide.edge import kube
 from springtide.edge.machine import MachineWallClock, SeededRng, random_seed
+from springtide.model.assumption import Assumption
 from springtide.model.problem import InputProblem
 from springtide.state.checks.events import event_subjects
 from springtide.state.reporting.reporter import Reporter
@@ -109,6 +110,7 @@ def as_live(
         read_at_s=MachineWallClock().unix_s(),
         listed_kinds=decoded.listed_kinds | {resource.kind for resource in dump.listed},
         notes=(*decoded.notes, *notes(dump)),
+        assumptions={**decoded.assumptions, **dict.fromkeys(_unserved_notes(dump), Assumption())},
         problems=(*decoded.problems, *problems(dump)),
     )
     if not cluster.has_dry_run:
@@ -224,10 +226,12 @@ def notes(dump: kube.ClusterDump) -> tuple[str, ...]:
             f"Not read, because listing them cluster-wide is forbidden: {names}. Grant the list "
             "permission to include them."
         )
-    if dump.unserved:
-        names = ", ".join(resource.name for resource in dump.unserved)
-        messages.append(f"Not read, because this cluster does not serve them: {names}.")
-    return tuple(messages)
+    return (*messages, *_unserved_notes(dump))
+
+
+def _unserved_notes(dump: kube.ClusterDump) -> tuple[str, ...]:
+    names = ", ".join(resource.name for resource in dump.unserved)
+    return (f"Not read, because this cluster does not serve them: {names}.",) if names else ()
 
 
 def problems(dump: kube.ClusterDump) -> tuple[InputProblem, ...]:

@@ -14,8 +14,7 @@ _SHARED_SECTIONS: Final = {
     "Price": "--prices --discount --spot-discount",
     "Placement": "--node-policy --device-policy --device-model --strict-hami",
     "Cluster": "--kubeconfig --context --namespace --all-namespaces --as --as-group --as-uid "
-    "--request-timeout "
-    "--server-dry-run --autoscaler-namespace",
+    "--request-timeout --server-dry-run --autoscaler-namespace",
     "Output": "--output --allow-incomplete --warnings --no-headers --v",
 }
 

@@ -6,10 +6,10 @@ import msgspec
 
 
 class Assumption(msgspec.Struct, frozen=True):
-    """What a note assumes of new nodes. Only an answer that adds such nodes uses it.
+    """What a note assumes of new nodes or pods. Only an answer that relies on them uses it.
 
-    `subjects` has, for each group that it concerns, the name by which the note refers to it, such
-    as that of its pool. Without subjects, the note is background that no answer depends on.
+    `subjects` has, for each group or pod key that it concerns, the name by which the note refers to
+    it, such as that of its pool. Without subjects, the note is background that no answer depends on.
     """
 
     statement: str = ""

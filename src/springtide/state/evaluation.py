@@ -260,8 +260,9 @@ class Evaluation:
         new = {pod.uid for pod in self.decoded.manifests}
         started = (*started, *(scheduled if is_met or scaled_up else ()))
         starts_new_pods = any(pod.uid in new for pod in started)
+        subjects = {*scaled_up, *(pod.key for pod in (*scheduled, *started))}
         summary = input_report(
-            self.decoded, notes, scaled_up=scaled_up, starts_new_pods=starts_new_pods
+            self.decoded, notes, subjects=subjects, starts_new_pods=starts_new_pods
         )
         return Outcome(
             is_complete=is_complete(problems),

@@ -14,7 +14,7 @@ from springtide.state import validation
 from springtide.state.devices.models import HAMI_SCHEDULER
 from springtide.state.registry import PlacementPolicies, build_families
 from springtide.state.reporting.sections import InputReport
-from springtide.state.reporting.text import join_words
+from springtide.state.reporting.text import abridge
 from springtide.state.resource_tolerations import toleration_notes
 from springtide.vendors import nvidia
 from springtide.wire.documents import DEVICE_CONFIG, DecodedInput
@@ -72,18 +72,19 @@ def input_report(
     decoded: DecodedInput,
     notes: tuple[str, ...],
     *,
-    scaled_up: Collection[str] = (),
+    subjects: Collection[str] = (),
     starts_new_pods: bool = True,
 ) -> InputReport:
     """Summarize the input, appending the caller's notes, which count as used.
 
-    The answer adds nodes to the groups in `scaled_up`. Only one that `starts_new_pods` depends on
+    `subjects` are the groups that the answer grows and the keys of the pods that it evaluates.
+    Only one that `starts_new_pods` depends on
     what is assumed of their admission.
     """
     own = (*validation.missing_node_notes(decoded), *notes)
     admission = (*decoded.admission.notes, *toleration_notes(decoded))
     every = (*decoded.notes, *own, *admission)
-    used = (*_used_notes(decoded, scaled_up), *own, *(admission if starts_new_pods else ()))
+    used = (*_used_notes(decoded, subjects), *own, *(admission if starts_new_pods else ()))
     return InputReport(
         objects=sum(decoded.counts.values()),
         kinds=dict(sorted(decoded.counts.items())),
@@ -95,11 +96,11 @@ def input_report(
     )
 
 
-def _used_notes(decoded: DecodedInput, scaled_up: Collection[str]) -> Iterator[str]:
-    """Yield the input's notes, with each assumption narrowed to the groups that grow."""
+def _used_notes(decoded: DecodedInput, subjects: Collection[str]) -> Iterator[str]:
+    """Yield the input's notes, with each assumption narrowed to these subjects."""
     for note in decoded.notes:
         assumption = decoded.assumptions.get(note)
         if assumption is None:
             yield note
-        elif names := {name for group, name in assumption.subjects.items() if group in scaled_up}:
-            yield f"{assumption.statement}: {join_words(sorted(names))}."
+        elif names := {name for key, name in assumption.subjects.items() if key in subjects}:
+            yield f"{assumption.statement}: {abridge(names)}."

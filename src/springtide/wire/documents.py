@@ -272,6 +272,7 @@ class InputDecoder:
             kueue=objects.kueue,
             held_jobs=tuple(objects.held_jobs),
             suspended_pods=frozenset(objects.suspended_pods),
+            assumptions=objects.assumptions,
             kueue_config=self._kueue_config,
             config_maps=tuple(self._config_maps),
             raws=objects.raws,

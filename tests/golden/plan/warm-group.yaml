@@ -112,3 +112,11 @@ admissions: []
 monthlyPrice: 23922.1
 priceSources:
 - the groups' own prices
+workloads:
+  StatefulSet/team-a/train:
+  - team-a/train-0
+  - team-a/train-1
+  StatefulSet/team-b/big:
+  - team-b/big-0
+  StatefulSet/team-b/svc:
+  - team-b/svc-0

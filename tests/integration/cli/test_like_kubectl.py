@@ -2,6 +2,7 @@
 
 import json
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -114,8 +115,8 @@ def test_each_flag_overrides_its_field_of_the_kubeconfig(server, tmp_path):
         ({"as": "a", "as-groups": "b"}, [], "as-groups"),
     ],
 )
-def test_invalid_impersonation_sends_nothing(user, flags, message, server, tmp_path, capsys):
-    kubeconfig(tmp_path / "config", server.url, user={"token": "t0ken", **user})
+def test_invalid_impersonation_sends_nothing(user, flags, message, server, capsys):
+    kubeconfig(Path("config"), server.url, user={"token": "t0ken", **user})
 
     assert (run(["plan", "pod.json", *flags]), server.requests) == (2, [])
     assert message in capsys.readouterr().err

@@ -258,3 +258,26 @@ def test_device_counts_equal_those_of_headroom(example, capsys):
     assert [total[name] for name in ("devices", "idle", "unavailable")] == [
         sum(row[name] for row in types) for name in ("devices", "unused", "unhealthy")
     ]
+
+
+@pytest.mark.parametrize(
+    ("flags", "devices"),
+    [(["-n", "a"], 3), (["-l", "team=x"], 5), (["-n", "a", "-l", "team=x"], 1), (["-n", "c"], 0)],
+)
+def test_namespace_and_selector_choose_the_pods_but_not_the_totals(usage, flags, devices):
+    items = (
+        manifests.node(**{GPU: "8"}),
+        running("p", 1, namespace="a", labels={"team": "x"}),
+        running("q", 2, namespace="a"),
+        running("r", 4, namespace="b", labels={"team": "x"}),
+    )
+
+    report = usage(*items, flags=("-o", "json", *flags))
+
+    assert sum(row["devices"] for row in report["workloads"]) == devices
+    assert (f"hold {devices} of the cluster's 8" if devices else "No selected") in report["summary"]
+    assert states(report) == (7, 1, 0)
+
+
+def test_a_malformed_selector_is_a_usage_error(usage):
+    assert usage(flags=("-l", "a in"), code=2) == ""

@@ -91,6 +91,7 @@ class NodeHolds:
         evaluated = [pod for pod in released if pod.uid not in unevaluated]
         needed = list(filterfalse(is_spare, evaluated))
         filled = fill_nodes(needed, state.tables, Overlay(self._ledger), state.classifier)
+        self.placed = len(needed) - len(filled.unplaced)
         if spare := list(filter(is_spare, evaluated)):
             pack_spare(
                 spare,

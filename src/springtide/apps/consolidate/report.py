@@ -46,6 +46,7 @@ class ConsolidationReport(msgspec.Struct, frozen=True, kw_only=True, rename="cam
     """The result of `springtide consolidate`. All `removable` nodes can go together, in order.
 
     `monthly_saving` is that of 730 hours. `price_sources` are those of the added and removable nodes.
+    `currency` is empty if the user has set prices.
     """
 
     api_version: Literal["springtide.io/v1alpha1"] = "springtide.io/v1alpha1"
@@ -60,3 +61,4 @@ class ConsolidationReport(msgspec.Struct, frozen=True, kw_only=True, rename="cam
     input: InputReport
     monthly_saving: float | None = None
     price_sources: tuple[str, ...] = ()
+    currency: str = ""

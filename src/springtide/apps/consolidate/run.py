@@ -87,7 +87,7 @@ def run(
     saving = round(net, 6) if len(known) == len(removable) else None
     removed = [(node.group, node_prices[node.name]) for node in removable]
     notes = (
-        *_notes(decoded, result, len(holds.queued)),
+        *_notes(decoded, result, holds),
         *search_notes,
         *prices.notes(),
         *explain_unknown("To see the saving, give a price for group", removed),
@@ -100,7 +100,7 @@ def run(
     )
     moved = [pod for pod in decoded.pods if pod.uid in result.destinations]
     return ConsolidationReport(
-        summary=_summary(result, saving),
+        summary=_summary(result, saving, prices.currency),
         saving=saving,
         added=added,
         removable=removable,
@@ -112,6 +112,7 @@ def run(
         problems=outcome.problems,
         input=outcome.input,
         monthly_saving=None if saving is None else round(saving * HOURS_PER_MONTH, 2),
+        currency=prices.currency,
         price_sources=price_sources(
             (*(price for _, price in removed), *(prices.group_price(node.group) for node in added))
         ),
@@ -143,7 +144,7 @@ def _outcome(
     return replace(outcome, moves=tuple(moves), needs_order=name in result.orders)
 
 
-def _summary(result: Consolidation, saving: float | None) -> str:
+def _summary(result: Consolidation, saving: float | None, currency: str) -> str:
     if not result.removed:
         reasons = {unremovable.reason for unremovable in result.unremovable.values()}
         is_incomplete = UnremovableReason.NOT_EVALUATED in reasons
@@ -157,11 +158,15 @@ def _summary(result: Consolidation, saving: float | None) -> str:
         text += (
             f". Drain {', then '.join(result.orders)} last, one pod at a time in the order shown"
         )
-    return f"{text}." if saving is None else f"{text}. This saves {format_hourly(saving)}."
+    return (
+        f"{text}." if saving is None else f"{text}. This saves {format_hourly(saving, currency)}."
+    )
 
 
-def _notes(decoded: DecodedInput, result: Consolidation, queued: int) -> Iterator[str]:
-    if queued:
+def _notes(decoded: DecodedInput, result: Consolidation, holds: NodeHolds) -> Iterator[str]:
+    if holds.placed:
+        yield f"Utilization includes {pluralize(holds.placed, 'pending pod')}, placed first."
+    if queued := len(holds.queued):
         yield f"No room is kept for {pluralize(queued, 'pod')} held by a queue."
     if not decoded.groups:
         yield (

@@ -7,11 +7,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.model.assumption import Assumption
-from springtide.state.reporting.text import join_words
+from springtide.state.reporting.text import abridge
 from springtide.wire.documents import DecodedInput
 
 ASSUMED_GROWTH: Final = 1000
-_NAMES_SHOWN: Final = 6
 
 UNKNOWN_MAXIMUM: Final = (
     f"The maximum size is unknown, so up to {ASSUMED_GROWTH} more nodes are assumed"
@@ -57,7 +56,7 @@ class Assumptions:
     def by_sentence(self) -> dict[str, Assumption]:
         """Return each statement as one sentence, with the groups that it concerns."""
         return {
-            f"{text}: {_abridge(names)}.": Assumption(
+            f"{text}: {abridge(names)}.": Assumption(
                 text, {group: name for name in names for group in self._groups.get(name, (name,))}
             )
             for text, names in self._names.items()
@@ -70,9 +69,3 @@ class Assumptions:
         return replace(
             decoded, notes=(*decoded.notes, *notes), assumptions={**decoded.assumptions, **notes}
         )
-
-
-def _abridge(names: Iterable[str]) -> str:
-    ordered = sorted(names)
-    hidden = len(ordered) - _NAMES_SHOWN
-    return join_words([*ordered[:_NAMES_SHOWN], f"{hidden} more"] if hidden > 1 else ordered)

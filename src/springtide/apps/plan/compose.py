@@ -36,6 +36,7 @@ from springtide.state.checks.evidence import quote
 from springtide.state.checks.pods import has_hidden_request
 from springtide.state.checks.scale_ups import failed_groups
 from springtide.state.evaluation import Evaluation, Outcome
+from springtide.state.pod_owners import workload_name
 from springtide.state.queues.admission import HoldExplainer
 from springtide.state.reporting.sections import (
     ApartPod,
@@ -47,6 +48,7 @@ from springtide.state.reporting.text import conjugate_fit, join_words, pluralize
 from springtide.state.reporting.upcoming import describe_awaited, upcoming_names
 
 REASONS_MAX: Final = 3
+GROUPS_NAMED_MAX: Final = 3
 
 
 def compose(
@@ -83,20 +85,19 @@ def compose(
         for pod in evaluation.unevaluated
     ]
     queued = tuple(_queued_pods(evaluation))
+    pending, denied = len(snapshot.pending), len(snapshot.denied)
+    opening = _opening(pending, queued=len(queued), denied=denied)
+    if not (pending or denied or queued or plan.steps or outcome.is_complete):
+        opening = "No pending pod was evaluated."
     return PlanReport(
         summary=" ".join(
             [
-                summary(plan, len(snapshot.pending), is_reliable=is_reliable)
-                if snapshot.pending
-                or plan.steps
-                or (outcome.is_complete and not (snapshot.denied or queued))
-                else "No pending pod was evaluated.",
+                opening,
+                *_effects(plan, pending, is_reliable=is_reliable),
                 *_awaited(awaited),
                 *_failures(plan, evaluation.decoded.scale_ups),
                 *summarize_blocked_gangs(plan.gangs),
                 *_other_blockers(entries, without_hami, len(snapshot.pending)),
-                *_denials(len(snapshot.denied)),
-                *_queued(len(queued)),
             ]
         ),
         is_satisfied=outcome.is_success,
@@ -123,6 +124,7 @@ def compose(
         input=outcome.input,
         scheduling=scheduling,
         admissions=tuple(_admissions(evaluation)),
+        workloads=_workloads(evaluation) or UNSET,
     )
 
 
@@ -166,6 +168,18 @@ def _with_events(entry: StuckReport, item: UnschedulablePods, events: PodEvents)
     return replace(entry, causes=(*entry.causes, *reported))
 
 
+def _workloads(evaluation: Evaluation) -> dict[str, list[str]]:
+    snapshot, workloads = evaluation.plannable.snapshot, defaultdict(list)
+    apart = (pod for pod, _ in (*snapshot.blocked, *snapshot.denied, *evaluation.queued))
+    for pod in (*snapshot.pending, *apart, *evaluation.unevaluated):
+        if (name := workload_name(pod)) != f"Pod/{pod.key}":
+            workloads[name].append(pod.key)
+    for job in evaluation.decoded.held_jobs:
+        if not job.is_expanded:
+            workloads[f"{job.workload.job_kind}/{job.workload.label}"] += job.pods
+    return dict(workloads)
+
+
 def _queued_pods(evaluation: Evaluation) -> Iterator[ApartPod]:
     for pod, reason in evaluation.queued:
         yield ApartPod(pod=pod.key, reason=reason, is_queued=True)
@@ -200,21 +214,28 @@ def _not_evaluated(pods: Sequence[Pod], scored: Container[str]) -> tuple[NotEval
     return tuple(sorted((*required, *preferred), key=lambda entry: entry.field))
 
 
-def _denials(count: int) -> list[str]:
-    pods = "1 pod" if count == 1 else f"{count} pods"
-    return [f"{pods} would be denied at admission."] if count else []
+def _opening(pending: int, *, queued: int, denied: int) -> str:
+    """Count all pods that wait. The pending ones come last, as the next sentences are about them."""
+    parts = {
+        f"{'is' if queued == 1 else 'are'} held by a queue": queued,
+        "would be denied at admission": denied,
+        f"{'needs' if pending == 1 else 'need'} a node": pending,
+    }
+    total = sum(parts.values())
+    if total == pending:
+        return f"{pluralize_is(pending, 'pod')} pending." if pending else "No pod is pending."
+    if total == queued:
+        return f"{pluralize_is(queued, 'pod')} held by a queue, so no node would help."
+    if total == denied:
+        return f"{pluralize(denied, 'pod')} would be denied at admission."
+    counts = [f"{count} {text}" for text, count in parts.items() if count]
+    return f"{total} pods wait: {join_words(counts)}."
 
 
-def _queued(count: int) -> list[str]:
-    return (
-        [f"{pluralize_is(count, 'pod')} held by a queue, so no node would help."] if count else []
-    )
-
-
-def summary(plan: ScaleUpPlan, pending: int, *, is_reliable: bool = True) -> str:
+def _effects(plan: ScaleUpPlan, pending: int, *, is_reliable: bool) -> list[str]:
     if not pending:
-        return " ".join(["No pod is pending.", *_min_size_summary(plan.steps)])
-    parts = [f"{pluralize_is(pending, 'pod')} pending."]
+        return _min_size_summary(plan.steps)
+    parts = []
     if plan.on_existing:
         parts.append(
             f"{pluralize(len(plan.on_existing), 'pod')} already {conjugate_fit(len(plan.on_existing))} existing "
@@ -231,7 +252,10 @@ def summary(plan: ScaleUpPlan, pending: int, *, is_reliable: bool = True) -> str
         effect = f"lets {pods} run" if is_reliable else f"makes room for {pods}"
         if plan.spare_nodes and not helped:
             effect = "keeps room for them in any order"
-        parts.append(f"Adding {format_added(added)} {effect}{suffix}")
+        nodes = format_added(added)
+        if len(added) > GROUPS_NAMED_MAX:
+            nodes = f"{sum(added.values())} nodes to {len(added)} groups"
+        parts.append(f"Adding {nodes} {effect}{suffix}")
     elif unschedulable:
         parts.append(_no_help(unschedulable, pending, has_groups=bool(plan.sizes)))
     if spare := plan.spare_nodes:
@@ -240,7 +264,7 @@ def summary(plan: ScaleUpPlan, pending: int, *, is_reliable: bool = True) -> str
         )
     if not is_reliable:
         parts.append("kube-scheduler may still leave pods pending.")
-    return " ".join([*parts, *_min_size_summary(plan.steps)])
+    return [*parts, *_min_size_summary(plan.steps)]
 
 
 def _min_size_summary(steps: Iterable[PlanStep]) -> list[str]:

@@ -28,4 +28,5 @@ def with_prices(report: PlanReport, prices: PriceList) -> PlanReport:
     if not used or len(hourly) < len(used):
         return report
     total = round(sum(price * added[name] for name, price in hourly.items()), 6)
-    return replace(report, price=total, monthly_price=round(total * HOURS_PER_MONTH, 2))
+    monthly = round(total * HOURS_PER_MONTH, 2)
+    return replace(report, price=total, monthly_price=monthly, currency=prices.currency or UNSET)

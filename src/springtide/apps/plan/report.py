@@ -190,6 +190,8 @@ class PlanReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
     `price` is the hourly price of the added nodes, and `monthly_price` that of 730 hours; they are
     absent unless all nodes have a price. `price_sources` say where the prices come from.
+    `currency` is absent if the user has set prices. `workloads` has the report's pods by
+    `Kind/namespace/name`, without those that have no controller or group.
     """
 
     api_version: Literal["springtide.io/v1alpha1"] = "springtide.io/v1alpha1"
@@ -212,3 +214,5 @@ class PlanReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     admissions: tuple[AdmissionReport, ...] = ()
     monthly_price: float | msgspec.UnsetType = msgspec.UNSET
     price_sources: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    currency: str | msgspec.UnsetType = msgspec.UNSET
+    workloads: dict[str, list[str]] | msgspec.UnsetType = msgspec.UNSET

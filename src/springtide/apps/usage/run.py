@@ -27,7 +27,7 @@ from springtide.apps.usage.report import (
 from springtide.base import kueue_keys
 from springtide.base.formatting import pluralize
 from springtide.base.generations import GenerationCache
-from springtide.base.selectors import LabelSelector
+from springtide.base.selectors import Selector
 from springtide.model.gang import GangApi
 from springtide.model.gang_job import DEFAULT_QUEUE
 from springtide.model.pod import Pod
@@ -53,7 +53,7 @@ class PodFilter(msgspec.Struct, frozen=True):
     """The pods to count; an empty `namespace` means all."""
 
     namespace: str
-    selector: LabelSelector
+    selector: Selector
 
     def covers(self, holder: str, pod: Pod | None) -> bool:
         """Return whether a pod counts, or else a claim named `Kind/namespace/name`."""
@@ -130,17 +130,19 @@ class UsageCounter:
         snapshot, price_list = state.snapshot, PriceList.of(decoded)
         groups, accounts = {group.name: group for group in decoded.groups}, []
         prices: dict[tuple[str, Price], None] = {}
+        is_all = self._selection is None
         self._accounts.advance()
         for row, node in enumerate(devices.nodes):
             if node.devices or node.status is NodeStatus.DEGRADED:
                 price = price_list.node_price(snapshot.ledger.nodes[row], groups.get(node.group))
-                prices[node.group if node.group in groups else node.name, price] = None
                 pods = snapshot.evictable.residents.on(row)
                 accounts.append(
                     self._accounts.get(
                         node.name, _account, node, pods, price.hourly, self._selection
                     )
                 )
+                if is_all or accounts[-1].charges:
+                    prices[node.group if node.group in groups else node.name, price] = None
         models, charges = defaultdict(list), defaultdict[_ChargeKey, _Charge](_Charge)
         for account in accounts:
             for name, totals in account.models.items():
@@ -149,7 +151,6 @@ class UsageCounter:
                 charges[key].add(charge)
         by_model = {name: _sum(models[name]) for name in sorted(models)}
         total = _device_usage("Total", _sum(by_model.values()))
-        is_all = self._selection is None
         usages = sorted(
             (account.usage for account in accounts if is_all or account.charges),
             key=lambda row: name_order(row.name),

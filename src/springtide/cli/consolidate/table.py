@@ -1,10 +1,17 @@
 """Text output of `springtide consolidate`."""
 
+from collections import Counter
+from typing import Final
+
 from springtide.apps.consolidate.report import ConsolidationReport, NodeOutcome
-from springtide.cli.output.layout import TableStyle, paragraph, rows_table
+from springtide.cli.output.layout import TableStyle, paragraph, paragraphs, price_header, rows_table
 from springtide.cli.output.notes import footer, note_lines, summary_lines
 from springtide.cli.output.progress import CommandTimings
 from springtide.state.reporting.text import format_price, format_sources
+
+ALIKE_MAX: Final = 5
+"""More nodes that stay for the same reason share one line."""
+_OPTIONAL: Final = ("GROUP", "UTILIZATION")
 
 
 def render(report: ConsolidationReport, timings: CommandTimings, style: TableStyle) -> str:
@@ -13,24 +20,48 @@ def render(report: ConsolidationReport, timings: CommandTimings, style: TableSty
         (*_cells(node), "-" if node.price is None else format_price(node.price))
         for node in report.removable
     ]
-    moves = [(move.pod, node.name, move.node) for node in report.removable for move in node.moves]
-    # Nodes that a single pod blocks are the easiest to act on.
-    retained = [
-        (*_cells(node), node.message)
-        for node in sorted(report.kept, key=lambda node: not node.blocking_pod)
-    ]
+    price = price_header(report.currency)
     sources = format_sources(report.price_sources) if report.price_sources else ""
     sections = (
         summary_lines(report.summary, report.problems, style),
-        rows_table(("ADD", "GROUP", "PRICE"), added, style, colour="green"),
-        rows_table(("REMOVE", "GROUP", "UTILIZATION", "PRICE"), removable, style, colour="green"),
+        rows_table(("ADD", "GROUP", price), added, style, colour="green"),
+        rows_table(
+            ("REMOVE", "GROUP", "UTILIZATION", price),
+            removable,
+            style,
+            colour="green",
+            optional=_OPTIONAL,
+        ),
         paragraph(sources, width=style.width) if sources else [],
-        rows_table(("MOVE", "FROM", "TO"), moves, style),
-        rows_table(("KEEP", "GROUP", "UTILIZATION", "WHY"), retained, style),
+        _moves(report, style),
+        _kept(report, style),
         note_lines(report.input, style, report.not_evaluated),
         footer(report.input.objects, report.problems, timings, style, verb="Planned"),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
+
+
+def _moves(report: ConsolidationReport, style: TableStyle) -> list[str]:
+    """List the evictions; of very many, only those whose order matters."""
+    nodes = report.removable
+    total = sum(len(node.moves) for node in nodes)
+    if style.rows_max is not None and total > style.rows_max:
+        nodes = tuple(node for node in nodes if node.needs_order)
+    rows = [(move.pod, node.name, move.node) for node in nodes for move in node.moves]
+    lines = rows_table(("MOVE", "FROM", "TO"), rows, style, optional=("TO",))
+    others = f"-o wide lists the {total - len(rows)} moves that may happen in any order."
+    return lines if len(rows) == total else [*lines, *paragraph(others, width=style.width)]
+
+
+def _kept(report: ConsolidationReport, style: TableStyle) -> list[str]:
+    counts = Counter(node.message for node in report.kept)
+    common = {text: n for text, n in counts.most_common() if n > ALIKE_MAX and not style.is_wide}
+    # Nodes that a single pod blocks are the easiest to act on.
+    nodes = sorted(report.kept, key=lambda node: not node.blocking_pod)
+    rows = [(*_cells(node), node.message) for node in nodes if node.message not in common]
+    lines = rows_table(("KEEP", "GROUP", "UTILIZATION", "WHY"), rows, style, optional=("GROUP",))
+    merged = (f"Keep each of {count} nodes: {text}." for text, count in common.items())
+    return [*lines, *paragraphs(merged, style)]
 
 
 def _cells(node: NodeOutcome) -> tuple[str, str, str]:

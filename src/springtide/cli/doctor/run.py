@@ -5,6 +5,7 @@ from contextlib import closing
 from itertools import groupby
 from typing import Final
 
+import click
 from msgspec.structs import replace
 
 from springtide.apps.doctor.probes import ClusterProbes
@@ -16,7 +17,7 @@ from springtide.cli.flags import ConnectionFlags, Flags
 from springtide.cli.input import read_input
 from springtide.cli.options import ActsAs, ClusterOptions
 from springtide.cli.output.formats import DisplayFlags, print_report
-from springtide.cli.output.layout import paragraph
+from springtide.cli.output.layout import TableStyle, headline, paragraph
 from springtide.cli.output.verbosity import verbose_logger
 from springtide.edge import kube
 from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng, random_seed
@@ -37,7 +38,7 @@ class DoctorFlags(Flags, frozen=True):
 def execute(flags: DoctorFlags) -> DoctorReport:
     """Print and return the report."""
     report = _diagnose(flags)
-    print_report(report, flags.display, table=lambda style: "\n".join(_lines(report, style.width)))
+    print_report(report, flags.display, table=lambda style: "\n".join(_lines(report, style)))
     return report
 
 
@@ -65,16 +66,17 @@ def _diagnose(flags: DoctorFlags) -> DoctorReport:
         )
 
 
-def _lines(report: DoctorReport, width: int | None) -> Iterator[str]:
-    yield from paragraph(
+def _lines(report: DoctorReport, style: TableStyle) -> Iterator[str]:
+    width = style.width
+    yield from headline(
         f"{pluralize(len(report.findings), 'finding')} on Kubernetes {report.kubernetes_version} "
         f"with {pluralize(report.nodes, 'node')}. "
         f"Components found: {', '.join(report.components) or 'none'}.",
-        width=width,
+        style,
     )
     for check, group in groupby(report.findings, lambda finding: finding.check):
         findings = list(group)
-        yield f"\n{check.upper()}"
+        yield "\n" + click.style(check.upper(), fg="red")
         for finding in findings[:SHOWN_PER_CHECK]:
             yield from paragraph(f"{finding.object}: {finding.message}", width=width, indent="  ")
             yield from paragraph(f"Remedy: {finding.remedy}", width=width, indent="    ")

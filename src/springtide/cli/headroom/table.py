@@ -12,7 +12,7 @@ from springtide.apps.headroom.report import (
     QueueRoom,
     Source,
 )
-from springtide.cli.output.layout import TableStyle, paragraph, rows_table
+from springtide.cli.output.layout import TableStyle, paragraph, rows_table, sparse_table
 from springtide.cli.output.notes import footer, note_lines, summary_lines
 from springtide.cli.output.progress import CommandTimings
 from springtide.model.device import model_name
@@ -60,7 +60,7 @@ def _queues(report: HeadroomReport, style: TableStyle) -> list[str]:
         for room in report.queues
     ]
     headers = ["QUEUE", "DEVICES", "IN USE", "QUOTA LEFT", "FIT", "CAN START", "LIMITED BY"]
-    return rows_table(headers, rows, style, colour="cyan")
+    return rows_table(headers, rows, style, colour="cyan", optional=("IN USE", "FIT"))
 
 
 def _queue_limit(room: QueueRoom) -> str:
@@ -87,11 +87,16 @@ def _gangs(report: HeadroomReport, style: TableStyle) -> list[str]:
 
 
 def _pools(report: HeadroomReport, style: TableStyle) -> list[str]:
-    rows = [row for pool in report.pools for row in _pool_rows(pool)]
+    pools, plain = report.pools, [pool for pool in report.pools if not pool.devices]
+    if POOLS_MAX < len(plain) < len(pools) and not style.is_wide:
+        others = PoolReport(name=f"{len(plain)} other pools", nodes=sum(p.nodes for p in plain))
+        pools = (*(pool for pool in pools if pool.devices), others)
+    rows = [row for pool in pools for row in _pool_rows(pool)]
     headers = ["POOL", "NODES", "DEVICES", "UNUSED", "MEMORY IN USE", "CORES IN USE"]
     if not any(pool.devices for pool in report.pools):
         headers, rows = headers[:2], [row[:2] for row in rows]
-    return rows_table(headers, rows, style, colour="green")
+    optional = ("CORES IN USE", "MEMORY IN USE", "NODES")
+    return sparse_table(headers, rows, style, colour="green", optional=optional)
 
 
 def _pool_rows(pool: PoolReport) -> list[tuple[str, ...]]:
@@ -142,15 +147,16 @@ def _queries(report: HeadroomReport, source: Source, style: TableStyle) -> list[
     columns = [
         (_TITLES[source], [_title(query) for query in queries]),
         *([("PODS", [_pod_counts(query) for query in queries])] if shows_pod_counts else ()),
-        *([("REQUESTS", [query.text for query in queries])] if is_workloads else ()),
         ("MORE", [_more(query) for query in queries]),
+        *([("REQUESTS", [query.text for query in queries])] if is_workloads else ()),
         ("MAX/NODE", [_on_one_node(query, style) for query in queries]),
         *([("POOLS", [_pool_counts(query, style) for query in queries])] if has_pools else ()),
         ("LIMITED BY", [_limits(query, style) for query in queries]),
     ]
     headers = [header for header, _ in columns]
     rows = list(zip(*(cells for _, cells in columns), strict=True))
-    return rows_table(headers, rows, style, colour="green")
+    optional = ("POOLS", "PODS", "MAX/NODE", "LIMITED BY") if is_workloads else ("POOLS",)
+    return rows_table(headers, rows, style, colour="green", optional=optional)
 
 
 def _title(query: AskReport) -> str:

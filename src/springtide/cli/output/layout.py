@@ -82,6 +82,25 @@ def rows_table(
     return [*lines, f"... and {omitted} more; -o wide lists them."] if omitted else lines
 
 
+def sparse_table(
+    headers: Sequence[str],
+    rows: Iterable[Sequence[str]],
+    style: TableStyle,
+    *,
+    colour: str | None = None,
+    optional: Sequence[str] = (),
+) -> list[str]:
+    """Render a table as `rows_table` does, without the columns that have no value."""
+    columns = [item for item in zip(headers, *rows, strict=True) if set(item[1:]) - {"", "-"}]
+    head, *body = list(zip(*columns, strict=True)) or [()]
+    return rows_table(head, body, style, colour=colour, optional=optional)
+
+
+def price_header(currency: str) -> str:
+    """Return the header of a column of hourly prices."""
+    return f"{currency}/HOUR" if currency else "PER HOUR"
+
+
 def table(
     headers: Sequence[str],
     rows: Sequence[Sequence[str]],

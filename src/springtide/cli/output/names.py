@@ -1,15 +1,18 @@
 """Abbreviates lists of pod names for tables; JSON output has every name.
 
-`train-0 … train-7` becomes `train-[0-7]`, and generated names become `web-7d9f-*`.
+Pods are counted by workload. Without one, `train-0 … train-7` becomes `train-[0-7]`, and generated
+names become `web-7d9f-*`.
 """
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import pairwise
 from typing import Final
 
 import msgspec
+
+from springtide.base.formatting import pluralize
 
 PATTERNS_MAX: Final = 3
 COLLAPSED_MIN: Final = 3
@@ -45,13 +48,31 @@ def workloads(names: Iterable[str]) -> str:
     return ", ".join(f"{count} of {name}" for name, count in counts.items())
 
 
+def count_pods(names: Iterable[str], workload_of: Mapping[str, str]) -> str:
+    """Format pods as `team/train (8 pods), team/debug`. One without a workload keeps its name."""
+    counts, others = Counter[str](), []
+    for name in names:
+        if name in workload_of:
+            counts[workload_of[name].partition("/")[2]] += 1
+        else:
+            others.append(name)
+    patterns = [
+        NamePattern(text=f"{name} ({pluralize(count, 'pod')})", count=count)
+        for name, count in counts.most_common()
+    ]
+    return _join([*patterns, *collapse_names(others)], PATTERNS_MAX, ", " if counts else " ")
+
+
 def abbreviate(names: Sequence[str], *, patterns_max: int | None = PATTERNS_MAX) -> str:
     """Format names as patterns, truncating with `and N more`."""
-    patterns = collapse_names(names)
+    return _join(collapse_names(names), patterns_max, " ")
+
+
+def _join(patterns: Sequence[NamePattern], patterns_max: int | None, separator: str) -> str:
     if patterns_max is None or len(patterns) <= patterns_max + 1:
-        return " ".join(pattern.text for pattern in patterns)
+        return separator.join(pattern.text for pattern in patterns)
     omitted = sum(pattern.count for pattern in patterns[patterns_max:])
-    return " ".join([*(pattern.text for pattern in patterns[:patterns_max]), f"and {omitted} more"])
+    return f"{_join(patterns[:patterns_max], None, separator)} and {omitted} more"
 
 
 def collapse_names(names: Sequence[str]) -> list[NamePattern]:

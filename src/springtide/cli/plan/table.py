@@ -1,59 +1,72 @@
 """Text output of `springtide plan`. Long lists are truncated unless `-o wide`."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import groupby, islice, zip_longest
+from typing import Final
 
 import click
 import msgspec
 from msgspec.structs import replace
 
-from springtide.apps.plan.report import NodeReport, PlanReport, StuckReport
+from springtide.apps.plan.report import GroupReport, NodeReport, PlanReport, StuckReport
 from springtide.base.escaping import escape_controls
 from springtide.base.formatting import pluralize
-from springtide.cli.output.layout import INDENT, TableStyle, paragraph, rows_table
-from springtide.cli.output.names import abbreviate, workloads
+from springtide.cli.output.layout import INDENT, TableStyle, paragraph, paragraphs, rows_table
+from springtide.cli.output.names import abbreviate, count_pods, workloads
 from springtide.cli.output.notes import footer, note_lines, summary_lines
 from springtide.cli.output.progress import CommandTimings
 from springtide.state.reporting.text import format_hourly, format_price, format_sources
 
+_EXCLUDED: Final = "the pods' node selector or affinity excludes them"
+EXCLUDED_MAX: Final = 2
+"""More groups that the pods exclude on purpose share one row."""
+NAMES_WIDTH_MAX: Final = 36
+DETAILS_MAX: Final = 5
+"""The rows of a table that only supports the plan. `-o wide` has longer ones."""
+
+PodFormatter = Callable[[Sequence[str]], str]
+
 
 def render(report: PlanReport, timings: CommandTimings, style: TableStyle) -> str:
+    pods = _pod_formatter(report, style)
     sections = (
         summary_lines(report.summary, report.problems, style),
-        _scale_ups(report, style),
-        [line for text in _price(report, style) for line in paragraph(text, width=style.width)],
+        _scale_ups(report, pods, style),
+        paragraphs(_price(report, pods), style),
         _scheduling(report, style),
-        _new_nodes(report, style),
+        _new_nodes(report, pods, style),
         _not_chosen(report, style),
-        _fitting(report, style),
+        _fitting(report, pods, style),
         _gangs(report, style),
-        *_stuck(report, style),
-        _skipped(report, style),
+        *_stuck(report, pods, style),
+        _skipped(report, pods, style),
         _remarks(report, style),
         footer(report.input.objects, report.problems, timings, style, verb="Planned"),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
 
 
-def _scale_ups(report: PlanReport, style: TableStyle) -> list[str]:
+def _scale_ups(report: PlanReport, pods: PodFormatter, style: TableStyle) -> list[str]:
     rows = [
         (
             group.name,
             f"{group.size_before} → {group.size_after}",
-            _pods([pod for node in group.nodes for pod in node.pods], style),
+            pods([pod for node in group.nodes for pod in node.pods]),
             group.why,
         )
         for group in report.groups
         if group.size_after > group.size_before
     ]
-    return rows_table(("GROUP", "NODES", "PODS", "WHY"), rows, style, colour="green")
+    return rows_table(
+        ("GROUP", "NODES", "PODS", "WHY"), rows, style, colour="green", optional=("WHY",)
+    )
 
 
-def _price(report: PlanReport, style: TableStyle) -> Iterator[str]:
+def _price(report: PlanReport, pods: PodFormatter) -> Iterator[str]:
     if report.price is msgspec.UNSET:
         return
-    price, optimization = f"The new nodes cost {format_hourly(report.price)}", report.optimization
-    sources = format_sources(report.price_sources or ())
+    price = f"The new nodes cost {format_hourly(report.price, report.currency or '')}"
+    optimization, sources = report.optimization, format_sources(report.price_sources or ())
     if optimization is msgspec.UNSET:
         yield from (f"{price}.", sources)
         return
@@ -72,8 +85,8 @@ def _price(report: PlanReport, style: TableStyle) -> Iterator[str]:
     if optimization.is_timed_out:
         yield "The search reached its time limit; a longer --optimize-timeout may narrow the gap."
     if optimization.greedy_pods:
-        pods = _pods(optimization.greedy_pods, style)
-        yield f"Placed greedily, because the optimizer cannot express their constraints: {pods}."
+        names = pods(optimization.greedy_pods)
+        yield f"Placed greedily, because the optimizer cannot express their constraints: {names}."
     yield from _hints(report, optimization.pending_without_hints)
 
 
@@ -105,41 +118,76 @@ def _scheduling(report: PlanReport, style: TableStyle) -> list[str]:
     return paragraph(message, width=style.width)
 
 
-def _new_nodes(report: PlanReport, style: TableStyle) -> list[str]:
+def _new_nodes(report: PlanReport, pods: PodFormatter, style: TableStyle) -> list[str]:
     """List the pods on each new node, if any group adds more than one."""
     if all(len(group.nodes) <= 1 for group in report.groups):
         return []
-    rows = [row for group in report.groups for row in _node_rows(group.nodes, style)]
+    rows = [row for group in report.groups for row in _node_rows(group.nodes, report, pods, style)]
+    if len(rows) > DETAILS_MAX and not style.is_wide:
+        return []
     return rows_table(("NEW NODES", "PODS ON EACH"), rows, style)
 
 
-def _node_rows(nodes: Sequence[NodeReport], style: TableStyle) -> Iterator[tuple[str, str]]:
+def _node_rows(
+    nodes: Sequence[NodeReport], report: PlanReport, pods: PodFormatter, style: TableStyle
+) -> Iterator[tuple[str, str]]:
     if style.is_wide:
-        yield from ((node.name, _pods(node.pods, style)) for node in nodes)
+        yield from ((node.name, pods(node.pods)) for node in nodes)
         return
-    for summary, group in groupby(nodes, key=lambda node: workloads(node.pods)):
+    owned = {pod for names in (report.workloads or {}).values() for pod in names}
+
+    def content(node: NodeReport) -> str:
+        return workloads(node.pods) if owned.isdisjoint(node.pods) else pods(node.pods)
+
+    for summary, group in groupby(nodes, key=content):
         run = list(group)
-        pods = _pods(run[0].pods, style) if len(run) == 1 else summary
-        yield abbreviate([node.name for node in run]), pods
+        names = abbreviate([node.name for node in run])
+        yield names, pods(run[0].pods) if len(run) == 1 else summary
 
 
 def _not_chosen(report: PlanReport, style: TableStyle) -> list[str]:
-    why_not = [
-        (group.name, group.why) for group in report.groups if group.size_after <= group.size_before
+    groups = [group for group in report.groups if group.size_after <= group.size_before]
+    if style.is_wide:
+        return rows_table(("NOT CHOSEN", "WHY NOT"), [(g.name, g.why) for g in groups], style)
+    excluded = [
+        group for group in groups if _is_excluded(group, report.pending - len(report.fitting))
     ]
-    if not style.is_wide:
-        by_reason: dict[str, list[str]] = {}
-        for name, why in why_not:
-            by_reason.setdefault(why, []).append(name)
-        why_not = [(abbreviate(names), why) for why, names in by_reason.items()]
-    return rows_table(("NOT CHOSEN", "WHY NOT"), why_not, style)
+    excluded = excluded if len(excluded) > EXCLUDED_MAX else []
+    by_reason: dict[str, list[str]] = {}
+    for group in groups:
+        if group not in excluded:
+            by_reason.setdefault(group.why, []).append(group.name)
+    rows = [(_groups(names), why) for why, names in by_reason.items()]
+    if excluded:
+        rows.append((f"{len(excluded)} {'other ' if rows else ''}groups", _EXCLUDED))
+    if len(rows) > DETAILS_MAX:
+        text = f"{len(groups)} groups were not chosen; -o wide says why."
+        return paragraph(text, width=style.width)
+    return rows_table(("NOT CHOSEN", "WHY NOT"), rows, style)
 
 
-def _fitting(report: PlanReport, style: TableStyle) -> list[str]:
-    pods: dict[str, list[str]] = {}
+def _is_excluded(group: GroupReport, unplaced: int) -> bool:
+    rejected = sum(item.count for item in group.objections if item.rule == "NodeAffinity")
+    return rejected >= unplaced > 0 and group.size_after >= group.min_size
+
+
+def _groups(names: Sequence[str]) -> str:
+    text = abbreviate(names)
+    return (
+        f"{names[0]} and {len(names) - 1} more"
+        if names[1:] and len(text) > NAMES_WIDTH_MAX
+        else text
+    )
+
+
+def _fitting(report: PlanReport, pods: PodFormatter, style: TableStyle) -> list[str]:
+    by_node: dict[str, list[str]] = {}
     for item in report.fitting:
-        pods.setdefault(item.node, []).append(item.pod)
-    rows = [(node, _pods(names, style)) for node, names in pods.items()]
+        by_node.setdefault(item.node, []).append(item.pod)
+    if len(by_node) > DETAILS_MAX and not style.is_wide:
+        names = pods([item.pod for item in report.fitting])
+        return paragraph(f"These fit now, on {len(by_node)} nodes: {names}.", width=style.width)
+    rows = [(node, pods(names)) for node, names in by_node.items()]
     return rows_table(("NODE", "PODS THAT FIT NOW"), rows, style)
 
 
@@ -151,17 +199,17 @@ def _gangs(report: PlanReport, style: TableStyle) -> list[str]:
     return rows_table(("GANG", "WOULD RUN", "MINIMUM", "WHY"), rows, style)
 
 
-def _stuck(report: PlanReport, style: TableStyle) -> Iterator[list[str]]:
+def _stuck(report: PlanReport, pods: PodFormatter, style: TableStyle) -> Iterator[list[str]]:
     shown = report.stuck[: style.rows_max]
     for item in shown:
         yield [
-            *_coloured(paragraph(_stuck_text(item, style), width=style.width)),
+            *_coloured(paragraph(_stuck_text(item, pods), width=style.width)),
             *_stuck_verdicts(item, report, style),
         ]
     omitted = report.stuck[len(shown) :]
     if omitted:
-        pods = sum(len(item.pods) for item in omitted)
-        text = f"{pods} more pods in {len(omitted)} classes fit nowhere; -o wide lists them."
+        count = sum(len(item.pods) for item in omitted)
+        text = f"{count} more pods in {len(omitted)} classes fit nowhere; -o wide lists them."
         yield paragraph(text, width=style.width)
 
 
@@ -169,8 +217,8 @@ def _coloured(lines: Sequence[str]) -> list[str]:
     return [click.style(line, fg="red") for line in lines]
 
 
-def _stuck_text(item: StuckReport, style: TableStyle) -> str:
-    text = f"{_pods(item.pods, style)} {'fits' if len(item.pods) == 1 else 'fit'} nowhere."
+def _stuck_text(item: StuckReport, pods: PodFormatter) -> str:
+    text = f"{pods(item.pods)} {'fits' if len(item.pods) == 1 else 'fit'} nowhere."
     closest = item.closest
     if item.remedy:
         return f"{text} {item.remedy}"
@@ -206,12 +254,13 @@ def _with_detail(reason: str, detail: str) -> str:
     return f"{reason} ({detail})" if ": " in reason else f"{reason}, {detail}"
 
 
-def _skipped(report: PlanReport, style: TableStyle) -> list[str]:
+def _skipped(report: PlanReport, pods: PodFormatter, style: TableStyle) -> list[str]:
     reasons: dict[str, list[str]] = {}
     for item in report.apart:
         reasons.setdefault(item.reason, []).append(item.pod)
+    style = style if style.is_wide else replace(style, limit=DETAILS_MAX)
     # Queues can hold thousands of jobs, and only the first rows are shown.
-    cells = (_pods(pods, style) for pods in islice(reasons.values(), style.rows_max))
+    cells = map(pods, islice(reasons.values(), style.rows_max))
     rows = zip_longest(cells, reasons, fillvalue="")
     return rows_table(("SKIPPED", "REASON"), rows, style)
 
@@ -227,8 +276,11 @@ def _remarks(report: PlanReport, style: TableStyle) -> list[str]:
     return lines
 
 
-def _pods(names: Sequence[str], style: TableStyle) -> str:
-    return " ".join(names) if style.is_wide else abbreviate(names)
+def _pod_formatter(report: PlanReport, style: TableStyle) -> PodFormatter:
+    if style.is_wide:
+        return " ".join
+    workload_of = {pod: name for name, pods in (report.workloads or {}).items() for pod in pods}
+    return lambda names: count_pods(names, workload_of)
 
 
 def as_names(report: PlanReport) -> str:

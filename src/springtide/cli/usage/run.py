@@ -49,7 +49,9 @@ def execute(flags: UsageFlags) -> UsageReport:
     print_report(
         report,
         flags.display,
-        table=partial(render, report, flags.by, stopwatch.stop()),
+        table=partial(
+            render, report, flags.by, stopwatch.stop(), is_filtered=selection is not None
+        ),
         csv=partial(as_csv, report, flags.by, has_headers=not flags.display.no_headers),
     )
     print_problems(report.problems, flags.display)

@@ -1,6 +1,6 @@
 """Text and CSV output of `springtide usage`."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -8,25 +8,33 @@ import msgspec
 from springtide.apps.usage.report import ConsumerUsage, DeviceUsage, NodeUsage, UsageReport
 from springtide.cli.headroom.table import gib
 from springtide.cli.output.formats import format_csv
-from springtide.cli.output.layout import TableStyle, paragraphs, rows_table
+from springtide.cli.output.layout import (
+    TableStyle,
+    paragraphs,
+    price_header,
+    rows_table,
+    sparse_table,
+)
 from springtide.cli.output.notes import footer, note_lines, summary_lines
 from springtide.cli.output.progress import CommandTimings
 from springtide.state.reporting.text import format_price, format_sources
 
 _NONE: Final = "-"
-_COUNTS: Final = (
-    "DEVICES",
-    "ALLOCATED",
-    "IDLE",
-    "UNAVAILABLE",
-    "MEMORY",
-    "PER HOUR",
-    "IDLE PER HOUR",
-)
+_COUNTS: Final = ("DEVICES", "ALLOCATED", "IDLE", "UNAVAILABLE", "MEMORY")
 _ROW_TYPES: Final[dict[str, type[msgspec.Struct]]] = {"model": DeviceUsage, "node": NodeUsage}
 
 
-def render(report: UsageReport, by: str, timings: CommandTimings, style: TableStyle) -> str:
+def render(
+    report: UsageReport,
+    by: str,
+    timings: CommandTimings,
+    style: TableStyle,
+    *,
+    is_filtered: bool = False,
+) -> str:
+    """Return the report. One that `is_filtered` by pod leaves out the cluster's totals."""
+    price = price_header(report.currency)
+    counts = (*_COUNTS, price, f"IDLE {price}")
     models = [(row.name, *_counts(row)) for row in report.models]
     faults = [
         (node.name, node.status, f"{node.problem} {node.remedy}")
@@ -36,8 +44,12 @@ def render(report: UsageReport, by: str, timings: CommandTimings, style: TableSt
     sources = [format_sources(report.price_sources)] if report.price_sources else []
     sections = (
         summary_lines(report.summary, report.problems, style),
-        _table(("MODEL", *_COUNTS), models, style),
-        _breakdown(report, by, style),
+        []
+        if is_filtered and by != "model"
+        else sparse_table(
+            ("MODEL", *counts), models, style, optional=("MEMORY", "DEVICES", counts[-1])
+        ),
+        _breakdown(report, by, counts, style),
         rows_table(("NODE", "STATUS", "PROBLEM"), faults, style, colour="yellow"),
         [*paragraphs(sources, style), *note_lines(report.input, style)],
         footer(report.input.objects, report.problems, timings, style, verb="Counted"),
@@ -63,12 +75,14 @@ def _csv_cell(value: object) -> str:
     return "" if value is None else str(value)
 
 
-def _breakdown(report: UsageReport, by: str, style: TableStyle) -> list[str]:
+def _breakdown(report: UsageReport, by: str, counts: Sequence[str], style: TableStyle) -> list[str]:
+    price = price_header(report.currency)
     if by == "model":
         return []
     if by == "node":
         nodes = [(node.name, node.group, node.status, *_counts(node)) for node in report.nodes]
-        return _table(("NODE", "GROUP", "STATUS", *_COUNTS), nodes, style)
+        optional = ("MEMORY", counts[-1], "GROUP", "UNAVAILABLE", price, "DEVICES")
+        return sparse_table(("NODE", "GROUP", "STATUS", *counts), nodes, style, optional=optional)
     rows = [
         (
             row.name,
@@ -81,8 +95,10 @@ def _breakdown(report: UsageReport, by: str, style: TableStyle) -> list[str]:
         for row in _rows(report, by)
         if isinstance(row, ConsumerUsage)
     ]
-    headers = (by.upper(), "PODS", "DEVICES", "MEMORY", "PER HOUR", "MODELS")
-    return _table(headers, rows, style) or [f"No {by} holds a device."]
+    headers = (by.upper(), "PODS", "DEVICES", "MEMORY", price, "MODELS")
+    return sparse_table(headers, rows, style, optional=("MODELS", "MEMORY")) or [
+        f"No {by} holds a device."
+    ]
 
 
 def _counts(row: DeviceUsage) -> tuple[str, ...]:
@@ -97,10 +113,3 @@ def _counts(row: DeviceUsage) -> tuple[str, ...]:
 
 def _price(price: float | None) -> str:
     return _NONE if price is None else format_price(price)
-
-
-def _table(headers: Sequence[str], rows: Iterable[Sequence[str]], style: TableStyle) -> list[str]:
-    """Render a table without its empty columns."""
-    columns = [item for item in zip(headers, *rows, strict=True) if set(item[1:]) - {_NONE}]
-    head, *body = list(zip(*columns, strict=True)) or [()]
-    return rows_table(head, body, style)

@@ -51,13 +51,13 @@ Or it is a pod, as NAMESPACE/NAME, or with -n, NAME or pod/NAME. Without NAME or
 input are explained, or else all unscheduled pods.
 
 PATH and -f accept the same input as 'springtide plan'; without them, a pipe is read. Beside -f, -n or a
-cluster option, write a directory as ./DIRECTORY. --kubeconfig and --context add a live cluster; NAME, -n and -A read it if there is no other input. For a pod in a live cluster, its
+cluster option, write a directory as ./DIRECTORY. --kubeconfig and --context add a live cluster; the current one is read if the input has no node. For a pod in a live cluster, its
 extender is queried if one responds; -A, -f and policy options force local evaluation. Read-only.
 
 \b
-  springtide why -A
+  springtide why
   springtide why DIRECTORY
-  springtide why -A -f job.yaml --allow-scale-up
+  springtide why -f job.yaml --allow-scale-up
   springtide why -n team-a job/train
   springtide why -n team-a pod/train-0
   springtide why team-a/train-0 -f dump.json

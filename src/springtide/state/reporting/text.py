@@ -1,11 +1,14 @@
 """Formatting of counts, lists and rejection reasons in messages."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from typing import Final
 
 from springtide.base.formatting import pluralize
 from springtide.model.prices import HOURS_PER_MONTH
 from springtide.model.rejection import Rejection
 from springtide.model.resources import format_amount
+
+_NAMES_SHOWN: Final = 6
 
 
 def with_detail(rejection: Rejection) -> str:
@@ -29,6 +32,13 @@ def conjugate_fit(count: int) -> str:
 def join_words(parts: Sequence[str]) -> str:
     """Return `a`, `a and b` or `a, b and c`."""
     return parts[0] if len(parts) == 1 else f"{', '.join(parts[:-1])} and {parts[-1]}"
+
+
+def abridge(names: Iterable[str]) -> str:
+    """Return the names in order, with a count in place of the last of many."""
+    ordered = sorted(names)
+    hidden = len(ordered) - _NAMES_SHOWN
+    return join_words([*ordered[:_NAMES_SHOWN], f"{hidden} more"] if hidden > 1 else ordered)
 
 
 def format_price(price: float) -> str:

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from springtide._compat.members import deprecated_aliases
 from springtide.base import kueue_keys
 from springtide.model import gang
+from springtide.model.assumption import Assumption
 from springtide.model.capacity_request import TemplateRef
 from springtide.model.disruption import DisruptionBudget
 from springtide.model.gang import GANG_SCHEDULER
@@ -81,6 +82,7 @@ _KUEUE_KINDS: Final = frozenset(kind.key for kind in API_KINDS if kind.group == 
 # A manifest of these replaces the stored object, whichever is read first.
 _UPDATED_FIELDS: Final = frozenset({"capacity_buffers", "pod_templates"})
 _SKIPPED: Final = "The object is skipped."
+_RESUMED: Final = "Suspended workloads are planned as if resumed"
 _NAMES_SHOWN: Final = 3
 
 
@@ -131,7 +133,9 @@ class ObjectCollector:
         self.custom_objects: list[CustomObject] = []
         self.kueue: KueueObjects | None = None
         self.held_jobs: list[HeldJob] = []
-        self.suspended_pods: set[str] = set()
+        self.suspended_pods: dict[str, str] = {}
+        """The name of each one's workload."""
+        self.assumptions: dict[str, Assumption] = {}
         self._held_workloads: Mapping[str, Workload] = {}
         self._kueue_items: list[CustomObject] = []
         self.sources: dict[str, str] = {}
@@ -450,7 +454,7 @@ class ObjectCollector:
             else:
                 keys = tuple(self._add_missing(missing, expander))
             if missing.state.is_suspended:
-                self.suspended_pods.update(keys)
+                self.suspended_pods.update(dict.fromkeys(keys, entry.key.label))
             if held:
                 from springtide.model.kueue import HeldJob  # noqa: PLC0415 - as above
 
@@ -459,7 +463,8 @@ class ObjectCollector:
         if suspended := [item.entry.key.label for item in all_missing if item.state.is_suspended]:
             more = len(suspended) - _NAMES_SHOWN
             names = ", ".join(suspended[:_NAMES_SHOWN]) + (f" and {more} more" if more > 0 else "")
-            self.notes.append(f"Suspended workloads are planned as if resumed: {names}.")
+            self.notes.append(f"{_RESUMED}: {names}.")
+            self.assumptions[self.notes[-1]] = Assumption(_RESUMED, self.suspended_pods)
 
     def _add_missing(self, missing: "MissingPods", expander: "WorkloadExpander") -> Iterator[str]:
         """Add the pods of one workload to the manifests, and yield their keys."""

@@ -162,12 +162,14 @@ def test_stuck_pod_classes_beyond_the_row_limit_are_counted() -> None:
     assert len(lines(report(stuck=classes), TableStyle(is_wide=True))) > len(text)
 
 
-def test_long_tables_end_in_a_count() -> None:
+def test_pods_that_fit_many_nodes_are_counted_by_workload() -> None:
     fitting = tuple(FittingPod(pod=f"t/x-{n}", node=f"node-{n}") for n in range(ROWS_MAX + 5))
 
-    text = lines(report(fitting=fitting))
+    owners = {"Job/t/train": [item.pod for item in fitting[1:]]}
 
-    assert "... and 5 more; -o wide lists them." in text
+    text = lines(report(fitting=fitting, workloads=owners))
+
+    assert "These fit now, on 25 nodes: t/train (24 pods), t/x-0." in text
 
 
 def test_blocked_pods_are_listed_as_skipped() -> None:

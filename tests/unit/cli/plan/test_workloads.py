@@ -120,7 +120,7 @@ def test_no_nodes_are_planned_for_pods_beyond_the_quota(plan):
 
     assert (code, sizes(report)) == (1, [(0, 1)])
     assert ["exceeded quota ml/gpus" in str(entry) for entry in report["apart"]] == [True] * 4
-    assert "4 pods would be denied" in report["summary"]
+    assert "4 would be denied" in report["summary"]
 
 
 def by_class(operator):
