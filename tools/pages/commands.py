@@ -15,8 +15,10 @@ HEADINGS = ("Option", "Description")
 SHARED = {
     "Input": (
         "plan",
-        "--filename --kubeconfig --context --all-namespaces --as --as-group --as-uid "
-        "--request-timeout --autoscaler-namespace",
+        (
+            "--filename --kubeconfig --context --all-namespaces --as --as-group --as-uid "
+            "--request-timeout --autoscaler-namespace"
+        ),
     ),
     "Node groups": ("plan", "--groups --group-by-label"),
     "Placement": ("plan", "--node-policy --device-policy --strict-hami --device-model"),

@@ -2,6 +2,7 @@
 
 import click
 import pytest
+from msgspec.structs import replace
 
 from springtide.apps.plan.report import (
     FittingPod,
@@ -167,7 +168,7 @@ def test_pods_that_fit_many_nodes_are_counted_by_workload() -> None:
 
     owners = {"Job/t/train": [item.pod for item in fitting[1:]]}
 
-    text = lines(report(fitting=fitting, workloads=owners))
+    text = lines(replace(report(fitting=fitting), workloads=owners))
 
     assert "These fit now, on 25 nodes: t/train (24 pods), t/x-0." in text
 
