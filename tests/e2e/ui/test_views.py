@@ -171,15 +171,18 @@ def test_waiting_jobs_have_the_verdicts_of_why(page, mixed_url, cli, mixed):
 
     never, queued, scaling = rows(page, "Waiting jobs")
     assert never[1:4] == ["1 × gpu=6 cpu=48 memory=384Gi", "2 d", "Can never start"]
+    assert never[4] == verdicts[0]["cause"]["text"]
     assert queued[3:] == [
         "Waits for quota",
+        verdicts[1]["cause"]["text"],
         f"research/mainh100: {research['used']} used, {research['quotaLeft']} left",
     ]
     assert scaling[3] == "Starts after a scale-up"
     for verdict in verdicts:
         page.get_by_role("link", name=verdict["job"].partition("/")[2]).click()
         expect(region(page, "Verdict").locator(".lead")).to_have_text(verdict["answer"])
-        expect(region(page, "Verdict")).to_contain_text(verdict["remedy"])
+        advice = page.get_by_role("list", name="What would help").get_by_role("listitem")
+        expect(advice).to_have_text([item["text"] for item in verdict["advice"]])
 
 
 def test_a_device_is_found_by_its_pod_and_survives_a_reload(page, url, cluster):

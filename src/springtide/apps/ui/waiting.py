@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import chain
+from itertools import chain, islice
 from typing import Final
 
 import msgspec
@@ -10,8 +10,9 @@ from msgspec.structs import replace
 
 from springtide.apps.headroom.display_names import format_requests, requests_of
 from springtide.apps.headroom.report import QueueRoom
+from springtide.apps.why.advice import ADVICE_MAX, pod_advice
 from springtide.apps.why.job_selection import SelectedJob
-from springtide.apps.why.report import JobWhy, PodWhy, State, Verdict, WhyReport
+from springtide.apps.why.report import STARTING, Advice, JobWhy, PodWhy, State, Verdict, WhyReport
 from springtide.apps.why.waiting import created, unscheduled_jobs, with_scheduled
 from springtide.wire.documents import DecodedInput
 
@@ -47,7 +48,8 @@ class QueueQuotas(msgspec.Struct, frozen=True):
 class WaitingJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """A workload's unscheduled `pods`. `requests` are per pod, with the number of such pods.
 
-    `created` is that of the oldest pod, and empty for a manifest.
+    `created` is that of the oldest pod, and empty for a manifest. `summary` is the cause in a
+    sentence, `remedy` the first advice, and `doubt` what leaves the verdict open.
     """
 
     job: str
@@ -57,7 +59,11 @@ class WaitingJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     cause: str = _EVALUATING
     verdict: Verdict | None = None
     answer: str = ""
+    summary: str = ""
+    evidence: Sequence[str] = ()
+    advice: Sequence[Advice] = ()
     remedy: str = ""
+    doubt: str = ""
     queue: str = ""
     quotas: Sequence[QueueRoom] = ()
 
@@ -92,7 +98,7 @@ def waiting_jobs(
         explained = [entries[key] for key in keys if key in entries]
         worst = min(explained, key=lambda entry: entry.fits, default=None)
         if verdict := next((verdicts[key] for key in keys if key in verdicts), None):
-            row = _with_verdict(row, verdict, worst)
+            row = _with_verdict(row, verdict)
             row = replace(row, quotas=tuple(_quotas(job, verdict.queue, quotas)))
         elif worst:
             row = _without_verdict(row, worst)
@@ -101,16 +107,17 @@ def waiting_jobs(
     return sorted(rows, key=lambda row: order.index(row.cause))
 
 
-def _with_verdict(row: WaitingJob, job: JobWhy, pod: PodWhy | None) -> WaitingJob:
-    remedy = job.remedy
-    if not remedy and pod and job.verdict is Verdict.WAITS_FOR_NODES:
-        remedy = _pod_remedy(pod)
+def _with_verdict(row: WaitingJob, job: JobWhy) -> WaitingJob:
     return replace(
         row,
         cause=CAUSES[job.verdict],
         verdict=job.verdict,
         answer=job.answer,
-        remedy=remedy,
+        summary=job.cause.text if job.cause and job.verdict not in STARTING else "",
+        evidence=job.evidence,
+        advice=job.advice,
+        remedy=job.advice[0].text if job.advice else job.remedy,
+        doubt=job.remedy if job.provisional else "",
         queue=job.queue,
     )
 
@@ -121,11 +128,9 @@ def _without_verdict(row: WaitingJob, pod: PodWhy) -> WaitingJob:
     if pod.state is State.WAITING and not any(verdict.fits for verdict in pod.verdicts):
         cause = _OTHER if pod.fits else _NO_NODE
     answer = "Too many jobs wait to evaluate all." if pod.fits else pod.answer
-    return replace(row, cause=cause, answer=answer, remedy=_pod_remedy(pod))
-
-
-def _pod_remedy(pod: PodWhy) -> str:
-    return pod.remedy or (f"Smallest change: {pod.changes[0].text}." if pod.changes else "")
+    advice = tuple(islice(pod_advice(pod), ADVICE_MAX))
+    remedy = advice[0].text if advice else ""
+    return replace(row, cause=cause, answer=answer, advice=advice, remedy=remedy)
 
 
 def _quotas(job: SelectedJob, queue: str, quotas: QueueQuotas) -> Iterator[QueueRoom]:

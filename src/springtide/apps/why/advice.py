@@ -5,10 +5,12 @@ from typing import Final
 
 from springtide.apps.why.report import Advice, ChangeReport, PodWhy
 from springtide.base.formatting import pluralize
-from springtide.engine.explain.changes import ChangeKind
+from springtide.engine.explain.changes import ChangeKind, ObstacleKind
 
 ADVICE_MAX: Final = 3
 OTHER: Final = "Other"
+ADD_NODES: Final = "AddNodes"
+_OF_POOLS: Final = {ChangeKind.ADD_NODE, ChangeKind.RAISE_MAX_SIZE}
 _ON_ONE_NODE: Final = {
     ChangeKind.RESTORE_NODE,
     ChangeKind.MOVE_PODS,
@@ -25,6 +27,15 @@ def pod_advice(entry: PodWhy, *, is_partial: bool = False) -> Iterator[Advice]:
     if entry.remedy:
         yield Advice(kind=OTHER, text=entry.remedy)
         return
+    if (obstacle := entry.obstacle) and _OF_POOLS.isdisjoint(item.kind for item in entry.changes):
+        if obstacle.kind is ObstacleKind.TOO_SMALL:
+            yield Advice(
+                kind=ADD_NODES, text=f"Add a pool whose nodes have more {obstacle.resource}."
+            )
+        elif obstacle.kind is ObstacleKind.SELECTOR:
+            yield Advice(
+                kind=ADD_NODES, text="Correct the selector, or add a pool that matches it."
+            )
     seen = set()
     for change in entry.changes:
         if change.kind not in seen:
@@ -38,7 +49,7 @@ def pod_advice(entry: PodWhy, *, is_partial: bool = False) -> Iterator[Advice]:
 def _describe(change: ChangeReport) -> str:
     if change.kind is ChangeKind.MOVE_PODS:
         pods = change.pods[0] if len(change.pods) == 1 else pluralize(len(change.pods), "pod")
-        return f"move {pods}; -o wide lists the steps"
+        return f"move {pods} (see -o wide)"
     return "uncordon a node" if change.command else change.text
 
 

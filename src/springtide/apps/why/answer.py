@@ -134,9 +134,10 @@ def _cause_report(diagnosis: Diagnosis) -> CauseReport:
         reason = _lacking_quota(cause.hold)
     elif cause.hold and cause.hold.cause:
         reason = cause.hold.cause
+    describe = _describe_capacity if diagnosis.capacity_object else _describe_cause
     return CauseReport(
         kind=_camel_case(cause.kind),
-        text=sentence(reason or f"it {_describe_cause(diagnosis)}"),
+        text=sentence(reason or f"it {describe(diagnosis)}"),
         pod=cause.alone.pods[0] if cause.alone else "",
         obstacle=_nearest(cause),
     )
@@ -144,8 +145,8 @@ def _cause_report(diagnosis: Diagnosis) -> CauseReport:
 
 def _lacking_quota(hold: Admission) -> str:
     first = min(hold.shortfalls, key=lambda item: "/" not in item.resource)
-    held = f", with {pluralize(len(first.holders), 'job')} admitted" if first.holders else ""
-    return f"the queue {hold.queue} is {format_quantity(first.resource, first.missing)} short{held}"
+    text = f"the queue {hold.queue} lacks quota for {format_quantity(first.resource, first.missing, 'more')}"
+    return f"{text}; {len(first.holders)} jobs hold it" if first.holders[1:] else text
 
 
 def _camel_case(kind: Enum) -> str:
@@ -185,12 +186,8 @@ def _describe_job(diagnosis: Diagnosis) -> str:
     ):
         verb = "starts" if diagnosis.starting == 1 else "start"
         sentences.append(f"{diagnosis.starting} of its {len(diagnosis.pending)} pods {verb} now.")
-    if cause.kind in {CauseKind.HAS_ROOM, CauseKind.SCALE_UP} and diagnosis.admissions:
-        first = diagnosis.admissions[0]
-        if first.state is AdmissionState.ADMITTED:
-            sentences.append(
-                f"{first.system}'s queue {first.queue} admits it{_flavors(diagnosis)}."
-            )
+    if cause.kind is CauseKind.SCALE_UP and (queue := _admitting(diagnosis)):
+        sentences.append(f"{queue} admits it{_flavors(diagnosis)}.")
     if cause.victims and cause.kind is not CauseKind.PREEMPTION:
         sentences.append(f"{cause.preempted_by} preempts {_victims(cause.victims)} for it.")
     sentences += describe_wait(cause.wait)
@@ -207,7 +204,10 @@ def _describe_cause(diagnosis: Diagnosis) -> str:  # noqa: C901, PLR0912 - one c
         case CauseKind.SCHEDULED:
             text = "has no pod to start"
         case CauseKind.HAS_ROOM:
-            text = "starts now"
+            queue = _admitting(diagnosis)
+            text = (
+                f"starts now, admitted by {queue}{_flavors(diagnosis)}" if queue else "starts now"
+            )
         case CauseKind.SCALE_UP:
             text = f"starts after adding {format_added(cause.added)}: {_reason(diagnosis)}"
         case CauseKind.NODES_STARTING:
@@ -220,7 +220,9 @@ def _describe_cause(diagnosis: Diagnosis) -> str:  # noqa: C901, PLR0912 - one c
             assert cause.hold is not None
             text = describe_hold(cause.hold)
         case CauseKind.NAMESPACE_QUOTA:
-            text = "waits for the quota of its namespace"
+            text = ": ".join(
+                filter(None, ("waits for the quota of its namespace", _reason(diagnosis)))
+            )
         case CauseKind.NODES_IN_USE:
             text = f"waits for nodes: {_reason(diagnosis)}"
         case CauseKind.POD_BLOCKED:
@@ -236,6 +238,13 @@ def _describe_cause(diagnosis: Diagnosis) -> str:  # noqa: C901, PLR0912 - one c
         case _:
             text = _describe_never(diagnosis)
     return text
+
+
+def _admitting(diagnosis: Diagnosis) -> str:
+    first = next(iter(diagnosis.admissions), None)
+    if first is None or first.state is not AdmissionState.ADMITTED:
+        return ""
+    return f"{first.system}'s queue {first.queue}"
 
 
 def _describe_never(diagnosis: Diagnosis) -> str:
@@ -261,6 +270,10 @@ def _reason(diagnosis: Diagnosis) -> str:  # noqa: C901 - one case for each kind
             reason = cause.pod_reason
         case CauseKind.POD_DENIED:
             reason = f"its pod {cause.pod} {cause.pod_reason}"
+        case CauseKind.NAMESPACE_QUOTA:
+            reason = _namespace_quota(cause)
+        case CauseKind.SCALE_UP_FAILED:
+            reason = _failure(cause)
         case CauseKind.POD_FITS_NOWHERE:
             reason = _fits_nowhere(diagnosis)
         case CauseKind.ASSIGNED_NODES:
@@ -278,6 +291,17 @@ def _reason(diagnosis: Diagnosis) -> str:  # noqa: C901 - one case for each kind
         case _:
             reason = ""
     return reason
+
+
+def _namespace_quota(cause: Cause) -> str:
+    if cause.obstacle:
+        return join_words(
+            [
+                f"a pod needs {item.requested} {item.resource}, and {item.used} of {item.limit} are used"
+                for item in cause.obstacle.shortages
+            ]
+        )
+    return "; ".join(f"its pod {remedy.subject} {remedy.text}" for remedy in cause.remedies)
 
 
 def _fits_nowhere(diagnosis: Diagnosis) -> str:
@@ -392,9 +416,15 @@ def _quote(condition: Condition) -> str:
 def _advice(diagnosis: Diagnosis) -> Iterator[Advice]:
     """Yield what would help, in the order to try it."""
     cause = diagnosis.cause
+    if cause.kind is CauseKind.NAMESPACE_QUOTA:
+        text = "Wait for other pods of the namespace to end, or raise its quota."
+        yield Advice(kind=ChangeKind.RAISE_QUOTA.value, text=text)
+        return
     if cause.alone and cause.kind is CauseKind.POD_FITS_NOWHERE:
         yield from pod_advice(cause.alone)
         return
+    if diagnosis.doubt and cause.verdict is Verdict.UNKNOWN and cause.hold:
+        return  # The incomplete result has the queue's remedy.
     remedies = sorted(cause.remedies, key=lambda remedy: remedy.kind in _JOB_CHANGES)
     for remedy in remedies:
         yield Advice(kind=_camel_case(remedy.kind), text=sentence(_describe_remedy(remedy)))

@@ -109,6 +109,8 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
                 verdict = _NEEDS_NODE
             elif self.obstacle.kind is ObstacleKind.IN_USE:
                 verdict = _WAITS
+            elif self.obstacle.kind is ObstacleKind.CONFLICT:
+                verdict = "fits no node now"
             elif self.obstacle.kind is ObstacleKind.NO_NODES:
                 verdict = "fits nowhere"
             return f"It {verdict}: {describe_obstacle(self.obstacle)}."

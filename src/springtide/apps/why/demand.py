@@ -6,10 +6,12 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 import numpy as np
+from msgspec.structs import replace
 
 from springtide.apps.why.report import PodDemand
 from springtide.base.formatting import pluralize
 from springtide.base.resource_names import CPU, MEMORY, PODS
+from springtide.engine.explain.units import format_memory
 from springtide.engine.scheduler.framework.interface import RowSelection
 from springtide.engine.scheduler.framework.node_affinity import NodeAffinity
 from springtide.engine.scheduler.framework.requests import pod_requests
@@ -31,18 +33,27 @@ class Demands:
     def __init__(self, snapshot: ClusterSnapshot) -> None:
         self._snapshot = snapshot
         self._affinity = NodeAffinity()
-        self._by_spec: dict[PodSpec, tuple[str, int, str]] = {}
+        self._by_spec: dict[PodSpec, PodDemand] = {}
 
     def of(self, pods: Iterable[Pod]) -> tuple[PodDemand, ...]:
-        """Return the pods by what each requests, those with most devices first."""
-        counts = Counter[tuple[str, int, str]]()
+        """Return the pods by what each requests, those with devices first."""
+        counts = Counter[PodDemand]()
         for spec, count in Counter(pod.spec for pod in pods).items():
             if spec not in self._by_spec:
-                resource, amount = main_request(spec)
-                self._by_spec[spec] = resource, amount, self._model(spec, resource)
+                self._by_spec[spec] = self._of_one(spec)
             counts[self._by_spec[spec]] += count
-        demands = (_demand(count, *request) for request, count in counts.items())
+        demands = (replace(demand, pods=count) for demand, count in counts.items())
         return tuple(sorted(demands, key=lambda item: (item.resource == CPU, -item.pods)))
+
+    def _of_one(self, spec: PodSpec) -> PodDemand:
+        (resource, amount), requests = _main_request(spec), pod_requests(spec)
+        model = self._model(spec, resource)
+        text = f"{amount} {model}" if model else format_quantity(resource, amount)
+        if memory_mib := requests.get(f"{resource}mem") or requests.get(f"{resource}-memory"):
+            text += f" with {format_memory(memory_mib)}"
+        return PodDemand(
+            pods=1, resource=resource, amount=amount, model=model, text=text if amount else ""
+        )
 
     def _model(self, spec: PodSpec, resource: str) -> str:
         """Return the model of a pod's GPUs, if all nodes that it may use have the same."""
@@ -72,7 +83,7 @@ class Demands:
                 yield labelled_product(node.labels, resource)
 
 
-def main_request(spec: PodSpec) -> tuple[str, int]:
+def _main_request(spec: PodSpec) -> tuple[str, int]:
     """Return the devices that a pod requests, or else its claims, or else its CPU."""
     requests = pod_requests(spec)
     for resource, amount in requests.items():
@@ -102,18 +113,11 @@ def format_quantity(resource: str, amount: int, adjective: str = "") -> str:
     return format_resource(resource, amount, adjective)
 
 
-def _demand(pods: int, resource: str, amount: int, model: str) -> PodDemand:
-    text = f"{amount} {model}" if model else format_quantity(resource, amount)
-    return PodDemand(
-        pods=pods, resource=resource, amount=amount, model=model, text=text if amount else ""
-    )
-
-
 def format_devices(pods: Iterable[Pod]) -> str:
     """Return the devices of all these pods, such as `56 GPUs and 8 NPUs`; or ''."""
     totals = Counter[str]()
     for spec, count in Counter(pod.spec for pod in pods).items():
-        resource, amount = main_request(spec)
+        resource, amount = _main_request(spec)
         if resource != CPU:
             totals[resource] += count * amount
     parts = [format_quantity(resource, amount) for resource, amount in totals.most_common()]

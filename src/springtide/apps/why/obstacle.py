@@ -2,13 +2,14 @@
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from difflib import get_close_matches
 from typing import Final
 
 from msgspec.structs import replace
 
 from springtide.apps.why.demand import format_quantity
 from springtide.apps.why.report import ObstacleReport
-from springtide.base.formatting import join_truncated, pluralize
+from springtide.base.formatting import pluralize
 from springtide.base.resource_names import PODS
 from springtide.engine.explain import ExplainInput, PodExplanation
 from springtide.engine.explain.changes import ObstacleKind
@@ -31,13 +32,15 @@ from springtide.state.pod_owners import workload_name
 from springtide.state.reporting.text import join_words, with_detail
 
 HOLDERS_MAX: Final = 2
+VALUES_MAX: Final = 4
 _SET_ASIDE: Final = {
-    ObstacleKind.CONFLICT: "in conflict with other pods",
+    ObstacleKind.CONFLICT: "taken by other pods",
     ObstacleKind.IN_USE: "full",
-    ObstacleKind.CONSTRAINT: "against its other constraints",
+    ObstacleKind.CONSTRAINT: "ruled out otherwise",
     ObstacleKind.DEVICE_FAULT: "with faulty devices",
     ObstacleKind.UNAVAILABLE: "cordoned or not ready",
     ObstacleKind.TAINT: "tainted",
+    ObstacleKind.WRONG_DEVICES: "with other devices",
     ObstacleKind.TOO_SMALL: "too small",
     ObstacleKind.NOT_OFFERED: "without its devices",
     ObstacleKind.SELECTOR: "not selected",
@@ -50,18 +53,17 @@ def find_obstacle(pod: Pod, explanation: PodExplanation, inputs: ExplainInput) -
         text = f"its request is invalid: {with_detail(rejection)}"
         return ObstacleReport(kind=ObstacleKind.INVALID, text=text)
     existing = _Obstacles(pod, inputs, {})
+    if any(result.rejection is None for result in explanation.groups):
+        return existing.report(is_final=False)
     limited = [
         (result.group.group.name, result.rejection)
         for result in explanation.groups
         if result.rejection
         and (result.rejection.rule == LIMIT or result.rejection == result.group.blocked_by)
     ]
-    if limited or any(result.rejection is None for result in explanation.groups):
-        report = existing.report(is_final=False)
-        if any(result.rejection is None for result in explanation.groups):
-            return report
+    if limited:
         name, rejection = limited[0]
-        return replace(report, group=name, limit=with_detail(rejection))
+        return replace(existing.report(is_final=False), group=name, limit=with_detail(rejection))
     report = existing.report(is_final=True)
     if report.kind in UNSUITABLE or report.kind is ObstacleKind.NO_NODES:
         with inputs.overlay.trial():
@@ -90,7 +92,7 @@ class _Obstacles:
         if not self._by_kind:
             return ObstacleReport(kind=ObstacleKind.NO_NODES, text="there is no node")
         kind, items = next(iter(self._by_kind.items()))
-        largest = max(items, key=lambda item: len(item.rows))
+        largest = max(items, key=lambda item: (self._device_memory_mib(item), len(item.rows)))
         noun = "node" if is_final else "existing node"
         match kind:
             case ObstacleKind.IN_USE:
@@ -107,6 +109,16 @@ class _Obstacles:
                 report = self._rejected(largest)
         evidence = (*report.evidence, *self._set_aside(kind))
         return replace(report, nodes=self._count(_rows(items)), evidence=evidence)
+
+    def _device_memory_mib(self, item: RejectedRows) -> int:
+        """Return the size of the largest shared device that rejects the pod, or 0."""
+        if item.rejection.rule not in self._inputs.tables.families:
+            return 0
+        inventories = (
+            self._ledger.inventories_at(row).get(item.rejection.rule) for row in item.rows
+        )
+        devices = (device for each in inventories if each for device in each.devices)
+        return max((device.memory_mib for device in devices), default=0)
 
     def _in_use(self, items: Sequence[RejectedRows]) -> ObstacleReport:
         rows = _rows(items)
@@ -130,7 +142,7 @@ class _Obstacles:
         )
         holders = self._holders(next(item for item in nearest if row in item.rows), row)
         where = report.node if len(rows) == 1 else f"The nearest, {report.node},"
-        evidence = f"{where} has {state} free{f' beside {holders}' if holders else ''}."
+        evidence = f"{where} has {state} free{f'; in use by {holders}' if holders else ''}."
         return replace(report, text=text, evidence=(evidence,))
 
     def _holders(self, item: RejectedRows, row: int) -> str:
@@ -152,7 +164,7 @@ class _Obstacles:
             f"a pod needs {self._quantity(resource)}, and the largest eligible {noun} has "
             f"{format_amount(resource, size)}"
         )
-        evidence = (f"The largest is {report.node}.",) if row in self._trial.new else ()
+        evidence = (f"That is {report.node}.",) if row in self._trial.new else ()
         return replace(report, text=text, evidence=evidence)
 
     def _not_offered(self, item: RejectedRows, noun: str) -> ObstacleReport:
@@ -171,12 +183,8 @@ class _Obstacles:
         for key, value in spec.node_selector:
             values = {node.labels[key] for node in nodes if key in node.labels}
             if value not in values:
-                others = f"The nodes have the values {join_truncated(sorted(values), limit=8)}."
-                return replace(
-                    report,
-                    text=f"no {noun} has the label {key}={value}",
-                    evidence=(others if values else f"No {noun} has that key.",),
-                )
+                text = f"no {noun} has the label {key}={value}"
+                return replace(report, text=text, evidence=(_other_values(value, values),))
         terms = [f"{key}={value}" for key, value in spec.node_selector]
         terms += [format_terms(spec.required_node_terms)] if spec.required_node_terms else []
         if not terms:
@@ -258,6 +266,15 @@ class _Obstacles:
     def _where(self, rows: Sequence[int]) -> str:
         count = self._count(rows)
         return f"{count} nodes" if count > 1 else self._trial.name(min(rows))
+
+
+def _other_values(wanted: str, values: set[str]) -> str:
+    if not values:
+        return "No node has a label with that key."
+    nearest = get_close_matches(wanted, values, n=VALUES_MAX, cutoff=0)
+    if others := len(values) - len(nearest):
+        nearest.append(f"{others} more")
+    return f"That key has the value{'s' if nearest[1:] else ''} {join_words(nearest)}."
 
 
 def _rows(items: Sequence[RejectedRows]) -> list[int]:

@@ -49,11 +49,11 @@ def answers(report: WhyReport, style: TableStyle, now_s: float) -> Iterator[list
     elif waiting:
         jobs = waiting.jobs
     for job in jobs:
-        yield from job_answer(job, style)
+        yield job_answer(job, style)
     pods = _beyond_jobs(report)
     shown = pods[: style.rows_max]
     for item in shown:
-        yield from _pod(item, style)
+        yield _pod(item, style)
     if omitted := sum(len(item.pods) for item in pods[len(shown) :]):
         yield [f"{omitted} more pods; -o wide lists them."]
 
@@ -70,14 +70,14 @@ def _beyond_jobs(report: WhyReport) -> list[PodWhy]:
     ]
 
 
-def job_answer(job: JobWhy, style: TableStyle) -> Iterator[list[str]]:
+def job_answer(job: JobWhy, style: TableStyle) -> list[str]:
+    """Return the verdict with its cause, the evidence, and what would help."""
     wants = _format_demands(job.wants)
     if job.scheduled and wants:
         wants += f"; {job.scheduled} more scheduled"
     subject = job.job.replace("/", " ", 1) + (f" ({wants})" if wants else "")
-    yield _headline(subject, job.answer, _COLOURS.get(job.verdict, _WAITS), style)
-    yield _evidence(job.evidence, style)
-    yield _advice(job.advice, style)
+    headline = _headline(subject, job.answer, _COLOURS.get(job.verdict, _WAITS), style)
+    return [*headline, *_evidence(job.evidence, style), *_advice(job.advice, style)]
 
 
 def _format_demands(demands: Sequence[PodDemand]) -> str:
@@ -89,17 +89,17 @@ def _format_demands(demands: Sequence[PodDemand]) -> str:
     return " and ".join(parts)
 
 
-def _pod(item: PodWhy, style: TableStyle) -> Iterator[list[str]]:
+def _pod(item: PodWhy, style: TableStyle) -> list[str]:
     each = item.wants.text if item.wants else ""
     subject = f"Pod {item.pods[0]}" + (f" ({each})" if each else "")
-    yield _headline(subject, item.answer, "green" if item.fits else _WAITS, style)
+    headline = _headline(subject, item.answer, "green" if item.fits else _WAITS, style)
     evidence = list(item.obstacle.evidence if item.obstacle else ())
     if not item.obstacle and item.last_message:
         evidence.append(f"Last scheduler message: {item.last_message}")
     if others := len(item.pods) - 1:
         evidence.append(f"The same holds for {pluralize(others, 'other pod')}.")
-    yield _evidence(evidence, style)
-    yield _advice(list(islice(pod_advice(item), ADVICE_MAX)), style)
+    advice = list(islice(pod_advice(item), ADVICE_MAX))
+    return [*headline, *_evidence(evidence, style), *_advice(advice, style)]
 
 
 def _headline(subject: str, answer: str, colour: str, style: TableStyle) -> list[str]:
@@ -108,13 +108,13 @@ def _headline(subject: str, answer: str, colour: str, style: TableStyle) -> list
 
 
 def _evidence(sentences: Sequence[str], style: TableStyle) -> list[str]:
-    return paragraph(" ".join(sentences), width=style.width) if sentences else []
+    return paragraph(" ".join(sentences), width=style.width, indent=INDENT) if sentences else []
 
 
 def _advice(advice: Sequence[Advice], style: TableStyle) -> list[str]:
     if len(advice) == 1 and not advice[0].command:
-        return paragraph(advice[0].text, width=style.width)
-    lines = ["What would help:"] if advice else []
+        return paragraph(advice[0].text, width=style.width, indent=INDENT)
+    lines = [f"{INDENT}What would help:"] if advice else []
     for number, item in enumerate(advice, start=1):
         label = f"{INDENT}{number}. "
         first, *rest = paragraph(item.text, width=style.width, indent=" " * len(label))

@@ -59,7 +59,7 @@ def _listing(report: WhyReport, style: TableStyle, now_s: float) -> Iterator[lis
     if report.waiting:
         yield from waiting_table(report.waiting, style, now_s)
     for job in report.jobs:
-        yield from job_answer(job, style)
+        yield job_answer(job, style)
     for item in shown:
         yield from _pod(item, style)
     yield paragraph(more, width=style.width)

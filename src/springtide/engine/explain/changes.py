@@ -42,6 +42,7 @@ class ObstacleKind(StrEnum):
     DEVICE_FAULT = "DeviceFault"
     UNAVAILABLE = "Unavailable"
     TAINT = "Taint"
+    WRONG_DEVICES = "WrongDevices"
     TOO_SMALL = "TooSmall"
     NOT_OFFERED = "NotOffered"
     SELECTOR = "Selector"

@@ -61,7 +61,7 @@ class ExplainInput(msgspec.Struct, frozen=True, kw_only=True, dict=True):
 
     `move_search` is called only for a device pod that does not fit. Without it, no pod is moved.
     `templates` may have the results of some classes on new nodes. Unless it `searches`, the only
-    changes are scale-ups, which cost no dry run.
+    changes are scale-ups, which cost no dry run, and rejections are not described.
     """
 
     tables: ClassTables
@@ -136,7 +136,9 @@ def explain(pod: Pod, scene: ExplainInput) -> PodExplanation:
             rejection=rejection,
             description=describe_rejection(
                 pod, pod_class, rejection, rows, tables=tables, residents=residents, causes=causes
-            ),
+            )
+            if scene.searches
+            else "",
         )
         for rejection, rows in sorted(
             rejected.items(), key=lambda item: (-len(item[1]), item[0].is_unresolvable)

@@ -32,7 +32,12 @@ _SELECTOR_RULES: Final = frozenset({"NodeAffinity", "NodeName", ""})
 
 _RANKS: Final = {kind: rank for rank, kind in enumerate(ObstacleKind)}
 UNSUITABLE: Final = frozenset(
-    {ObstacleKind.TOO_SMALL, ObstacleKind.NOT_OFFERED, ObstacleKind.SELECTOR}
+    {
+        ObstacleKind.WRONG_DEVICES,
+        ObstacleKind.TOO_SMALL,
+        ObstacleKind.NOT_OFFERED,
+        ObstacleKind.SELECTOR,
+    }
 )
 """Such nodes are of the wrong kind, whatever their state."""
 
@@ -98,6 +103,8 @@ def _classified(
         elif NODE_UNREGISTERED in rejection.text:
             has_fault = causes.describe(rejection, rows)
             kind = ObstacleKind.DEVICE_FAULT if has_fault else ObstacleKind.NOT_OFFERED
+        elif rejection.rule in tables.families and rejection.is_unresolvable:
+            kind = ObstacleKind.WRONG_DEVICES
         else:
             kind = ObstacleKind.CONSTRAINT if rejection.is_unresolvable else ObstacleKind.CONFLICT
         suited = rows

@@ -16,6 +16,7 @@ from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scaleup.quotas import CapacityTracker
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.node_group import NodeGroup
+from springtide.model.node_labels import KARPENTER_POOL
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
@@ -128,9 +129,13 @@ def suggest_scale_ups(
 
 def _higher_limit(sized: SizedGroup) -> SuggestedChange:
     group, after = sized.group, sized.size + 1
+    field = "the maximum size" if group.is_discovered else "maxSize"
+    if isinstance(sized.template, NodeTemplate) and KARPENTER_POOL in sized.template.node.labels:
+        # A NodePool has a maximum size only if it is static.
+        field = "spec.replicas" if group.is_discovered else field
     return SuggestedChange(
         kind=ChangeKind.RAISE_MAX_SIZE,
-        text=f"raise maxSize of group {group.name} from {group.max_size} to {after}",
+        text=f"raise {field} of group {group.name} from {group.max_size} to {after}",
         subject=group.name,
         before=str(group.max_size),
         after=str(after),

@@ -92,6 +92,7 @@ function jobTable(jobs, selected) {
       value: (each) => each.cause,
       show: (each) => verdictBadge(each.cause, each.verdict),
     },
+    Cause: { value: (each) => each.summary },
     "Queue quota": {
       value: (each) => each.queue,
       show: (each) => [each.queue, each.quotas.map(quotaBar)],
@@ -139,7 +140,9 @@ function jobDetails(job) {
       "Verdict",
       h("h3", null, jobName(job.job)),
       h("p", { class: "lead" }, job.answer || "Evaluating…"),
-      job.remedy && h("p", { class: "callout" }, job.remedy),
+      job.evidence.length > 0 && h("p", null, job.evidence.join(" ")),
+      adviceList(job.advice),
+      job.doubt && muted(["Incomplete: ", withCode(job.doubt)]),
       entries.length > 1 && segments("Pods", entries.slice(0, 8).map(choice)),
       entry && explanation(entry, job),
     ),
@@ -147,13 +150,26 @@ function jobDetails(job) {
   ];
 }
 
+/** Returns text with the parts between backticks as code. */
+const withCode = (text) =>
+  text.split("`").map((part, index) => (index % 2 ? h("code", null, part) : part));
+
+function adviceList(advice) {
+  const item = ({ text, command }) =>
+    h("li", null, withCode(text), command && [" ", h("code", null, command)]);
+  return (
+    advice.length > 0 &&
+    h("div", { class: "callout" }, h("ol", { "aria-label": "What would help" }, advice.map(item)))
+  );
+}
+
 function explanation(entry, job) {
   const changes = entry.changes.map((each) => each.text);
   return [
     h("h3", null, "One pod on its own ", h("small", null, abbreviate(entry.pods))),
     entry.answer !== job.answer && h("p", null, entry.answer),
-    entry.remedy !== job.remedy && entry.remedy && h("p", null, entry.remedy),
-    changes.length > 0 && muted("Changes that make it fit, the smallest first:"),
+    entry.remedy !== job.remedy && entry.remedy && h("p", null, withCode(entry.remedy)),
+    changes.length > 0 && muted("Changes that make it fit, in the order to try them:"),
     list("Changes", changes),
     entry.groups.length > 0 &&
       details(
