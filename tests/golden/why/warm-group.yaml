@@ -95,7 +95,7 @@ pods:
     resource: nvidia.com/gpu
     amount: 3
     model: ''
-    text: 3 GPUs
+    text: 3 GPUs with 72 GiB
   obstacle:
     kind: Conflict
     text: 'on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested'
@@ -109,14 +109,14 @@ pods:
     limit: ''
     evidence:
     - On gpu-a100-1, the devices are held by team-c/pretrain.
-    - 'Other nodes: 1 against its other constraints, 2 without its devices.'
+    - 'Other nodes: 1 with other devices, 2 without its devices.'
 - pods:
   - team-b/big-0
   state: Waiting
   fits: false
   node: ''
-  answer: 'It fits no node: on 3 nodes, all 8 devices lack memory: largest free is 15 GiB, 90000 MiB requested.'
-  chain: 'It fits no node: on 3 nodes, all 8 devices lack memory: largest free is 15 GiB, 90000 MiB requested. On 3 nodes: all 8 devices lack memory: largest free is 15 GiB, 90000 MiB requested. On 2 nodes: no NVIDIA device is registered; if the node has any, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 90000 MiB requested. Smallest change: request nvidia.com/gpumem: 81920 instead of 90000; then it fits on a new node of a100-80g.'
+  answer: 'It fits no node: on 3 nodes, all 8 devices lack memory: largest free is 80 GiB, 90000 MiB requested.'
+  chain: 'It fits no node: on 3 nodes, all 8 devices lack memory: largest free is 80 GiB, 90000 MiB requested. On 3 nodes: all 8 devices lack memory: largest free is 15 GiB, 90000 MiB requested. On 2 nodes: no NVIDIA device is registered; if the node has any, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 90000 MiB requested. Smallest change: request nvidia.com/gpumem: 81920 instead of 90000; then it fits on a new node of a100-80g.'
   message: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory. preemption: 0/6 nodes are available: 6 No preemption victims found for incoming pod.'
   lastMessage: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory.'
   verdicts:
@@ -183,10 +183,10 @@ pods:
     resource: nvidia.com/gpu
     amount: 1
     model: ''
-    text: 1 GPU
+    text: 1 GPU with 90000 MiB
   obstacle:
-    kind: Constraint
-    text: 'on 3 nodes, all 8 devices lack memory: largest free is 15 GiB, 90000 MiB requested'
+    kind: WrongDevices
+    text: 'on 3 nodes, all 8 devices lack memory: largest free is 80 GiB, 90000 MiB requested'
     nodes: 4
     node: gpu-a100-1
     resource: ''
@@ -289,7 +289,7 @@ pods:
     resource: nvidia.com/gpu
     amount: 2
     model: ''
-    text: 2 GPUs
+    text: 2 GPUs with 64 GiB
   obstacle:
     kind: Conflict
     text: 'on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested'
@@ -303,7 +303,7 @@ pods:
     limit: ''
     evidence:
     - On gpu-a100-1, the devices are held by team-c/pretrain.
-    - 'Other nodes: 1 against its other constraints, 2 without its devices.'
+    - 'Other nodes: 1 with other devices, 2 without its devices.'
 notEvaluated: []
 extenders: []
 problems: []
@@ -346,7 +346,7 @@ waiting:
       resource: nvidia.com/gpu
       amount: 3
       model: ''
-      text: 3 GPUs
+      text: 3 GPUs with 72 GiB
     scheduled: 0
     cause:
       kind: ScaleUp
@@ -365,14 +365,18 @@ waiting:
         limit: ''
         evidence:
         - On gpu-a100-1, the devices are held by team-c/pretrain.
-        - 'Other nodes: 1 against its other constraints, 2 without its devices.'
+        - 'Other nodes: 1 with other devices, 2 without its devices.'
     evidence:
     - On gpu-a100-1, the devices are held by team-c/pretrain.
-    - 'Other nodes: 1 against its other constraints, 2 without its devices.'
+    - 'Other nodes: 1 with other devices, 2 without its devices.'
     advice:
     - kind: AddNode
       text: Wait for the autoscaler, or add the nodes yourself.
       command: ''
+    place: null
+    ahead: []
+    mustEnd: []
+    latestStart: ''
   - job: StatefulSet/team-b/big
     verdict: Never
     answer: 'It can never start: on 3 nodes, all 8 devices lack memory: largest free is 80 GiB, 90000 MiB requested.'
@@ -394,14 +398,14 @@ waiting:
       resource: nvidia.com/gpu
       amount: 1
       model: ''
-      text: 1 GPU
+      text: 1 GPU with 90000 MiB
     scheduled: 0
     cause:
       kind: PodFitsNowhere
       text: 'On 3 nodes, all 8 devices lack memory: largest free is 80 GiB, 90000 MiB requested.'
       pod: team-b/big-0
       obstacle:
-        kind: Constraint
+        kind: WrongDevices
         text: 'on 3 nodes, all 8 devices lack memory: largest free is 80 GiB, 90000 MiB requested'
         nodes: 4
         node: gpu-a100-1
@@ -419,6 +423,10 @@ waiting:
     - kind: AskLess
       text: 'Request nvidia.com/gpumem: 81920 instead of 90000.'
       command: ''
+    place: null
+    ahead: []
+    mustEnd: []
+    latestStart: ''
   - job: StatefulSet/team-b/svc
     verdict: StartsAfterScaleUp
     answer: 'It starts after adding 1 node to a100-80g: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested.'
@@ -442,7 +450,7 @@ waiting:
       resource: nvidia.com/gpu
       amount: 2
       model: ''
-      text: 2 GPUs
+      text: 2 GPUs with 64 GiB
     scheduled: 0
     cause:
       kind: ScaleUp
@@ -461,11 +469,15 @@ waiting:
         limit: ''
         evidence:
         - On gpu-a100-1, the devices are held by team-c/pretrain.
-        - 'Other nodes: 1 against its other constraints, 2 without its devices.'
+        - 'Other nodes: 1 with other devices, 2 without its devices.'
     evidence:
     - On gpu-a100-1, the devices are held by team-c/pretrain.
-    - 'Other nodes: 1 against its other constraints, 2 without its devices.'
+    - 'Other nodes: 1 with other devices, 2 without its devices.'
     advice:
     - kind: AddNode
       text: Wait for the autoscaler, or add the nodes yourself.
       command: ''
+    place: null
+    ahead: []
+    mustEnd: []
+    latestStart: ''

@@ -48,7 +48,7 @@ HELP: Final = """Say when a job starts, explain why pods are pending, and sugges
 
 NAME is a job, as KIND/NAMESPACE/NAME or with -n, KIND/NAME: job/train, pytorchjob/train, deploy/web.
 Or it is a pod, as NAMESPACE/NAME, or with -n, NAME or pod/NAME. Without NAME or -l, the manifests in the
-input are explained, or else all unscheduled pods.
+input are explained, or else the waiting jobs are listed. -o wide shows the result for each pod and node.
 
 PATH and -f accept the same input as 'springtide plan'; without them, a pipe is read. Beside -f, -n or a
 cluster option, write a directory as ./DIRECTORY. --kubeconfig and --context add a live cluster; the current one is read if the input has no node. For a pod in a live cluster, its
