@@ -21,7 +21,7 @@ def test_pod_that_does_not_fit_exits_with_1(capsys: Captured) -> None:
 
     printed = capsys.readouterr()
     assert code == 1
-    assert printed.out.startswith("Pod team-b/big-0 (1 GPU) fits no node: on 3 nodes, all 8")
+    assert printed.out.startswith("Pod team-b/big-0 (1 GPU with 90000 MiB) fits no node: on 3")
     assert printed.err == ""
 
 
