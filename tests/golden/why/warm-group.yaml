@@ -371,7 +371,7 @@ waiting:
     - 'Other nodes: 1 with other devices, 2 without its devices.'
     advice:
     - kind: AddNode
-      text: Wait for the autoscaler, or add the nodes yourself.
+      text: Wait for the autoscaler, or scale up yourself, for 32.77 per hour.
       command: ''
     place: null
     ahead: []
@@ -475,7 +475,7 @@ waiting:
     - 'Other nodes: 1 with other devices, 2 without its devices.'
     advice:
     - kind: AddNode
-      text: Wait for the autoscaler, or add the nodes yourself.
+      text: Wait for the autoscaler, or scale up yourself, for 32.77 per hour.
       command: ''
     place: null
     ahead: []

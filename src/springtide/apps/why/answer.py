@@ -39,7 +39,7 @@ from springtide.model.admission import Admission, AdmissionState, QuotaShortfall
 from springtide.model.capacity_request import Condition, ProvisioningRequest, RequestState
 from springtide.model.problem import InputProblem
 from springtide.state.queues.admission import describe_hold
-from springtide.state.reporting.text import join_words, with_detail
+from springtide.state.reporting.text import format_price, join_words, with_detail
 from springtide.state.reporting.upcoming import describe_awaited
 
 HOLDERS_MAX: Final = 100
@@ -439,8 +439,11 @@ def _room_advice(diagnosis: Diagnosis, alone: PodWhy) -> Iterator[Advice]:
     if cause.kind is CauseKind.SCALE_UP:
         if not created(diagnosis.pending):
             return
-        text = "Wait for the autoscaler, or add the nodes yourself."
-        yield Advice(kind=ChangeKind.ADD_NODE.value, text=text)
+        text = "wait for the autoscaler, or scale up yourself"
+        if cause.hourly_price is not None:
+            amount = f"{format_price(cause.hourly_price)} {cause.currency}".rstrip()
+            text += f", for {amount} per hour"
+        yield Advice(kind=ChangeKind.ADD_NODE.value, text=sentence(text))
         changes = [item for item in changes if item.kind in _WITHOUT_NEW_NODES]
     is_partial = len(diagnosis.pending) - diagnosis.starting > 1
     yield from pod_advice(replace(alone, changes=tuple(changes)), is_partial=is_partial)

@@ -79,6 +79,7 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
     - Preemption: `preempted_by` is Kueue or kube-scheduler, which evicts the `victims`.
     - `alone` explains a pod on its own: on the nodes as they are, or on idle ones for `NEVER`.
     - Kueue: the nodes or domains that it has `assigned`, and the `wait` in its queue.
+    - `hourly_price` is that of the added nodes, where the answer gives it.
     - `remedies` are alternatives, in the order in which to offer them.
     """
 
@@ -100,6 +101,8 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
     preempted_by: str = ""
     victims: tuple[Victim, ...] = ()
     alone: PodWhy | None = None
+    hourly_price: float | None = None
+    currency: str = ""
     assigned: tuple[str, ...] = ()
     wait: Wait | None = None
     remedies: tuple[Remedy, ...] = ()

@@ -47,7 +47,7 @@ class PodExplainer:
         self._shows_all_nodes = shows_all_nodes
         self._overlay = Overlay(state.snapshot.ledger)
         self.demands = Demands(state.snapshot)
-        prices = PriceList.of(decoded)
+        self.prices = prices = PriceList.of(decoded)
         self._explain_input = ExplainInput(
             tables=state.tables,
             classifier=state.classifier,

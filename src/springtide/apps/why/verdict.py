@@ -1,5 +1,6 @@
 """Decides the cause of a job's verdict, from its queue's decision and the plan that `plan` would make."""
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
@@ -143,6 +144,12 @@ class JobEvaluator:
         pod = max(left_out, key=lambda pod: bool(accelerator_request(pod.spec)[1]))
         # A job that is not submitted yet, and gets its nodes by itself, needs no advice.
         searches = self._advises and bool(cause.kind is CauseKind.NODES_IN_USE or pod.created)
+        if searches and cause.added:
+            prices = self._explainer.prices
+            hourly = [prices.group_price(name).hourly for name in Counter(cause.added).elements()]
+            if None not in hourly:
+                total = sum(filter(None, hourly))
+                cause = replace(cause, hourly_price=total, currency=prices.currency)
         selected = SelectedPod(pod=pod, state=State.WAITING)
         return replace(cause, alone=self._explainer.explain(selected, searches=searches))
 
