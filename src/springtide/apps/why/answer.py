@@ -256,7 +256,7 @@ def _describe_never(diagnosis: Diagnosis) -> str:
     return f"{verb} never {goal}{_flavors(diagnosis)}: {_reason(diagnosis)}"
 
 
-def _reason(diagnosis: Diagnosis) -> str:  # noqa: C901 - one case for each kind
+def _reason(diagnosis: Diagnosis) -> str:  # noqa: C901, PLR0912 - one case for each kind
     """Return the clause that follows the verdict, or '' if the two are worded as one."""
     cause, nearest = diagnosis.cause, _nearest(diagnosis.cause)
     match cause.kind:
