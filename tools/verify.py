@@ -1,8 +1,9 @@
 """Compare `why`, `plan`, `headroom` and `consolidate` with a real control plane.
 
 Generates clusters and manifests, runs the installed executable on their dumps, and then creates the
-pods, adds the planned nodes and drains the removable ones. Exits with 1 if a goal is missed.
-Needs `make controlplane`. docs/development/benchmarks.md describes the method.
+pods, adds the planned nodes and drains the removable ones. With --manifests, kubectl applies whole
+manifests instead: updates, suspended and misspelt ones. Exits with 1 if a goal is missed.
+Needs `make controlplane kubectl`. docs/development/benchmarks.md describes the method.
 """
 
 import argparse
@@ -15,8 +16,9 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from tests.e2e.support.controlplane import MISSING, all_programs
-from tools.verification import runner, summary
+from tools.verification import manifest_runner, runner, summary
 from tools.verification.checker import Result, Verdict
+from tools.verification.manifest_cases import ManifestCase
 from tools.verification.scenario import Case
 
 PROGRESS_CASES = 100
@@ -26,6 +28,7 @@ def main(arguments: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seed", type=int, required=True)
     parser.add_argument("--cases", type=int, default=2000, help="number of cases (default: 2000)")
+    parser.add_argument("--manifests", action="store_true", help="apply manifests with kubectl")
     parser.add_argument("--case", action="append", help="run only this case, such as 12.3")
     parser.add_argument("--jobs", type=int, default=2, help="control planes (default: 2)")
     parser.add_argument(
@@ -54,7 +57,7 @@ def main(arguments: list[str] | None = None) -> int:
     names = args.case or runner.case_names(args.cases)
     results: list[tuple[str, Result]] = []
 
-    def report(case: Case, result: Result) -> None:
+    def report(case: Case | ManifestCase, result: Result) -> None:
         results.append((case.command, result))
         if args.case or result.verdict is not Verdict.AGREE:
             print(f"{case.name} {case.command}: {result.verdict}: {result.detail}", file=sys.stderr)
@@ -63,7 +66,7 @@ def main(arguments: list[str] | None = None) -> int:
 
     start_s = time.monotonic()
     with suppress(KeyboardInterrupt):
-        runner.run(options, names, report)
+        (manifest_runner if args.manifests else runner).run(options, names, report)
     if not results:
         parser.error("no case has run")
     print(summary.table(results))

@@ -6,6 +6,7 @@
 | Testbed: they become objects on a control plane | `api`, `node_agents`, `steering`, `testbed` |
 | Checker: an answer is compared with what happens | `checker` |
 | Runner: control planes, the executable, the results | `runner`, `summary` |
+| `--manifests`: its generator, kubectl, and its checks | `manifest_cases`, `kubectl_apply`, `manifest_runner` |
 
 To cover another pod feature, add a function to `features`. Put the objects that it needs into
 `clusters`, and their kinds into `api.KINDS`. No module imports the product.

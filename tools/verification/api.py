@@ -34,6 +34,7 @@ KINDS = {
     "ReplicaSet": ("apps/v1", "replicasets"),
     "StatefulSet": ("apps/v1", "statefulsets"),
     "Job": ("batch/v1", "jobs"),
+    "CronJob": ("batch/v1", "cronjobs"),
     "PodDisruptionBudget": ("policy/v1", "poddisruptionbudgets"),
     "PriorityClass": ("scheduling.k8s.io/v1", "priorityclasses"),
     "RuntimeClass": ("node.k8s.io/v1", "runtimeclasses"),

@@ -76,13 +76,18 @@ def applied(testbed: Testbed, case: Case) -> Iterator[None]:
 
 def check(testbed: Testbed, cluster: Cluster, case: Case, response: Response) -> Result:
     """Check a response against the cluster that the testbed has built."""
+    return unanswered(response) or CHECKS[case.command](testbed, cluster, case, response)
+
+
+def unanswered(response: Response) -> Result | None:
+    """Return the result for a response that is neither a yes nor a no."""
     problems = response.report.get("problems", ())
     blocking = [problem["message"] for problem in problems if problem["isBlocking"]]
     if response.exit_code != 0 and blocking:
         return Result(Verdict.INCOMPLETE, detail=blocking[0])
     if response.exit_code not in (0, 1) or not response.report:
         return Result(Verdict.ERROR, detail=f"exit code {response.exit_code}: {response.stderr}")
-    return CHECKS[case.command](testbed, cluster, case, response)
+    return None
 
 
 def _check_why(testbed: Testbed, _: Cluster, case: Case, response: Response) -> Result:

@@ -21,7 +21,7 @@ CONTROLLERS = ("Deployment", "Deployment", "Deployment", "StatefulSet", "Job")
 def generate(seed: int, index: int) -> tuple[Cluster, list[Case]]:
     rng = Random(f"{seed}/{index}")  # noqa: S311
     cluster = generate_cluster(rng, str(index))
-    workloads = _WorkloadGenerator(rng, cluster)
+    workloads = WorkloadGenerator(rng, cluster)
     for _ in range(rng.randint(2, 2 + len(cluster.nodes()))):
         kind = "Pod" if with_probability(rng, 0.08) else rng.choice(CONTROLLERS)
         cluster.workloads.append(workloads.generate(kind, rng.randint(1, 3), is_running=True))
@@ -32,11 +32,11 @@ def generate(seed: int, index: int) -> tuple[Cluster, list[Case]]:
     return cluster, cases
 
 
-class _WorkloadGenerator:
-    def __init__(self, rng: Random, cluster: Cluster) -> None:
+class WorkloadGenerator:
+    def __init__(self, rng: Random, cluster: Cluster, first_number: int = 0) -> None:
         self._rng = rng
         self._cluster = cluster
-        self._numbers = count()
+        self._numbers = count(first_number)
 
     def generate(self, kind: str, replicas: int, *, is_running: bool = False) -> Workload:
         rng, cluster = self._rng, self._cluster
@@ -95,7 +95,7 @@ class _WorkloadGenerator:
             workload.features.append(feature.edit.__name__)
 
 
-def _case(rng: Random, workloads: _WorkloadGenerator, name: str, command: str) -> Case:
+def _case(rng: Random, workloads: WorkloadGenerator, name: str, command: str) -> Case:
     case = Case(name=name, command=command)
     match command:
         case "why":

@@ -78,7 +78,20 @@ def case_names(count: int) -> list[str]:
 
 
 def run(options: Options, names: Sequence[str], report: Callable[[Case, Result], None]) -> None:
-    """Run the named cases, a cluster at a time on each control plane."""
+    """Run the named cases."""
+
+    def run_index(testbed: Testbed, index: int) -> bool:
+        cluster, cases = generate(options.seed, index)
+        selected = [case for case in cases if case.name in names]
+        return run_cluster(options, testbed, cluster, selected, report)
+
+    run_clusters(options, names, run_index)
+
+
+def run_clusters(
+    options: Options, names: Sequence[str], run_index: Callable[[Testbed, int], bool]
+) -> None:
+    """Run the clusters of these cases, one at a time on each control plane."""
     os.environ.update(GO_ENVIRONMENT)
     indexes: SimpleQueue[int] = SimpleQueue()
     for index in sorted({int(name.partition(".")[0]) for name in names}):
@@ -90,9 +103,7 @@ def run(options: Options, names: Sequence[str], report: Callable[[Case, Result],
             with running_testbed(options.programs) as testbed, suppress(Empty):
                 is_healthy = True
                 while is_healthy:
-                    cluster, cases = generate(options.seed, indexes.get_nowait())
-                    selected = [case for case in cases if case.name in names]
-                    is_healthy = run_cluster(options, testbed, cluster, selected, report)
+                    is_healthy = run_index(testbed, indexes.get_nowait())
 
     with ThreadPoolExecutor(options.jobs) as pool:
         try:
@@ -119,7 +130,7 @@ def running_testbed(programs: Path) -> Iterator[Testbed]:
             control_plane(programs, Path(folder), setup) as plane,
             closing(Client(plane.url, plane.trust, "admin-token")) as client,
         ):
-            yield Testbed(client, steering)
+            yield Testbed(client, steering, Path(plane.kubeconfig("admin")))
 
 
 def run_cluster(
@@ -165,12 +176,16 @@ def execute(options: Options, case: Case, dump: bytes, groups: list[Object]) -> 
     folder = _folder(options, case)
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "cluster.json").write_bytes(dump)
-    _write_yaml(folder / "groups.yaml", groups)
+    write_yaml(folder / "groups.yaml", groups)
     arguments = [case.command, "-f", "cluster.json", "--groups", "groups.yaml", *case.flags]
     if case.workloads and not case.is_applied:
         objects = [item for workload in case.workloads for item in workload.objects()]
-        _write_yaml(folder / "manifest.yaml", objects)
+        write_yaml(folder / "manifest.yaml", objects)
         arguments += [INPUT_FLAGS[case.command], "manifest.yaml"]
+    return execute_in(folder, options, arguments)
+
+
+def execute_in(folder: Path, options: Options, arguments: Sequence[str]) -> Response:
     (folder / "command").write_text(shlex.join(["springtide", *arguments]) + "\n")
     process = subprocess.run(
         [*options.executable, *arguments, "-o", "json"],
@@ -190,7 +205,7 @@ def execute(options: Options, case: Case, dump: bytes, groups: list[Object]) -> 
     return Response(process.returncode, report, process.stderr.strip())
 
 
-def _write_yaml(path: Path, documents: list[Object]) -> None:
+def write_yaml(path: Path, documents: list[Object]) -> None:
     # The copy shares no values, so the file has no aliases.
     path.write_text(yaml.safe_dump_all(json.loads(json.dumps(documents)), sort_keys=False))
 

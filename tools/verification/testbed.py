@@ -3,6 +3,7 @@
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from pathlib import Path
 from typing import NamedTuple, TypeVar
 
 from tools.verification.api import (
@@ -46,7 +47,8 @@ class Outcome(NamedTuple):
 class Testbed:
     """A control plane with the cluster that was built last. `running` are its workloads."""
 
-    def __init__(self, client: Client, steering: Steering) -> None:
+    def __init__(self, client: Client, steering: Steering, kubeconfig: Path | None = None) -> None:
+        self.kubeconfig = kubeconfig
         self.client = client
         self.nodes: dict[str, Pool] = {}
         self.running: list[Workload] = []
@@ -139,6 +141,26 @@ class Testbed:
             is_same = [item.bound for item in previous] == [item.bound for item in current]
             unchanged_passes = unchanged_passes + 1 if is_same else 0
         return current
+
+    def adopt(self, item: Object) -> None:
+        """Treat an object that another client has created as one's own."""
+        if uid_of(item) not in map(uid_of, self._created):
+            self._created.append(item)
+
+    def wait_while_active(self, condition: Callable[[], bool], quiet_s: float) -> bool:
+        """Return True once a condition holds, or False once no pod has changed for a while."""
+        versions, since_s = None, time.monotonic()
+        while True:
+            self._cache.refresh(IDLE_S)
+            self._agents.reconcile(self.nodes, starts_pods=self._starts_pods)
+            if condition():
+                return True
+            current = {(uid_of(pod), pod["status"]["phase"]) for pod in self._cache["Pod"]}
+            if current != versions:
+                self._flush_scheduler()
+                versions, since_s = current, time.monotonic()
+            elif time.monotonic() - since_s > quiet_s:
+                return False
 
     def add_nodes(self, nodes: Mapping[str, Pool]) -> None:
         """Add nodes that become available together, after their DaemonSet pods are bound."""

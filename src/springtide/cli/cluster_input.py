@@ -17,7 +17,6 @@ from springtide.model.problem import InputProblem
 from springtide.state.checks.events import event_subjects
 from springtide.state.reporting.reporter import Reporter
 from springtide.wire.documents import DecodedInput, InputDecoder, admit, decode
-from springtide.wire.k8s.admission_input import DryRunResult, ManifestTemplate
 from springtide.wire.k8s.api_resources import QUEUED_WORKLOADS, ApiResource, planning_resources
 from springtide.wire.k8s.warning_events import STOCK_OUTS, event_queries
 from springtide.wire.published_groups import KEY
@@ -115,7 +114,7 @@ def as_live(
     )
     if not cluster.has_dry_run:
         return decoded
-    return admit(decoded, dry_runs=dry_run(cluster, decoded, reporter=reporter))
+    return dry_run(cluster, decoded, reporter=reporter)
 
 
 def add_events(
@@ -174,25 +173,37 @@ def _without_foreign_status(page: InputSource, namespace: str) -> InputSource:
 
 
 def dry_run(
-    cluster: ClusterOptions, decoded: DecodedInput, *, reporter: Reporter
-) -> dict[ManifestTemplate, DryRunResult]:
-    """Submit one pod of each template in the selected namespaces. Raises `CommandError`."""
-    # Imported late: admission is slow to load.
-    from springtide.wire.k8s.pod_admission.dry_run import dry_run_requests  # noqa: PLC0415
+    cluster: ClusterOptions,
+    decoded: DecodedInput,
+    *,
+    target: DecodedInput | None = None,
+    reporter: Reporter,
+) -> DecodedInput:
+    """Admit the manifests by submitting each workload, and one pod of each template.
 
-    pods = dry_run_requests(decoded.manifests, decoded.admission, cluster.namespace)
-    if not pods:
-        return {}
-    if len(pods) > DRY_RUNS_MAX:
+    `target` is the cluster's input, if they are not part of it. Raises `CommandError`.
+    """
+    # Imported late: admission is slow to load.
+    from springtide.wire.k8s.pod_admission import dry_run as requests  # noqa: PLC0415
+
+    pods = requests.dry_run_requests(decoded.manifests, decoded.admission, cluster.namespace)
+    workloads = requests.workload_requests(decoded.admission)
+    if (count := max(len(pods), len(workloads))) > DRY_RUNS_MAX:
         raise CommandError(
             f"--server-dry-run checks at most {DRY_RUNS_MAX} distinct pod templates, and the input "
-            f"has {len(pods)}. Pass fewer manifests.",
+            f"has {count}. Pass fewer manifests.",
             USAGE,
         )
-    reporter.progress.begin("Submitting new pods in a dry run")
+    reporter.progress.begin("Submitting the manifests in a dry run")
+    options = connection_options(cluster)
     with translate_errors():
-        results = kube.dry_run_pods(connection_options(cluster), list(pods.values()))
-    return dict(zip(pods, results, strict=True))
+        of_pods = kube.dry_run_pods(options, list(pods.values())) if pods else []
+        of_workloads = kube.dry_run_workloads(options, workloads) if workloads else {}
+    admission, warnings = requests.with_workload_results(decoded.admission, of_workloads)
+    decoded = msgspec.structs.replace(
+        decoded, admission=admission, problems=(*decoded.problems, *warnings)
+    )
+    return admit(decoded, cluster=target, dry_runs=dict(zip(pods, of_pods, strict=True)))
 
 
 def connection_options(cluster: ClusterOptions) -> kube.ConnectionOptions:

@@ -51,11 +51,20 @@ class InputFlags(Flags, frozen=True):
         return replace(self, cluster=cluster).resolve()
 
 
+def default_namespace(cluster: ClusterOptions) -> str:
+    """Return the namespace of what names none in a live cluster: `-n`, else the context's, or ''."""
+    # Imported late: the Kubernetes client is slow to load.
+    from springtide.edge.kube import context_namespace  # noqa: PLC0415
+
+    return cluster.namespace or context_namespace(cluster.kubeconfig, cluster.context, os.environ)
+
+
 def read_input(
     paths: tuple[str, ...],
     cluster: ClusterOptions | None,
     *,
     reporter: Reporter,
+    namespace: str = "",
     keeps_raws: bool = False,
     keeps_order: bool = False,
     with_preferences: bool = False,
@@ -69,13 +78,16 @@ def read_input(
     """Read and decode the input. Cluster errors become `CommandError`.
 
     Nodes and pods are sorted as kubectl lists them, so that file order breaks no ties.
+    A manifest that names no namespace is in `namespace`, or else in a live cluster's default one.
     `skipped_kinds` are not listed in a cluster, so they must not matter to the caller's answer.
     With `events_in`, a cluster is asked for events in those namespaces, or if there are none, in all.
     The modules in `preload` are imported while a cluster responds.
     """
     clock = MachineClock()
     started_s = clock.monotonic_s()
-    new_decoder = partial(InputDecoder, keeps_raws=keeps_raws, with_preferences=with_preferences)
+    new_decoder = partial(
+        InputDecoder, keeps_raws=keeps_raws, with_preferences=with_preferences, namespace=namespace
+    )
     decoder = new_decoder()
     files, cluster = read_files(paths, cluster, decoder, file_loader(reporter))
     if cluster is None:
@@ -85,6 +97,12 @@ def read_input(
         # Imported late: the Kubernetes client is slow to load.
         from springtide.cli import cluster_input  # noqa: PLC0415
 
+        # Only the files have shown that the cluster is read. A long one is a dump, and is read once.
+        is_open = decoder.needs_namespace and not namespace and not any(f.rest for f in files)
+        if is_open and (namespace := default_namespace(cluster)):
+            new_decoder = partial(new_decoder, namespace=namespace)
+            decoder = new_decoder()
+            decoder.reader.read(files)
         with cluster_input.open_session(cluster, reporter, reused=session) as opened:
             decoder, dump = cluster_input.decode_cluster(
                 opened,
@@ -124,8 +142,7 @@ def admit_to(
     # Imported late: the Kubernetes client is slow to load.
     from springtide.cli import cluster_input  # noqa: PLC0415
 
-    dry_runs = cluster_input.dry_run(cluster, manifests, reporter=reporter)
-    return admit(manifests, cluster=target, dry_runs=dry_runs)
+    return cluster_input.dry_run(cluster, manifests, target=target, reporter=reporter)
 
 
 def read_files(

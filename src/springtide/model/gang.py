@@ -47,7 +47,8 @@ class PodGroup(msgspec.Struct, frozen=True, kw_only=True):
     """The gang requirements of a group of pods.
 
     Without `minimum` the pods are scheduled independently. `task_minimums` are additional minimums
-    by task name. `unevaluated_fields` lists only those that are set.
+    by task name. `unevaluated_fields` lists only those that are set. `pending_reason` is what
+    the scheduler reports of a group that it has left in the phase Pending.
     """
 
     api: str
@@ -64,6 +65,7 @@ class PodGroup(msgspec.Struct, frozen=True, kw_only=True):
     queue: str = ""
     created: str = ""
     phase: str = ""
+    pending_reason: str = ""
     priority_class: str = ""
     min_resources: AmountList = ()
     has_soft_topology: bool = False

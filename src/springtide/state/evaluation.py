@@ -40,6 +40,7 @@ from springtide.state.reporting.sections import (
 )
 from springtide.state.schedulers import scheduler_notes
 from springtide.state.scope import Scope, scoped_problems
+from springtide.state.workload_demand import with_workload_demand
 from springtide.wire.documents import DecodedInput
 
 
@@ -80,8 +81,9 @@ def evaluate(
     `probes` are hypothetical pods, which use no quota. Raises the errors of `build_cluster_state`.
     """
     reporter.progress.begin(describe_input(decoded))
-    # 1. Requests and buffers become pods first, so that all later steps treat them as any other.
-    decoded = _with_demand(decoded, demand, scope or Scope())
+    # 1. Settle which pods there are. Later steps treat those of requests and buffers as any other.
+    given = decoded
+    decoded = _with_demand(with_workload_demand(decoded, scope), demand, scope or Scope())
     decoded = replace(decoded, manifests=(*decoded.manifests, *probes))
     # 2. Fill the ledger, and admit new pods as the API server would.
     namespace = scope.namespace if scope and scope.is_alone else ""
@@ -101,7 +103,9 @@ def evaluate(
     # 3. Add what the cluster has reported about the pods that admission denies.
     state = replace(state, snapshot=with_quoted_denials(decoded, state.snapshot))
     # 4. The queues decide last, because they see only the pods that were created.
-    return Evaluation(decoded, state, policies, scope=scope, queues=queues, probes=len(probes))
+    return Evaluation(
+        decoded, state, policies, scope=scope, queues=queues, probes=len(probes), given=given
+    )
 
 
 def _with_demand(decoded: DecodedInput, demand: Demand, scope: Scope) -> DecodedInput:
@@ -137,6 +141,7 @@ def _with_partial_bookings(state: ClusterState) -> ClusterState:
 class Evaluation:
     """An input that is ready for a report. The states share one ledger.
 
+    - `given`: the input as it was read, and `decoded` with the pods that the report counts
     - `submitted`: the pods as the API server has them, before the queues' decisions
     - `state`: the pods as their queues leave them, with those that are held
     - `problems`: those of the input
@@ -151,7 +156,9 @@ class Evaluation:
         scope: Scope | None,
         queues: Queues,
         probes: int = 0,
+        given: DecodedInput | None = None,
     ) -> None:
+        self.given = given or decoded
         self._probes = probes
         self.decoded = decoded
         self.policies = policies

@@ -50,6 +50,9 @@ class PodOwners:
         named = self._by_name.get((pod.owner.kind, pod.namespace, pod.owner.name))
         return self._by_uid.get(pod.owner.uid, named)
 
+    def named(self, kind: str, namespace: str, name: str) -> WorkloadEntry | None:
+        return self._by_name.get((kind, namespace, name))
+
     def has_pods(self, workload: WorkloadEntry) -> bool:
         """Return whether the input has a stored pod of this controller."""
         return workload.uid in self._owner_uids

@@ -5,6 +5,8 @@ from collections.abc import Container, Iterable, Iterator, Sequence
 from functools import lru_cache
 from typing import Final
 
+from msgspec.structs import replace
+
 from springtide.base.quantity import NANO, Quantity
 from springtide.base.resource_names import CPU, MEMORY
 from springtide.engine.scheduler.framework.requests import SPEC_CACHE_ENTRIES
@@ -66,6 +68,19 @@ def waits_for_quota(quotas: Iterable[NamespaceQuota], pod: Pod, denial: str) -> 
     return _EXCEEDED in denial and not any(
         _Account(quota).denial(pod) for quota in quotas if quota.namespace == pod.namespace
     )
+
+
+def without_usage(quota: NamespaceQuota, pods: Iterable[Pod]) -> NamespaceQuota:
+    """Return the quota as it is reported once these pods are gone."""
+    freed = _Account(quota)
+    for pod in pods:
+        if pod.namespace == quota.namespace:
+            freed.charge(pod)
+    used = tuple(
+        (name, Quantity(nano=max(0, amount.nano - freed.used.get(name, 0)), format=amount.format))
+        for name, amount in quota.used
+    )
+    return replace(quota, used=used)
 
 
 class _Account:

@@ -46,6 +46,7 @@ from springtide.wire.k8s.config_maps import decode_config_map
 from springtide.wire.k8s.custom_objects import CustomObject
 from springtide.wire.k8s.decode_cache import decode_untyped, is_present
 from springtide.wire.k8s.kinds import group_of, is_supported_kind, list_decoder, raw_object_name
+from springtide.wire.k8s.manifest_objects import ManifestCollector
 from springtide.wire.k8s.objects import ObjectCollector
 from springtide.wire.k8s.schema import ABSENT
 from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
@@ -56,6 +57,7 @@ from springtide.wire.validation import without_nulls
 
 if TYPE_CHECKING:
     from springtide.model.kueue import HeldJob, KueueConfig, KueueObjects
+    from springtide.wire.k8s.controllers.rollouts import Rollout
 
 DEVICE_CONFIG: Final = "device configuration"
 """The display name of HAMi's device configuration."""
@@ -128,6 +130,8 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     held_jobs: "tuple[HeldJob, ...]" = ()
     suspended_pods: frozenset[str] = frozenset()
     """The keys of the pods that suspended workloads would create."""
+    rollouts: "tuple[Rollout, ...]" = ()
+    """The updates that replace pods. Both the old and the new ones are in this input."""
     is_live: bool = False
     """A cluster was read, perhaps besides files."""
     events: Mapping[str, tuple[WarningEvent, ...]] = {}
@@ -151,15 +155,18 @@ def decode(
     with_preferences: bool = False,
     with_queued_pods: bool = True,
     with_held_pods: bool = True,
+    namespace: str = "",
 ) -> DecodedInput:
     """Decode all sources, or raise a DocumentError.
 
     `keeps_raws` is slower, because lists cannot be decoded in one pass. `with_preferences` also
     reads images and preferred affinity. `with_queued_pods` adds the pods of Kueue's Workloads whose
     job is not in the input. Without `with_held_pods`, the pods of `held_jobs` are only named, which
-    is all that `plan` needs.
+    is all that `plan` needs. `namespace` is that of the manifests that name none.
     """
-    decoder = InputDecoder(keeps_raws=keeps_raws, with_preferences=with_preferences)
+    decoder = InputDecoder(
+        keeps_raws=keeps_raws, with_preferences=with_preferences, namespace=namespace
+    )
     decoder.reader.read(sources)
     return decoder.finish(with_queued_pods=with_queued_pods, with_held_pods=with_held_pods)
 
@@ -181,7 +188,7 @@ def admit(
         objects = cluster.admission.objects.updated(objects)
         storage = cluster.storage.with_manifests(storage)
         listed, stored_pods = cluster.listed_kinds, cluster.pods
-    if not decoded.manifests:
+    if not (decoded.manifests or decoded.admission.rejections):
         return replace(decoded, storage=storage)
     # Imported late to keep start-up fast for inputs without manifests.
     from springtide.wire.k8s.pod_admission.manifests import admit_manifests  # noqa: PLC0415
@@ -215,8 +222,15 @@ _NO_KIND: Final = "kind is missing; add apiVersion and kind."
 class InputDecoder:
     """`decode` in steps: pass sources to `reader.read` as they arrive, then call `finish`."""
 
-    def __init__(self, *, keeps_raws: bool = False, with_preferences: bool = False) -> None:
+    def __init__(
+        self,
+        *,
+        keeps_raws: bool = False,
+        with_preferences: bool = False,
+        namespace: str = "",
+    ) -> None:
         self.reader = DocumentReader(self._add_document)
+        self._manifests = ManifestCollector(namespace)
         self._keeps_raws = keeps_raws
         self._objects = ObjectCollector(keeps_raws=keeps_raws, with_preferences=with_preferences)
         self._config_maps: list[ConfigMap] = []
@@ -241,6 +255,11 @@ class InputDecoder:
         has_nodes = objects.nodes or self._custom.groups or self._pool_objects
         return bool(has_nodes) or any(pod.created for pod in objects.pods.values())
 
+    @property
+    def needs_namespace(self) -> bool:
+        """Return whether a manifest without a namespace has been read."""
+        return self._manifests.needs_namespace
+
     def finish(self, *, with_queued_pods: bool = True, with_held_pods: bool = True) -> DecodedInput:
         objects, custom = self._objects, self._custom
         objects.finish(with_queued_pods=with_queued_pods, with_held_pods=with_held_pods)
@@ -252,7 +271,12 @@ class InputDecoder:
             **records,
             pods=tuple(objects.pods.values()),
             manifests=tuple(objects.manifests.values()),
-            admission=objects.admission,
+            admission=replace(
+                objects.admission,
+                submitted=tuple(self._manifests.manifests()),
+                rejections=objects.rejections | self._manifests.rejections(),
+            ),
+            rollouts=tuple(objects.rollouts),
             daemon_sets=tuple(objects.daemon_sets.values()),
             workloads=objects.workloads,
             custom_objects=tuple(objects.custom_objects),
@@ -272,7 +296,6 @@ class InputDecoder:
             kueue=objects.kueue,
             held_jobs=tuple(objects.held_jobs),
             suspended_pods=frozenset(objects.suspended_pods),
-            assumptions=objects.assumptions,
             kueue_config=self._kueue_config,
             config_maps=tuple(self._config_maps),
             raws=objects.raws,
@@ -301,10 +324,18 @@ class InputDecoder:
             return self._route(data, origin)
         if not listed.kind.endswith("List"):
             return self._route(data, origin)
-        self._listed_kinds.add(listed.kind.removesuffix("List"))
+        item_kind = listed.kind.removesuffix("List")
+        self._listed_kinds.add(item_kind)
         items, count = deque(listed.items), len(listed.items)
         del listed
-        self._objects.drain_items(items, origin.label, data, origin.first_item)
+        nodes = len(self._objects.nodes)
+
+        def add_manifest(item: msgspec.Raw, index: int) -> None:
+            self._route(item, origin.item(index), inherited=_Header(kind=item_kind))
+
+        self._objects.drain_items(items, origin.label, data, origin.first_item, add_manifest)
+        if len(self._objects.nodes) > nodes:
+            self._manifests.add_node(origin)
         return count
 
     def _route(
@@ -315,6 +346,7 @@ class InputDecoder:
         group = group_of(version)
         if kind.endswith("List") and bytes(header.items):
             return self._add_items(header, origin)
+        data = self._manifests.add(data, header.api_version, kind, origin)
         if is_supported_kind(group, kind):
             self._objects.add_raw(
                 data, group=group, kind=kind, source=origin.label, at=origin.field_path

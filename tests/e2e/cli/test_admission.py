@@ -189,7 +189,8 @@ def test_server_rejects_the_workloads_that_offline_admission_rejects(plane, name
 
 def test_dry_run_uses_the_mutated_pod(command):
     with_mount = container(None, {GPU: 1}, volumeMounts=[{"name": "data", "mountPath": "/data"}])
-    claim = {"metadata": {"name": "data"}, "spec": {}}
+    storage = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    claim = {"metadata": {"name": "data"}, "spec": storage}
     deployment = workload("Deployment", sized(None, {GPU: 1}), replicas=2)
     stateful_set = workload("StatefulSet", spec(with_mount), volumeClaimTemplates=[claim])
 
@@ -202,6 +203,22 @@ def test_dry_run_uses_the_mutated_pod(command):
     assert (code, len(plan["fitting"])) == (0, 2)
     assert [entry["more"] for entry in headroom["asks"] if entry["source"] == "Given"] == [8]
     assert not denied_namespaces(command("plan", [stateful_set], "--server-dry-run")[1])
+
+
+def test_dry_run_submits_the_workload_itself(plane, command):
+    # Only the API server knows these rules: one for a new object, and one for an update.
+    invalid = workload("Deployment", name="new", minReadySeconds=700)
+    stored = in_namespace(workload("Job", name="stored", completions=2, suspend=True), "default")
+    assert create(plane, stored)
+    changed = stored | {"spec": stored["spec"] | {"completions": 3}}
+
+    _, report = command("why", [invalid, changed], "--server-dry-run")
+    _, unchanged = command("why", [stored], "--server-dry-run")
+
+    answers = {job["job"]: job["answer"] for job in report["jobs"]}
+    assert "progressDeadlineSeconds" in answers["Deployment/default/new"]
+    assert "spec.completions" in answers["Job/default/stored"]
+    assert [job["verdict"] for job in unchanged["jobs"]] == ["StartsNow"]
 
 
 def test_dry_run_quotes_an_admission_policy(plane, command):

@@ -17,7 +17,9 @@ ROOT = Path(__file__).parents[3]
 def test_generator_and_checker_import_nothing_from_the_product():
     # The runner starts control planes through the test harness, which does import it.
     paths = (ROOT / "tools/verification").glob("[a-z]*.py")
-    modules = [f"tools.verification.{path.stem}" for path in paths if path.stem != "runner"]
+    modules = [
+        f"tools.verification.{path.stem}" for path in paths if not path.stem.endswith("runner")
+    ]
     script = f"import sys, {', '.join(modules)}; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", script], cwd=ROOT, text=True).split()
     assert "tools.verification.checker" in loaded

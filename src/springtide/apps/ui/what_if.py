@@ -88,6 +88,7 @@ def with_manifest(decoded: DecodedInput, text: bytes) -> DecodedInput:
         admission=replace(
             added.admission,
             templates={**before.templates, **added.admission.templates},
+            submitted=(),
             denials={**before.denials, **added.admission.denials},
             problems=(*before.problems, *added.admission.problems),
         ),

@@ -82,6 +82,7 @@ _SENTENCES: Final = {
     RemedyKind.NAMESPACE_QUOTA: "Its pod {subject} {text}.",
     RemedyKind.PREEMPT: "It may start sooner by preempting pods of lower priority.",
     RemedyKind.FILL_NODES: "Let each pod request more than half of a node, or remove what keeps the pods apart.",
+    RemedyKind.STRATEGY: "Raise maxUnavailable in its strategy, or use the strategy Recreate.",
     RemedyKind.NEW_REQUEST: "Create a new request.",
     RemedyKind.CHECK_AUTOSCALER: "No autoscaler has accepted it; check that one serves the class {subject}.",
     RemedyKind.ADVICE: "{text}",
@@ -236,7 +237,35 @@ def _describe_cause(diagnosis: Diagnosis) -> str:  # noqa: C901, PLR0912 - one c
                 "MindCluster's reports do not show which chips other jobs would free"
             )
         case _:
-            text = _describe_never(diagnosis)
+            text = _describe_workload(cause) or _describe_never(diagnosis)
+    return text
+
+
+def _describe_workload(cause: Cause) -> str:
+    """Describe a cause that lies in the workload's manifest, status or controller; or return ''."""
+    match cause.kind:
+        case CauseKind.REJECTED:
+            text = f"cannot be applied: {cause.rejection}"
+        case CauseKind.NOT_EVALUATED:
+            text = "gets no verdict, because no pod of it could be evaluated"
+        case CauseKind.FAILED:
+            assert cause.condition is not None
+            text = f"has failed, and starts no more pods. {_quote(cause.condition)}".rstrip(".")
+        case CauseKind.NOT_RESUMED:
+            text = "is still suspended, although Kueue has admitted it; Kueue's log may say why"
+        case CauseKind.NOT_ENQUEUED:
+            assert cause.condition is not None
+            text = f"seems to fit, but its PodGroup is Pending. {_quote(cause.condition)}".rstrip(
+                "."
+            )
+        case CauseKind.ROLLOUT:
+            room = "quota" if cause.verdict is Verdict.WAITS_FOR_QUOTA else "room"
+            text = (
+                f"cannot finish its rollout: a new pod needs the {room} of its "
+                f"{pluralize(cause.old_pods, 'old pod')}, and must start before one is deleted"
+            )
+        case _:
+            text = ""
     return text
 
 

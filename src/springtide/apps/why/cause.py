@@ -28,6 +28,7 @@ class RemedyKind(Enum):
     NAMESPACE_QUOTA = auto()
     PREEMPT = auto()
     FILL_NODES = auto()
+    STRATEGY = auto()
     NEW_REQUEST = auto()
     CHECK_AUTOSCALER = auto()
     ADVICE = auto()
@@ -62,6 +63,12 @@ class CauseKind(Enum):
     CONSTRAINT = auto()
     ASSIGNED_NODES = auto()
     TOO_LARGE = auto()
+    ROLLOUT = auto()
+    REJECTED = auto()
+    NOT_EVALUATED = auto()
+    FAILED = auto()
+    NOT_RESUMED = auto()
+    NOT_ENQUEUED = auto()
     DELETED = auto()
     REQUEST_ENDED = auto()
     BUFFER_NOT_READY = auto()
@@ -80,6 +87,7 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
     - `alone` explains a pod on its own: on the nodes as they are, or on idle ones for `NEVER`.
     - Kueue: the nodes or domains that it has `assigned`, and the `wait` in its queue.
     - `hourly_price` is that of the added nodes, where the answer gives it.
+    - The workload: the `rejection` of its manifest, and the `old_pods` that block its rollout.
     - `remedies` are alternatives, in the order in which to offer them.
     """
 
@@ -105,6 +113,8 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
     currency: str = ""
     assigned: tuple[str, ...] = ()
     wait: Wait | None = None
+    rejection: str = ""
+    old_pods: int = 0
     remedies: tuple[Remedy, ...] = ()
 
 

@@ -1,9 +1,10 @@
 """Finds the pods of the jobs that `why` is asked about: by `KIND/NAME`, or from new manifests."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
+from msgspec.structs import replace
 
 from springtide.apps.why.capacity import capacity_objects, pods_of
 from springtide.apps.why.job_names import POD_GROUP, parse_kind
@@ -12,8 +13,10 @@ from springtide.base.errors import SpringtideError
 from springtide.base.suggestions import closest_match
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.pod import Pod
+from springtide.model.problem import InputProblem
 from springtide.state.pod_owners import PodOwners, workload_name
 from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s.admission_input import ManifestObject, submitted_labels
 from springtide.wire.k8s.controllers.ownership import Ownership, implied_owners
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
 
@@ -23,17 +26,21 @@ class UnknownJobError(SpringtideError):
 
 
 class SelectedJob(msgspec.Struct, frozen=True, kw_only=True):
-    """A workload, or a PodGroup, with its unfinished pods and those that it would create."""
+    """A workload, or a PodGroup, with its unfinished pods and those that it would create.
+
+    One that `is_left_out` is a manifest whose pods are not known.
+    """
 
     kind: str
     namespace: str
     name: str
     pods: tuple[Pod, ...]
+    is_left_out: bool = False
 
     @property
     def label(self) -> str:
         """Return `Kind/namespace/name`."""
-        return f"{self.kind}/{self.namespace}/{self.name}"
+        return "/".join(filter(None, (self.kind, self.namespace, self.name)))
 
 
 def find_job(decoded: DecodedInput, name: str, namespace: str) -> SelectedJob | None:
@@ -95,6 +102,48 @@ def new_jobs(decoded: DecodedInput, namespace: str) -> list[SelectedJob]:
         SelectedJob(kind=kind, namespace=space, name=name, pods=tuple(pods))
         for (kind, space, name), pods in queued.items()
     ]
+
+
+def other_manifests(
+    decoded: DecodedInput, jobs: Sequence[SelectedJob], problems: Iterable[InputProblem]
+) -> list[SelectedJob]:
+    """Return the manifests that need a verdict besides `jobs`, although they add no pod.
+
+    They are workloads that have their pods, or that one of the blocking `problems` leaves out.
+    """
+    known = {job.label for job in jobs}
+    known.update(label for job in jobs for pod in job.pods for label in submitted_labels(pod))
+    items = [item for item in applied_manifests(decoded) if item.label not in known]
+    if not items:
+        return []
+    blocked = {problem.object for problem in problems if problem.is_blocking}
+    workloads = {key.label: key for key in decoded.workloads}
+    owned, others = Ownership(decoded.workloads, decoded.pods).pods, {}
+    for item in items:
+        job = left_out(item)
+        if key := workloads.get(item.label):
+            pods = _active(owned[key])
+            others[job.label] = replace(
+                job, pods=pods, is_left_out=job.label in blocked and not pods
+            )
+        elif job.label in blocked:
+            others[job.label] = job
+        elif job.kind == "Pod":
+            pods = _active([pod for pod in decoded.pods if f"Pod/{pod.key}" == job.label])
+            others |= {job.label: replace(job, pods=pods, is_left_out=False)} if pods else {}
+    return list(others.values())
+
+
+def applied_manifests(decoded: DecodedInput) -> list[ManifestObject]:
+    """Return the manifests that do not merely describe the cluster."""
+    return [item for item in decoded.admission.submitted if not item.is_beside_nodes]
+
+
+def left_out(item: ManifestObject) -> SelectedJob:
+    name = item.label.partition("/")[2].rpartition("/")[2]
+    return SelectedJob(
+        kind=item.kind, namespace=item.namespace, name=name, pods=(), is_left_out=True
+    )
 
 
 def _active(pods: Sequence[Pod]) -> tuple[Pod, ...]:

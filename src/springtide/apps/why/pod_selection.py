@@ -53,10 +53,12 @@ def select_pods(
     snapshot: ClusterSnapshot,
     selection: PodSelection,
     jobs: Sequence[SelectedJob] = (),
+    unchanged: Sequence[SelectedJob] = (),
 ) -> list[SelectedPod]:
     """Return the pods that are named or in named `jobs`.
 
-    By default, these are the pods of manifests, or else all unscheduled ones.
+    By default, these are the pods of manifests, with those of the `unchanged` ones, or else all
+    unscheduled pods.
     """
     by_key = _index_pods(decoded, snapshot)
     if selection.pods or jobs:
@@ -72,8 +74,8 @@ def select_pods(
         return _find_by_selector(in_namespace, selection)
     manifests = {pod.key for pod in new_pods(decoded)}
     new = [selected for selected in in_namespace if selected.pod.key in manifests]
-    if new and not selection.with_pending:
-        return new
+    if (new or unchanged) and not selection.with_pending:
+        return new + [by_key[pod.key] for job in unchanged for pod in job.pods]
     return [
         item for item in in_namespace if item.state not in _SETTLED or item.pod.key in manifests
     ]

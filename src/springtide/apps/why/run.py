@@ -13,7 +13,12 @@ from springtide.apps.why.compose import beside_others
 from springtide.apps.why.demand import format_devices
 from springtide.apps.why.explainer import PodExplainer
 from springtide.apps.why.job_names import job_label
-from springtide.apps.why.job_selection import SelectedJob
+from springtide.apps.why.job_selection import (
+    SelectedJob,
+    applied_manifests,
+    left_out,
+    other_manifests,
+)
 from springtide.apps.why.pod_names import PodSelection
 from springtide.apps.why.pod_selection import SelectedPod, select_jobs, select_pods
 from springtide.apps.why.pod_status import (
@@ -87,6 +92,11 @@ def run(
 
     Raises `UnknownPodError`, `UnknownJobError` and the errors of `evaluate`.
     """
+    names = request.names
+    namespaces = {item.namespace for item in applied_manifests(found)} - {"", names.namespace}
+    if namespaces and not (names.pods or names.selector):
+        # `-n` is only the default of manifests, each of which needs a verdict.
+        request = replace(request, names=replace(names, namespace=""))
     return explain(
         evaluate_input(found, request, onlooker), request, clock=clock, reporter=onlooker
     )
@@ -192,7 +202,16 @@ def _select(
     labels = {job.label for job in jobs}
     jobs += (job for job in request.jobs if job.label not in labels)
     named_jobs = jobs if selection.pods else ()
-    pods = select_pods(decoded, state.snapshot, replace(selection, pods=names), named_jobs)
+    is_about_manifests = not (selection.pods or selection.selector or selection.with_pending)
+    problems = (*evaluation.problems, *decoded.admission.problems)
+    others = other_manifests(decoded, jobs, problems) if is_about_manifests else []
+    jobs += others
+    pods = select_pods(decoded, state.snapshot, replace(selection, pods=names), named_jobs, others)
+    if is_about_manifests and not jobs:
+        # Other objects may be there for the sake of pending pods, but a DaemonSet has its own.
+        manifests = applied_manifests(decoded)
+        daemon_sets = [item for item in manifests if item.kind == "DaemonSet"]
+        jobs = [*map(left_out, daemon_sets or ([] if pods else manifests[:1]))]
     # A job that Kueue admits in part never gets its other pods.
     surplus = {uid for uid, admission in state.admissions.items() if admission.is_surplus}
     surplus &= {pod.uid for job in jobs for pod in job.pods}

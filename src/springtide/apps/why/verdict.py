@@ -15,9 +15,11 @@ from springtide.apps.why.failed_scale_up import failed_for_pod, failed_group
 from springtide.apps.why.idle_cluster import IdleClusters
 from springtide.apps.why.job_plan import JobPlan, JobPlanner
 from springtide.apps.why.job_selection import SelectedJob
+from springtide.apps.why.job_status import JobStatuses
 from springtide.apps.why.pod_selection import SelectedPod
 from springtide.apps.why.preemption import Preemptions, is_predictable
 from springtide.apps.why.report import JobWhy, State, Verdict
+from springtide.apps.why.rollout import with_rollout
 from springtide.base.clock import Clock
 from springtide.engine.explain import ChangeKind
 from springtide.engine.gang_planning.target import ExistingNodes
@@ -38,7 +40,7 @@ from springtide.state.checks.scale_ups import (
     scale_up_problems,
     unexplained_failure,
 )
-from springtide.state.evaluation import Evaluation
+from springtide.state.evaluation import Demand, Evaluation, evaluate
 from springtide.state.gang_policies.gang_fit import GangFitCache
 from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE, accelerator_request
 from springtide.state.queues.admission import AdmittedState
@@ -82,6 +84,7 @@ class JobEvaluator:
         self._clock = clock
         self._planner = JobPlanner(evaluation, clock, plan)
         self._preemptions = Preemptions(evaluation.plannable)
+        self._statuses = JobStatuses(decoded)
         self._capacity_objects = capacity_objects(decoded)
         snapshot = state.snapshot
         others = (pod for pod, _ in (*snapshot.blocked, *snapshot.denied))
@@ -103,10 +106,15 @@ class JobEvaluator:
             return self._after_preemption(job, known, dict.fromkeys(victims))
         kept = self._kept(job)
         pending = tuple(self._unscheduled[pod.key] for pod in kept if pod.key in self._unscheduled)
-        planned = self._planner.plan_for(pending) if pending else None
+        stopped = self._statuses.cause(job)
+        planned = self._planner.plan_for(pending) if pending and not stopped else None
         cause, problems = self._decide(planned, replace(job, pods=kept), pending)
         cause = self._with_pod(cause, planned, pending) if planned else cause
         cause = self._with_kueue(cause, pending)
+        stopped = stopped or self._statuses.contradiction(job, cause)
+        cause = stopped or with_rollout(self._evaluation, job, cause, self._decide_in)
+        # Nothing that is unknown lets a rejected or failed job start.
+        known = () if stopped and stopped.verdict is Verdict.NEVER else known
         capacity_object = self._capacity_objects.get(job.label)
         diagnosis = Diagnosis(
             job=job.label,
@@ -127,6 +135,17 @@ class JobEvaluator:
         pending = {pod.key: pod for pod in self._kept(job) if pod.key in self._unscheduled}
         for item in self._planner.plan_for(list(pending.values())).plan.obstacles:
             yield from ((pod, item) for pod in item.pods if pod.key in pending)
+
+    def _decide_in(self, decoded: DecodedInput, job: SelectedJob) -> Cause:
+        """Return the cause for a job in a variant of the input."""
+        policies, scope = self._evaluation.policies, self._evaluation.scope
+        evaluation = evaluate(decoded, policies, scope=scope, demand=Demand.RELEVANT)
+        explainer = self._explainer_in(evaluation.decoded, evaluation.state)
+        other = JobEvaluator(evaluation, [job], self._clock, None, explainer, advises=self._advises)
+        pending = [other._unscheduled[pod.key] for pod in job.pods if pod.key in other._unscheduled]
+        planned = other._planner.plan_for(pending) if pending else None
+        cause, _ = other._decide(planned, job, pending)
+        return other._with_pod(cause, planned, pending) if planned else cause
 
     def _kept(self, job: SelectedJob) -> tuple[Pod, ...]:
         """Return the pods other than those that a partial admission leaves out."""

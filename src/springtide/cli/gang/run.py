@@ -38,7 +38,10 @@ def print_plan(flags: GangPlanFlags) -> GangPlanReport:
     """Print and return the plan."""
     with open_reporter(flags.display.verbosity) as reporter:
         decoded = read_input(
-            *flags.input.resolve_report(), reporter=reporter, with_preferences=True
+            *flags.input.resolve_report(),
+            reporter=reporter,
+            namespace=flags.input.cluster.namespace,
+            with_preferences=True,
         )
         previous = read_input(flags.previous, None, reporter=reporter, with_preferences=True)
         policies, now_s = flags.policy.to_policies(), MachineWallClock().unix_s()

@@ -14,7 +14,7 @@ from springtide.base.escaping import escape_controls
 from springtide.cli.flags import Flags, PolicyFlags
 from springtide.cli.headroom import chart, svg
 from springtide.cli.headroom.table import render
-from springtide.cli.input import InputFlags, admit_to, read_input
+from springtide.cli.input import InputFlags, admit_to, default_namespace, read_input
 from springtide.cli.output.formats import DisplayFlags, format_csv, print_report
 from springtide.cli.output.layout import TableStyle
 from springtide.cli.output.progress import CommandTimings, Stopwatch, open_reporter
@@ -67,8 +67,11 @@ def build_report(flags: HeadroomFlags, reporter: Reporter) -> tuple[HeadroomRepo
     """Return the report and its timings."""
     stopwatch = Stopwatch()
     paths, cluster = flags.input.resolve_report()
-    probes = decode(read(flags.manifests, sys.stdin.buffer))
-    decoded = read_input(paths, cluster, reporter=reporter)
+    sources, namespace = read(flags.manifests, sys.stdin.buffer), flags.input.cluster.namespace
+    decoded = read_input(paths, cluster, reporter=reporter, namespace=namespace)
+    if cluster and decoded.is_live and sources:
+        namespace = default_namespace(cluster)
+    probes = decode(sources, namespace=namespace)
     if flags.manifests:
         probes = admit_to(probes, decoded, cluster, reporter=reporter)
         decoded = _with_admission(decoded, probes)

@@ -53,6 +53,7 @@ def execute(flags: PlanFlags) -> PlanReport:
             paths,
             cluster,
             reporter=reporter,
+            namespace=flags.input.cluster.namespace,
             keeps_raws=flags.call_extenders,
             with_held_pods=False,
             events_in=[cluster.namespace] if cluster and cluster.namespace else (),

@@ -13,8 +13,8 @@ from springtide.apps.why.pod_names import PodSelection
 from springtide.apps.why.report import STARTING, Verdict, WhyReport
 from springtide.base.escaping import escape_controls
 from springtide.cli.flags import Flags, PolicyFlags
-from springtide.cli.input import InputFlags, read_input
-from springtide.cli.options import is_piped
+from springtide.cli.input import InputFlags, default_namespace, read_input
+from springtide.cli.options import ClusterOptions, is_piped
 from springtide.cli.output.formats import DisplayFlags, print_report
 from springtide.cli.output.layout import ROWS_MAX
 from springtide.cli.output.progress import Stopwatch, open_reporter
@@ -60,6 +60,8 @@ def execute(flags: WhyFlags, *, queries_extender: bool) -> WhyReport:
         source = replace(source, cluster=source.cluster._replace(has_all_namespaces=True))
     paths, cluster = source.resolve_report()
     is_live = cluster is not None and not cluster.fallback_for
+    if cluster and is_live and not flags.server:
+        flags = _with_default_namespace(flags, cluster)
     if not is_live and not flags.server:
         # Not to be reported as time spent on the files.
         import_module(_ENGINE)
@@ -81,12 +83,15 @@ def execute(flags: WhyFlags, *, queries_extender: bool) -> WhyReport:
                 paths,
                 cluster,
                 reporter=reporter,
+                namespace=source.cluster.namespace,
                 events_in=flags.selection.namespaces,
                 session=session,
                 preload=[_ENGINE],
             )
             from springtide.apps.why.run import WhyRequest, run  # noqa: PLC0415 - see _ENGINE
 
+            if cluster and decoded.is_live and not is_live:
+                flags = _with_default_namespace(flags, cluster)
             decoded = resolve_groups(decoded, label=source.group_by_label)
             stopwatch.end_reading()
             request = WhyRequest(
@@ -101,6 +106,14 @@ def execute(flags: WhyFlags, *, queries_extender: bool) -> WhyReport:
     print_report(report, flags.display, table=table, names=partial(_names, report))
     print_problems(report.problems, flags.display)
     return report
+
+
+def _with_default_namespace(flags: WhyFlags, cluster: ClusterOptions) -> WhyFlags:
+    """Look for names where kubectl would. Without names, the context does not narrow the report."""
+    if not flags.pods:
+        return flags
+    named = flags.input.cluster._replace(namespace=default_namespace(cluster))
+    return replace(flags, input=replace(flags.input, cluster=named))
 
 
 def passes(

@@ -24,7 +24,8 @@ from springtide.edge.kube.connection import (
     KubeConnection,
     connect,
 )
-from springtide.edge.kube.dry_run import dry_run_pods
+from springtide.edge.kube.credentials import context_namespace
+from springtide.edge.kube.dry_run import dry_run_pods, dry_run_workloads
 from springtide.edge.kube.dump import ClusterDump, dump_cluster
 from springtide.edge.kube.events import list_events
 from springtide.edge.kube.factory import machine_timing, open_cluster
@@ -63,7 +64,9 @@ __all__ = [
     "TokenReviews",
     "UnauthorizedError",
     "connect",
+    "context_namespace",
     "dry_run_pods",
+    "dry_run_workloads",
     "dump_cluster",
     "get_via_proxy",
     "list_events",

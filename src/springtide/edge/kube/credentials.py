@@ -13,7 +13,7 @@ from springtide.edge.http.errors import HttpConfigError
 from springtide.edge.http.tls import client_context
 from springtide.edge.kube.dialer import Dialer
 from springtide.edge.kube.impersonation import FIELDS, Impersonation, impersonation_headers
-from springtide.edge.kube.kubeconfig import Fields, Kubeconfig, single_context
+from springtide.edge.kube.kubeconfig import Fields, Kubeconfig, load_kubeconfig, single_context
 from springtide.edge.kube.urls import (
     Url,
     basic_authorization,
@@ -97,6 +97,19 @@ def service_account(environ: Mapping[str, str]) -> Kubeconfig:
     server = f"https://{join_host_port(host, port)}"
     cluster = {"server": server, "certificate-authority": f"{SERVICE_ACCOUNT}/ca.crt"}
     return single_context("in-cluster", cluster, {"tokenFile": str(token)})
+
+
+def context_namespace(path: str, context: str, environ: Mapping[str, str]) -> str:
+    """Return the namespace that kubectl uses without `-n`, or '' if none is set or can be read."""
+    try:
+        if (kubeconfig := load_kubeconfig(path, context, environ=environ)) is not None:
+            return kubeconfig.namespace
+        service_account(environ)
+        return (
+            environ.get("POD_NAMESPACE") or Path(SERVICE_ACCOUNT, "namespace").read_text().strip()
+        )
+    except (KubeconfigError, OSError):
+        return ""  # Connecting reports what matters of this.
 
 
 async def load_credentials(

@@ -15,6 +15,7 @@ from springtide.base.kueue_keys import GROUP_NAME
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.kueue import KueueConfig, KueueObjects, PodSet, Workload
 from springtide.model.pod import Pod, PodSpec
+from springtide.state.kueue.job_kinds import child_job_labels, webhook_hold
 from springtide.state.kueue.queues import Hold, namespace_labels, never, unknown, waiting
 from springtide.state.pod_owners import PodOwners
 from springtide.wire.documents import DecodedInput
@@ -29,6 +30,7 @@ from springtide.wire.k8s.workloads import WorkloadEntry
 
 _POD: Final = "pod"
 _LWS: Final = "leaderworkerset.x-k8s.io/leaderworkerset"
+_OF_JOBS: Final = frozenset({"JobSet", "TrainJob"})
 _PER_POD: Final = frozenset({_POD, "deployment"})
 _UNMANAGED_NAMESPACES: Final = frozenset({"kube-system", "kueue-system"})
 _OWNERS_MAX: Final = 4
@@ -120,7 +122,10 @@ class _JobFinder:
             return
         framework = FRAMEWORKS.get(owner.key[:2], _POD) if owner else _POD
         labels = dict(first.labels)
-        if owner and framework != _POD:
+        if owner and owner.key.kind in _OF_JOBS and not self._is_enabled(framework):
+            framework = FRAMEWORKS["batch", "Job"]
+            labels |= child_job_labels(owner)
+        elif owner and framework != _POD:
             labels |= owner.workload.metadata.labels
         is_stored = owner is not None and not is_update and framework not in _PER_POD
         queue = self._queue_name(first, labels, framework, is_stored=is_stored)
@@ -128,7 +133,8 @@ class _JobFinder:
             return
         for members in _split(pods, framework, is_group=kueue_keys.POD_GROUP_LABEL in first.labels):
             job = self._new_job(members, None if framework in _PER_POD else owner, labels, queue)
-            yield replace(job, hold=self._hold(job, labels, stored), replaces=stored)
+            hold = webhook_hold(owner) or self._hold(job, labels, stored)
+            yield replace(job, hold=hold, replaces=stored)
 
     def stored_workload(self, pod: Pod) -> Workload | None:
         name = pod.labels.get(kueue_keys.PREBUILT_LABEL) or pod.labels.get(

@@ -5,6 +5,7 @@ from typing import Final
 
 import msgspec
 
+from springtide.base.patterns import lazy_pattern
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.problem import InputProblem
 from springtide.model.quotas import QuotaScope
@@ -13,6 +14,8 @@ from springtide.wire.k8s.class_admission import ResolvedPriority, ResolvedRuntim
 from springtide.wire.k8s.limit_ranges import LimitRule
 
 DENIED: Final = "would be denied at admission"
+JOB_HAS_ENDED: Final = "a Job of this name has ended, and does not run again; delete it first"
+_GENERATED: Final = lazy_pattern(r"new[0-9]*$")
 
 
 class ManifestTemplate(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
@@ -79,23 +82,60 @@ class AdmissionObjects(msgspec.Struct, frozen=True, kw_only=True):
         return AdmissionObjects(**merged)
 
 
+class ManifestObject(msgspec.Struct, frozen=True, kw_only=True):
+    """An object that is to be applied, with its namespace. `label` is its display name.
+
+    One that `is_beside_nodes`, in their file or directory, may as well describe the cluster.
+    """
+
+    api_version: str
+    label: str
+    source: str
+    json: bytes
+    is_beside_nodes: bool = False
+
+    @property
+    def kind(self) -> str:
+        return self.label.partition("/")[0]
+
+    @property
+    def namespace(self) -> str:
+        return self.label.partition("/")[2].rpartition("/")[0]
+
+
+class WorkloadRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """A manifest to submit to the collection at `path`, or as a `patch` if its `name` is taken."""
+
+    path: str
+    name: str
+    json: bytes
+    patch: bytes
+
+
 class DryRunResult(msgspec.Struct, frozen=True):
-    """The JSON of the pod that the API server would store, or else its reason for rejecting it."""
+    """The JSON of the pod that the API server would store, or else its reason for rejecting it.
+
+    A workload that is accepted has neither. With `is_forbidden`, the user may not submit it.
+    """
 
     pod: bytes = b""
     rejection: str = ""
+    is_forbidden: bool = False
 
 
 class ApiAdmission(msgspec.Struct, frozen=True, kw_only=True):
     """The input and outcome of the API server's admission. Pods are keyed by `namespace/name`.
 
     `ordinals` are those of StatefulSet pods with claim templates. `server_admitted` pods have been
-    through the cluster's own plugins and webhooks.
+    through the cluster's own plugins and webhooks. `rejections` say why one of the `submitted`
+    objects cannot be applied, by its label.
     """
 
     objects: AdmissionObjects = AdmissionObjects()
     templates: Mapping[str, ManifestTemplate] = {}
     ordinals: Mapping[str, int] = {}
+    submitted: tuple[ManifestObject, ...] = ()
+    rejections: Mapping[str, str] = {}
     denials: Mapping[str, str] = {}
     server_admitted: frozenset[str] = frozenset()
     notes: tuple[str, ...] = ()
@@ -105,3 +145,9 @@ class ApiAdmission(msgspec.Struct, frozen=True, kw_only=True):
 def object_of(pod: Pod) -> str:
     """Return the display name of the workload of a new pod, or of the pod itself."""
     return f"{pod.owner.kind}/{pod.namespace}/{pod.owner.name}" if pod.owner else f"Pod/{pod.key}"
+
+
+def submitted_labels(pod: Pod) -> tuple[str, ...]:
+    """Return the labels that the manifest of a new pod may have, also with a `generateName`."""
+    labels = object_of(pod), f"Pod/{pod.key}"
+    return (*labels, *(_GENERATED.sub("", label) for label in labels))

@@ -49,7 +49,7 @@ HAMI_SELECTOR: Final = "app.kubernetes.io/component=hami-scheduler"
 """The label on the scheduler's ConfigMaps in any release of HAMi's chart."""
 
 
-def _resources(kind: ApiKind) -> tuple[ApiResource, ...]:
+def resources_of(kind: ApiKind) -> tuple[ApiResource, ...]:
     """Return the list requests for a kind."""
     is_custom = "." in kind.group and not kind.group.endswith(".k8s.io")
     resource = ApiResource(
@@ -71,7 +71,9 @@ def _resources(kind: ApiKind) -> tuple[ApiResource, ...]:
 
 
 def _listed(*listings: str) -> tuple[ApiResource, ...]:
-    return tuple(api for kind in API_KINDS if kind.listing in listings for api in _resources(kind))
+    return tuple(
+        api for kind in API_KINDS if kind.listing in listings for api in resources_of(kind)
+    )
 
 
 RESOURCES: Final = _listed("essential", "always", "queued", "report")

@@ -17,7 +17,6 @@ from msgspec.structs import replace
 from springtide._compat.members import deprecated_aliases
 from springtide.base import kueue_keys
 from springtide.model import gang
-from springtide.model.assumption import Assumption
 from springtide.model.capacity_request import TemplateRef
 from springtide.model.disruption import DisruptionBudget
 from springtide.model.gang import GANG_SCHEDULER
@@ -73,6 +72,7 @@ if TYPE_CHECKING:
     from springtide.model.kueue import HeldJob, KueueObjects, Workload
     from springtide.wire.k8s.controllers.expansion import WorkloadExpander
     from springtide.wire.k8s.controllers.missing import MissingPods
+    from springtide.wire.k8s.controllers.rollouts import Rollout
 
 PODS_MAX: Final = 300_000
 """The limit on the pods of one input, including those that workloads would create."""
@@ -82,8 +82,6 @@ _KUEUE_KINDS: Final = frozenset(kind.key for kind in API_KINDS if kind.group == 
 # A manifest of these replaces the stored object, whichever is read first.
 _UPDATED_FIELDS: Final = frozenset({"capacity_buffers", "pod_templates"})
 _SKIPPED: Final = "The object is skipped."
-_RESUMED: Final = "Suspended workloads are planned as if resumed"
-_NAMES_SHOWN: Final = 3
 
 
 class _RawList(msgspec.Struct, frozen=True):
@@ -133,9 +131,9 @@ class ObjectCollector:
         self.custom_objects: list[CustomObject] = []
         self.kueue: KueueObjects | None = None
         self.held_jobs: list[HeldJob] = []
-        self.suspended_pods: dict[str, str] = {}
-        """The name of each one's workload."""
-        self.assumptions: dict[str, Assumption] = {}
+        self.suspended_pods: set[str] = set()
+        self.rollouts: list[Rollout] = []
+        self.rejections: dict[str, str] = {}
         self._held_workloads: Mapping[str, Workload] = {}
         self._kueue_items: list[CustomObject] = []
         self.sources: dict[str, str] = {}
@@ -169,10 +167,18 @@ class ObjectCollector:
         """Add the items of a list that was decoded in one pass from `data`."""
         self.drain_items(deque(listed.items), source, data)
 
-    def drain_items(self, items: deque[Object], source: str, data: bytes, first: int = 0) -> None:
+    def drain_items(
+        self,
+        items: deque[Object],
+        source: str,
+        data: bytes,
+        first: int = 0,
+        add_manifest: Callable[[msgspec.Raw, int], None] | None = None,
+    ) -> None:
         """Like `add_list`, but release each item, so that later records reuse its memory.
 
-        `first` is the index of the first item, if these are only a part of the list.
+        `first` is the index of the first item, if these are only a part of the list. An item
+        that may be a manifest goes to `add_manifest` instead, with its position among these.
         """
         raws = cache(lambda: msgspec.json.decode(data, type=_RawList).items)
 
@@ -181,6 +187,9 @@ class ObjectCollector:
 
         for index in range(len(items)):
             obj = items.popleft()
+            if not obj.metadata.uid and add_manifest and _may_be_manifest(obj):
+                add_manifest(item_json(index), index)
+                continue
             if isinstance(obj, schema.Pod) and obj.api_version in {"v1", ""} and obj.metadata.name:
                 self._count("Pod", source)
                 name = f"Pod/{namespace_of(obj.metadata)}/{obj.metadata.name}"
@@ -243,13 +252,28 @@ class ObjectCollector:
         if is_suspect and unknown_workloads.runs_pods(kind, decode_untyped(raw).get("spec")):
             try:
                 obj = replace(decode_typed(raw, CUSTOM_DECODER), kind=kind)
-                self._workloads.unsupported.append((source, obj))
+                self._add_unsupported(obj, group, source)
             except MalformedObjectError:
                 error = unsupported_kind(kind)
         if error is not None:
             self.problem(
                 source, raw_object_name(kind, decode_untyped(raw), at), error, is_blocking=True
             )
+
+    def _add_unsupported(self, obj: schema.CustomResource, group: str, source: str) -> None:
+        """Evaluate the pod templates of a manifest. Raises MalformedObjectError."""
+        # Imported late to keep start-up fast.
+        from springtide.wire.k8s.controllers import fields, other_kinds  # noqa: PLC0415
+
+        metadata = obj.metadata
+        if metadata.uid or not any(other_kinds.pod_templates(fields.to_field(obj)["spec"])):
+            self._workloads.unsupported.append((source, obj))
+            return
+        name = metadata.name or f"{metadata.generate_name}new"
+        named = replace(obj, metadata=replace(metadata, name=name))
+        self._workloads.add(named, source, (group, obj.kind))
+        self.sources[name_of(named, "")] = source
+        self.custom_objects = [item for item in self.custom_objects if item.resource != obj]
 
     def _add_cron_job(self, raw: bytes | msgspec.Raw, source: str, at: str) -> bool:
         """Add the next run of a manifest. Return False for a stored CronJob, which needs no room."""
@@ -433,9 +457,14 @@ class ObjectCollector:
 
         pods = self.pods | self.manifests
         runtimes = list(self._workloads.runtimes.values())
+        entries, updates = self._workloads.entries, None
+        if any(entry.is_manifest for entry in entries.values()):
+            from springtide.wire.k8s.controllers.updates import Updates  # noqa: PLC0415 - as above
+
+            updates = Updates(self._workloads.stored, self._workload_json, self.rejections)
         all_missing = list(
             find_missing(
-                self._workloads.entries, runtimes, pods.values(), self.cache, self.problems
+                entries, runtimes, pods.values(), self.cache, self.problems, updates=updates
             )
         )
         all_missing += queued
@@ -454,17 +483,14 @@ class ObjectCollector:
             else:
                 keys = tuple(self._add_missing(missing, expander))
             if missing.state.is_suspended:
-                self.suspended_pods.update(dict.fromkeys(keys, entry.key.label))
+                self.suspended_pods.update(keys)
+            if missing.rollout:
+                self.rollouts.append(replace(missing.rollout, new=keys))
             if held:
                 from springtide.model.kueue import HeldJob  # noqa: PLC0415 - as above
 
                 self.held_jobs.append(HeldJob(workload=held, pods=keys, is_expanded=with_held_pods))
         self._pod_groups += expander.groups
-        if suspended := [item.entry.key.label for item in all_missing if item.state.is_suspended]:
-            more = len(suspended) - _NAMES_SHOWN
-            names = ", ".join(suspended[:_NAMES_SHOWN]) + (f" and {more} more" if more > 0 else "")
-            self.notes.append(f"{_RESUMED}: {names}.")
-            self.assumptions[self.notes[-1]] = Assumption(_RESUMED, self.suspended_pods)
 
     def _add_missing(self, missing: "MissingPods", expander: "WorkloadExpander") -> Iterator[str]:
         """Add the pods of one workload to the manifests, and yield their keys."""
@@ -555,6 +581,8 @@ class ObjectCollector:
         pod = to_pod(obj, self.cache, is_manifest=from_manifest)
         key = pod.key
         if key in self.pods:
+            if from_manifest:
+                self._check_pod_update(pod, self.pods[key])
             return False
         if key in self.manifests:
             if from_manifest and pod.spec != self.manifests[key].spec:
@@ -562,13 +590,23 @@ class ObjectCollector:
             if from_manifest:
                 return False
             # The manifest has been applied; the stored pod holds the capacity.
-            del self.manifests[key]
+            self._check_pod_update(self.manifests.pop(key), pod)
         (self.manifests if from_manifest else self.pods)[key] = pod
         if from_manifest:
             self._manifest_json[key] = raw
         elif obj.spec.runtime_class_name:
             self._admission.runtime_users[pod.spec] = obj.spec.runtime_class_name
         return True
+
+    def _check_pod_update(self, manifest: Pod, stored: Pod) -> None:
+        # Imported late to keep start-up fast.
+        from springtide.wire.k8s.controllers.template_changes import needs_other_room  # noqa: PLC0415
+
+        if stored.is_finished or needs_other_room(manifest.spec, stored.spec):
+            reason = (
+                "a pod of this name exists, and cannot be changed or run again; delete it first"
+            )
+            self.rejections[f"Pod/{stored.key}"] = reason
 
     def _add_daemon_set(self, obj: schema.DaemonSet) -> bool:
         daemon_set = to_daemon_set(obj, self.cache)
@@ -585,6 +623,12 @@ class ObjectCollector:
             key = (kind_of(obj), namespace_of(obj.metadata), obj.metadata.name)
             self._selectors.add_selector(key, obj.spec.selector)
         return is_new
+
+
+def _may_be_manifest(obj: Object) -> bool:
+    if not obj.api_version or isinstance(obj, schema.Node):
+        return False
+    return not isinstance(obj, schema.Pod) or is_manifest(obj)
 
 
 def _replica_sets(

@@ -23,7 +23,7 @@ from springtide.wire.k8s.group_topology import (
     volcano_topology,
 )
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE, to_owner
-from springtide.wire.k8s.schema import ApiStruct, Metadata
+from springtide.wire.k8s.schema import ApiStruct, Condition, Metadata
 
 APIS: Final = ("scheduling.k8s.io", "scheduling.x-k8s.io", "scheduling.volcano.sh")
 ONE_POLICY: Final = "set exactly one of basic and gang."
@@ -57,6 +57,7 @@ class PodGroupStatus(ApiStruct, frozen=True):
     """The state that a scheduler reports."""
 
     phase: str = ""
+    conditions: tuple[Condition, ...] | None = None
 
 
 class PodGroup(ApiStruct, frozen=True, tag="PodGroup", tag_field="kind"):
@@ -154,6 +155,7 @@ def to_pod_group(group: PodGroup) -> gang.PodGroup:
         queue=spec.queue,
         created=group.metadata.creation_timestamp or "",
         phase=group.status.phase,
+        pending_reason=_pending_reason(group.status),
         priority_class=spec.priority_class_name,
         min_resources=() if api is GangApi.WORKLOAD else tuple(_min_resources(spec)),
         has_soft_topology=any(
@@ -219,6 +221,13 @@ def _unevaluated_fields(spec: PodGroupSpec, api: GangApi) -> Iterator[str]:
             yield "spec.schedulingConstraints"
         if spec.parent_composite_pod_group_name:
             yield "spec.parentCompositePodGroupName"
+
+
+def _pending_reason(status: PodGroupStatus) -> str:
+    for item in status.conditions or ():
+        if (status.phase, item.type, item.status) == ("Pending", "Unschedulable", "True"):
+            return item.message or item.reason
+    return ""
 
 
 def _namespace(metadata: Metadata) -> str:

@@ -14,6 +14,7 @@ from springtide.wire.k8s.pool_kinds import POOL_KINDS
 
 _SIMILAR: Final = 0.85
 _TYPOS_MAX: Final = 2
+_SIZES: Final = frozenset({"requests", "limits", "cpu", "memory", "gpu"})
 # Kinds with these endings describe or check pods without running them.
 _PASSIVE: Final = ("Template", "Policy", "Runtime", "Config", "Definition", "Revision")
 # Kinds that run pods although they need no list of containers, or have a passive ending.
@@ -79,6 +80,18 @@ def runs_pods(kind: str, spec: object) -> bool:
     return False
 
 
+def _has_size(kind: str, spec: object, depth: int = 0) -> bool:
+    """Return whether a spec sizes pods of its own, near its top, whatever its kind is called."""
+    if kind.endswith(("Template", "Policy")) or not isinstance(spec, dict) or depth > 1:
+        return False
+    resources = spec.get("resources")
+    return (
+        isinstance(spec.get("replicas"), int)
+        or (isinstance(resources, dict) and not _SIZES.isdisjoint(resources))
+        or any(_has_size(kind, value, depth + 1) for value in spec.values())
+    )
+
+
 def unknown_manifests(
     objects: Iterable[CustomObject], reported: Container[str]
 ) -> tuple[list[InputProblem], list[str]]:
@@ -92,7 +105,8 @@ def unknown_manifests(
         kind = item.resource.kind
         if not item.is_manifest or item.name in reported or (item.group, kind) in report_kinds:
             continue
-        if kind.endswith(_NO_PODS) or item.group.endswith(_NO_POD_GROUPS) or not item.spec:
+        is_passive = kind.endswith(_NO_PODS) and not _has_size(kind, item.spec)
+        if is_passive or item.group.endswith(_NO_POD_GROUPS) or not item.spec:
             harmless.add(kind)
             continue
         message = (

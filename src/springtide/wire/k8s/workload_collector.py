@@ -28,6 +28,7 @@ CONFLICT = "duplicate object with a different spec; the first one is used. Remov
 class WorkloadCollector:
     def __init__(self) -> None:
         self.entries: dict[WorkloadKey, WorkloadEntry] = {}
+        self.stored: dict[WorkloadKey, WorkloadEntry] = {}
         self.runtimes: dict[WorkloadKey, schema.CustomResource] = {}
         self.unsupported: list[tuple[str, schema.CustomResource]] = []
 
@@ -54,6 +55,8 @@ class WorkloadCollector:
             return self.runtimes.setdefault(key, obj) is obj
         new = WorkloadEntry(key, obj, source, metadata.uid)
         old = self.entries.setdefault(key, new)
+        if not new.is_manifest:
+            self.stored.setdefault(key, new)
         if old.is_manifest != new.is_manifest:
             self.entries[key] = replace(old if old.is_manifest else new, uid=old.uid or new.uid)
             return True

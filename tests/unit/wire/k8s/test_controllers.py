@@ -198,10 +198,11 @@ def test_a_manifest_updates_the_stored_workload_in_any_order():
         assert (gpus(decoded), decoded.problems) == ([2, 2, 2], ())
 
 
-def test_larger_requests_for_running_pods_are_not_an_all_clear():
+def test_larger_requests_replace_the_running_pods():
     decoded = read(deployment(1, gpus=8, kind="StatefulSet"), pod("p", "StatefulSet/w"))
 
-    assert blocking(decoded) == ["spec.template.spec"]
+    (rollout,) = decoded.rollouts
+    assert ([item.name for item in rollout.old], gpus(decoded)) == (["p"], [8])
 
 
 def test_conflicting_manifests_block_and_equal_ones_do_not():
@@ -308,7 +309,7 @@ EXCLUSIVE = 'metadata.annotations["alpha.jobset.sigs.k8s.io/exclusive-topology"]
 @pytest.mark.parametrize(
     ("value", "field"),
     [
-        (ROLLOUT, "kind"),
+        (ROLLOUT | {"kind": "Experiment"}, "kind"),
         (manifest("serving.knative.dev/v1", "Service", {"template": template()}), "kind"),
         (
             manifest("batch/v1", "CronJob", nest("jobTemplate.spec", CRON_RUN)),

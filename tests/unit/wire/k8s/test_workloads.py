@@ -189,7 +189,7 @@ def test_a_workload_of_a_foreign_group_is_reported() -> None:
 
     decoded = read(foreign)
 
-    assert names(decoded) == []
+    assert names(decoded) == ["w-0"]
     assert decoded.ignored == {"Job": 1}
     assert [problem.is_blocking for problem in decoded.problems] == [True]
 

@@ -110,6 +110,7 @@ def _roles(root: Field, row: WorkloadKind, workload_name: str) -> Iterator[Workl
             name = _role_name(entry, rule, index)
             value = name if rule.label_value is None else rule.label_value
             labels = dict.fromkeys(row.name_labels, workload_name)
+            labels |= {key: text or f"{workload_name[:50]}-new" for key, text in rule.added_labels}
             if value:
                 labels[row.role_labels[0]] = value
             template = _template(entry, rule)

@@ -2,7 +2,7 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -17,6 +17,7 @@ from springtide.wire.k8s.controllers.desired import Caveat, DesiredState, Worklo
 from springtide.wire.k8s.controllers.fields import Field
 from springtide.wire.k8s.controllers.ownership import Ownership
 from springtide.wire.k8s.controllers.table import JOB_SET, WORKLOAD_KINDS
+from springtide.wire.k8s.controllers.template_changes import needs_other_room
 from springtide.wire.k8s.decode_cache import DecodeCache, decode_untyped
 from springtide.wire.k8s.pod_affinity import merge_label_keys
 from springtide.wire.k8s.pod_specs import to_spec
@@ -28,6 +29,14 @@ from springtide.wire.k8s.workloads import (
     WorkloadKey,
 )
 
+if TYPE_CHECKING:
+    from springtide.wire.k8s.controllers.rollouts import Rollout
+    from springtide.wire.k8s.controllers.updates import Updates
+
+NOT_PLANNED: Final = (
+    "the template differs from that of the existing pods, and replacing them is not planned. "
+    "To plan for the replacements, give the manifest another name."
+)
 _TEMPLATE: Final = "spec.template"
 _CRON_TEMPLATE: Final = "spec.jobTemplate.spec.template"
 _CLAIM_TEMPLATES: Final = "spec.volumeClaimTemplates"
@@ -47,12 +56,13 @@ class MissingRole(msgspec.Struct, frozen=True):
 
 
 class MissingPods(msgspec.Struct, frozen=True):
-    """A workload that lacks pods, and the pods that it has."""
+    """A workload that lacks pods, and the pods that it has, without those that a `rollout` replaces."""
 
     entry: WorkloadEntry
     state: DesiredState
     roles: tuple[MissingRole, ...]
     existing: Sequence[Pod]
+    rollout: "Rollout | None" = None
 
     @property
     def count(self) -> int:
@@ -66,6 +76,8 @@ def find_missing(
     pods: Iterable[Pod],
     cache: DecodeCache,
     problems: list[InputProblem],
+    *,
+    updates: "Updates | None" = None,
 ) -> Iterator[MissingPods]:
     """Yield the workloads that lack pods, sorted by key; problems are added to the list."""
     ownership = Ownership(workloads, pods)
@@ -81,8 +93,14 @@ def find_missing(
         ):
             continue
         caveats: list[Caveat] = []
+        rollout = None
         try:
             state = desired_state(entry, runtimes)
+            if updates and entry.is_manifest:
+                state, rollout = updates.apply(entry, state, existing, runtimes, caveats)
+            if rollout:
+                replaced = {pod.key for pod in rollout.old}
+                existing = [pod for pod in existing if pod.key not in replaced]
             if (counts := job_counts.get(key)) and not entry.is_manifest:
                 counted = (replace(role, status_count=counts[role.name]) for role in state.roles)
                 state = replace(state, roles=tuple(counted))
@@ -92,10 +110,10 @@ def find_missing(
         else:
             if roles:
                 caveats.extend(state.caveats)
-                yield MissingPods(entry, state, roles, existing)
+                yield MissingPods(entry, state, roles, existing, rollout)
         problems.extend(
             InputProblem(source=entry.source, object=key.label, **msgspec.structs.asdict(caveat))
-            for caveat in caveats
+            for caveat in dict.fromkeys(caveats)
         )
 
 
@@ -136,7 +154,11 @@ def desired_state(
     entry: WorkloadEntry, runtimes: Sequence[schema.CustomResource], scheduler: str = GANG_SCHEDULER
 ) -> DesiredState:
     """Return what a workload runs, or raise MalformedObjectError. `scheduler` is `gang run`."""
-    if isinstance(entry.workload, schema.CustomResource):
+    if isinstance(entry.workload, schema.CustomResource) and entry.key[:2] not in WORKLOAD_KINDS:
+        from springtide.wire.k8s.controllers.other_kinds import other_state  # noqa: PLC0415 - rare
+
+        state = other_state(entry, lambda part: desired_state(part, runtimes, scheduler))
+    elif isinstance(entry.workload, schema.CustomResource):
         # Imported late to keep start-up fast for inputs without custom workloads.
         from springtide.wire.k8s.controllers.custom import custom_state  # noqa: PLC0415
 
@@ -181,16 +203,14 @@ def _missing_roles(
                 continue
             raise MalformedObjectError(f"{path}.containers", "there is no container; add one.")
         spec = to_spec(role.template.spec, cache, path=path, is_manifest=True)
+        is_custom = isinstance(entry.workload, schema.CustomResource)
         if (
-            entry.is_manifest
+            is_custom
+            and entry.is_manifest
             and role_pods
-            and all(_requests_more(spec, pod.spec) for pod in role_pods)
+            and all(needs_other_room(spec, pod.spec) for pod in role_pods)
         ):
-            message = (
-                "the template requests more than the existing pods do, and replacing them is not "
-                "planned. To plan for the replacements, give the manifest another name."
-            )
-            caveats.append(Caveat(path, message))
+            caveats.append(Caveat(path, NOT_PLANNED))
         if count > 0:
             yield MissingRole(role, merge_label_keys(spec, role.template.metadata.labels), count)
 
@@ -201,7 +221,7 @@ def _by_role(
     """Return the existing pods of each role; pods without a known role fill the remaining gaps."""
     row = WORKLOAD_KINDS.get(entry.key[:2])
     if row is None:
-        return [pods]
+        return [pods if index == 0 else [] for index in range(len(roles))]
     by_role: list[list[Pod]] = [[] for _ in roles]
     by_value = {role.label_value: role_pods for role, role_pods in zip(roles, by_role, strict=True)}
     unassigned: list[Pod] = []
@@ -217,16 +237,6 @@ def _by_role(
         role_pods.extend(unassigned[:gap])
         del unassigned[:gap]
     return by_role
-
-
-def _requests_more(new: PodSpec, old: PodSpec) -> bool:
-    old_amounts = {c.name: dict(c.limits) | dict(c.requests) for c in old.containers}
-    return any(
-        amount.nano > (amounts[name].nano if name in amounts else 0)
-        for container in new.containers
-        if (amounts := old_amounts.get(container.name)) is not None
-        for name, amount in container.requests
-    )
 
 
 def builtin_state(workload: Replicated) -> DesiredState:
@@ -253,9 +263,13 @@ def builtin_state(workload: Replicated) -> DesiredState:
     return DesiredState(roles=(replace(role, count=count, template=template),))
 
 
+def has_ended(job: schema.Job) -> bool:
+    return any(c.type in _JOB_ENDED and c.status == "True" for c in job.status.conditions)
+
+
 def _job_size(job: schema.Job) -> int:
     """Return how many pods of the Job should be active now."""
-    if any(c.type in _JOB_ENDED and c.status == "True" for c in job.status.conditions):
+    if has_ended(job):
         return 0
     parallelism = Field(job.spec.parallelism, "spec.parallelism").count(1)
     if job.spec.completions is None:

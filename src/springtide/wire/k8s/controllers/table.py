@@ -38,6 +38,7 @@ class RoleRule(Struct, frozen=True):
 
     A role is named by its field `name_path`, else by `name`, else by its key in a map. Its size is
     the product of `counts`. The first of `templates` that exists is used, else `default_template`.
+    The operator gives its pods the `added_labels`; an empty value stands for a hash of their job.
     """
 
     path: str
@@ -51,6 +52,7 @@ class RoleRule(Struct, frozen=True):
     gang_minimum: str = ""
     joins_gang: bool = True
     label_value: str | None = None
+    added_labels: tuple[tuple[str, str], ...] = ()
 
 
 class GangRule(Struct, frozen=True):
@@ -100,6 +102,7 @@ class WorkloadKind(Struct, frozen=True, kw_only=True):
 
 
 _REPLICAS: Final = Count("replicas")
+_RAY_NODE: Final = ("ray.io/is-ray-node", "yes")
 
 
 def _training_job(
@@ -140,8 +143,14 @@ def _ray(kind: str, cluster: str, *more: RoleRule, idle: tuple[When, ...] = ()) 
         counts=(replicas, Count("numOfHosts")),
         unless=When("suspend"),
         gang_minimum="gangMinimum",  # Set by `ray.resolve`.
+        added_labels=(("ray.io/node-type", "worker"), _RAY_NODE),
     )
-    head = RoleRule(f"{cluster}.headGroupSpec", name="head", label_value="headgroup")
+    head = RoleRule(
+        f"{cluster}.headGroupSpec",
+        name="head",
+        label_value="headgroup",
+        added_labels=(("ray.io/node-type", "head"), _RAY_NODE),
+    )
     labels = ("ray.io/gang-scheduling-enabled", "ray.io/scheduler-name", "volcano.sh/queue-name")
     return WorkloadKind(
         group="ray.io",
@@ -179,6 +188,7 @@ _REPLICATED_JOBS: Final = RoleRule(
         _REPLICAS,
         Count("template.spec.parallelism", at_most="template.spec.completions", has_waves=True),
     ),
+    added_labels=(("jobset.sigs.k8s.io/job-key", ""),),
 )
 _EXCLUSIVE_JOBS: Final = 'metadata.annotations["alpha.jobset.sigs.k8s.io/exclusive-topology"]'
 _ORDERED_JOBS: Final = (
@@ -263,6 +273,7 @@ TABLE: Final = (
                 ),
                 counts=(_REPLICAS,),
                 label_value="0",
+                added_labels=((f"{_LWS}/group-key", ""),),
             ),
             RoleRule(
                 "spec",
@@ -270,6 +281,7 @@ TABLE: Final = (
                 templates=("leaderWorkerTemplate.workerTemplate",),
                 counts=(_REPLICAS, Count("leaderWorkerTemplate.size", minus=1)),
                 label_value="",
+                added_labels=((f"{_LWS}/group-key", ""),),
             ),
         ),
         gang=GangRule(

@@ -14,6 +14,7 @@ FRAMEWORKS: Final = {
     ("apps", "Deployment"): "deployment",
     ("apps", "StatefulSet"): "statefulset",
     ("batch", "CronJob"): "batch/job",
+    ("workload.codeflare.dev", "AppWrapper"): "workload.codeflare.dev/appwrapper",
     **{
         (group, kind): f"{group}/{kind.lower()}"
         for group, kind in (("batch", "Job"), *WORKLOAD_KINDS)

@@ -1,20 +1,40 @@
-"""Builds the pod that a dry run submits for a template, and applies the API server's response."""
+"""Builds the workloads and pods that a dry run submits, and applies the API server's responses."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from typing import Any, Final
 
+import msgspec
 from msgspec.structs import replace
 
+from springtide.base.labels import is_subdomain
 from springtide.model.pod import Pod
+from springtide.model.problem import InputProblem
+from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import platforms, schema
-from springtide.wire.k8s.admission_input import ApiAdmission, DryRunResult, ManifestTemplate
-from springtide.wire.k8s.decode_cache import DecodeCache, decode_typed
-from springtide.wire.k8s.kinds import DECODERS
+from springtide.wire.k8s.admission_input import (
+    JOB_HAS_ENDED,
+    ApiAdmission,
+    DryRunResult,
+    ManifestTemplate,
+    WorkloadRequest,
+)
+from springtide.wire.k8s.api_resources import resources_of
+from springtide.wire.k8s.controllers.fields import Field
+from springtide.wire.k8s.decode_cache import DecodeCache, decode_typed, decode_untyped
+from springtide.wire.k8s.kinds import API_KINDS, DECODERS, ApiKind
 from springtide.wire.k8s.pod_admission.field_validation import is_dns_label
 from springtide.wire.k8s.pod_admission.limit_ranger import apply_limit_defaults
 from springtide.wire.k8s.pod_admission.plugins import AdmissionPlugins, AdmittedTemplate, spec_field
 from springtide.wire.k8s.pod_specs import to_spec
+from springtide.wire.k8s.workloads import CRON_JOB
 
+_ANY_IMAGE: Final = "registry.k8s.io/pause:3.10"
+_WORKLOADS: Final = {
+    kind.key: resources_of(kind)[0]
+    for kind in (*API_KINDS, ApiKind(*CRON_JOB, "workloads"))
+    if kind.field in {"workloads", "daemon_sets"} and kind.is_namespaced
+}
 _CONSTRAINT: Final = "openshift.io/scc"
 _CONSTRAINT_SUBJECT: Final = "security.openshift.io/validated-scc-subject-type"
 
@@ -22,20 +42,72 @@ _CONSTRAINT_SUBJECT: Final = "security.openshift.io/validated-scc-subject-type"
 def dry_run_requests(
     manifests: Iterable[Pod], admission: ApiAdmission, namespace: str
 ) -> dict[ManifestTemplate, dict[str, Any]]:
-    """Return the Pod to submit for each template of the namespace, or of all if it is empty."""
+    """Return the Pod to submit for each template of a manifest, and of the selected namespace."""
     requests = {}
     for pod in manifests:
         template = admission.templates[pod.key]
         # No pod comes of an invalid workload, and an invalid namespace has no URL.
         is_valid = not template.error and is_dns_label(pod.namespace)
-        if is_valid and namespace in {"", pod.namespace} and template not in requests:
+        is_selected = not template.is_stored or namespace in {"", pod.namespace}
+        if is_valid and is_selected and template not in requests:
             requests[template] = _to_request(template, pod.name)
     return requests
+
+
+def workload_requests(admission: ApiAdmission) -> dict[str, WorkloadRequest]:
+    """Return the request for each manifest of a known workload kind, by its label."""
+    requests = {}
+    for item in admission.submitted:
+        group, _, version = item.api_version.rpartition("/")
+        resource = _WORKLOADS.get((group, item.kind))
+        value = decode_untyped(item.json) if resource else {}
+        name = value.get("metadata", {}).get("name") or ""
+        # These become parts of a URL.
+        has_url = is_dns_label(item.namespace) and is_dns_label(version)
+        if resource and has_url and (not name or (isinstance(name, str) and is_subdomain(name))):
+            with suppress(MalformedObjectError):
+                if Field(value)["spec.strategy.type"].value == "Recreate":
+                    # `kubectl apply` drops the settings of the previous strategy.
+                    value["spec"]["strategy"].setdefault("rollingUpdate", None)
+            path, patch = resource.path(version, item.namespace), msgspec.json.encode(value)
+            requests[item.label] = WorkloadRequest(
+                path=path, name=name, json=item.json, patch=patch
+            )
+    return requests
+
+
+def with_workload_results(
+    admission: ApiAdmission, results: Mapping[str, DryRunResult]
+) -> tuple[ApiAdmission, list[InputProblem]]:
+    """Let the server's word on each workload replace the offline one, or report why it cannot."""
+    rejections, problems = dict(admission.rejections), []
+    for label, result in results.items():
+        says = f'the API server says "{result.rejection}"'
+        if result.is_forbidden:
+            message = "you may not submit it, so the dry run covers only its pods."
+            problems.append(InputProblem(source="", object=label, message=message))
+        elif not result.rejection:
+            # The server may be newer than the schema. It accepts a Job that has ended, unchanged.
+            if rejections.get(label) != JOB_HAS_ENDED:
+                rejections.pop(label, None)
+        elif cause := _missing_object(
+            label.split("/")[1], result.rejection, admission.objects.unapplied
+        ):
+            message = f"the dry run is inconclusive: {says}. {cause}"
+            problems.append(
+                InputProblem(source="", object=label, message=message, is_blocking=True)
+            )
+        else:
+            rejections.setdefault(label, says)
+    return replace(admission, rejections=rejections), problems
 
 
 def _to_request(template: ManifestTemplate, name: str) -> dict[str, Any]:
     """Return a Pod whose name is generated from `name`, so that it is never taken."""
     spec = spec_field(template).mapping()
+    if template.is_custom:
+        # An operator names the images of the containers that it adds.
+        spec["containers"] = [{"image": _ANY_IMAGE} | item for item in spec.get("containers", ())]
     if claims := [claim.name for claim in template.claims]:
         spec["volumes"] = [
             *({"name": c, "persistentVolumeClaim": {"claimName": f"{c}-{name}"}} for c in claims),
@@ -117,6 +189,15 @@ def _unconfirmed(
 
 def _inconclusive(template: ManifestTemplate, rejection: str, unapplied: frozenset[str]) -> str:
     """Return why the real pod may be accepted although this one was not, or an empty string."""
+    if cause := _missing_object(template.namespace, rejection, unapplied):
+        return cause
+    if template.is_custom and " is invalid: " in rejection:
+        return "The operator may still complete the pod; run without --server-dry-run."
+    return ""
+
+
+def _missing_object(namespace: str, rejection: str, unapplied: frozenset[str]) -> str:
+    """Return the remedy if a rejection is due to the dry run itself, or an empty string."""
     for display_name in sorted(unapplied):
         kind, *_, name = display_name.split("/")
         is_named = any(
@@ -129,17 +210,14 @@ def _inconclusive(template: ManifestTemplate, rejection: str, unapplied: frozens
             )
         )
         lacks_defaults = (
-            display_name.startswith(f"LimitRange/{template.namespace}/")
-            and "must specify" in rejection
+            display_name.startswith(f"LimitRange/{namespace}/") and "must specify" in rejection
         )
         lacks_quota = (
-            display_name.startswith(f"ResourceQuota/{template.namespace}/")
+            display_name.startswith(f"ResourceQuota/{namespace}/")
             and "insufficient quota to match these scopes" in rejection
         )
         if is_named or lacks_defaults or lacks_quota:
             return f"Apply {display_name} first."
-    if template.is_custom and " is invalid: " in rejection:
-        return "The operator may still complete the pod; run without --server-dry-run."
     if "does not support dry run" in rejection:
         return "Run without --server-dry-run."
     return ""

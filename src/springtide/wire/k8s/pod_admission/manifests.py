@@ -15,6 +15,7 @@ from springtide.wire.k8s.admission_input import (
     DryRunResult,
     ManifestTemplate,
     object_of,
+    submitted_labels,
 )
 from springtide.wire.k8s.pod_admission.dry_run import apply_dry_run
 from springtide.wire.k8s.pod_admission.plugins import AdmissionPlugins, AdmittedTemplate
@@ -39,12 +40,17 @@ def admit_manifests(
     specs: dict[PodSpec, PodSpec] = {}
     problems: dict[tuple[str, str], None] = {}
     pods, denials, server_admitted = [], {}, set()
+    rejections, unreported = admission.rejections, dict(admission.rejections)
     for manifest in manifests:
         key = manifest.key
         template = admission.templates[key]
         if template not in outcomes:
             outcomes[template] = _admit(template, plugins, dry_runs.get(template))
         outcome, ephemeral = outcomes[template]
+        labels = submitted_labels(manifest) if rejections else ()
+        if label := next(filter(rejections.__contains__, labels), ""):
+            outcome = replace(outcome, denial=rejections[label], unchecked="")
+            unreported.pop(label, None)
         pod = replace(
             manifest,
             spec=outcome.spec,
@@ -63,7 +69,11 @@ def admit_manifests(
         # Equal specs are compared by identity.
         pods.append(replace(pod, spec=specs.setdefault(pod.spec, pod.spec)))
     problems |= {(object_of(pod), message): None for pod, message in claims.contention()}
-    offline = [outcome for template, (outcome, _) in outcomes.items() if template not in dry_runs]
+    problems |= {
+        (label, f"it cannot be applied: {text}."): None for label, text in unreported.items()
+    }
+    accepted = {admission.templates[pod.key] for pod in pods if pod.key not in denials}
+    offline = [outcomes[item][0] for item in accepted if item not in dry_runs]
     admission = replace(
         admission,
         denials=denials,
@@ -92,8 +102,9 @@ def _admit(
         return replace(outcome, denial=str(error).removesuffix(".")), ()
 
 
-def _admission_notes(offline: Sequence[AdmittedTemplate], admission: ApiAdmission) -> Iterator[str]:
-    admitted = [outcome for outcome in offline if not outcome.denial]
+def _admission_notes(
+    admitted: Sequence[AdmittedTemplate], admission: ApiAdmission
+) -> Iterator[str]:
     if not admitted:
         return
     kinds = ("LimitRange", "ResourceQuota", "Namespace")

@@ -1,0 +1,78 @@
+"""The causes that come before any planning: a job's own status, or a manifest without pods."""
+
+from contextlib import suppress
+from typing import Final
+
+from springtide.apps.why.cause import Cause, CauseKind
+from springtide.apps.why.job_selection import SelectedJob
+from springtide.apps.why.report import Verdict
+from springtide.model.capacity_request import Condition
+from springtide.state.pod_owners import PodOwners
+from springtide.wire.documents import DecodedInput
+from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s import schema
+from springtide.wire.k8s.admission_input import submitted_labels
+from springtide.wire.k8s.controllers.fields import to_field
+from springtide.wire.k8s.custom_objects import conditions_of
+from springtide.wire.k8s.workloads import WorkloadEntry
+
+_FAILED: Final = frozenset({"Failed", "FailureTarget"})
+# Where KubeRay and Volcano write a state: the parent of its reason and message, and its field.
+_STATES: Final = (("status", "jobDeploymentStatus"), ("status.state", "phase"))
+_FAILED_STATES: Final = ("Failed", "ValidationFailed", "Aborted", "Terminated")
+
+
+class JobStatuses:
+    def __init__(self, decoded: DecodedInput) -> None:
+        self._decoded = decoded
+        self._owners = PodOwners(decoded)
+
+    def cause(self, job: SelectedJob) -> Cause | None:
+        """Return what stops a job wherever its pods would fit, if anything does."""
+        rejections = self._decoded.admission.rejections
+        new = next(filter(self._owners.is_manifest, job.pods), None)
+        labels = (job.label, *(submitted_labels(new) if new and rejections else ()))
+        if rejection := next(filter(None, map(rejections.get, labels)), ""):
+            return Cause(verdict=Verdict.NEVER, kind=CauseKind.REJECTED, rejection=rejection)
+        if job.is_left_out:
+            return Cause(verdict=Verdict.UNKNOWN, kind=CauseKind.NOT_EVALUATED)
+        entry = self._owners.named(job.kind, job.namespace, job.name)
+        if entry is None or entry.is_manifest:
+            return None
+        if failure := _failure(entry):
+            return Cause(verdict=Verdict.NEVER, kind=CauseKind.FAILED, condition=failure)
+        is_suspended = new is not None and new.key in self._decoded.suspended_pods
+        workloads = self._decoded.kueue.workloads if self._decoded.kueue and is_suspended else ()
+        if any(item.is_admitted and entry.uid in item.owner_uids for item in workloads):
+            return Cause(verdict=Verdict.UNKNOWN, kind=CauseKind.NOT_RESUMED)
+        return None
+
+    def contradiction(self, job: SelectedJob, cause: Cause) -> Cause | None:
+        """Return the word of a job's scheduler, if it holds back a job that seems to start now."""
+        if cause.verdict is not Verdict.STARTS_NOW:
+            return None
+        entry = self._owners.named(job.kind, job.namespace, job.name)
+        for group in self._decoded.pod_groups if entry and entry.uid else ():
+            if entry and group.pending_reason and group.owner and group.owner.uid == entry.uid:
+                status = Condition(
+                    type="Unschedulable", status="True", message=group.pending_reason
+                )
+                return Cause(verdict=Verdict.UNKNOWN, kind=CauseKind.NOT_ENQUEUED, condition=status)
+        return None
+
+
+def _failure(entry: WorkloadEntry) -> Condition | None:
+    workload = entry.workload
+    for item in conditions_of(workload):
+        if item.type in _FAILED and item.status == "True":
+            return Condition(
+                type=item.type, status="True", reason=item.reason, message=item.message
+            )
+    if isinstance(workload, schema.CustomResource):
+        with suppress(MalformedObjectError):
+            root = to_field(workload)
+            for path, field in _STATES:
+                if (state := root[path][field].text()) in _FAILED_STATES:
+                    reason, message = root[path]["reason"].text(), root[path]["message"].text()
+                    return Condition(type=state, status="True", reason=reason, message=message)
+    return None

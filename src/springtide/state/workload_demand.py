@@ -1,0 +1,106 @@
+"""Which pods of suspended and updated workloads a report counts."""
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from springtide.base.formatting import join_truncated
+from springtide.base.kueue_keys import QUEUE_LABEL
+from springtide.model.assumption import Assumption
+from springtide.model.pod import Pod
+from springtide.model.problem import InputProblem
+from springtide.state.pod_owners import PodOwners
+from springtide.state.quota_admission import without_usage
+from springtide.state.scope import Scope
+from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s.admission_input import object_of
+from springtide.wire.k8s.workloads import WorkloadEntry
+
+
+def with_workload_demand(decoded: DecodedInput, scope: Scope | None) -> DecodedInput:
+    """Return the input with the pods that will need room. Without a `scope`, none is replaced."""
+    if decoded.suspended_pods:
+        decoded = _without_parked(decoded, scope or Scope())
+    if decoded.rollouts:
+        decoded = _rolled_out(decoded) if scope else _without_replacements(decoded)
+    if scope and scope.is_alone and scope.namespace:
+        decoded = replace(decoded, problems=(*decoded.problems, *_left_out(decoded, scope)))
+    return decoded
+
+
+def _without_parked(decoded: DecodedInput, scope: Scope) -> DecodedInput:
+    """Keep a suspended workload's pods only if it is asked about, or if Kueue will resume it."""
+    owners, workloads = PodOwners(decoded), decoded.kueue.workloads if decoded.kueue else ()
+    queued = {uid for item in workloads for uid in item.owner_uids}
+    queues_all = decoded.kueue_config is not None and decoded.kueue_config.manages_unlabelled
+    # A child, such as the JobSet of a TrainJob, has its parent's name.
+    names = {name.partition("/")[2] for name in scope.names}
+
+    def is_wanted(entry: WorkloadEntry | None) -> bool:
+        if entry is None or entry.is_manifest or queues_all:
+            return True
+        metadata = entry.workload.metadata
+        return (
+            f"{entry.key.namespace}/{entry.key.name}" in names
+            or QUEUE_LABEL in metadata.labels
+            or entry.uid in queued
+            or any(owner.uid in queued for owner in metadata.owner_references)
+        )
+
+    suspended = [pod for pod in decoded.manifests if pod.key in decoded.suspended_pods]
+    parked = {pod.key for pod in suspended if not is_wanted(owners.workload(pod))}
+    resumed = {pod.key: object_of(pod) for pod in suspended if pod.key not in parked}
+    manifests = tuple(pod for pod in decoded.manifests if pod.key not in parked)
+    assumption = Assumption("Suspended workloads are planned as if resumed", resumed)
+    return _with_note(replace(decoded, manifests=manifests), assumption)
+
+
+def _rolled_out(decoded: DecodedInput) -> DecodedInput:
+    """Return the input at the last step of each rollout."""
+    deleted = [pod for item in decoded.rollouts for pod in item.deleted]
+    labels = {key: item.label for item in decoded.rollouts for key in item.new}
+    assumption = Assumption("These updates replace pods, and are planned as rollouts", labels)
+    return _with_note(without_pods(decoded, deleted), assumption)
+
+
+def _with_note(decoded: DecodedInput, assumption: Assumption) -> DecodedInput:
+    if not (names := list(dict.fromkeys(assumption.subjects.values()))):
+        return decoded
+    note = f"{assumption.statement}: {join_truncated(names)}."
+    assumptions = {**decoded.assumptions, note: assumption}
+    return replace(decoded, notes=(*decoded.notes, note), assumptions=assumptions)
+
+
+def _without_replacements(decoded: DecodedInput) -> DecodedInput:
+    keys = {key for item in decoded.rollouts for key in item.new[: len(item.old)]}
+    manifests = tuple(pod for pod in decoded.manifests if pod.key not in keys)
+    return replace(decoded, manifests=manifests, rollouts=())
+
+
+def without_pods(decoded: DecodedInput, pods: Sequence[Pod]) -> DecodedInput:
+    """Return the input once these stored pods are gone, and have released their claims and quota."""
+    uids = {pod.uid for pod in pods}
+    claims = {
+        key: replace(claim, allocation=None, reserved_for=())
+        if claim.reserved_for and uids.issuperset(claim.reserved_for)
+        else claim
+        for key, claim in decoded.device_objects.claims.items()
+    }
+    return replace(
+        decoded,
+        pods=tuple(pod for pod in decoded.pods if pod.uid not in uids),
+        device_objects=replace(decoded.device_objects, claims=claims),
+        quotas=tuple(without_usage(quota, pods) for quota in decoded.quotas),
+    )
+
+
+def _left_out(decoded: DecodedInput, scope: Scope) -> list[InputProblem]:
+    """Report the manifests whose pods `-n` excludes."""
+    labels = {object_of(pod) for pod in decoded.manifests if pod.namespace != scope.namespace}
+    others = [
+        item.label
+        for item in decoded.admission.submitted
+        if item.label in labels and not item.is_beside_nodes
+    ]
+    message = f"-n {scope.namespace} leaves out the manifests of {join_truncated(others)}. Omit -n."
+    return [InputProblem(source="", object="", message=message, is_blocking=True)] if others else []

@@ -1,0 +1,118 @@
+"""The pods of a manifest whose kind is not in the table: one for each template that it holds."""
+
+from collections.abc import Callable, Iterator
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.wire.k8s import schema
+from springtide.wire.k8s.controllers.desired import Caveat, DesiredState, WorkloadRole
+from springtide.wire.k8s.controllers.fields import Field, to_field
+from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
+from springtide.wire.k8s.decode_cache import decode_typed
+from springtide.wire.k8s.kinds import CUSTOM_DECODER, DECODERS, group_of
+from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
+
+APP_WRAPPER: Final = ("workload.codeflare.dev", "AppWrapper")
+_TEMPLATE: Final = msgspec.json.Decoder(schema.PodTemplate)
+_DEPTH_MAX: Final = 16
+_BUILT_IN: Final = frozenset({("batch", "Job"), ("apps", "Deployment"), ("apps", "StatefulSet")})
+# These run `spec.replicas` pods of their only template, or one.
+_REPLICATED: Final = frozenset(
+    {
+        ("agents.x-k8s.io", "Sandbox"),
+        ("apps.kruise.io", "CloneSet"),
+        ("apps.openshift.io", "DeploymentConfig"),
+        ("argoproj.io", "Rollout"),
+        ("kubeflow.org", "Notebook"),
+    }
+)
+
+
+def other_state(
+    entry: WorkloadEntry, state_of: Callable[[WorkloadEntry], DesiredState]
+) -> DesiredState:
+    """Return the roles; `state_of` returns those of a known kind. Raises MalformedObjectError."""
+    assert isinstance(entry.workload, schema.CustomResource)
+    spec, kind = to_field(entry.workload)["spec"], entry.key[:2]
+    if kind == APP_WRAPPER:
+        return _unwrap(entry, spec, state_of)
+    roles = tuple(map(_role, pod_templates(spec)))
+    if kind in _REPLICATED and len(roles) == 1:
+        return DesiredState(roles=(replace(roles[0], count=spec["replicas"].count(1)),))
+    return _numbered(DesiredState(roles=roles, caveats=(_unknown_count(entry.key.kind),)))
+
+
+def pod_templates(field: Field, depth: int = 0) -> Iterator[Field]:
+    """Yield the pod templates below a field, and the pod specs that are in none."""
+    if not isinstance(field.value, dict | list) or depth > _DEPTH_MAX:
+        return
+    if isinstance(field.value, dict) and (
+        _is_pod_spec(field.value) or _is_pod_spec(field.value.get("spec"))
+    ):
+        yield field
+        return
+    for entry in field.entries():
+        yield from pod_templates(entry, depth + 1)
+
+
+def _is_pod_spec(value: object) -> bool:
+    containers = value.get("containers") if isinstance(value, dict) else None
+    return isinstance(containers, list) and any(
+        isinstance(item, dict) and item.keys() & {"name", "image"} for item in containers
+    )
+
+
+def _role(field: Field) -> WorkloadRole:
+    value = field.mapping()
+    template = {"spec": value} if _is_pod_spec(value) else value
+    raw = msgspec.json.encode(
+        {key: template[key] for key in ("metadata", "spec") if key in template}
+    )
+    decoded = decode_typed(raw, _TEMPLATE, path=field.path)
+    return WorkloadRole(count=1, template=decoded, path=field.path, raw=msgspec.Raw(raw))
+
+
+def _unwrap(
+    entry: WorkloadEntry, spec: Field, state_of: Callable[[WorkloadEntry], DesiredState]
+) -> DesiredState:
+    roles: list[WorkloadRole] = []
+    caveats: list[Caveat] = []
+    for component in spec.select("components.*.template"):
+        kind = group_of(component["apiVersion"].text()), component["kind"].text()
+        if kind not in _BUILT_IN and kind not in WORKLOAD_KINDS:
+            templates = list(pod_templates(component))
+            roles += map(_role, templates)
+            if templates and kind != ("", "Pod"):
+                caveats.append(_unknown_count(kind[1]))
+            continue
+        raw = msgspec.json.encode(component.value)
+        workload = decode_typed(raw, DECODERS.get(kind, CUSTOM_DECODER), path=component.path)
+        key = WorkloadKey(*kind, entry.key.namespace, workload.metadata.name)
+        state = state_of(replace(entry, key=key, workload=workload))
+        own = msgspec.Raw(msgspec.json.encode(component["spec.template"].value))
+        roles += (
+            replace(role, path=f"{component.path}.{role.path}", raw=role.raw or own)
+            for role in state.roles
+        )
+        caveats += state.caveats
+        if state.gangs:
+            caveats.append(Caveat(component.path, "its gang is not modelled; pass it on its own."))
+    is_suspended = spec["suspend"].typed(bool, default=False)
+    state = DesiredState(roles=tuple(roles), caveats=tuple(caveats), is_suspended=is_suspended)
+    return _numbered(state)
+
+
+def _numbered(state: DesiredState) -> DesiredState:
+    """Give several roles distinct names."""
+    roles = (replace(role, name=f"part{index}") for index, role in enumerate(state.roles))
+    return replace(state, roles=tuple(roles)) if state.roles[1:] else state
+
+
+def _unknown_count(kind: str) -> Caveat:
+    message = (
+        f"{kind} is not a known kind, so the number of its pods is unknown, and one is evaluated "
+        "for each pod template. To check them all, pass them as a Job."
+    )
+    return Caveat("kind", message)

@@ -1,0 +1,115 @@
+"""The order in which a Deployment or a StatefulSet replaces its pods."""
+
+import re
+from collections import Counter
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from springtide.model.pod import Pod
+from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s.controllers.fields import Field
+
+_DEFAULT_FENCEPOST: Final = "25%"
+_FENCEPOST: Final = re.compile(r"([0-9]{1,9})(%?)")
+
+
+class Rollout(msgspec.Struct, frozen=True, kw_only=True):
+    """An update of the workload `label`, from the `old` pods to those with the keys in `new`.
+
+    The old pods are in the order of their deletion. A rollout needs the most room at one of its
+    ends: `first_old` of them still run beside the `first_new` pods that let it go on, and
+    `last_old` beside all new ones.
+    """
+
+    label: str
+    old: tuple[Pod, ...]
+    new: tuple[str, ...] = ()
+    first_old: int = 0
+    first_new: int = 0
+    last_old: int = 0
+
+    @property
+    def deleted(self) -> tuple[Pod, ...]:
+        """Return the old pods that are gone before the last new one must start."""
+        return self.old[: len(self.old) - self.last_old]
+
+
+def deployment_rollout(
+    label: str, spec: Field, replicas: int, old: Sequence[Pod], current: int
+) -> Rollout:
+    """Return the rollout while `current` pods are up to date. Raises MalformedObjectError."""
+    crowding = Counter(pod.node_name for pod in old)
+    # As a ReplicaSet scales down: unbound, then unready, then crowded, then young pods first.
+    ordered = sorted(old, key=lambda pod: (pod.created, pod.name), reverse=True)
+    ordered.sort(key=lambda pod: (bool(pod.node_name), is_ready(pod), -crowding[pod.node_name]))
+    needed = replicas - max_unavailable(spec, replicas) - current
+    kept = max(0, min(sum(map(is_ready, old)), needed))
+    return Rollout(
+        label=label,
+        old=tuple(ordered),
+        first_old=kept,
+        first_new=needed - kept + 1,
+        last_old=int(kept > 0 and needed + current == replicas),
+    )
+
+
+def max_unavailable(spec: Field, replicas: int) -> int:
+    """Return how many replicas a Deployment's strategy lets go. Raises MalformedObjectError."""
+    kind, rolling = spec["strategy.type"], spec["strategy.rollingUpdate"]
+    if kind.text() == "Recreate":
+        if rolling.value is not None:
+            raise MalformedObjectError(rolling.path, "Recreate has no such settings; remove them.")
+        return replicas
+    if kind.text() not in {"", "RollingUpdate"}:
+        raise MalformedObjectError(kind.path, "this is no strategy; use RollingUpdate or Recreate.")
+    surge, _ = _fencepost(rolling["maxSurge"])
+    unavailable, is_percentage = _fencepost(rolling["maxUnavailable"])
+    if not (surge or unavailable):
+        raise MalformedObjectError(
+            rolling.path, "maxSurge and maxUnavailable are both 0; raise one."
+        )
+    if is_percentage:
+        unavailable = unavailable * replicas // 100
+    # The surge is rounded up, so only a literal 0 forbids it.
+    return min(replicas, unavailable if surge else max(1, unavailable))
+
+
+def _fencepost(field: Field) -> tuple[int, bool]:
+    """Return a number, and whether it is a percentage."""
+    value = _DEFAULT_FENCEPOST if field.value is None else field.value
+    parts = _FENCEPOST.fullmatch(str(value))
+    if parts is None or bool(parts[2]) != isinstance(value, str):
+        raise MalformedObjectError(
+            field.path, 'use a number of pods, or a percentage such as "25%".'
+        )
+    return int(parts[1]), bool(parts[2])
+
+
+def stateful_set_rollout(
+    label: str, spec: Field, replicas: int, pods: Sequence[Pod]
+) -> Rollout | None:
+    """Return the rollout, which replaces one pod at a time. Raises MalformedObjectError."""
+    if spec["updateStrategy.type"].text() == "OnDelete":
+        return None
+    start = spec["ordinals.start"].count(0)
+    partition = spec["updateStrategy.rollingUpdate.partition"].count(0)
+    old = [pod for pod in pods if _ordinal(pod) >= start + min(partition, replicas)]
+    remaining = sum(_ordinal(pod) < start + replicas for pod in old)
+    added = max(0, replicas - remaining - (len(pods) - len(old)))
+    return Rollout(
+        label=label,
+        old=tuple(sorted(old, key=_ordinal, reverse=True)),
+        first_old=max(0, remaining - 1),
+        first_new=added + 1,
+    )
+
+
+def _ordinal(pod: Pod) -> int:
+    suffix = pod.name.rpartition("-")[2]
+    return int(suffix) if suffix.isascii() and suffix.isdecimal() else 0
+
+
+def is_ready(pod: Pod) -> bool:
+    return bool(pod.node_name) and pod.ready != "False"

@@ -1,0 +1,177 @@
+"""What applying a workload's manifest does to the stored workload and its pods."""
+
+from collections.abc import Callable, Mapping, Sequence
+from functools import cached_property
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.model.pod import Pod
+from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s import api_fields, schema
+from springtide.wire.k8s.admission_input import JOB_HAS_ENDED
+from springtide.wire.k8s.controllers import rollouts
+from springtide.wire.k8s.controllers.desired import Caveat, DesiredState
+from springtide.wire.k8s.controllers.fields import Field
+from springtide.wire.k8s.controllers.missing import NOT_PLANNED, desired_state, has_ended
+from springtide.wire.k8s.controllers.rollouts import Rollout
+from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
+from springtide.wire.k8s.controllers.template_changes import differs, needs_other_room
+from springtide.wire.k8s.decode_cache import DecodeCache, decode_untyped
+from springtide.wire.k8s.pod_specs import to_spec
+from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
+
+_IMMUTABLE: Final = {
+    "Deployment": ("selector",),
+    "ReplicaSet": ("selector",),
+    "StatefulSet": ("selector", "serviceName", "podManagementPolicy", "volumeClaimTemplates"),
+    "Job": ("template", "completionMode"),
+}
+
+
+class Updates:
+    """Compares manifests with the `stored` workloads, and adds to the `rejections` by label.
+
+    `json` has the JSON of built-in workloads, by label and whether it is that of the manifest.
+    """
+
+    def __init__(
+        self,
+        stored: Mapping[WorkloadKey, WorkloadEntry],
+        json: Mapping[tuple[str, bool], Callable[[], msgspec.Raw]],
+        rejections: dict[str, str],
+    ) -> None:
+        self._stored = stored
+        self._json = json
+        self._rejections = rejections
+
+    def apply(
+        self,
+        entry: WorkloadEntry,
+        state: DesiredState,
+        pods: Sequence[Pod],
+        runtimes: Sequence[schema.CustomResource],
+        caveats: list[Caveat],
+    ) -> tuple[DesiredState, Rollout | None]:
+        """Return the state that a manifest leads to, and how it replaces the existing `pods`."""
+        if isinstance(entry.workload, schema.CustomResource):
+            self._check_templates(entry, state)
+            caveats += self._changed_roles(entry, state, pods, runtimes)
+            return state, None
+        spec = self._spec(entry)
+        try:
+            self._check_update(entry, spec)
+            return self._roll_out(entry, spec, state, pods, caveats)
+        except MalformedObjectError as error:
+            self._rejections[entry.key.label] = str(error).removesuffix(".")
+            return state, None
+
+    def _spec(self, entry: WorkloadEntry) -> Field:
+        return Field(decode_untyped(self._json[entry.key.label, entry.is_manifest]()))["spec"]
+
+    def _check_update(self, entry: WorkloadEntry, spec: Field) -> None:
+        """Raise MalformedObjectError if the stored object cannot become the manifest."""
+        if (stored := self._stored.get(entry.key)) is None:
+            return
+        kind, before = entry.key.kind, self._spec(stored)
+        if isinstance(stored.workload, schema.Job):
+            if has_ended(stored.workload):
+                raise MalformedObjectError("", JOB_HAS_ENDED)
+            if stored.workload.spec.suspend:
+                return  # Where and with what its pods run may still change.
+        for field in _IMMUTABLE.get(kind, ()):
+            old, new = before[field].value, spec[field].value
+            # A queue adds to the template of a Job, and a snapshot keeps only a part of it.
+            if old and new and differs(new, old, with_removals=field == "selector"):
+                reason = (
+                    f"the stored {kind} has another value, which cannot change; delete it first."
+                )
+                raise MalformedObjectError(spec[field].path, reason)
+
+    def _roll_out(
+        self,
+        entry: WorkloadEntry,
+        spec: Field,
+        state: DesiredState,
+        pods: Sequence[Pod],
+        caveats: list[Caveat],
+    ) -> tuple[DesiredState, Rollout | None]:
+        workload, label, (role,) = entry.workload, entry.key.label, state.roles
+        if not isinstance(workload, schema.Deployment | schema.StatefulSet):
+            return state, None
+        if spec["replicas"].value is None and pods:
+            # `kubectl apply` then leaves the number to whatever has set it, such as an HPA.
+            stored = self._stored.get(entry.key)
+            count = self._spec(stored)["replicas"].count(1) if stored else len(pods)
+            role = replace(role, count=count)
+        state = replace(state, roles=(role,))
+        old = self._outdated(entry, spec["template"], pods)
+        if isinstance(workload, schema.Deployment):
+            rollout = rollouts.deployment_rollout(
+                label, spec, role.count, old, len(pods) - len(old)
+            )
+            is_paused = spec["paused"].typed(bool, default=False)
+            return replace(state, is_suspended=is_paused), rollout if old else None
+        if not old:
+            return state, None
+        ordered = rollouts.stateful_set_rollout(label, spec, role.count, pods)
+        unready = next((pod for pod in pods if not rollouts.is_ready(pod)), None)
+        if ordered and unready:
+            message = (
+                f"its pod {unready.name} is not ready, and a StatefulSet may wait for that before it "
+                "updates any. Delete the pod after applying the manifest."
+            )
+            caveats.append(Caveat("", message))
+        return state, ordered
+
+    def _outdated(self, entry: WorkloadEntry, template: Field, pods: Sequence[Pod]) -> list[Pod]:
+        """Return the pods that were made from another template."""
+        by_owner: dict[str, bool] = {}
+        for pod in pods:
+            assert pod.owner is not None
+            if pod.owner.uid in by_owner:
+                continue
+            if stored := self._by_uid.get(pod.owner.uid) or self._stored.get(entry.key):
+                is_old = differs(template.value, self._spec(stored)["template"].value)
+            else:
+                assert not isinstance(entry.workload, schema.CustomResource)
+                spec = to_spec(entry.workload.spec.template.spec, DecodeCache(), is_manifest=True)
+                is_old = needs_other_room(spec, pod.spec)
+            by_owner[pod.owner.uid] = is_old
+        return [pod for pod in pods if pod.owner and by_owner[pod.owner.uid]]
+
+    @cached_property
+    def _by_uid(self) -> dict[str, WorkloadEntry]:
+        entries = self._stored.values()
+        return {item.uid: item for item in entries if (item.key.label, False) in self._json}
+
+    def _check_templates(self, entry: WorkloadEntry, state: DesiredState) -> None:
+        """Check the pod templates of a custom kind, unless a runtime has a part in them."""
+        if (row := WORKLOAD_KINDS.get(entry.key[:2])) is None or row.runtimes:
+            return
+        for role in state.roles:
+            template = decode_untyped(role.raw)
+            if errors := api_fields.field_errors(template, api_fields.POD_TEMPLATE, role.path):
+                self._rejections.setdefault(entry.key.label, errors)
+
+    def _changed_roles(
+        self,
+        entry: WorkloadEntry,
+        state: DesiredState,
+        pods: Sequence[Pod],
+        runtimes: Sequence[schema.CustomResource],
+    ) -> list[Caveat]:
+        if not pods or (stored := self._stored.get(entry.key)) is None:
+            return []
+        # A service that is ready counts as idle, and then has no roles.
+        before = replace(stored, workload=replace(stored.workload, status=schema.ABSENT))
+        old = {
+            role.name: decode_untyped(role.raw) for role in desired_state(before, runtimes).roles
+        }
+        return [
+            Caveat(f"{role.path}.spec", NOT_PLANNED)
+            for role in state.roles
+            if role.name in old
+            and differs(decode_untyped(role.raw), old[role.name], with_removals=False)
+        ]

@@ -1,0 +1,161 @@
+"""The manifest of a workload that is running is a rollout."""
+
+import pytest
+
+from tests.support.builders.applied import (
+    Reports,
+    job,
+    manifest,
+    node,
+    running,
+    service,
+    stored,
+    template,
+)
+from tests.support.builders.queued_jobs import GPU, gpu_pool
+
+NEXT = template(image="app:2")
+ONE_AT_A_TIME = {"rollingUpdate": {"maxUnavailable": 1}}
+
+
+@pytest.fixture
+def reports(tmp_path, capsys):
+    return Reports(tmp_path, capsys)
+
+
+def full(replicas, spare=0, kind="Deployment", gpus=1):
+    """Return nodes of which all but the spare ones run a replica."""
+    names = [f"n{index}" for index in range(replicas + spare)]
+    workload = service(replicas, template(gpus), kind)
+    return [*(node(name, gpus, pool="gpu") for name in names), *running(workload, names[:replicas])]
+
+
+@pytest.mark.parametrize(
+    ("replicas", "spare", "strategy", "expected"),
+    [
+        (1, 0, {}, "Never"),
+        (3, 0, {}, "Never"),
+        (3, 1, {}, "StartsNow"),
+        (4, 0, {}, "StartsNow"),
+        (1, 0, ONE_AT_A_TIME, "StartsNow"),
+        (1, 0, {"rollingUpdate": {"maxSurge": 0}}, "StartsNow"),
+        (2, 0, {"type": "Recreate"}, "StartsNow"),
+    ],
+)
+def test_a_new_image_needs_room_for_the_surge(reports, replicas, spare, strategy, expected):
+    verdict = reports.verdict(full(replicas, spare), [service(replicas, NEXT, strategy=strategy)])
+
+    assert verdict["verdict"] == expected
+    assert ("maxUnavailable" in verdict["remedy"]) == (expected == "Never")
+
+
+def test_a_live_cluster_shows_the_old_template_in_its_replica_set(reports):
+    cluster = [item for item in full(1) if item["kind"] != "Deployment"]
+
+    assert reports.verdict(cluster, [service(1, NEXT)])["verdict"] == "Never"
+    assert reports.verdict(cluster, [service(1)])["verdict"] == "Scheduled"
+
+
+def test_the_defaults_of_the_api_server_are_no_change(reports):
+    defaulted = template("1000m", dnsPolicy="ClusterFirst", securityContext={})
+    cluster = [node("a"), *running(service(1, defaulted), ["a"])]
+    pinned = [
+        node("a", zone="z"),
+        *running(service(1, template(nodeSelector={"zone": "z"})), ["a"]),
+    ]
+
+    assert reports.verdict(cluster, [service(1)])["verdict"] == "Scheduled"
+    assert reports.verdict(pinned, [service(1)])["verdict"] == "Never"
+
+
+def test_a_smaller_pod_must_still_start_before_an_old_one_ends(reports):
+    verdict = reports.verdict(full(2, gpus=4), [service(2, template(1))])
+
+    assert verdict["verdict"] == "Never"
+    assert "rollout" in verdict["answer"]
+
+
+def test_every_new_pod_must_fit_in_the_end(reports):
+    cluster = [*full(2), node("large", 2)]
+    update = service(2, template(2), strategy=ONE_AT_A_TIME)
+
+    verdict = reports.verdict(cluster, [update])
+
+    assert (verdict["verdict"], "rollout" in verdict["answer"]) == ("Never", False)
+
+
+def test_the_surge_is_planned_and_uses_quota(reports):
+    hard = {f"requests.{GPU}": "2"}
+    quota = stored(manifest("v1", "ResourceQuota", {"hard": hard}), {"hard": hard, "used": hard})
+    update = [service(2, NEXT)]
+
+    (group,) = reports.run("plan", [*full(2), gpu_pool(9)], update)[1]["groups"]
+
+    assert group["sizeAfter"] - group["sizeBefore"] == 1
+    assert "rollout" in reports.verdict([*full(2, 1), quota], update)["answer"]
+    assert reports.run("why", [*full(2), quota], [service(2, NEXT, strategy=ONE_AT_A_TIME)])[0] == 0
+
+
+def test_usage_counts_the_old_pods(reports):
+    with_update = reports.run("usage", full(2), [service(2, template(8))])[1]
+    without = reports.run("usage", full(2))[1]
+
+    assert with_update | {"input": None} == without | {"input": None}
+
+
+def test_a_manifest_without_replicas_keeps_their_number(reports):
+    update = service(1, NEXT)
+    del update["spec"]["replicas"]
+
+    assert len(reports.verdict(full(3, 1), [update])["pending"]) == 3
+
+
+@pytest.mark.parametrize(
+    ("gpus", "strategy", "expected"),
+    [
+        (1, {}, "StartsNow"),
+        (2, {}, "Never"),
+        (2, {"type": "OnDelete"}, "Scheduled"),
+        (2, {"rollingUpdate": {"partition": 2}}, "Scheduled"),
+    ],
+)
+def test_a_stateful_set_replaces_its_pods_in_place(reports, gpus, strategy, expected):
+    update = service(2, template(gpus, "app:2"), "StatefulSet", updateStrategy=strategy)
+
+    assert reports.verdict(full(2, kind="StatefulSet"), [update])["verdict"] == expected
+
+
+def test_a_stuck_rollout_is_recognized(reports):
+    _, *new = running(service(1, NEXT), [""], "new")
+
+    verdict = reports.verdict([*full(1), *new], (), "deploy/w")
+
+    assert (verdict["verdict"], "maxUnavailable" in verdict["remedy"]) == ("Never", True)
+
+
+def other_selector():
+    value = service(1)
+    value["spec"]["selector"]["matchLabels"]["v"] = value["spec"]["template"]["metadata"]["labels"][
+        "v"
+    ] = "2"
+    return value
+
+
+@pytest.mark.parametrize(
+    ("cluster", "update", "field"),
+    [
+        (full(1, 1), other_selector(), "spec.selector"),
+        (running(job(), ["a"]), job(image="app:2"), "spec.template"),
+        (
+            [stored(job(), {"conditions": [{"type": "Complete", "status": "True"}]})],
+            job(),
+            "has ended",
+        ),
+        ([], service(strategy={"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 0}}), "both 0"),
+        ([], service(strategy={"type": "Recreate", "rollingUpdate": {}}), "rollingUpdate"),
+    ],
+)
+def test_an_update_that_cannot_be_applied_is_rejected(reports, cluster, update, field):
+    verdict = reports.verdict([node("a", 8), *cluster], [update])
+
+    assert (verdict["verdict"], field in verdict["answer"]) == ("Never", True)
