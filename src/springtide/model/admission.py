@@ -1,5 +1,6 @@
 """What a job's queue decides, in the same terms for Kueue and Volcano."""
 
+from collections.abc import Mapping
 from enum import StrEnum
 from typing import NamedTuple
 
@@ -40,6 +41,7 @@ class PodSetUpdate(msgspec.Struct, frozen=True, kw_only=True):
     `own_tolerations`, if set, are the only ones of the pods that count in the choice of nodes.
     With a topology, `node_requirements` select the nodes that Kueue has chosen. If it has found
     none, `has_other_flavors` says that new nodes of another flavor might do as well.
+    Where pod sets share a node, `pod_requirements` say by UID which pods go there.
     """
 
     pods: tuple[str, ...]
@@ -51,6 +53,7 @@ class PodSetUpdate(msgspec.Struct, frozen=True, kw_only=True):
     topology: str = ""
     topology_request: bytes = b""
     has_other_flavors: bool = False
+    pod_requirements: Mapping[str, tuple[NodeSelectorRequirement, ...]] = {}
     own_tolerations: tuple[Toleration, ...] | None = None
 
 

@@ -1,6 +1,7 @@
 """Runs Kueue's admission on an input, and words the decision on each job."""
 
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cache, cached_property
 from typing import Final
 
@@ -11,7 +12,7 @@ from springtide.base.formatting import join_truncated, pluralize
 from springtide.base.kueue_keys import TOPOLOGY_GATE
 from springtide.base.selectors import NodeSelectorRequirement
 from springtide.base.taints import Toleration
-from springtide.engine.kueue.domains import Placement
+from springtide.engine.kueue.domains import Domains, Placement
 from springtide.engine.kueue.doubts import fair_sharing_entries, find_doubts
 from springtide.engine.kueue.flavors import Attempt
 from springtide.engine.kueue.new_nodes import has_nodes, needing_nodes
@@ -301,7 +302,6 @@ class KueueDecisions:
                     ),
                     node_selector=() if job.is_released else flavor.node_labels,
                     tolerations=() if job.is_released else flavor.tolerations,
-                    node_requirements=_chosen_nodes(placements, role if pod_sets[1:] else None),
                     removed_gates=(
                         kueue_keys.ADMISSION_GATE,
                         *([TOPOLOGY_GATE] if topology else ()),
@@ -313,6 +313,9 @@ class KueueDecisions:
                     own_tolerations=self._seen_tolerations(job.workload, role, flavor),
                 )
             )
+            for placement in placements:
+                if placement.pod_set.name == role or not pod_sets[1:]:
+                    updates[-1] = self._on_chosen_nodes(updates[-1], placement)
         admitted = dict.fromkeys(uid for update in updates for uid in update.pods)
         yield Admission(
             state=AdmissionState.ADMITTED,
@@ -329,6 +332,28 @@ class KueueDecisions:
                 f"is not created, because Kueue lowers its job's parallelism to {len(admitted)}"
             )
             yield replace(self._held(job, waiting("")), pods=rest, reason=reason, is_surplus=True)
+
+    def _on_chosen_nodes(self, update: PodSetUpdate, placement: Placement) -> PodSetUpdate:
+        """Confine the pods to Kueue's choice. Pods stay alike unless other sets share their nodes."""
+        domains, counts = placement.domains, placement.counts
+        update = replace(update, node_requirements=_selecting(domains, counts))
+        shared = {leaf for leaf in counts if self._newcomers[domains, leaf] > 1}
+        if not shared:
+            return update
+        others = _selecting(domains, counts.keys() - shared)
+        by_rank = [
+            _selecting(domains, [leaf]) if leaf in shared else others
+            for leaf in sorted(counts)
+            for _ in range(counts[leaf])
+        ]
+        return replace(update, pod_requirements=dict(zip(update.pods, by_rank, strict=False)))
+
+    @cached_property
+    def _newcomers(self) -> Counter[tuple[Domains, int]]:
+        """Return how many of the pod sets that are about to be admitted use each leaf."""
+        admitted = (entry.admitted for entry in self._entries if entry.admitted)
+        placements = (item for attempt in admitted for item in attempt.placements)
+        return Counter((item.domains, leaf) for item in placements for leaf in item.counts)
 
     def _may_grow_elsewhere(self, entry: Entry | None) -> bool:
         """Return whether it needs new nodes in any case, and other flavors accept it too."""
@@ -442,15 +467,10 @@ def _uneven_slices(entry: Entry, attempt: Attempt | None) -> Hold | None:
     return None
 
 
-def _chosen_nodes(
-    placements: Sequence[Placement], pod_set: str | None
-) -> tuple[NodeSelectorRequirement, ...]:
-    """Return what confines the pods of a set, or of the only one, to the domains that they get."""
+def _selecting(domains: Domains, leaves: Iterable[int]) -> tuple[NodeSelectorRequirement, ...]:
     return tuple(
         NodeSelectorRequirement(key=key, operator="In", values=values)
-        for item in placements
-        if pod_set in {None, item.pod_set.name}
-        for key, values in item.domains.labels_of(item.counts).items()
+        for key, values in domains.labels_of(leaves).items()
     )
 
 

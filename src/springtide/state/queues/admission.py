@@ -177,7 +177,7 @@ def _queue_name(admission: Admission) -> str:
 def updated_pod(pod: Pod, update: PodSetUpdate) -> Pod:
     """Return a pod as admission leaves it."""
     spec, terms = pod.spec, pod.spec.required_node_terms
-    if added := update.node_requirements:
+    if added := update.pod_requirements.get(pod.uid, update.node_requirements):
         terms = tuple(
             replace(term, expressions=(*term.expressions, *added))
             for term in ((NodeSelectorTerm(),) if terms is None else terms)
