@@ -121,6 +121,16 @@ class Wait(msgspec.Struct, frozen=True, kw_only=True):
     within_s: float = 0
 
 
+class Race(msgspec.Struct, frozen=True, kw_only=True):
+    """The waiting job `rival` may take what a preemptor has freed, if Kueue tries it in time.
+
+    The preemptor then evicts more `victims`, named `Kind/namespace/name`. Without any, it waits.
+    """
+
+    rival: str
+    victims: tuple[str, ...] = ()
+
+
 class QueueName(NamedTuple):
     """A queue that has quota: a ClusterQueue of Kueue, or a Queue of Volcano."""
 

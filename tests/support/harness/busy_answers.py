@@ -162,6 +162,8 @@ class Score:
         real, predicted = case["outcome"], OUTCOMES.get(job["verdict"], job["verdict"])
         name = "/".join(key_of(case))
         victims = sorted(victim["job"].rpartition("/")[2] for victim in job["victims"])
+        # Whether Kueue needs these too depends on when it tries another waiting job again.
+        at_most = sorted([*victims, *(name.rpartition("/")[2] for name in job["possibleVictims"])])
         self.cases[real] += 1
         self.right[real] += predicted == real
         if predicted != real:
@@ -172,7 +174,7 @@ class Score:
                 f"{name}: Kueue {real} {case['victims'] or ''}; {job['verdict']}: {job['answer']}"
             )
             (self.errors if is_false else self.misses).append(line)
-        elif real == "preempts" and victims != case["victims"]:
+        elif real == "preempts" and case["victims"] not in (victims, at_most):
             self.errors.append(f"{name}: Kueue preempts {case['victims']}, not {victims}")
         elif "flavor" in case and list(job["flavors"]) != [case["flavor"]]:
             self.errors.append(f"{name}: Kueue assigns {case['flavor']}, not {job['flavors']}")

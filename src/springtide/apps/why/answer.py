@@ -120,6 +120,7 @@ def job_report(diagnosis: Diagnosis) -> JobWhy:
         cause=_cause_report(diagnosis),
         evidence=obstacle.evidence if (obstacle := _nearest(cause)) else (),
         advice=tuple(islice(_advice(diagnosis), ADVICE_MAX)),
+        possible_victims=cause.race.victims if cause.race else (),
         place=len(wait.ahead) + 1 if wait else None,
         ahead=wait.ahead[:HOLDERS_MAX] if wait else (),
         must_end=wait.must_end if wait else (),
@@ -191,6 +192,9 @@ def _describe_job(diagnosis: Diagnosis) -> str:
         sentences.append(f"{queue} admits it{_flavors(diagnosis)}.")
     if cause.victims and cause.kind is not CauseKind.PREEMPTION:
         sentences.append(f"{cause.preempted_by} preempts {_victims(cause.victims)} for it.")
+    if cause.race and cause.race.victims:
+        more = join_truncated([name.partition("/")[2] for name in cause.race.victims])
+        sentences.append(f"If {cause.race.rival} takes the freed quota first, {more} must go too.")
     sentences += describe_wait(cause.wait)
     if diagnosis.surplus:
         sentences.append(f"Kueue lowers its parallelism from {size + diagnosis.surplus} to {size}.")

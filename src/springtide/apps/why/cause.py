@@ -8,7 +8,7 @@ import msgspec
 from springtide.apps.why.report import PodDemand, PodWhy, Verdict, Victim
 from springtide.engine.scaleup.plan_types import GangResult
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
-from springtide.model.admission import Admission, Wait
+from springtide.model.admission import Admission, Race, Wait
 from springtide.model.capacity_request import CapacityBuffer, Condition, ProvisioningRequest
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
@@ -85,9 +85,10 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
       `failure` is why the last scale-up of `group` failed, which is retried in `retry_s` seconds.
     - Preemption: `preempted_by` is Kueue or kube-scheduler, which evicts the `victims`.
     - `alone` explains a pod on its own: on the nodes as they are, or on idle ones for `NEVER`.
-    - Kueue: the nodes or domains that it has `assigned`, and the `wait` in its queue.
     - `hourly_price` is that of the added nodes, where the answer gives it.
     - The workload: the `rejection` of its manifest, and the `old_pods` that block its rollout.
+    - Kueue: the nodes or domains that it has `assigned`, the `wait` in its queue, and the `race`
+      for what its victims free.
     - `remedies` are alternatives, in the order in which to offer them.
     """
 
@@ -115,6 +116,7 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
     wait: Wait | None = None
     rejection: str = ""
     old_pods: int = 0
+    race: Race | None = None
     remedies: tuple[Remedy, ...] = ()
 
 

@@ -261,6 +261,7 @@ class JobWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     The pending pods, the first of which was `created` then, have these `wants`, and `scheduled`
     others have a node. `evidence` supports the `cause`, and `advice` is in the order to try it.
 
+    Kueue also preempts the `possibleVictims` if another waiting job takes what the first ones free.
     A job that waits for Kueue has its `place` in its ClusterQueue, from 1, and the first 100 jobs
     `ahead` of it. It starts once the running jobs `mustEnd` have ended. By the jobs' time limits,
     Kueue admits it at `latestStart`, if no job overtakes it.
@@ -286,6 +287,7 @@ class JobWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     cause: CauseReport | None = None
     evidence: tuple[str, ...] = ()
     advice: tuple[Advice, ...] = ()
+    possible_victims: tuple[str, ...] = ()
     place: int | None = None
     ahead: tuple[str, ...] = ()
     must_end: tuple[str, ...] = ()

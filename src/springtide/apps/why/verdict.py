@@ -1,7 +1,7 @@
 """Decides the cause of a job's verdict, from its queue's decision and the plan that `plan` would make."""
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
@@ -102,8 +102,8 @@ class JobEvaluator:
     def diagnose(
         self, job: SelectedJob, known: Sequence[InputProblem]
     ) -> tuple[Diagnosis, list[InputProblem]]:
-        if victims := [name for item in self._admissions(job.pods) for name in item.victims]:
-            return self._after_preemption(job, known, dict.fromkeys(victims))
+        if preempting := [item for item in self._admissions(job.pods) if item.victims]:
+            return self._after_preemption(job, known, preempting)
         kept = self._kept(job)
         pending = tuple(self._unscheduled[pod.key] for pod in kept if pod.key in self._unscheduled)
         stopped = self._statuses.cause(job)
@@ -263,17 +263,25 @@ class JobEvaluator:
         return failed_for_pod(*failed) if failed else None
 
     def _after_preemption(
-        self, job: SelectedJob, known: Sequence[InputProblem], names: Iterable[str]
+        self, job: SelectedJob, known: Sequence[InputProblem], holds: Sequence[Admission]
     ) -> tuple[Diagnosis, list[InputProblem]]:
         """Diagnose a job for which Kueue evicts others, which may not free the nodes it needs."""
         cluster, after = self._preempted
         pods = [pod for pod in job.pods if pod.key in self._unscheduled]
         unchecked = list(cluster.evaluation.check(pods))
+        assert self._state.kueue is not None
+        race = next(filter(None, map(self._state.kueue.race_of, holds)), None)
+        if race and not race.victims:
+            message = f"{race.rival} may take what its victims free first, and it then waits."
+            unchecked.append(
+                InputProblem(source="", object=job.label, message=message, is_blocking=True)
+            )
         diagnosis, problems = after.diagnose(job, (*known, *unchecked))
         cause = diagnosis.cause
         if cause.kind is CauseKind.HAS_ROOM:
             cause = Cause(verdict=Verdict.AFTER_PREEMPTION, kind=CauseKind.PREEMPTION)
-        cause = replace(cause, preempted_by="Kueue", victims=cluster.describe(names))
+        victims = cluster.describe(dict.fromkeys(name for hold in holds for name in hold.victims))
+        cause = replace(cause, preempted_by=holds[0].system, victims=victims, race=race)
         return replace(diagnosis, cause=cause, starting=0), [*unchecked, *problems]
 
     @cached_property

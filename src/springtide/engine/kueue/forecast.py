@@ -74,6 +74,23 @@ class Forecast:
             fewest = ended if not fewest or len(ended) < len(fewest) else fewest
         return [holder.workload for holder in fewest] if self._tries <= TRIES_MAX else []
 
+    def race(self, preemptor: Entry) -> tuple[Workload, list[Workload]] | None:
+        """Return a Workload that may get what a preemptor frees, and whom that then evicts too.
+
+        Kueue tries the Workloads that it has set aside up to a second after quota is freed. Those
+        of other queues can be ahead of the preemptor, unless it has been admitted by then.
+        """
+        rivals = [item for item in self._waiting if item.queue is not preemptor.queue]
+        entries = [Entry(item.workload, item.queue, may_preempt=False) for item in rivals]
+        again = Entry(preemptor.workload, preemptor.queue)
+        with self._trial():
+            next(h for h in preemptor.queue.node.holders if h.workload is again.workload).end()
+            Scheduler(self._queues, [*entries, again]).run()
+        rival = next((item.workload for item in entries if item.admitted), None)
+        known = {id(holder.workload) for holder in preemptor.victims}
+        more = [h.workload for h in again.victims if again.admitted and id(h.workload) not in known]
+        return (rival, more) if rival and (more or not again.admitted) else None
+
     def _before(self, entry: Entry) -> list[Entry]:
         return self._waiting[: self._positions[entry]]
 

@@ -15,7 +15,7 @@ from springtide.engine.kueue.quota import Holder, QuotaNode, build_tree, without
 from springtide.model.kueue import NEVER, KueueConfig, KueueObjects, PodSet, Workload
 
 EVICTIONS_MAX: Final = 4
-"""After so many evictions in one run, a Workload is not queued again. This ends any cycle."""
+"""After so many evictions in one run, a Workload is not tried again. This ends any cycle."""
 
 
 class Entry:
@@ -180,7 +180,8 @@ class Scheduler:
             self.waiting.sort(key=lambda entry: queue_order(entry.workload))
             for entry in self.waiting:
                 entry.resume, entry.failures, entry.behind = (), 0, None
-                entry.queue.pending.append(entry)
+                if self._evictions.get(id(entry.workload), 0) < EVICTIONS_MAX:
+                    entry.queue.pending.append(entry)
             self._run_cycles()
             self.waiting = [e for e in dict.fromkeys(self.waiting) if e.admitted is None]
         for queue in self._queues.values():
@@ -278,10 +279,7 @@ class Scheduler:
             # Kueue deletes plain pods. A job is suspended, and waits again.
             is_deleted = workload.job_kind == "Workload" and workload.has_quota
             if workload.is_active and not is_deleted:
-                if self._evictions[id(workload)] < EVICTIONS_MAX:
-                    self.waiting.append(entry)
-                elif entry in self.waiting:
-                    self.waiting.remove(entry)
+                self.waiting.append(entry)
 
     def _needed_evictions(self, holder: Holder) -> tuple[Holder, ...]:
         """Return the victims of other entries whose quota or room a Workload gets."""

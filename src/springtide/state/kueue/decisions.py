@@ -30,6 +30,7 @@ from springtide.model.admission import (
     PodSetUpdate,
     QueueQuota,
     QuotaShortfall,
+    Race,
     Wait,
 )
 from springtide.model.capacity_request import ProvisioningRequest, RequestState
@@ -109,18 +110,18 @@ class KueueDecisions:
 
     def wait_of(self, admission: Admission) -> Wait | None:
         """Return when a job that waits for quota or room starts. This runs the admission again."""
-        entry = self._waiting_by_pod.get(admission.pods[0])
-        return self._line.wait_of(entry) if entry else None
+        entry = self._by_pod.get(admission.pods[0])
+        return self._line.wait_of(entry) if entry and not entry.admitted else None
+
+    def race_of(self, admission: Admission) -> Race | None:
+        """Return how another job may thwart one that has victims. This runs the admission again."""
+        return self._line.race_of(self._by_pod[admission.pods[0]])
 
     @cached_property
-    def _waiting_by_pod(self) -> dict[str, Entry]:
-        waiting = set(self._waiting)
+    def _by_pod(self) -> dict[str, Entry]:
         outcomes = ((job, self._outcomes.get(id(job.workload))) for job in self._jobs)
         return {
-            uid: entry
-            for job, entry in outcomes
-            if isinstance(entry, Entry) and entry in waiting
-            for uid in _uids(job)
+            uid: entry for job, entry in outcomes if isinstance(entry, Entry) for uid in _uids(job)
         }
 
     @cached_property

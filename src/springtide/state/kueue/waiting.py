@@ -7,7 +7,7 @@ from math import inf
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.kueue.forecast import Forecast
 from springtide.engine.kueue.scheduler import Entry, QueueState
-from springtide.model.admission import Wait
+from springtide.model.admission import Race, Wait
 from springtide.model.kueue import Workload
 from springtide.state.checks.events import present_s
 from springtide.state.kueue.queues import KueueQueues
@@ -56,6 +56,11 @@ class WaitingLine:
             latest_start_s=start_s,
             within_s=(start_s or now_s) - now_s,
         )
+
+    def race_of(self, preemptor: Entry) -> Race | None:
+        if (found := self._forecast(preemptor.queue.arena).race(preemptor)) is None:
+            return None
+        return Race(rival=found[0].label, victims=tuple(item.full_label for item in found[1]))
 
     def _to_forecast(self, arena: object) -> Forecast:
         def competes(queue: QueueState) -> bool:
