@@ -175,6 +175,8 @@ class FlavorAssigner:
         preemptor: Preemptor | None = None,
     ) -> Attempt:
         """Search once. If the pod sets do not fit, but fewer pods may run, search for the most."""
+        if preemptor is not None:
+            preemptor.known.clear()
         attempt = self._search(self.demand(pod_sets), resume, preemptor)
         if attempt.mode > Mode.BLOCKED or not (spare := sum(map(_spare_pods, pod_sets))):
             return attempt
@@ -381,11 +383,14 @@ class FlavorAssigner:
         if preemptor is not None:
             needs = {key: amount for key, amount in usage.items() if amount}
             victims = preemptor.victims(
-                needs, contested, lambda: place_pod_sets(confined) is not None
+                needs,
+                contested,
+                (lambda: place_pod_sets(confined) is not None) if confined else None,
             )
-            if victims:
+            if victims and confined:
                 with without(victims):
                     placements = place_pod_sets(confined) or ()
+            if victims:
                 return attempt._replace(mode=Mode.PREEMPT, placements=placements, victims=victims)
         return attempt._replace(mode=Mode.BLOCKED, placements=placements)
 
@@ -424,8 +429,12 @@ class FlavorAssigner:
         if not (victims := preemptor.victims({key: amount}, (key,)) if preemptor else ()):
             return Mode.BLOCKED, node.borrowing_height(key, amount)
         mode = Mode.PREEMPT if any(item.node is node for item in victims) else Mode.RECLAIM
-        with without(victims):
-            return mode, node.borrowing_height(key, amount)
+        for victim in victims:
+            victim.count_quota(-1, [key])
+        height = node.borrowing_height(key, amount)
+        for victim in victims:
+            victim.count_quota(1, [key])
+        return mode, height
 
     def _may_claim(self, key: FlavorResource, amount: int) -> bool:
         """Return whether Kueue would look for Workloads to preempt for this much quota."""

@@ -9,7 +9,7 @@ from math import inf
 from typing import Final
 
 from springtide.engine.kueue.quota import Holder
-from springtide.engine.kueue.scheduler import Entry, QueueState, Scheduler, queue_order
+from springtide.engine.kueue.scheduler import Entry, QueueState, Scheduler
 from springtide.model.kueue import Workload
 
 TRIES_MAX: Final = 100_000
@@ -26,7 +26,7 @@ class Forecast:
 
     def __init__(self, queues: Sequence[QueueState], waiting: Iterable[Entry]) -> None:
         self._queues = queues
-        self._waiting = sorted(waiting, key=lambda entry: queue_order(entry.workload))
+        self._waiting = sorted(waiting, key=lambda entry: entry.order)
         self._starts: dict[int, float] = {}
         self._is_replayed = False
         self._tries = 0

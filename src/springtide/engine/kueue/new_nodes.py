@@ -6,7 +6,7 @@ from functools import cache
 from springtide.engine.kueue.domains import place_pod_sets
 from springtide.engine.kueue.flavors import Attempt, FlavorAssigner, Mode
 from springtide.engine.kueue.quota import Holder
-from springtide.engine.kueue.scheduler import Entry, queue_order
+from springtide.engine.kueue.scheduler import Entry
 from springtide.model.kueue import PodSet
 
 
@@ -22,7 +22,7 @@ def needing_nodes(entries: Iterable[Entry], *, can_grow: bool) -> dict[Entry, At
     found: dict[Entry, Attempt] = {}
     holders: list[Holder] = []
     hopeless = cache(_hopeless)
-    for entry in sorted(waiting, key=lambda entry: queue_order(entry.workload)):
+    for entry in sorted(waiting, key=lambda entry: entry.order):
         assigner, pod_sets = entry.queue.assigner, entry.workload.pod_sets
         if not can_grow:
             if attempt := hopeless(assigner, pod_sets):

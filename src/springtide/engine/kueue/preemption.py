@@ -1,6 +1,7 @@
 """Kueue's classical preemption: which Workloads a pending one evicts to get quota and room."""
 
 from collections.abc import Callable, Collection, Iterator, Mapping
+from functools import partial
 from typing import NamedTuple
 
 from springtide.engine.kueue.quota import Holder, QuotaNode, without
@@ -24,7 +25,7 @@ class Preemptor:
     """Finds the victims of one Workload.
 
     `undecided` collects the quota that it may get by a preemption that is not predicted: by fair
-    sharing, or of Workloads that are not in the input.
+    sharing, or of Workloads that are not in the input. Clear the `known` answers when usage changes.
     """
 
     def __init__(
@@ -34,36 +35,60 @@ class Preemptor:
         self._queue = queue
         self._node = node
         self._shares_fairly = shares_fairly
+        self.known: dict[object, tuple[Holder, ...]] = {}
         self.undecided: set[FlavorResource] = set()
 
     def victims(
         self,
         usage: Mapping[FlavorResource, int],
         contested: Collection[FlavorResource],
-        has_room: Callable[[], bool] = lambda: True,
+        has_room: Callable[[], bool] | None = None,
     ) -> tuple[Holder, ...]:
         """Return the holders of `contested` quota without which `usage` fits, if there are any."""
+        if has_room is not None:
+            return self._search(usage, contested, has_room)
+        # Quota that is plentiful at each level decides nothing. Without it, the search for a whole
+        # Workload is mostly that for its devices, which has ranked the flavor.
+        scarce = {
+            key: amount
+            for key, amount in usage.items()
+            if key in contested
+            or any(item.usage.get(key, 0) + amount > item.total[key] for item in self._node.path)
+        }
+        question = tuple(scarce.items()), frozenset(contested)
+        if question not in self.known:
+            self.known[question] = self._search(scarce, contested, None)
+        return self.known[question]
+
+    def _search(
+        self,
+        usage: Mapping[FlavorResource, int],
+        contested: Collection[FlavorResource],
+        has_room: Callable[[], bool] | None,
+    ) -> tuple[Holder, ...]:
         node, queue = self._node, self._queue
 
         def fits(*, may_borrow: bool) -> bool:
             for key, amount in usage.items():
-                if amount > node.available(key):
+                is_allowed = may_borrow or node.usage.get(key, 0) + amount <= node.total[key]
+                if not is_allowed or amount > node.available(key):
                     return False
-                if not may_borrow and node.usage.get(key, 0) + amount > node.total[key]:
-                    return False
-            return has_room()
+            return has_room is None or has_room()
 
         if self._may_evict_unseen(contested):
             self.undecided.update(contested)
             return ()
-        candidates = sorted(self._candidates(usage, contested), key=self._rank)
+        if not (candidates := sorted(self._candidates(usage, contested), key=self._rank)):
+            return ()
         others = [item for item in candidates if item.holder.node is not node]
-        local_queues = {(c.holder.workload.namespace, c.holder.workload.queue) for c in candidates}
-        if (others and self._shares_fairly) or (queue.orders_by_usage and len(local_queues) > 1):
+        workloads = (item.holder.workload for item in candidates)
+        is_by_usage = queue.orders_by_usage and len({(w.namespace, w.queue) for w in workloads}) > 1
+        if is_by_usage or (others and self._shares_fairly):
             with without([item.holder for item in candidates]):
                 if fits(may_borrow=True):
                     self.undecided.update(contested)
             return ()
+        count = Holder.count if has_room else partial(Holder.count_quota, keys=usage)
         for may_borrow in self._passes(others, contested):
             allowed = (
                 item.holder
@@ -71,7 +96,7 @@ class Preemptor:
                 if item.holder.node is node
                 or ((item.allows_borrowing or not may_borrow) and _is_over(item, contested))
             )
-            if found := _fewest(allowed, lambda: fits(may_borrow=may_borrow)):  # noqa: B023 - called at once
+            if found := _fewest(allowed, count, partial(fits, may_borrow=may_borrow)):
                 return found
         return ()
 
@@ -175,21 +200,23 @@ def _is_over(candidate: _Candidate, contested: Collection[FlavorResource]) -> bo
     return all(node.borrows(contested) for node in path[: path.index(candidate.ancestor)])
 
 
-def _fewest(candidates: Iterator[Holder], fits: Callable[[], bool]) -> tuple[Holder, ...]:
+def _fewest(
+    candidates: Iterator[Holder], count: Callable[[Holder, int], None], fits: Callable[[], bool]
+) -> tuple[Holder, ...]:
     """Take candidates away until the Workload fits, and put back those that were not needed."""
     taken: list[Holder] = []
     is_enough = False
     for holder in candidates:
-        holder.count(-1)
+        count(holder, -1)
         taken.append(holder)
         if is_enough := fits():
             break
     for holder in reversed(taken[:-1] if is_enough else ()):
-        holder.count(1)
+        count(holder, 1)
         if fits():
             taken.remove(holder)
         else:
-            holder.count(-1)
+            count(holder, -1)
     for holder in taken:
-        holder.count(1)
+        count(holder, 1)
     return tuple(taken) if is_enough else ()

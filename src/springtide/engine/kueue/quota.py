@@ -78,7 +78,8 @@ class QuotaNode:
         for node in self.path:
             before, kept = node.usage.get(key, 0), node.kept.get(key, 0)
             node.usage[key] = before + amount
-            amount = max(0, before + amount - kept) - max(0, before - kept)
+            if kept:
+                amount = max(0, before + amount - kept) - max(0, before - kept)
 
     def _available(self, key: FlavorResource) -> int:
         used = self.usage.get(key, 0)
@@ -119,6 +120,11 @@ class Holder:
             self.node.add(key, sign * amount)
         for placement in self.placements:
             placement.add_to(placement.domains.free, -sign)
+
+    def count_quota(self, sign: int, keys: Iterable[FlavorResource]) -> None:
+        """Like `count`, but only for this quota."""
+        for key in keys:
+            self.node.add(key, sign * self.usage.get(key, 0))
 
     def start(self) -> None:
         self.count(1)

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cached_property
 from math import inf
+from operator import attrgetter
 from typing import Final
 
 from springtide.base.timestamps import parse_timestamp
@@ -27,7 +28,7 @@ class Entry:
     """
 
     __slots__ = (
-        "admitted", "behind", "failures", "preemptor", "queue", "resume", "victims", "workload",
+        "admitted", "behind", "failures", "order", "preemptor", "queue", "resume", "victims", "workload",
     )  # fmt: skip
 
     def __init__(
@@ -35,6 +36,7 @@ class Entry:
     ) -> None:
         self.workload = workload
         self.queue = queue
+        self.order = queue_order(workload)
         self.preemptor = (
             Preemptor(workload, queue.spec, queue.node, shares_fairly=queue.shares_fairly)
             if may_preempt and queue.preempts
@@ -167,17 +169,22 @@ class Scheduler:
         self._evicted: list[Holder] = []
         self._evictions: dict[int, int] = defaultdict(int)
         self._unfit: set[tuple[QueueState, tuple[PodSet, ...]]] = set()
+        self._searched: set[Entry] = set()
         self._has_freed = False
 
     def run(self) -> None:
-        """Admit what fits. What was set aside is tried again only once a preemptor is through."""
+        """Admit what fits. What was set aside is tried again only once a preemptor is through.
+
+        It then gets what is left over, but does not search for victims a second time.
+        """
+        self._searched.clear()
         self._has_freed = True
         while self._has_freed:
             self._has_freed = False
             self._unfit.clear()
             for queue in self._queues.values():
                 queue.pending.clear()
-            self.waiting.sort(key=lambda entry: queue_order(entry.workload))
+            self.waiting.sort(key=attrgetter("order"))
             for entry in self.waiting:
                 entry.resume, entry.failures, entry.behind = (), 0, None
                 if self._evictions.get(id(entry.workload), 0) < EVICTIONS_MAX:
@@ -207,23 +214,25 @@ class Scheduler:
             entry = queue.pending[0]
             pod_sets = entry.workload.pod_sets
             # Until something is evicted, what did not fit will not.
-            is_unfit = not (is_strict or entry.preemptor) and (
+            preemptor = None if entry in self._searched else entry.preemptor
+            is_unfit = not (is_strict or preemptor) and (
                 assigner.lacks_quota(pod_sets) or (queue, pod_sets) in self._unfit
             )
             if not is_unfit:
-                attempt = assigner.assign(pod_sets, entry.resume, entry.preemptor)
+                attempt = assigner.assign(pod_sets, entry.resume, preemptor)
                 if attempt.mode > Mode.BLOCKED or is_strict:
                     return entry, attempt
                 entry.resume, entry.failures = attempt.resume, entry.failures + 1
                 if entry.resume and entry.failures < ATTEMPTS_MAX:
                     continue
                 self._unfit.add((queue, pod_sets))
+                self._searched.add(entry)
             queue.pending.popleft().behind = None
         return None
 
     def _run_cycle(self, heads: list[tuple[Entry, Attempt]]) -> bool:
         """Serve the heads that still fit when it is their turn, and return whether any did."""
-        heads.sort(key=lambda head: (head[1].borrowing, queue_order(head[0].workload)))
+        heads.sort(key=lambda head: (head[1].borrowing, head[0].order))
         reservations: list[Holder] = []
         has_served = False
         for entry, attempt in heads:

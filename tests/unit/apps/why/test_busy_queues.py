@@ -168,6 +168,18 @@ def test_preemption_that_frees_quota_but_no_node_does_not_start_a_job(ask, pools
     assert (code, job["verdict"], victims(job)) == (1, verdict, ["Job/ml/x"])
 
 
+@pytest.mark.parametrize(("priority", "verdict"), [(-1, "StartsAfterPreemption"), (5, "Unknown")])
+def test_a_waiting_job_of_another_queue_may_take_the_freed_quota(ask, priority, verdict):
+    objects = cluster("a0 a1 a2", quota=8, cohortName="c", **PREEMPTS)
+    objects += [*kueue.queue("p", {"gpu": 8}, cohortName="c"), waiting("rival", 1, queueName="p")]
+    objects += [*running("x", "a0", priority=-2), *running("y", "a1", priority=priority)]
+
+    job = ask([*objects, kueue.job("j", "q", 1, 8)])[1]
+
+    assert (job["verdict"], victims(job)) == (verdict, ["Job/ml/x"])
+    assert job["possibleVictims"] == ["Job/ml/y"] * (verdict != "Unknown")
+
+
 @pytest.mark.parametrize("has_topology", [False, True])
 def test_no_node_is_planned_for_a_job_that_preempts(ask, has_topology):
     objects = cluster(quota=99 if has_topology else 16, has_topology=has_topology, **PREEMPTS)
