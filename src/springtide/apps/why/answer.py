@@ -195,7 +195,7 @@ def _describe_job(diagnosis: Diagnosis) -> str:
     if cause.race and cause.race.victims:
         more = join_truncated([name.partition("/")[2] for name in cause.race.victims])
         sentences.append(f"If {cause.race.rival} takes the freed quota first, {more} must go too.")
-    sentences += describe_wait(cause.wait)
+    sentences += describe_wait(cause.wait, cause.hold.behind if cause.hold else "")
     if diagnosis.surplus:
         sentences.append(f"Kueue lowers its parallelism from {size + diagnosis.surplus} to {size}.")
     return " ".join(sentences)

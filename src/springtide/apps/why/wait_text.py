@@ -10,12 +10,12 @@ from springtide.state.reporting.text import join_words
 NAMES_MAX: Final = 3
 
 
-def describe_wait(wait: Wait | None) -> list[str]:
-    """Return a sentence for each thing that is known."""
+def describe_wait(wait: Wait | None, behind: str) -> list[str]:
+    """Return a sentence for each thing that is known, beyond that the job is `behind` another."""
     if wait is None:
         return []
     sentences = []
-    if wait.ahead:
+    if wait.ahead not in {(), (behind,)}:
         sentences.append(f"It is number {len(wait.ahead) + 1} in line, after {_jobs(wait.ahead)}.")
     if wait.must_end:
         verb = "have" if wait.must_end[1:] else "has"

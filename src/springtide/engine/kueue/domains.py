@@ -12,8 +12,8 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from springtide.base.resource_names import PODS
-from springtide.base.selectors import any_term_matches
-from springtide.base.taints import first_untolerated
+from springtide.base.selectors import NodeSelectorTerm, any_term_matches
+from springtide.base.taints import Toleration, first_untolerated
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.columns import Bool, Int64
 from springtide.model.kueue import Flavor, PodSet, TopologyNeed
@@ -76,7 +76,7 @@ class Domains:
         for upper, lower in zip(self.owners, self.owners[1:], strict=False):
             self._parents.append(upper[np.unique(lower, return_index=True)[1]])
         self.bare = self.copy({})
-        self._eligible = cache(self._eligible_leaves)
+        self._eligible_leaves = cache(self._accepting)
         for leaf, group in enumerate(self._nodes):
             for name, amount in (item for node in group for item in amount_list(node.allocatable)):
                 self.bare[name][leaf] += min(amount, _AMOUNT_MAX)
@@ -140,14 +140,21 @@ class Domains:
     def _room(self, amounts: Amounts, spec: PodSpec) -> Int64:
         return self.pods_in(amounts, spec) * self._eligible(spec)
 
-    def _eligible_leaves(self, spec: PodSpec) -> Bool:
-        tolerations = (*spec.tolerations, *self._flavor.tolerations)
-        terms = spec.required_node_terms
+    def _eligible(self, spec: PodSpec) -> Bool:
+        return self._eligible_leaves(spec.tolerations, spec.node_selector, spec.required_node_terms)
+
+    def _accepting(
+        self,
+        own: tuple[Toleration, ...],
+        selector: tuple[tuple[str, str], ...],
+        terms: tuple[NodeSelectorTerm, ...] | None,
+    ) -> Bool:
+        tolerations = (*own, *self._flavor.tolerations)
 
         def accepts(node: Node) -> bool:
             return (
                 first_untolerated(node.taints, tolerations, numeric=True) is None
-                and all(node.labels.get(key) == value for key, value in spec.node_selector)
+                and all(node.labels.get(key) == value for key, value in selector)
                 and (terms is None or any_term_matches(terms, node.labels, name=node.name))
             )
 
