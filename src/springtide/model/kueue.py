@@ -135,6 +135,7 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     - `pending_checks`: the admission checks that are not ready, with their messages
     - `is_elastic`: it replaces a Workload of its job that has another size
     - `reserved_at`, `admitted_at`: when it got its quota, and when it passed its checks too
+    - `preempted_for`: the UID of the Workload for which Kueue has preempted it
     - `limit_s`: how long it may still run, counted from its admission
     """
 
@@ -157,6 +158,7 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     pending_checks: tuple[tuple[str, str], ...] = ()
     is_elastic: bool = False
     is_evicted: bool = False
+    preempted_for: str = ""
     uid: str = ""
     reserved_at: str = ""
     admitted_at: str = ""

@@ -37,7 +37,7 @@ class PreemptedCluster:
         for name in names:
             workload = self._victims[name]
             admitted = {item.name: item.count for item in workload.assignments}
-            counts = [(item.spec, admitted.get(item.name, 0)) for item in workload.pod_sets]
+            counts = [(p.spec, admitted.get(p.name, p.count)) for p in workload.pod_sets]
             devices = sum(accelerator_request(spec)[1] * count for spec, count in counts)
-            victims.append(Victim(job=name, pods=sum(admitted.values()), devices=devices))
+            victims.append(Victim(job=name, pods=sum(n for _, n in counts), devices=devices))
         return tuple(victims)

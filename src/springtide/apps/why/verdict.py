@@ -185,6 +185,8 @@ class JobEvaluator:
         if blocked := self._blocked(cause, pending):
             return blocked, []
         needs_room = cause.verdict in {Verdict.AFTER_SCALE_UP, Verdict.WAITS_FOR_NODES}
+        # Until Kueue has found room for a job, kube-scheduler sees none of its pods.
+        needs_room &= not any(item.lacks_room for item in self._admissions(pending))
         if needs_room and (preemption := self._preemptions.of(pending)):
             if preemption.suffices:
                 cause = Cause(verdict=Verdict.AFTER_PREEMPTION, kind=CauseKind.PREEMPTION)
@@ -281,7 +283,9 @@ class JobEvaluator:
         if cause.kind is CauseKind.HAS_ROOM:
             cause = Cause(verdict=Verdict.AFTER_PREEMPTION, kind=CauseKind.PREEMPTION)
         victims = cluster.describe(dict.fromkeys(name for hold in holds for name in hold.victims))
-        cause = replace(cause, preempted_by=holds[0].system, victims=victims, race=race)
+        cause = replace(
+            cause, preempted_by=holds[0].system, victims=(*victims, *cause.victims), race=race
+        )
         return replace(diagnosis, cause=cause, starting=0), [*unchecked, *problems]
 
     @cached_property

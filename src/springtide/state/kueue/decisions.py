@@ -36,7 +36,7 @@ from springtide.model.admission import (
 from springtide.model.capacity_request import ProvisioningRequest, RequestState
 from springtide.model.kueue import MULTIKUEUE, PROVISIONING, Flavor, PodSetAssignment, Workload
 from springtide.model.node import HOSTNAME_LABEL
-from springtide.state.kueue.jobs import Job
+from springtide.state.kueue.jobs import Job, workload_finder
 from springtide.state.kueue.queues import Hold, KueueQueues, never, unknown, waiting
 from springtide.state.kueue.waiting import WaitingLine
 from springtide.wire.documents import DecodedInput
@@ -96,6 +96,8 @@ class KueueDecisions:
             workload = job.workload
             if job.hold:
                 yield self._held(job, job.hold)
+            elif workload.has_quota and workload.uid in self._stopping and not after_preemption:
+                yield self._preempting(job, self._stopping[workload.uid].values())
             elif workload.has_quota:
                 yield from self._admitted(job, workload.cluster_queue, workload.assignments)
             elif isinstance(outcome := self._outcomes[id(workload)], Hold):
@@ -105,8 +107,25 @@ class KueueDecisions:
 
     def victims(self) -> dict[str, Workload]:
         """Return the Workloads that Kueue is about to evict, by the names in the decisions."""
-        holders = (holder for entry in self._entries for holder in entry.victims)
-        return {holder.workload.full_label: holder.workload for holder in holders}
+        victims = [holder.workload for entry in self._entries for holder in entry.victims]
+        victims += (item for group in self._stopping.values() for item in group.values())
+        return {workload.full_label: workload for workload in victims}
+
+    @cached_property
+    def _stopping(self) -> dict[str, dict[str, Workload]]:
+        """Return, by the UID of their preemptor, the victims whose pods have not gone yet.
+
+        Kueue admits the preemptor as soon as they are terminating. On a dead node they stay so.
+        """
+        victims: dict[str, dict[str, Workload]] = {}
+        if any(item.preempted_for for item in self._objects.workloads):
+            find = workload_finder(self._decoded)
+            ready = {node.name for node in self._decoded.nodes if node.is_ready}
+            for pod in self._decoded.pods:
+                is_stopping = pod.is_terminating and not pod.is_finished and pod.node_name in ready
+                if is_stopping and (item := find(pod)) and item.preempted_for:
+                    victims.setdefault(item.preempted_for, {})[item.name] = item
+        return victims
 
     def wait_of(self, admission: Admission) -> Wait | None:
         """Return when a job that waits for quota or room starts. This runs the admission again."""
@@ -115,7 +134,8 @@ class KueueDecisions:
 
     def race_of(self, admission: Admission) -> Race | None:
         """Return how another job may thwart one that has victims. This runs the admission again."""
-        return self._line.race_of(self._by_pod[admission.pods[0]])
+        entry = self._by_pod.get(admission.pods[0])
+        return self._line.race_of(entry) if entry else None
 
     @cached_property
     def _by_pod(self) -> dict[str, Entry]:
@@ -199,12 +219,15 @@ class KueueDecisions:
         elif hold := self._admission_doubt(job, entry, attempt):
             yield self._held(job, hold)
         elif entry.admitted and entry.victims and not after_preemption:
-            victims = {item.workload.full_label: item.workload.label for item in entry.victims}
-            hold = waiting(f"Kueue preempts {join_truncated(list(victims.values()))} first")
-            yield replace(self._held(job, hold), victims=tuple(victims))
+            yield self._preempting(job, (item.workload for item in entry.victims))
         else:
             assignments = queue.assigner.assignments(attempt)
             yield from self._admitted(job, queue.spec.name, assignments, entry)
+
+    def _preempting(self, job: Job, victims: Iterable[Workload]) -> Admission:
+        names = {item.full_label: item.label for item in victims}
+        hold = waiting(f"Kueue preempts {join_truncated(list(names.values()))} first")
+        return replace(self._held(job, hold), victims=tuple(names))
 
     def _rejected(self, job: Job, entry: Entry) -> Admission:
         queue, pod_sets = entry.queue, entry.workload.pod_sets

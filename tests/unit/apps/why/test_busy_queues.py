@@ -191,6 +191,28 @@ def test_no_node_is_planned_for_a_job_that_preempts(ask, has_topology):
     assert "Kueue preempts ml/x" in plan["apart"][0]["reason"]
 
 
+@pytest.mark.parametrize(("preemptor", "size"), [("uid-job-j", 2), ("another", 3)])
+def test_no_node_is_added_while_the_victims_of_an_admitted_job_stop(ask, preemptor, size):
+    victim, *stopping = running("x", "a0 a1")
+    message = f"Preempted to accommodate a workload (UID: {preemptor}, JobUID: uid-j) due to it"
+    victim["status"] = kueue.rejected("Preempted")
+    victim["status"]["conditions"].append(
+        {"type": "Preempted", "status": "True", "message": message}
+    )
+    for pod in stopping:
+        pod["metadata"]["deletionTimestamp"] = START
+    admitted, pending = running("j", "a0")
+    del pending["spec"]["nodeName"]
+    rejection = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
+    pending["status"] = {"phase": "Pending", "conditions": [rejection]}
+    objects = [*cluster(), victim, *stopping, admitted, pending, gpu_pool(9)]
+
+    _, plan = ask(objects, command="plan")
+
+    assert [group["sizeAfter"] for group in plan["groups"]] == [size]
+    assert victims(ask(objects)[1]) == ["Job/ml/x"] * (size == 2)
+
+
 def test_new_nodes_are_planned_only_for_the_jobs_that_the_quota_covers(ask):
     objects = [*cluster(quota=24, has_topology=True), *running("x", "a0 a1", has_topology=True)]
     pool = gpu_pool(9)

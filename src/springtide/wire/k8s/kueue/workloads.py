@@ -111,6 +111,7 @@ class WorkloadConverter:
             ),
             is_elastic=_REPLACES in metadata.annotations,
             is_evicted=evicted is not None,
+            preempted_for=_preemptor(met["Preempted"]) if "Preempted" in met else "",
             uid=metadata.uid,
             reserved_at=_since(met.get("QuotaReserved")),
             admitted_at=_since(met.get("Admitted")),
@@ -212,6 +213,11 @@ class WorkloadConverter:
 
 def _since(condition: Condition | None) -> str:
     return (condition and condition.last_transition_time) or ""
+
+
+def _preemptor(condition: Condition) -> str:
+    """Return the UID in "Preempted to accommodate a workload (UID: ..., JobUID: ...) due to"."""
+    return condition.message.partition("(UID: ")[2].partition(")")[0].partition(",")[0]
 
 
 def _limit_s(spec: schema.WorkloadSpec, status: schema.WorkloadStatus) -> int | None:
