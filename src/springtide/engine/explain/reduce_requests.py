@@ -139,7 +139,7 @@ def _reduce_node_request(pod: Pod, name: str, trial: PodTrial) -> Iterator[Sugge
         1,
         -(-requested // step),
         lambda steps: trial.fits(_capped(pod, name, steps * step)),
-        hints=_free_of_nodes(name, step, trial.tables.ledger),
+        hints=_most_free(_capped(pod, name, step), name, step, trial),
     )
     if value is None:
         return
@@ -148,13 +148,12 @@ def _reduce_node_request(pod: Pod, name: str, trial: PodTrial) -> Iterator[Sugge
     yield _change(name, (requested, after), formatted, _capped(pod, name, after), trial)
 
 
-def _free_of_nodes(name: str, step: int, ledger: Ledger) -> list[int]:
-    resources = ledger.resources
-    index = resources.find(name)
-    if index is None:
-        return []
-    free = resources.allocatable[index, : ledger.count] - resources.used[index, : ledger.count]
-    return _distinct(free // step)
+def _most_free(smallest: Pod, name: str, step: int, trial: PodTrial) -> Iterator[int]:
+    """Yield the most that is free on a node that fits the pod with its smallest request."""
+    resources = trial.tables.ledger.resources
+    if (index := resources.find(name)) is not None:
+        rows = trial.candidates(smallest)
+        yield int((resources.allocatable[index, rows] - resources.used[index, rows]).max()) // step
 
 
 def _change(
