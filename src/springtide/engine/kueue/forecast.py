@@ -65,9 +65,12 @@ class Forecast:
 
         fewest: list[Holder] = []
         for order in self._orders(entry) if self._tries <= TRIES_MAX else ():
-            if len(fewest) == 1 or not starts(order):
+            if len(fewest) == 1:
                 break
-            ended = order[: bisect_left(range(len(order)), 1, key=lambda n: starts(order[:n]))]
+            # The first is usually enough, and ending many is slow.
+            if (enough := next((n for n in (1, len(order)) if starts(order[:n])), None)) is None:
+                break
+            ended = order[: bisect_left(range(enough), 1, key=lambda n: starts(order[:n]))]
             for holder in reversed(ended[:-1]):
                 if starts(rest := [other for other in ended if other is not holder]):
                     ended = rest
