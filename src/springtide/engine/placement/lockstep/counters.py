@@ -110,7 +110,8 @@ class Counter:
 
     def read_all(self, orders: Rows, workloads: Rows) -> Int32:
         """Return the counts [O, D], which are 0 for a workload that is no user."""
-        return self.counts[orders, self._slots[workloads]]
+        counts: Int32 = self.counts[orders, self._slots[workloads]]
+        return counts
 
 
 class Counters:

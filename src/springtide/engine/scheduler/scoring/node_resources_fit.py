@@ -49,7 +49,8 @@ def resource_scorer(strategy: ScoringStrategy) -> ResourceScorer:
 
 
 def _least_allocated(needed: Int64, allocatable: Int64) -> Int64:
-    return np.maximum(allocatable - needed, 0) * SCORE_MAX // or_one(allocatable)
+    free: Int64 = np.maximum(allocatable - needed, 0)
+    return free * SCORE_MAX // or_one(allocatable)
 
 
 def _most_allocated(needed: Int64, allocatable: Int64) -> Int64:
