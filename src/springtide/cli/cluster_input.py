@@ -8,6 +8,7 @@ import msgspec
 
 from springtide.apps.groups import published
 from springtide.base.progress import ProgressReporter
+from springtide.cli.access_error import ClusterWideError
 from springtide.cli.exit_codes import DENIED, UNREACHABLE, USAGE, CommandError
 from springtide.cli.options import ClusterOptions
 from springtide.edge import kube
@@ -40,7 +41,7 @@ def read(
 ) -> kube.ClusterDump:
     """List these resources. Raises `CommandError`."""
     with open_session(cluster, reporter) as session, translate_errors():
-        return _dump(session, resources, reporter)
+        return list_resources(session, resources, reporter)
 
 
 def decode_cluster(
@@ -62,19 +63,25 @@ def decode_cluster(
     can_start_over = all(source.rest is None for source in files)
     with translate_errors():
         try:
-            dump = _dump(session, resources, reporter, decoder if can_start_over else None, preload)
+            dump = list_resources(
+                session, resources, reporter, decoder if can_start_over else None, preload
+            )
         except kube.GoneError:
             if not can_start_over:
                 raise
             # Pages of two versions of a list must not be mixed, and none can be taken back.
             decoder = new_decoder()
             decoder.reader.read(files)
-            dump = _dump(session, resources, reporter)
+            dump = list_resources(session, resources, reporter)
+        except kube.ForbiddenError as error:
+            if isinstance(error, kube.UnauthorizedError) or not can_start_over:
+                raise
+            raise ClusterWideError(str(error), files) from error
     decoder.reader.read(dump.sources)
     return decoder, msgspec.structs.replace(dump, sources=())
 
 
-def _dump(
+def list_resources(
     session: kube.ClusterSession,
     resources: Sequence[ApiResource],
     reporter: Reporter,

@@ -15,7 +15,6 @@ class InputProblem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     `is_blocking` marks a problem that makes the result incomplete, such as a dropped workload or a
     vendor that is not modelled. Commands print these after the result and do not exit with 0.
-    `brief` is a one-line form of a long message, the same for all objects with that cause.
     `lacks_objects` means that the remedy is to add objects to the input.
     """
 
@@ -24,7 +23,6 @@ class InputProblem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     field: str = ""
     message: str
     is_blocking: bool = False
-    brief: str = ""
     lacks_objects: bool = False
 
     @property

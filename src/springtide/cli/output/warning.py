@@ -24,9 +24,7 @@ def print_problems(problems: Sequence[ProblemReport], display: DisplayFlags) -> 
         warn(problems)
     # Missing objects come first: adding them may settle the other problems too.
     blocking = sorted((p for p in problems if p.is_blocking), key=lambda p: not p.lacks_objects)
-    is_brief = display.output == "table"
-    causes = dict.fromkeys((is_brief and p.brief) or problem_text(p) for p in blocking)
-    texts = [f"Incomplete: {cause}" for cause in causes]
+    texts = [f"Incomplete: {problem_text(problem)}" for problem in blocking]
     if display.output != "wide" and len(texts) > _CAVEATS_MAX + 1:
         texts[_CAVEATS_MAX:] = [f"... and {len(texts) - _CAVEATS_MAX} more; --warnings lists them."]
     if texts and display.output in {"table", "wide"}:

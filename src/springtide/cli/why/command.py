@@ -66,7 +66,7 @@ extender is queried if one responds; -A, -f and policy options force local evalu
   kubectl get nodes,pods -A -o json | springtide why -n team-a train-0
 
 Exit codes: 0 all that is selected fits or has started, 1 some do not or the result is incomplete,
-2 invalid usage or input, 3 cluster or --server unreachable, 4 access to nodes or pods denied.
+2 invalid usage or input, 3 cluster or --server unreachable, 4 access to the pods denied.
 """
 
 

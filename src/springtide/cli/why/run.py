@@ -12,6 +12,7 @@ from springtide.apps.why.job_names import is_job_name
 from springtide.apps.why.pod_names import PodSelection
 from springtide.apps.why.report import STARTING, Verdict, WhyReport
 from springtide.base.escaping import escape_controls
+from springtide.cli.access_error import ClusterWideError
 from springtide.cli.flags import Flags, PolicyFlags
 from springtide.cli.input import InputFlags, default_namespace, read_input
 from springtide.cli.options import ClusterOptions, is_piped
@@ -24,6 +25,7 @@ from springtide.cli.why.table import render
 from springtide.state.reporting.reporter import Reporter
 
 if TYPE_CHECKING:
+    from springtide.apps.why.run import WhyRequest
     from springtide.edge.kube import ClusterSession
 
 _ENGINE: Final = "springtide.apps.why.run"
@@ -58,7 +60,7 @@ def execute(flags: WhyFlags, *, queries_extender: bool) -> WhyReport:
     if flags.pods and not (source.groups or source.paths or source.filenames or is_piped()):
         # Like -A, a pod name without other input refers to the current cluster.
         source = replace(source, cluster=source.cluster._replace(has_all_namespaces=True))
-    paths, cluster = source.resolve_report()
+    _, cluster = source.resolve_report()
     is_live = cluster is not None and not cluster.fallback_for
     if cluster and is_live and not flags.server:
         flags = _with_default_namespace(flags, cluster)
@@ -72,36 +74,15 @@ def execute(flags: WhyFlags, *, queries_extender: bool) -> WhyReport:
         report = session = None
         if flags.server:
             report = _query_server(flags)
-        elif queries_extender and cluster is not None and is_live and not has_jobs:
+        elif cluster is not None and is_live:
             from springtide.cli import cluster_input  # noqa: PLC0415 - slow to import
 
             session = stack.enter_context(cluster_input.open_session(cluster, reporter))
-            report = _query_extender(flags, session, reporter)
+            if queries_extender and not has_jobs:
+                report = _query_extender(flags, session, reporter)
         stopwatch.end_reading()
         if report is None:
-            decoded = read_input(
-                paths,
-                cluster,
-                reporter=reporter,
-                namespace=source.cluster.namespace,
-                events_in=flags.selection.namespaces,
-                session=session,
-                preload=[_ENGINE],
-            )
-            from springtide.apps.why.run import WhyRequest, run  # noqa: PLC0415 - see _ENGINE
-
-            if cluster and decoded.is_live and not is_live:
-                flags = _with_default_namespace(flags, cluster)
-            decoded = resolve_groups(decoded, label=source.group_by_label)
-            stopwatch.end_reading()
-            request = WhyRequest(
-                names=flags.selection,
-                policies=flags.policy.to_policies(),
-                tells_all_nodes=flags.all_nodes,
-                waiting_max=_WAITING_MAX.get(flags.display.output, _LISTED_MAX),
-                is_brief=flags.display.output == "table" and not flags.all_nodes,
-            )
-            report = run(decoded, request, clock=stopwatch.clock, onlooker=reporter)
+            report = _evaluate(flags, source, session, stopwatch, reporter)
     table = partial(render, report, stopwatch.stop(), shows_all_nodes=flags.all_nodes)
     print_report(report, flags.display, table=table, names=partial(_names, report))
     print_problems(report.problems, flags.display)
@@ -114,6 +95,57 @@ def _with_default_namespace(flags: WhyFlags, cluster: ClusterOptions) -> WhyFlag
         return flags
     named = flags.input.cluster._replace(namespace=default_namespace(cluster))
     return replace(flags, input=replace(flags.input, cluster=named))
+
+
+def _evaluate(
+    flags: WhyFlags,
+    source: InputFlags,
+    session: "ClusterSession | None",
+    stopwatch: Stopwatch,
+    reporter: Reporter,
+) -> WhyReport:
+    """Read the input and explain it; without cluster-wide access, from the user's own objects."""
+    paths, cluster = source.resolve_report()
+    try:
+        decoded = read_input(
+            paths,
+            cluster,
+            reporter=reporter,
+            namespace=source.cluster.namespace,
+            events_in=flags.selection.namespaces,
+            session=session,
+            preload=[_ENGINE],
+        )
+    except ClusterWideError as error:
+        from springtide.apps.why.own_objects import explain_own_objects  # noqa: PLC0415 - rarely needed
+        from springtide.cli.cluster_input import open_session  # noqa: PLC0415 - as above
+        from springtide.cli.why.own_namespaces import read_own_namespaces  # noqa: PLC0415 - as above
+
+        assert cluster is not None
+        flags, current = _with_default_namespace(flags, cluster), default_namespace(cluster)
+        with open_session(cluster, reporter, reused=session) as opened:
+            decoded = read_own_namespaces(error, opened, flags.selection, current, reporter)
+        stopwatch.end_reading()
+        return explain_own_objects(decoded, _request(flags))
+    from springtide.apps.why.run import run  # noqa: PLC0415 - see _ENGINE
+
+    if cluster and cluster.fallback_for and decoded.is_live:
+        flags = _with_default_namespace(flags, cluster)
+    decoded = resolve_groups(decoded, label=flags.input.group_by_label)
+    stopwatch.end_reading()
+    return run(decoded, _request(flags), clock=stopwatch.clock, onlooker=reporter)
+
+
+def _request(flags: WhyFlags) -> "WhyRequest":
+    from springtide.apps.why.run import WhyRequest  # noqa: PLC0415 - see _ENGINE
+
+    return WhyRequest(
+        names=flags.selection,
+        policies=flags.policy.to_policies(),
+        tells_all_nodes=flags.all_nodes,
+        waiting_max=_WAITING_MAX.get(flags.display.output, _LISTED_MAX),
+        is_brief=flags.display.output == "table" and not flags.all_nodes,
+    )
 
 
 def passes(

@@ -82,7 +82,6 @@ class KubeConnection:
 
     def __init__(self, credentials: Credentials, options: ConnectionOptions, renew: Renew) -> None:
         self.name = credentials.context
-        self.namespace = credentials.namespace
         self._credentials = credentials
         self._options = options
         self._timeout_s = options.timeout_s or NO_TIMEOUT_S

@@ -67,7 +67,6 @@ class Credentials(msgspec.Struct, frozen=True, kw_only=True):
     authorization: str
     lifetime_s: float
     accepts_gzip: bool
-    namespace: str
     impersonation: Mapping[str, tuple[str, ...]]
 
     def dialer(self) -> Dialer:
@@ -149,7 +148,6 @@ async def _load(
         or basic_authorization(server.username, server.password),
         lifetime_s=lifetime_s,
         accepts_gzip=not cluster.disable_compression,
-        namespace=kubeconfig.namespace,
         impersonation=impersonation,
     )
 

@@ -79,7 +79,7 @@ async def iter_bodies(
     page_objects: int = PAGE_OBJECTS,
 ) -> AsyncGenerator[bytes, None]:
     """Yield the pages of a resource. Raises `GoneError` instead of restarting."""
-    path = resource.path(version)
+    path = resource.path(version, resource.namespace)
     selectors = {"labelSelector": resource.selector, "fieldSelector": resource.field_selector}
     fixed = [(key, value) for key, value in selectors.items() if value]
     async for _, body in iter_pages(get, path, fixed, backoff=backoff, page_objects=page_objects):

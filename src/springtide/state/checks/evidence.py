@@ -94,7 +94,7 @@ def contradictions(
                 )
         elif pod.owner is not None:
             if pod.owner not in failures:
-                failures[pod.owner] = _creation_failure(pod, owners, events) or _stalled_workload(
+                failures[pod.owner] = creation_failure(pod, owners, events) or _stalled_workload(
                     pod, owners, schedulers
                 )
             if failures[pod.owner]:
@@ -107,7 +107,7 @@ def with_quoted_denials(decoded: DecodedInput, snapshot: ClusterSnapshot) -> Clu
     denied = tuple(
         (pod, f"{reason}. {failure.removesuffix('.')}" if failure else reason)
         for pod, reason in snapshot.denied
-        for failure in (_creation_failure(pod, owners, events),)
+        for failure in (creation_failure(pod, owners, events),)
     )
     return replace(snapshot, denied=denied)
 
@@ -153,7 +153,7 @@ def _is_outdated(pod: Pod, fitting: Iterable[Node], node_count: int) -> bool:
     )
 
 
-def _creation_failure(pod: Pod, owners: PodOwners, events: PodEvents) -> str:
+def creation_failure(pod: Pod, owners: PodOwners, events: PodEvents) -> str:
     workload = owners.workload(pod)
     for condition in conditions_of(workload.workload) if workload else ():
         if workload and (condition.type, condition.status) == ("ReplicaFailure", "True"):

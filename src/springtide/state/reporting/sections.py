@@ -96,7 +96,7 @@ class ExtenderReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 class ProblemReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """A problem in the input, with its remedy.
 
-    If `is_blocking`, the result is incomplete. `brief` is a one-line form of a long message.
+    If `is_blocking`, the result is incomplete.
     `lacks_objects` means that the remedy is to add objects to the input.
     """
 
@@ -105,7 +105,6 @@ class ProblemReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     field: str
     message: str
     is_blocking: bool = False
-    brief: str | UnsetType = UNSET
     lacks_objects: bool | UnsetType = UNSET
 
 
@@ -141,7 +140,6 @@ def problem_reports(problems: Iterable[InputProblem]) -> tuple[ProblemReport, ..
             field=item.field,
             message=item.message,
             is_blocking=item.is_blocking,
-            brief=item.brief or UNSET,
             lacks_objects=item.lacks_objects or UNSET,
         )
         for item in problems

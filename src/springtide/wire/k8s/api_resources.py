@@ -18,7 +18,7 @@ class ApiResource(msgspec.Struct, frozen=True, kw_only=True):
     """An API resource. `versions` are in order of preference; discovery adds newer ones.
 
     There is no result without a resource that `is_essential`. One that `is_optional` depends on a
-    CRD or feature gate, so its absence is not reported.
+    CRD or feature gate, so its absence is not reported. With a `namespace`, only that is listed.
     """
 
     kind: str
@@ -29,6 +29,7 @@ class ApiResource(msgspec.Struct, frozen=True, kw_only=True):
     field_selector: str = ""
     is_essential: bool = False
     is_optional: bool = False
+    namespace: str = ""
 
     @property
     def name(self) -> str:
@@ -96,6 +97,18 @@ TEMPLATE_RESOURCES: Final = (_BY_KIND["PodTemplate"], _BY_KIND["LimitRange"])
 EVENTS: Final = ApiResource(kind="Event", plural="events")
 """Never listed in full: a report asks for the warnings about pods that have not started."""
 FILE_ONLY_KINDS: Final = frozenset(kind.key for kind in API_KINDS if kind.listing == "never")
+
+
+def own_resources(namespace: str) -> list[ApiResource]:
+    """Return the resources that tell of a namespace's own jobs. An empty one means all."""
+    fields = {"pods", "workloads", "quotas", "pod_groups", "kueue"}
+    return [
+        replace(resource, namespace=namespace)
+        for kind in API_KINDS
+        if kind.is_namespaced and kind.listing != "never"
+        if kind.field in fields or kind.name in {"LimitRange", "PersistentVolumeClaim"}
+        for resource in resources_of(kind)
+    ]
 
 
 def planning_resources() -> tuple[ApiResource, ...]:

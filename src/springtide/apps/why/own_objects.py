@@ -1,0 +1,171 @@
+"""Explains jobs to a user who may read only their namespace, from what the cluster reports there.
+
+Nothing is predicted without the nodes and the other namespaces, so no job is said to start.
+"""
+
+from collections.abc import Callable, Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from springtide.apps.why.advice import sentence
+from springtide.apps.why.demand import Demands, format_devices
+from springtide.apps.why.job_selection import SelectedJob, new_pods
+from springtide.apps.why.pod_selection import SelectedPod, select_jobs, select_pods
+from springtide.apps.why.pod_status import describe_status
+from springtide.apps.why.report import (
+    CauseReport,
+    JobWhy,
+    PodWhy,
+    State,
+    Verdict,
+    WaitingJobs,
+    WhyReport,
+)
+from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.waiting import created, unscheduled_jobs
+from springtide.model.kueue import Workload
+from springtide.model.pod import Pod
+from springtide.state.checks.events import PodEvents
+from springtide.state.checks.evidence import creation_failure, quote
+from springtide.state.evaluation import Demand, Evaluation, evaluate
+from springtide.state.kueue.jobs import workload_finder
+from springtide.state.pod_owners import PodOwners
+from springtide.state.queues.admission import Queues
+from springtide.state.scope import Scope
+from springtide.wire.documents import DecodedInput
+
+EVENTS_MAX: Final = 2
+_KINDS: Final = {
+    State.DENIED: "PodDenied",
+    State.GATED: "PodBlocked",
+    State.NOMINATED: "PodBlocked",
+}
+
+
+class _Finding(NamedTuple):
+    """Why a pod has no node. `kind` is that of `CauseReport`."""
+
+    kind: str
+    clause: str
+
+
+_NOTHING: Final = _Finding("PodNotEvaluated", "nothing in its namespace reports an obstacle")
+
+
+def explain_own_objects(decoded: DecodedInput, request: WhyRequest) -> WhyReport:
+    """Return the report. Raises the errors of `run`."""
+    selection = request.names
+    scope = Scope(namespace=selection.namespace)
+    evaluation = evaluate(
+        decoded, request.policies, scope=scope, demand=Demand.NONE, queues=Queues.NONE
+    )
+    jobs, names = select_jobs(decoded, selection)
+    named = jobs if selection.pods else ()
+    pods = select_pods(decoded, evaluation.state.snapshot, replace(selection, pods=names), named)
+    covered = {pod.key for job in jobs for pod in job.pods}
+    jobs += unscheduled_jobs(item.pod for item in pods if item.pod.key not in covered)
+    explainer = _Explainer(evaluation, pods)
+    verdicts, waiting = tuple(map(explainer.job, jobs)), None
+    if verdicts and not (selection.pods or selection.selector or new_pods(decoded)):
+        devices = format_devices(pod for job in jobs for pod in job.pods)
+        shown = verdicts[: request.waiting_max]
+        verdicts, waiting = (), WaitingJobs(total=len(jobs), devices=devices, jobs=shown)
+    entries = tuple(map(explainer.pod, pods))
+    outcome = evaluation.conclude(is_met=False)
+    return WhyReport(
+        fits=False,
+        jobs=verdicts,
+        waiting=waiting,
+        pods=entries,
+        not_evaluated=(),
+        problems=outcome.problems,
+        # The notes on the input are about a prediction, or ask for the nodes.
+        input=replace(outcome.input, notes=decoded.notes, used_notes=()),
+    )
+
+
+class _Explainer:
+    def __init__(self, evaluation: Evaluation, pods: Sequence[SelectedPod]) -> None:
+        decoded = self._decoded = evaluation.decoded
+        self._state = evaluation.state
+        self._selected = {item.pod.key: item for item in pods}
+        self._owners, self._events = PodOwners(decoded), PodEvents(decoded)
+        self._workload_of: Callable[[Pod], Workload | None] = workload_finder(decoded)
+        self._demands = Demands(self._state.snapshot)
+
+    def job(self, job: SelectedJob) -> JobWhy:
+        pending = [pod for pod in job.pods if not pod.node_name]
+        if not pending:
+            answer = "It has all its pods on nodes." if job.pods else "It has no unfinished pod."
+            return JobWhy(job=job.label, verdict=Verdict.SCHEDULED, answer=answer)
+        findings = ((pod, self._finding(pod)) for pod in pending)
+        pod, finding = next(((p, f) for p, f in findings if f != _NOTHING), (pending[0], _NOTHING))
+        workload = self._workload_of(pod)
+        return JobWhy(
+            job=job.label,
+            verdict=Verdict.UNKNOWN,
+            answer=_answer(finding),
+            pending=tuple(pod.key for pod in pending),
+            queue=workload.queue if workload else "",
+            created=created(pending),
+            wants=self._demands.of(pending),
+            scheduled=len(job.pods) - len(pending),
+            cause=CauseReport(kind=finding.kind, text=sentence(finding.clause), pod=pod.key),
+            evidence=() if self._owners.is_manifest(pod) else self._quoted_events(pod),
+        )
+
+    def pod(self, selected: SelectedPod) -> PodWhy:
+        pod = selected.pod
+        if pod.node_name or pod.is_finished or pod.is_terminating:
+            return describe_status(selected, self._state, self._events.of(pod))
+        text = _answer(self._finding(pod))
+        return PodWhy(
+            pods=(pod.key,),
+            state=selected.state,
+            fits=False,
+            answer=text,
+            chain=text,
+            last_message=pod.scheduled_message,
+        )
+
+    def _finding(self, pod: Pod) -> _Finding:
+        """Return the first obstacle, in the order in which a job meets them."""
+        selected, workload = self._selected.get(pod.key), self._workload_of(pod)
+        if workload and not workload.is_admitted:
+            return _Finding("Queue", _describe_workload(workload))
+        if selected and (kind := _KINDS.get(selected.state)):
+            return _Finding(kind, f"a pod {selected.reason}")
+        if self._owners.is_manifest(pod):
+            if failure := creation_failure(pod, self._owners, self._events):
+                return _Finding("PodDenied", failure)
+            entry = self._owners.workload(pod)
+            if entry and not entry.is_manifest and pod.key in self._decoded.suspended_pods:
+                return _Finding("PodBlocked", "it is suspended, by its owner or a queue")
+        if pod.scheduled_message:
+            return _Finding("SchedulerReport", f'its scheduler reports "{pod.scheduled_message}"')
+        return _NOTHING
+
+    def _quoted_events(self, pod: Pod) -> tuple[str, ...]:
+        return tuple(
+            f"{label} reports {quote(event.reason, event.message)}."
+            for label, event in self._events.of(pod)[:EVENTS_MAX]
+        )
+
+
+def _answer(finding: _Finding) -> str:
+    verb = "may or may not start" if finding == _NOTHING else "is held up"
+    return f"It {verb}: {finding.clause.removesuffix('.')}."
+
+
+def _describe_workload(workload: Workload) -> str:
+    if not workload.is_active:
+        return "its Workload is deactivated"
+    if workload.hold:
+        return workload.hold
+    if workload.has_quota and workload.pending_checks:
+        check, message = workload.pending_checks[0]
+        return f"it has quota, and waits for the admission check {quote(check, message)}"
+    if workload.message:
+        return f'Kueue\'s queue {workload.queue} reports "{workload.message}"'
+    return f"Kueue's queue {workload.queue} has not admitted it"
