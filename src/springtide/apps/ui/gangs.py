@@ -55,12 +55,14 @@ class GangTracker:
         self._policies = policies
         self._runs: OrderedDict[tuple[str, int], _LastRun] = OrderedDict()
         self._lock = Lock()
+        self.has_gangs = False
         self._inputs = GangInputBuilder()
         self.observe(previous, build_cluster_state(previous, policies=policies))
 
     def observe(self, decoded: DecodedInput, state: ClusterState) -> None:
         """Record the nodes of the ranks, reading only the jobs that changed."""
         jobs = _gangs(self._inputs.build(_gang_pods(decoded), state))
+        self.has_gangs = bool(jobs)
         with self._lock:
             for job in jobs:
                 for task in (*job.terminating, *job.failed):

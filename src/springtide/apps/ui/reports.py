@@ -42,6 +42,7 @@ SIMULATED: Final = ("plan", "why", "quotas", "consolidation", "headroom", "gangs
 SECTIONS: Final[Mapping[str, tuple[str, ...]]] = {
     "usage": (),
     "currency": (),
+    "hasGangs": (),
     "nodes": (),
     "resources": (),
     "autoscaler": (),
@@ -164,6 +165,7 @@ class ReportBuilder:
         return {
             "usage": usage,
             "currency": usage.currency,
+            "hasGangs": self._gangs.has_gangs,
             "nodes": sorted(devices.nodes, key=lambda node: name_order(node.name)),
             "resources": what_if.device_resources(state),
             "autoscaler": autoscaler_state(decoded, autoscaler_namespace, now_s),

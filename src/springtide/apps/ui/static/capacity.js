@@ -6,7 +6,6 @@ import { nodeCards, planReport } from "ui/plan.js";
 import { quotaBar } from "ui/waiting.js";
 import { whatIf } from "ui/what_if.js";
 import {
-  abbreviate,
   badge,
   bar,
   emptyView,
@@ -16,6 +15,7 @@ import {
   paged,
   panel,
   percent,
+  plural,
   table,
 } from "ui/widgets.js";
 
@@ -109,12 +109,8 @@ function consolidation(report) {
   });
   const reasons = [...Map.groupBy(report.kept, (each) => each.reason).values()];
   const columns = {
-    Staying: (nodes) =>
-      abbreviate(
-        nodes.map((each) => each.name),
-        1,
-      ),
-    "Why the first stays": ([first]) => first.message || first.reason,
+    Staying: (nodes) => (nodes.length > 1 ? plural(nodes.length, "node") : nodes[0].name),
+    "Why, for example": ([first]) => first.message || first.reason,
   };
   return [
     h("p", { class: "lead" }, report.summary),

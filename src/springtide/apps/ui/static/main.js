@@ -9,7 +9,18 @@ import { overview } from "ui/overview.js";
 import { view } from "ui/state.js";
 import { usageView } from "ui/usage.js";
 import { waitingView } from "ui/waiting.js";
-import { details, list, muted, number, plural, problemText, select, viewLink } from "ui/widgets.js";
+import {
+  badge,
+  details,
+  list,
+  muted,
+  number,
+  plural,
+  problemText,
+  select,
+  viewLink,
+  withCode,
+} from "ui/widgets.js";
 
 // A view is drawn once it has the sections that it `needs`; the `later` ones may follow.
 const VIEWS = [
@@ -38,7 +49,14 @@ const VIEWS = [
     needs: ["resources", "autoscaler"],
     later: ["plan", "consolidation", "headroom"],
   },
-  { name: "gangs", title: "Gangs", show: gangsView, needs: ["gangs", "nodes"], later: [] },
+  {
+    name: "gangs",
+    title: "Gangs",
+    show: gangsView,
+    needs: ["gangs", "nodes"],
+    later: [],
+    isEmpty: () => !data.hasGangs,
+  },
 ];
 const THEMES = [
   ["", "System"],
@@ -51,7 +69,7 @@ const time = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle
 function draw() {
   const current =
     VIEWS.find((each) => view.view && [each.name, each.alias].includes(view.view)) ?? VIEWS[0];
-  subscribe(["waitingCount", "currency", ...current.needs, ...current.later]);
+  subscribe(["waitingCount", "currency", "hasGangs", ...current.needs, ...current.later]);
   const stale = staleReason();
   const isReady = current.needs.every((name) => name in data);
   document.documentElement.dataset.theme = view.theme ?? (prefersDark.matches ? "dark" : "light");
@@ -95,18 +113,20 @@ function header(current, stale) {
       [each.title, " ", each.count?.() > 0 && h("small", null, number(each.count()))],
       each === current,
     );
-  const mode = isExported ? "Export" : status?.isLive ? "Live" : "Snapshot";
+  const mode = isExported ? "Saved copy" : status?.isLive ? "Live" : "Snapshot";
+  const tabs = VIEWS.filter((each) => each === current || !each.isEmpty?.());
   const state = stale ? "Stale" : isUpdating() ? "Updating" : mode;
   return h(
     "header",
     null,
     h("h1", null, "Springtide"),
-    h("nav", { "aria-label": "Views" }, VIEWS.map(tab)),
+    h("nav", { "aria-label": "Views" }, tabs.map(tab)),
+    caveats(current).length > 0 && badge("Incomplete", "warning"),
     status &&
       h(
         "p",
         { class: "source muted", title: status.source },
-        h("b", { class: `dot ${state.toLowerCase()}` }, state),
+        h("span", { class: `dot ${state.toLowerCase()}` }, state),
         ` · ${status.source}`,
       ),
   );
@@ -121,31 +141,36 @@ function footer() {
   );
 }
 
-function content(current) {
+/** Returns the distinct `texts` of the reports that a view shows. */
+function collect(current, texts) {
   const reports = [...current.needs, ...current.later]
-    .map((name) => (name === "gangs" ? data.gangs.plan : data[name]))
+    .map((name) => (name === "gangs" ? data.gangs?.plan : data[name]))
     .filter((each) => each?.problems);
-  const collect = (texts) => [...new Set(reports.flatMap(texts))];
-  const blocking = collect((report) =>
-    report.problems.filter((each) => each.isBlocking).map(problemText),
-  );
-  const notes = collect((report) => [
+  return [...new Set(reports.flatMap(texts))];
+}
+
+const caveats = (current) =>
+  collect(current, (report) => report.problems.filter((each) => each.isBlocking).map(problemText));
+
+function content(current) {
+  const blocking = caveats(current);
+  const notes = collect(current, (report) => [
     ...report.problems.filter((each) => !each.isBlocking).map(problemText),
     ...(report.notEvaluated ?? []).map(
       (each) => `Not evaluated: ${each.field} of ${plural(each.pods, "pod")}.`,
     ),
-    ...report.input.notes,
+    ...(report.input.usedNotes ?? report.input.notes),
     ...(report.priceSources ?? []).map((source) => `Prices: ${source}.`),
   ]);
   return [
+    current.show(),
     blocking.length > 0 &&
       h(
         "div",
         { class: "warning" },
         h("b", null, "The result is incomplete."),
-        list("Problems", blocking, undefined, 3),
+        list("Problems", blocking, withCode, 3),
       ),
-    current.show(),
     notes.length > 0 && details(`Warnings and assumptions (${notes.length})`, list("Notes", notes)),
   ];
 }

@@ -16,6 +16,7 @@ import {
   plural,
   tiles,
   viewLink,
+  withCode,
 } from "ui/widgets.js";
 
 const ROWS_MAX = 5;
@@ -79,7 +80,7 @@ function attention(items) {
           )
         : null,
       h("p", { class: "muted clamped", title: detail }, detail),
-      h("p", { class: "remedy clamped", title: remedy }, remedy),
+      h("p", { class: "remedy clamped", title: remedy }, withCode(remedy)),
     );
   return [
     items.length > 0 && h("ol", { class: "findings" }, items.map(item)),

@@ -1,7 +1,17 @@
 // The report of `springtide plan`, with new nodes drawn as cards.
 
 import { h } from "preact";
-import { abbreviate, details, figures, money, muted, number, paged, table } from "ui/widgets.js";
+import {
+  abbreviate,
+  details,
+  figures,
+  money,
+  muted,
+  number,
+  paged,
+  plural,
+  table,
+} from "ui/widgets.js";
 
 const CARDS_SHOWN = 6;
 const PODS_SHOWN = 4;
@@ -27,8 +37,15 @@ export function nodeCards(label, nodes, describe, kind = "") {
 const merged = (items, name, text) =>
   [...Map.groupBy(items, text)].map(([why, own]) => ({ names: own.flatMap(name), why }));
 
-function causes(label, heading, rows) {
-  const names = (each) => abbreviate(each.names, 1);
+/** Counts pods by workload. One without a workload keeps its name. */
+function byWorkload(pods, workloadOf) {
+  return [...Map.groupBy(pods, (pod) => workloadOf.get(pod) ?? pod)].map(([name, own]) =>
+    workloadOf.has(own[0]) ? `${name.replace(/^[^/]*\//, "")} (${plural(own.length, "pod")})` : name,
+  );
+}
+
+function causes(label, heading, rows, workloadOf = new Map()) {
+  const names = (each) => abbreviate(byWorkload(each.names, workloadOf), 1);
   return table(label, rows, { [heading]: names, Why: (each) => each.why }, { size: 4 });
 }
 
@@ -43,6 +60,9 @@ export function planReport(plan) {
   const added = grown.flatMap((group) => group.nodes);
   const card = (node) => ({ ...node, empty: "No pod yet" });
   const why = (each) => each.why;
+  const workloadOf = new Map(
+    Object.entries(plan.workloads ?? {}).flatMap(([name, pods]) => pods.map((pod) => [pod, name])),
+  );
   const others = merged(
     plan.groups.filter((each) => !grows(each)),
     (each) => each.name,
@@ -67,6 +87,7 @@ export function planReport(plan) {
       "Pods that stay pending",
       "Still pending",
       merged(plan.stuck, (each) => each.pods, obstacle),
+      workloadOf,
     ),
     causes(
       "Gangs",
@@ -81,6 +102,7 @@ export function planReport(plan) {
         (each) => each.pod,
         (each) => each.reason,
       ),
+      workloadOf,
     ),
     plan.pending > 0 &&
       others.length > 0 &&

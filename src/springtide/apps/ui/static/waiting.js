@@ -23,6 +23,7 @@ import {
   segments,
   swatch,
   table,
+  withCode,
 } from "ui/widgets.js";
 
 const REASON_COLORS = ["orange", "purple", "yellow", "red", "sky"];
@@ -149,10 +150,6 @@ function jobDetails(job) {
     entry?.verdicts.length > 0 && rejections(entry),
   ];
 }
-
-/** Returns text with the parts between backticks as code. */
-const withCode = (text) =>
-  text.split("`").map((part, index) => (index % 2 ? h("code", null, part) : part));
 
 function adviceList(advice) {
   const item = ({ text, command }) =>

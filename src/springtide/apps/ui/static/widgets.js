@@ -32,6 +32,10 @@ export function jobName(label, wrap = (text) => text) {
   return [wrap(rest.join("/")), " ", h("small", null, kind)];
 }
 
+/** Returns text with the parts between backticks as code. */
+export const withCode = (text) =>
+  text.split("`").map((part, index) => (index % 2 ? h("code", null, part) : part));
+
 export function abbreviate(names, shown = 2) {
   const rest = names.length - shown;
   return names.slice(0, shown).join(", ") + (rest > 0 ? ` and ${number(rest)} more` : "");
