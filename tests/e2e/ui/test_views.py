@@ -174,10 +174,10 @@ def test_waiting_jobs_have_the_verdicts_of_why(page, mixed_url, cli, mixed):
     assert never[4] == verdicts[0]["cause"]["text"]
     assert queued[3:] == [
         "Waits for quota",
-        verdicts[1]["cause"]["text"],
+        "The queue research/main lacks quota for 16 more GPUs.",
         f"research/mainh100: {research['used']} used, {research['quotaLeft']} left",
     ]
-    assert scaling[3] == "Starts after a scale-up"
+    assert scaling[3:5] == ["Starts after a scale-up", verdicts[1]["cause"]["text"]]
     for verdict in verdicts:
         page.get_by_role("link", name=verdict["job"].partition("/")[2]).click()
         expect(region(page, "Verdict").locator(".lead")).to_have_text(verdict["answer"])

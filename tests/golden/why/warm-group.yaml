@@ -373,6 +373,7 @@ waiting:
     - kind: AddNode
       text: Wait for the autoscaler, or scale up yourself, for 32.77 per hour.
       command: ''
+    possibleVictims: []
     place: null
     ahead: []
     mustEnd: []
@@ -423,6 +424,7 @@ waiting:
     - kind: AskLess
       text: 'Request nvidia.com/gpumem: 81920 instead of 90000.'
       command: ''
+    possibleVictims: []
     place: null
     ahead: []
     mustEnd: []
@@ -477,6 +479,7 @@ waiting:
     - kind: AddNode
       text: Wait for the autoscaler, or scale up yourself, for 32.77 per hour.
       command: ''
+    possibleVictims: []
     place: null
     ahead: []
     mustEnd: []

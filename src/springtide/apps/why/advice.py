@@ -49,7 +49,7 @@ def pod_advice(entry: PodWhy, *, is_partial: bool = False) -> Iterator[Advice]:
 def _describe(change: ChangeReport) -> str:
     if change.kind is ChangeKind.MOVE_PODS:
         pods = change.pods[0] if len(change.pods) == 1 else pluralize(len(change.pods), "pod")
-        return f"move {pods} (see -o wide)"
+        return f"move {pods}"
     return "uncordon a node" if change.command else change.text
 
 

@@ -38,6 +38,7 @@ from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.model.admission import Admission, AdmissionState, QuotaShortfall
 from springtide.model.capacity_request import Condition, ProvisioningRequest, RequestState
 from springtide.model.problem import InputProblem
+from springtide.state.checks.evidence import quote
 from springtide.state.queues.admission import describe_hold
 from springtide.state.reporting.text import format_price, join_words, with_detail
 from springtide.state.reporting.upcoming import describe_awaited
@@ -254,14 +255,12 @@ def _describe_workload(cause: Cause) -> str:
             text = "gets no verdict, because no pod of it could be evaluated"
         case CauseKind.FAILED:
             assert cause.condition is not None
-            text = f"has failed, and starts no more pods. {_quote(cause.condition)}".rstrip(".")
+            text = f"has failed, and starts no more pods: {_reported(cause.condition)}"
         case CauseKind.NOT_RESUMED:
             text = "is still suspended, although Kueue has admitted it; Kueue's log may say why"
         case CauseKind.NOT_ENQUEUED:
             assert cause.condition is not None
-            text = f"seems to fit, but its PodGroup is Pending. {_quote(cause.condition)}".rstrip(
-                "."
-            )
+            text = f"seems to fit, but its PodGroup is Pending: {_reported(cause.condition)}"
         case CauseKind.ROLLOUT:
             room = "quota" if cause.verdict is Verdict.WAITS_FOR_QUOTA else "room"
             text = (
@@ -283,8 +282,11 @@ def _admitting(diagnosis: Diagnosis) -> str:
 def _describe_never(diagnosis: Diagnosis) -> str:
     cause = diagnosis.cause
     goal = "get its capacity" if diagnosis.capacity_object else "start"
-    if cause.unplaced < diagnosis.size:
+    pending = len(diagnosis.pending)
+    if cause.unplaced < pending:
         goal = "run all its pods at once"
+    elif pending < diagnosis.size:
+        goal = f"place its pending pod{'s' if pending > 1 else ''}"
     verb = "may" if diagnosis.doubt else "can"
     return f"{verb} never {goal}{_flavors(diagnosis)}: {_reason(diagnosis)}"
 
@@ -312,7 +314,7 @@ def _reason(diagnosis: Diagnosis) -> str:  # noqa: C901, PLR0912 - one case for 
         case CauseKind.ASSIGNED_NODES:
             reason = (
                 f"Kueue assigns its pods to {join_truncated([*cause.assigned])}, "
-                "where they cannot all bind. It ignores host ports, pod affinity and volumes"
+                "where host ports, pod affinity or volumes, which it ignores, keep some from binding"
             )
         case CauseKind.CONSTRAINT:
             reason = _obstacle(cause) or "no node takes its pods"
@@ -345,7 +347,7 @@ def _fits_nowhere(diagnosis: Diagnosis) -> str:
     if nearest.kind is not ObstacleKind.IN_USE:
         return text
     if scheduled := diagnosis.size - len(diagnosis.pending):
-        return f"beside its own {pluralize(scheduled, 'scheduled pod')}, {text}"
+        return f"beside its own scheduled pod{'s' if scheduled > 1 else ''}, {text}"
     return f"even without other jobs, {text}"
 
 
@@ -441,6 +443,10 @@ def _flavors(diagnosis: Diagnosis) -> str:
     return f" with flavor {join_words(diagnosis.flavors)}" if diagnosis.flavors else ""
 
 
+def _reported(condition: Condition) -> str:
+    return quote(condition.reason or condition.type, condition.message)
+
+
 def _quote(condition: Condition) -> str:
     text = ": ".join(filter(None, (condition.reason, condition.message)))
     return f"Its status is {condition.type}={condition.status}" + (f' ("{text}").' if text else ".")
@@ -470,7 +476,7 @@ def _room_advice(diagnosis: Diagnosis, alone: PodWhy) -> Iterator[Advice]:
     cause = diagnosis.cause
     changes = [item for item in alone.changes if item.kind is not ChangeKind.ADD_NODE]
     if cause.kind is CauseKind.SCALE_UP:
-        if not created(diagnosis.pending):
+        if not cause.is_submitted:
             return
         text = "wait for the autoscaler, or scale up yourself"
         if cause.hourly_price is not None:

@@ -85,7 +85,7 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
       `failure` is why the last scale-up of `group` failed, which is retried in `retry_s` seconds.
     - Preemption: `preempted_by` is Kueue or kube-scheduler, which evicts the `victims`.
     - `alone` explains a pod on its own: on the nodes as they are, or on idle ones for `NEVER`.
-    - `hourly_price` is that of the added nodes, where the answer gives it.
+    - `hourly_price` is that of the added nodes, for a job that `is_submitted`.
     - The workload: the `rejection` of its manifest, and the `old_pods` that block its rollout.
     - Kueue: the nodes or domains that it has `assigned`, the `wait` in its queue, and the `race`
       for what its victims free.
@@ -112,6 +112,7 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
     alone: PodWhy | None = None
     hourly_price: float | None = None
     currency: str = ""
+    is_submitted: bool = False
     assigned: tuple[str, ...] = ()
     wait: Wait | None = None
     rejection: str = ""

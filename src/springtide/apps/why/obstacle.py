@@ -169,7 +169,7 @@ class _Obstacles:
 
     def _not_offered(self, item: RejectedRows, noun: str) -> ObstacleReport:
         if not item.resources:
-            return self._rejected(item)
+            return self._rejected(item, lead=f"no {noun} offers its devices:")
         (resource,) = item.resources
         eligible = "selected " if ObstacleKind.SELECTOR in self._by_kind else ""
         rows = _rows(self._by_kind[item.kind])
@@ -202,7 +202,7 @@ class _Obstacles:
             text = f"{where} would suit it, but {'is' if len(item.rows) == 1 else 'are'} {state}"
         return ObstacleReport(kind=item.kind, text=text, node=name)
 
-    def _rejected(self, item: RejectedRows) -> ObstacleReport:
+    def _rejected(self, item: RejectedRows, lead: str = "") -> ObstacleReport:
         """Return an obstacle that its filter describes."""
         causes, row = self._inputs.device_causes, item.rows[0]
         report = ObstacleReport(kind=item.kind, text="", node=self._trial.name(row))
@@ -222,7 +222,7 @@ class _Obstacles:
         holders = self._holders(item, row)
         return replace(
             report,
-            text=f"on {self._where(item.rows)}, {detail}",
+            text=f"{lead or f'on {self._where(item.rows)},'} {detail}",
             evidence=(f"On {report.node}, the devices are held by {holders}.",) if holders else (),
         )
 

@@ -104,9 +104,11 @@ def _sentences(selected: SelectedPod, state: ClusterState, events: Events) -> st
             events = [item for item in events if item[1].reason not in _BEFORE_BINDING]
             if events and (status is None or status.reason in _PREPARING):
                 ending = f": {_quote_events(events)}."
+            elif status:
+                container = f"container {status.container} is waiting: " if status.container else ""
+                ending = f": {container}{cause}."
             else:
-                fallback = " The kubelet gives no reason; `kubectl describe pod` shows its events."
-                ending = f".{detail or fallback}"
+                ending = ". The kubelet gives no reason; `kubectl describe pod` shows its events."
             return f"It is bound to node {node}, but has not started{ending}"
         case State.RESERVED:
             ledger = state.snapshot.ledger

@@ -43,6 +43,7 @@ from springtide.state.checks.scale_ups import (
 from springtide.state.evaluation import Demand, Evaluation, evaluate
 from springtide.state.gang_policies.gang_fit import GangFitCache
 from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE, accelerator_request
+from springtide.state.pod_owners import PodOwners
 from springtide.state.queues.admission import AdmittedState
 from springtide.wire.documents import DecodedInput
 
@@ -77,6 +78,7 @@ class JobEvaluator:
     ) -> None:
         self._explainer = explainer
         self._advises = advises
+        self._owners = PodOwners(evaluation.decoded)
         self._evaluation = evaluation
         self._decoded = decoded = evaluation.decoded
         self._state = state = evaluation.state
@@ -162,7 +164,8 @@ class JobEvaluator:
         # A gang is left out as a whole, also its small pods.
         pod = max(left_out, key=lambda pod: bool(accelerator_request(pod.spec)[1]))
         # A job that is not submitted yet, and gets its nodes by itself, needs no advice.
-        searches = self._advises and bool(cause.kind is CauseKind.NODES_IN_USE or pod.created)
+        cause = replace(cause, is_submitted=bool(pod.created) or not self._owners.is_manifest(pod))
+        searches = self._advises and (cause.kind is CauseKind.NODES_IN_USE or cause.is_submitted)
         if searches and cause.added:
             prices = self._explainer.prices
             hourly = [prices.group_price(name).hourly for name in Counter(cause.added).elements()]

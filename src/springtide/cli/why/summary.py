@@ -26,6 +26,7 @@ from springtide.base.escaping import escape_controls
 from springtide.base.formatting import pluralize
 from springtide.base.resource_names import CPU
 from springtide.cli.output.layout import GAP, INDENT, TableStyle, paragraph
+from springtide.engine.explain.changes import ChangeKind
 
 _COLOURS: Final = {
     Verdict.SCHEDULED: "green",
@@ -72,7 +73,8 @@ def _beyond_jobs(report: WhyReport) -> list[PodWhy]:
 
 def job_answer(job: JobWhy, style: TableStyle) -> list[str]:
     """Return the verdict with its cause, the evidence, and what would help."""
-    wants = _format_demands(job.wants)
+    is_pod = job.job.startswith("Pod/") and len(job.wants) == 1
+    wants = job.wants[0].text if is_pod else _format_demands(job.wants)
     if job.scheduled and wants:
         wants += f"; {job.scheduled} more scheduled"
     subject = job.job.replace("/", " ", 1) + (f" ({wants})" if wants else "")
@@ -113,16 +115,20 @@ def _evidence(sentences: Sequence[str], style: TableStyle) -> list[str]:
 
 def _advice(advice: Sequence[Advice], style: TableStyle) -> list[str]:
     if len(advice) == 1 and not advice[0].command:
-        return paragraph(advice[0].text, width=style.width, indent=INDENT)
+        return paragraph(_advice_text(advice[0]), width=style.width, indent=INDENT)
     lines = [f"{INDENT}What would help:"] if advice else []
     for number, item in enumerate(advice, start=1):
         label = f"{INDENT}{number}. "
-        first, *rest = paragraph(item.text, width=style.width, indent=" " * len(label))
+        first, *rest = paragraph(_advice_text(item), width=style.width, indent=" " * len(label))
         lines += [label + first.lstrip(), *rest]
         if item.command:
             # A command is never wrapped, so that it can be copied.
             lines.append(f"{' ' * len(label)}{INDENT}{escape_controls(item.command)}")
     return lines
+
+
+def _advice_text(item: Advice) -> str:
+    return f"{item.text} See -o wide." if item.kind == ChangeKind.MOVE_PODS else item.text
 
 
 def waiting_table(waiting: WaitingJobs, style: TableStyle, now_s: float) -> Iterator[list[str]]:

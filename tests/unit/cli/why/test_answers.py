@@ -141,7 +141,7 @@ def test_a_job_is_never_advised_to_stop_its_own_pods(reports):
 
     _, report = reports.json("why", objects, "job/p")
 
-    assert "beside its own 1 scheduled pod" in report["jobs"][0]["answer"]
+    assert "beside its own scheduled pod" in report["jobs"][0]["answer"]
     assert not any(entry["changes"] for entry in report["pods"])
 
 

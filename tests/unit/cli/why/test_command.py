@@ -89,7 +89,7 @@ def test_warnings_flag_reports_input_problems(tmp_path: Path, capsys: Captured) 
     assert "Node/n" in printed.err
     assert "It fits nowhere" not in printed.out
     assert "\nIncomplete: " in printed.out
-    assert "Pod default/p (1 pod) may never start: no nodes available" in printed.out
+    assert "Pod default/p may never start: no nodes available" in printed.out
 
 
 def test_reads_piped_standard_input() -> None:

@@ -1,0 +1,71 @@
+"""The first sentence of an answer names the cause on its own."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from springtide.cli.main import run
+
+CASES = Path(__file__).parent / "cases"
+CAUSES = {
+    "admitted-but-suspended": ("-n ml job/j", ["still suspended", "Kueue has admitted it"]),
+    "bound-but-not-started": ("ml/chat-0", ["has not started", "ContainerCreating"]),
+    "cause-in-event": ("", ["FailedScaleUp", "quota exceeded"]),
+    "claim-with-selector": ("", ["no volume matches", "a claim with a selector"]),
+    "denied-and-incomplete": ("", ["can never start", "denied at admission"]),
+    "device-plugin-down": ("", ["advertises none", "nvidia-device-plugin-daemonset-x7k2p"]),
+    "failed-rayjob": (
+        "-n ml rayjob/aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa",
+        ["has failed", "ValidationFailed"],
+    ),
+    "fragmented-gpus": ("", ["none of the 3 eligible nodes has 8 free GPUs"]),
+    "inference-service-claim": ("", ["ReadWriteOnce claim ml/models", "node cpu-1"]),
+    "jobset-beside-exclusive": ("", ["waits for nodes", "anti-affinity"]),
+    "jobset-children-held": ("", ["can never start", "names no queue"]),
+    "kueue-preemption": ("", ["after Kueue preempts Job ml/x"]),
+    "kueue-quota": ("", ["queue ml/main", "at most 2", "needs 4"]),
+    "long-answer": ("", ["Pod ml/train", "starts after adding 1 node"]),
+    "mig-only-node": ("", ["nvidia.com/mig-1g.10gb (8 free)"]),
+    "no-csi-driver": ("", ["CSI driver ebs.csi.aws.com"]),
+    "no-such-scheduler": ("", ["volcano-scheduler", "never reported"]),
+    "node-class-disk": ("", ["starts after adding 1 node"]),
+    "pool-at-zero-not-read": ("", ["may never start", "no node offers nvidia.com/gpu"]),
+    "rayjob-kept-cluster": ("", ["rejects", "shutdownAfterJobFinishes"]),
+    "runtime-kind": ("", ["VLLMRuntime", "no verdict"]),
+    "second-replica": (
+        "-n ml deploy/predictor-00002",
+        ["1 more scheduled", "its own scheduled pod", "1 free GPU"],
+    ),
+    "stuck-rollout": ("-n ml deploy/workers", ["rollout", "old pod"]),
+    "suspended-job": ("", ["starts now"]),
+    "topology-full-cluster": ("", ["quota", "ml/x", "ml/y"]),
+    "topology-host-port": ("", ["assigns its pods to ml-0", "host port"]),
+    "topology-partial-admission": ("", ["(2 pods", "starts now"]),
+    "topology-preemption": ("", ["after Kueue preempts Job ml/x"]),
+    "topology-slice-remainder": ("", ["5 pods", "slices of 2"]),
+    "topology-strict-head": ("", ["waits", "ml/big is ahead"]),
+    "topology-waiting-job": ("", ["starts now"]),
+    "unhealthy-gpus": ("", ["1 of 8", "unhealthy"]),
+    "update-on-full-pool": ("", ["cannot finish its rollout"]),
+    "update-with-new-selector": ("", ["no node has the label gpu=h100"]),
+    "volcano-pending-group": ("-n ml vcjob/j", ["Pending", "Unschedulable"]),
+    "volume-in-other-zone": ("", ["claim ml/models", "zone-b", "zone-a"]),
+}
+"""For each case, what `why` is asked about, and the facts of the cause."""
+
+
+@pytest.mark.parametrize("case", CAUSES)
+def test_the_first_sentence_names_the_cause(case, capsys):
+    names, facts = CAUSES[case]
+
+    run(
+        [
+            "why",
+            *(f"--filename={path}" for path in sorted((CASES / case).iterdir())),
+            *names.split(),
+        ]
+    )
+
+    first = re.split(r"\.\s", capsys.readouterr().out)[0]
+    assert [fact for fact in facts if fact not in first] == [], first
