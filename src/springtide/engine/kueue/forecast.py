@@ -12,10 +12,8 @@ from springtide.engine.kueue.quota import Holder
 from springtide.engine.kueue.scheduler import Entry, QueueState, Scheduler
 from springtide.model.kueue import Workload
 
-TRIES_MAX: Final = 100_000
-"""How often Workloads are tried, for the times and again for the jobs that must end."""
-SEARCH_TRIES: Final = 25
-"""What one try counts for if it searches for victims or for room."""
+WORK_MAX: Final = 100_000
+"""The limit on the scheduler's `work`, for the times and again for the jobs that must end."""
 
 EndOf = Callable[[Workload, float | None], float]
 """Returns when a Workload ends at the latest, given its start if that is yet to come."""
@@ -29,7 +27,7 @@ class Forecast:
         self._waiting = sorted(waiting, key=lambda entry: entry.order)
         self._starts: dict[int, float] = {}
         self._is_replayed = False
-        self._tries = 0
+        self._work = 0
 
     def ahead(self, entry: Entry) -> list[Workload]:
         """Return the Workloads before an entry in its ClusterQueue."""
@@ -50,21 +48,21 @@ class Forecast:
         None of them could be left out. There are none if one that is ahead has to end too.
         """
         rivals = [*self._before(entry), entry]
-        cost = sum(map(_cost, rivals))
 
         def starts(ended: Collection[Holder]) -> bool:
-            self._tries += cost + len(ended)
-            if self._tries > TRIES_MAX:
+            if self._work > WORK_MAX:
                 return False
             entries = [Entry(item.workload, item.queue) for item in rivals]
             with self._trial():
                 for holder in ended:
                     holder.end()
-                Scheduler(self._queues, entries).run()
+                scheduler = Scheduler(self._queues, entries)
+                scheduler.run()
+            self._work += scheduler.work + len(ended) + len(rivals)
             return entries[-1].admitted is not None
 
         fewest: list[Holder] = []
-        for order in self._orders(entry) if self._tries <= TRIES_MAX else ():
+        for order in self._orders(entry) if self._work <= WORK_MAX else ():
             if len(fewest) == 1:
                 break
             # The first is usually enough, and ending many is slow.
@@ -75,7 +73,7 @@ class Forecast:
                 if starts(rest := [other for other in ended if other is not holder]):
                     ended = rest
             fewest = ended if not fewest or len(ended) < len(fewest) else fewest
-        return [holder.workload for holder in fewest] if self._tries <= TRIES_MAX else []
+        return [holder.workload for holder in fewest] if self._work <= WORK_MAX else []
 
     def race(self, preemptor: Entry) -> tuple[Workload, list[Workload]] | None:
         """Return a Workload that may get what a preemptor frees, and whom that then evicts too.
@@ -134,8 +132,7 @@ class Forecast:
             holder: end_of(holder.workload, now_s if holder.since_s == inf else None)
             for holder in self._holders()
         }
-        tries = 0
-        while scheduler.waiting and tries < TRIES_MAX:
+        while scheduler.waiting and scheduler.work < WORK_MAX:
             first = min(ends, key=ends.__getitem__, default=None)
             if first is None or ends[first] == inf:
                 break
@@ -145,7 +142,6 @@ class Forecast:
             first.end()
             scheduler.started.pop(first, None)
             scheduler.now_s = now_s
-            tries += sum(map(_cost, scheduler.waiting))
             scheduler.run()
             for holder in scheduler.started:
                 if holder not in ends:
@@ -168,7 +164,3 @@ class Forecast:
             for holder in holders.keys() - queue.node.holders.keys():
                 holder.count(1)
             queue.node.holders, queue.pending = holders, pending
-
-
-def _cost(entry: Entry) -> int:
-    return SEARCH_TRIES if entry.queue.preempts or entry.queue.assigner.domains else 1

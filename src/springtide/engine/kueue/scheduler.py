@@ -15,6 +15,8 @@ from springtide.engine.kueue.preemption import Preemptor
 from springtide.engine.kueue.quota import Holder, QuotaNode, build_tree, without
 from springtide.model.kueue import NEVER, KueueConfig, KueueObjects, PodSet, Workload
 
+SEARCH_WORK: Final = 25
+"""A search for flavors, room and victims, in units of a Workload that plainly does not fit."""
 EVICTIONS_MAX: Final = 4
 """After so many evictions in one run, a Workload is not tried again. This ends any cycle."""
 
@@ -166,9 +168,10 @@ class Scheduler:
         self.waiting = list(entries)
         self.started: dict[Holder, Entry] = {}
         self.now_s = inf
+        self.work = 0
         self._evicted: list[Holder] = []
         self._evictions: dict[int, int] = defaultdict(int)
-        self._unfit: set[tuple[QueueState, tuple[PodSet, ...]]] = set()
+        self._unfit: set[tuple[QueueState, tuple[PodSet, ...], bool]] = set()
         self._searched: set[Entry] = set()
         self._has_freed = False
 
@@ -213,11 +216,14 @@ class Scheduler:
         while queue.pending:
             entry = queue.pending[0]
             pod_sets = entry.workload.pod_sets
-            # Until something is evicted, what did not fit will not.
             preemptor = None if entry in self._searched else entry.preemptor
-            is_unfit = not (is_strict or preemptor) and (
-                assigner.lacks_quota(pod_sets) or (queue, pod_sets) in self._unfit
+            # Until something is evicted, what did not fit will not. A later Workload of the queue
+            # has no victims that an earlier one lacked.
+            shape = queue, pod_sets, preemptor is not None
+            is_unfit = not is_strict and (
+                (not preemptor and assigner.lacks_quota(pod_sets)) or shape in self._unfit
             )
+            self.work += 1 if is_unfit else SEARCH_WORK
             if not is_unfit:
                 attempt = assigner.assign(pod_sets, entry.resume, preemptor)
                 if attempt.mode > Mode.BLOCKED or is_strict:
@@ -225,7 +231,8 @@ class Scheduler:
                 entry.resume, entry.failures = attempt.resume, entry.failures + 1
                 if entry.resume and entry.failures < ATTEMPTS_MAX:
                     continue
-                self._unfit.add((queue, pod_sets))
+                if not (preemptor and preemptor.undecided):
+                    self._unfit.add(shape)
                 self._searched.add(entry)
             queue.pending.popleft().behind = None
         return None
