@@ -251,7 +251,8 @@ class JobEvaluator:
         if not holds and (failed := self._failed_scale_up(planned, unplaced, never)):
             return failed, []
         if holds and not never:
-            cause, unplaced = _held(holds[0]), ()
+            # A pool that was not read matters only if the job has its quota.
+            cause, unplaced = _held(holds[0]), unplaced if holds[0].lacks_room else ()
         else:
             cause = never or self._waiting(planned, unplaced)
         snapshot = self._state.snapshot

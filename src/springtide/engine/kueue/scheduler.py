@@ -1,5 +1,6 @@
 """Admits pending Workloads in Kueue's order, until no further one fits."""
 
+from bisect import insort
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -170,6 +171,7 @@ class Scheduler:
         self.now_s = inf
         self.work = 0
         self._evicted: list[Holder] = []
+        self._returning: list[Entry] = []
         self._evictions: dict[int, int] = defaultdict(int)
         self._unfit: set[tuple[QueueState, tuple[PodSet, ...], bool]] = set()
         self._searched: set[Entry] = set()
@@ -190,7 +192,7 @@ class Scheduler:
             self.waiting.sort(key=attrgetter("order"))
             for entry in self.waiting:
                 entry.resume, entry.failures, entry.behind = (), 0, None
-                if self._evictions.get(id(entry.workload), 0) < EVICTIONS_MAX:
+                if self._may_try(entry):
                     entry.queue.pending.append(entry)
             self._run_cycles()
             self.waiting = [e for e in dict.fromkeys(self.waiting) if e.admitted is None]
@@ -209,6 +211,16 @@ class Scheduler:
             seen.add(state)
             if self._run_cycle(heads):
                 seen.clear()
+            # Victims are back in their queue at once, though behind a head that is preempting.
+            while self._returning:
+                entry = self._returning.pop()
+                pending = entry.queue.pending
+                if self._may_try(entry):
+                    first = int(bool(pending and pending[0].victims))
+                    insort(pending, entry, first, key=attrgetter("order"))
+
+    def _may_try(self, entry: Entry) -> bool:
+        return self._evictions.get(id(entry.workload), 0) < EVICTIONS_MAX
 
     def _nominate(self, queue: QueueState) -> tuple[Entry, Attempt] | None:
         """Return the head of a queue. BestEffortFIFO sets aside the Workloads that do not fit."""
@@ -296,6 +308,7 @@ class Scheduler:
             is_deleted = workload.job_kind == "Workload" and workload.has_quota
             if workload.is_active and not is_deleted:
                 self.waiting.append(entry)
+                self._returning.append(entry)
 
     def _needed_evictions(self, holder: Holder) -> tuple[Holder, ...]:
         """Return the victims of other entries whose quota or room a Workload gets."""

@@ -24,6 +24,7 @@ from springtide.engine.kueue.scheduler import (
     queue_order,
     reserved_for_heads,
 )
+from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.model.admission import (
     Admission,
     AdmissionState,
@@ -38,6 +39,7 @@ from springtide.model.kueue import MULTIKUEUE, PROVISIONING, Flavor, PodSetAssig
 from springtide.model.node import HOSTNAME_LABEL
 from springtide.state.kueue.jobs import Job, workload_finder
 from springtide.state.kueue.queues import Hold, KueueQueues, never, unknown, waiting
+from springtide.state.kueue.room import growing_flavors
 from springtide.state.kueue.waiting import WaitingLine
 from springtide.wire.documents import DecodedInput
 
@@ -55,13 +57,12 @@ _JOINTS: Final = {
 class KueueDecisions:
     """Admits the stored Workloads that wait, and the new ones of `jobs`, as Kueue would now.
 
-    A cluster that `can_grow` has node groups, which may add the room that a job lacks.
+    The node `groups` may add the room that a job lacks.
     """
 
     def __init__(
-        self, decoded: DecodedInput, jobs: Sequence[Job], *, can_grow: bool = False
+        self, decoded: DecodedInput, jobs: Sequence[Job], groups: Sequence[SizedGroup] = ()
     ) -> None:
-        self._can_grow = can_grow
         self._decoded = decoded
         self._jobs = jobs
         self.has_new_jobs = any(job.is_new for job in jobs)
@@ -85,7 +86,8 @@ class KueueDecisions:
         fair = fair_sharing_entries(entries)
         self._waiting = admit(entries, queues.states.values())
         self._doubts = find_doubts(entries, fair)
-        self._needing_nodes = needing_nodes(entries, can_grow=can_grow)
+        self._growing = growing_flavors(objects, groups)
+        self._needing_nodes = needing_nodes(entries, self._growing)
         self._unready = next(
             (w for w in objects.workloads if w.is_admitted and not w.are_pods_ready), None
         )
@@ -381,7 +383,9 @@ class KueueDecisions:
 
     def _may_grow_elsewhere(self, entry: Entry | None) -> bool:
         """Return whether it needs new nodes in any case, and other flavors accept it too."""
-        if not (entry and self._can_grow and (attempt := self._needing_nodes.get(entry))):
+        if not (entry and (attempt := self._needing_nodes.get(entry))):
+            return False
+        if self._growing.isdisjoint(attempt.flavors):
             return False
         has_choice = any(len(choice.candidates) > 1 for choice in attempt.demand.choices)
         return has_choice and not has_nodes(entry.queue.assigner, attempt)

@@ -1,11 +1,14 @@
 """The room on the nodes of the flavors that have a topology, as Kueue counts it."""
 
 from collections import Counter
+from collections.abc import Sequence
 
 from springtide.base.kueue_keys import WORKLOAD_ANNOTATION
 from springtide.engine.kueue.domains import Domains, Placement
 from springtide.engine.placement.classes import bound_amounts
-from springtide.model.kueue import KueueObjects, Workload
+from springtide.engine.scaleup.plan_types import SizedGroup
+from springtide.engine.templates.builder import NodeTemplate
+from springtide.model.kueue import Flavor, KueueObjects, Workload
 from springtide.state.kueue.topology import job_keys
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import MalformedObjectError
@@ -54,3 +57,26 @@ class FlavorRoom:
             pod_set = next(other for other in workload.pod_sets if other.name == item.name)
             placements.append(Placement(domains, pod_set, counts))
         return tuple(placements)
+
+
+def growing_flavors(objects: KueueObjects, groups: Sequence[SizedGroup]) -> set[str]:
+    """Return the flavors with a topology to which one of these groups may add a node."""
+    return {
+        name
+        for name, flavor in objects.flavors.items()
+        if flavor.topology and any(_may_add(group, flavor) for group in groups)
+    }
+
+
+def _may_add(sized: SizedGroup, flavor: Flavor) -> bool:
+    if sized.size >= sized.group.max_size and not sized.upcoming:
+        return False
+    if not isinstance(template := sized.template, NodeTemplate):
+        return True
+    return any(
+        all(
+            {**template.node.labels, **variant}.get(key) == value
+            for key, value in flavor.node_labels
+        )
+        for variant in ({}, *template.variants)
+    )

@@ -26,6 +26,5 @@ def kueue_decisions(decoded: DecodedInput, state: ClusterState) -> "KueueDecisio
     from springtide.state.kueue.jobs import find_jobs  # noqa: PLC0415
 
     jobs = find_jobs(decoded, (*state.snapshot.pending, *blocked))
-    if not (jobs or decoded.held_jobs):
-        return None
-    return KueueDecisions(decoded, jobs, can_grow=bool(state.snapshot.groups))
+    groups = state.snapshot.groups
+    return KueueDecisions(decoded, jobs, groups) if jobs or decoded.held_jobs else None
