@@ -40,7 +40,7 @@ class QueueHeadroom:
         self._resources = {accelerator_request(query.pod.spec)[0] for query in whole_devices} - {""}
         self._quotas = list(quotas.left(self._resources))
         self._queues_of = quotas.queues_of
-        self._counts: dict[tuple[str, PodSetUpdate], int] = {}
+        self._counts: dict[tuple[object, ...], int] = {}
 
     def rooms(self) -> Iterator[QueueRoom]:
         """Yield a row for each accelerator of each queue and flavor."""
@@ -113,7 +113,8 @@ class QueueHeadroom:
             tolerations=quota.tolerations,
             node_requirements=quota.node_requirements,
         )
-        if (key := (query.pod.uid, update)) not in self._counts:
+        key = query.pod.uid, quota.node_selector, quota.tolerations, quota.node_requirements
+        if key not in self._counts:
             self._counts[key] = self._count(replace(query, pod=updated_pod(query.pod, update)))
         return self._counts[key]
 

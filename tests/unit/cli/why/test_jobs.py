@@ -492,6 +492,7 @@ def test_kueue_chooses_nodes_without_the_toleration_that_the_cluster_adds(
 def test_the_submitter_in_the_head_of_a_ray_job_counts_against_quota(verdict, mode, expected):
     head = {"template": kueue.template(0, requests={"cpu": 1})}
     spec = {"submissionMode": mode, "rayClusterSpec": {"headGroupSpec": head}}
+    spec["shutdownAfterJobFinishes"] = True
     labels = {f"{kueue.GROUP}/queue-name": "q"}
     job = api_object("ray.io/v1", "RayJob", "train", spec, namespace="ml", labels=labels)
     quotas = [("cpu", 1), ("memory", "8Gi"), (GPU, 8)]
