@@ -19,7 +19,7 @@ rules:
   - {apiGroups: ["karpenter.azure.com"], resources: ["aksnodeclasses"], verbs: [get, list, watch]}
   - {apiGroups: ["karpenter.k8s.aws"], resources: ["ec2nodeclasses"], verbs: [get, list, watch]}
   - {apiGroups: ["karpenter.k8s.gcp"], resources: ["gcenodeclasses"], verbs: [get, list, watch]}
-  - {apiGroups: ["karpenter.sh"], resources: ["nodeclaims","nodepools"], verbs: [get, list, watch]}
+  - {apiGroups: ["karpenter.sh"], resources: ["nodeclaims","nodeoverlays","nodepools"], verbs: [get, list, watch]}
   - {apiGroups: ["kubeflow.org"], resources: ["jaxjobs","mpijobs","paddlejobs","pytorchjobs","tfjobs","xgboostjobs"], verbs: [get, list, watch]}
   - {apiGroups: ["kueue.x-k8s.io"], resources: ["admissionchecks","clusterqueues","cohorts","localqueues","resourceflavors","topologies","workloadpriorityclasses","workloads"], verbs: [get, list, watch]}
   - {apiGroups: ["leaderworkerset.x-k8s.io"], resources: ["leaderworkersets"], verbs: [get, list, watch]}

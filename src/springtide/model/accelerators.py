@@ -196,13 +196,14 @@ def labelled_count(node: Node, resource: str) -> int:
 
 def is_device_plugin(pod: Pod, family: str) -> bool:
     """Return whether a pod is named like a family's device plugin, or the driver that it needs."""
-    vendor = _VENDOR_PATTERNS.get(family)
-    return bool(
-        vendor
-        and (pod.owner is None or pod.is_daemon or pod.is_mirror)
-        and re.match(_PLUGIN_PATTERN, pod.name)
-        and re.search(vendor, pod.key)
-    )
+    is_agent = pod.owner is None or pod.is_daemon or pod.is_mirror
+    return is_agent and is_plugin_name(pod.key, family)
+
+
+def is_plugin_name(key: str, family: str) -> bool:
+    """Return whether the `namespace/name` of a pod or DaemonSet is that of such a plugin or driver."""
+    vendor, name = _VENDOR_PATTERNS.get(family), key.partition("/")[2]
+    return bool(vendor and re.match(_PLUGIN_PATTERN, name) and re.search(vendor, key))
 
 
 @lru_cache(maxsize=16_384)

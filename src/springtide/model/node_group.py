@@ -26,6 +26,21 @@ class SharedLimit(msgspec.Struct, frozen=True, kw_only=True):
     resources: Resources
 
 
+class KarpenterPool(msgspec.Struct, frozen=True, kw_only=True):
+    """What decides whether Karpenter launches a node of a NodePool for a pod.
+
+    `label_keys` are the labels that the pool defines. Among its `instance_types` that fit the pod,
+    each label in `min_values` must have that many values.
+    """
+
+    name: str
+    label_keys: frozenset[str] = frozenset()
+    min_values: tuple[tuple[str, int], ...] = ()
+    instance_types: tuple[Node, ...] = ()
+    has_unknown_zones: bool = False
+    accepts_device_claims: bool = False
+
+
 class NodeGroup(msgspec.Struct, frozen=True, kw_only=True):
     """A node group. If `size` is None, the size is its node count in the input.
 
@@ -37,6 +52,10 @@ class NodeGroup(msgspec.Struct, frozen=True, kw_only=True):
     preferred. A group that `is_zero_or_max` scales only to 0 or `max_size`. `limits` come from the
     group's document. `scale_up_blocked_by` is the reason why no node can be added, if there is one.
     A group that `is_discovered` was not written by the user, so the cluster may have others.
+
+    If Karpenter launches its nodes, it has a `node_pool`, and `expected_capacity` has the extended
+    resources as Karpenter counts them before the launch. `missing_device_plugin` is the reason why a
+    new node would advertise no accelerator, if there is one.
     """
 
     name: str
@@ -59,6 +78,9 @@ class NodeGroup(msgspec.Struct, frozen=True, kw_only=True):
     is_discovered: bool = False
     is_in_backoff: bool = False
     """What blocks its scale-ups passes by itself."""
+    node_pool: KarpenterPool | None = None
+    expected_capacity: Resources = ()
+    missing_device_plugin: str = ""
 
 
 def tpu_slice_hosts(topology: str, chips_per_host: int) -> int:

@@ -190,8 +190,9 @@ class ClusterCache:
                 objects.device_objects, self.nodes.values(), self.unbound.values()
             ),
         )
-        decoded = replace(self._input(nodes, ()), groups=tuple(groups))
-        return sized_groups(decoded, inputs, [], self.families)
+        # The servers ask for nodes themselves, so Karpenter's view of a pod decides nothing.
+        own = tuple(replace(group, node_pool=None) for group in groups)
+        return sized_groups(replace(self._input(nodes, ()), groups=own), inputs, [], self.families)
 
     @contextmanager
     def open(

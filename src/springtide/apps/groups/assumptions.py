@@ -24,9 +24,6 @@ RUNNING_TYPES: Final = (
 )
 CATALOG_TYPES: Final = "A sample of the allowed instance types is compared, whatever their availability, so Karpenter may choose others"
 ON_DEMAND: Final = "New instance types are assumed to be on-demand, although Karpenter prefers spot"
-CLAIMS: Final = (
-    "Karpenter is assumed to launch nodes for device claims, although it ignores them by default"
-)
 RULE_ORDER: Final = "GKE tries the priorities of a ComputeClass in order, which a plan does only with --expander priority"
 TOLERATED: Final = "Pods are assumed to get the toleration of {} that the cloud adds, although pending ones lack it"
 NO_TEMPLATE: Final = "Not evaluated, because no node matches and the node size is unknown"

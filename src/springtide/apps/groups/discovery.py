@@ -10,16 +10,17 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 from msgspec.structs import replace
 
-from springtide.apps.groups import assumptions
+from springtide.apps.groups import assumptions, karpenter
 from springtide.apps.groups.membership import DiscoveredPool, assign_nodes, exact_selector
 from springtide.apps.groups.pool_status import blocker, pool_statuses, zonal_statuses
 from springtide.apps.groups.variants import Variant, homogeneity, running_variants
 from springtide.base.suggestions import closest_match
 from springtide.engine.scaleup.quotas import NODES
 from springtide.engine.templates.sanitize import TRANSIENT_TAINTS
+from springtide.engine.templates.suitability import required_values
 from springtide.model.assumption import Assumption
 from springtide.model.node_group import NodeGroup, is_multi_host_tpu
-from springtide.model.node_labels import ZONE
+from springtide.model.node_labels import KARPENTER_CAPACITY_TYPE, RESERVED, ZONE
 from springtide.model.problem import InputProblem
 from springtide.state.inputs import InvalidInputError, families_of
 from springtide.state.registry import PlacementPolicies
@@ -30,6 +31,7 @@ from springtide.wire.config.nodegroups import (
     GroupEntry,
     LimitEntry,
     NodeGroupsDocument,
+    NodePoolEntry,
     TemplateEntry,
     read_node_groups,
 )
@@ -40,6 +42,7 @@ from springtide.wire.origin import Origin
 from springtide.wire.pools.spec import PoolSpec
 
 if TYPE_CHECKING:
+    from springtide.apps.groups.device_plugins import DevicePlugins
     from springtide.apps.groups.offerings import Offerings
     from springtide.wire.pools.autoscaler_status import GroupStatus
 
@@ -72,25 +75,42 @@ def discover(decoded: DecodedInput, *, label: str = "") -> DiscoveredGroups:
     from springtide.wire.pools.definitions import PoolDefinitions  # noqa: PLC0415
 
     definitions = PoolDefinitions(decoded.pool_objects)
-    built = _DocumentBuilder(decoded, label).build(
-        [*definitions.specs.values()], [*definitions.statuses.values()]
+    specs = [*definitions.specs.values(), *_selected_pools(definitions.auto_provisioned, decoded)]
+    built = _DocumentBuilder(decoded, label, definitions.limits).build(
+        specs, [*definitions.statuses.values()]
     )
     return replace(
         built, notes=(*built.notes, *definitions.notes), problems=tuple(definitions.problems)
     )
 
 
+def _selected_pools(specs: Sequence[PoolSpec], decoded: DecodedInput) -> list[PoolSpec]:
+    """Return the pools whose label a pending pod selects. GKE creates a pool only for such a pod."""
+    pending = {
+        pod.spec for pod in (*decoded.pods, *decoded.manifests) if specs and not pod.node_name
+    }
+    return [
+        spec
+        for spec in specs
+        if spec.label
+        and any(spec.label[1] in required_values(pod, spec.label[0]) for pod in pending)
+    ]
+
+
 class _DocumentBuilder:
     """Turns each pool into node groups and the limits that they share."""
 
-    def __init__(self, decoded: DecodedInput, label: str) -> None:
+    def __init__(
+        self, decoded: DecodedInput, label: str, limits: Sequence[LimitEntry] = ()
+    ) -> None:
         self._decoded = decoded
         self._label = label
         self._nodes = sorted(decoded.nodes, key=lambda node: node.name)
         self._families = families_of(decoded, PlacementPolicies())
         self._assumptions = assumptions.Assumptions()
         self._groups: dict[str, GroupEntry] = {}
-        self._limits: list[LimitEntry] = []
+        self._limits = list(limits)
+        self._node_pools: dict[str, NodePoolEntry] = {}
 
     def build(self, specs: Sequence[PoolSpec], statuses: Sequence[GroupStatus]) -> DiscoveredGroups:
         pools = assign_nodes(self._nodes, specs, self._label, self._assumptions)
@@ -117,6 +137,7 @@ class _DocumentBuilder:
             kind=KIND,
             groups=tuple(self._groups.values()),
             limits=tuple(self._limits),
+            node_pools=tuple(self._node_pools.values()),
         )
         return DiscoveredGroups(
             document=msgspec.json.decode(msgspec.json.encode(document)),
@@ -129,6 +150,12 @@ class _DocumentBuilder:
         from springtide.apps.groups.offerings import Offerings  # noqa: PLC0415
 
         return Offerings(self._decoded, self._assumptions)
+
+    @cached_property
+    def _plugins(self) -> DevicePlugins:
+        from springtide.apps.groups.device_plugins import DevicePlugins  # noqa: PLC0415
+
+        return DevicePlugins(self._decoded)
 
     def _apply_status(self, pool: DiscoveredPool, statuses: Sequence[GroupStatus]) -> None:
         """Override the sizes of the definition with those that Cluster Autoscaler enforces."""
@@ -144,16 +171,19 @@ class _DocumentBuilder:
         spec = pool.spec
         variants = running_variants(pool, self._families)
         if spec.chooses_type or not variants or _zones_without(spec, variants):
-            allowed = [variant for variant in variants if not _is_drifted(variant, spec)]
+            allowed = [variant for variant in variants if not _is_closed(variant, spec)]
             variants += self._offerings.variants(pool, allowed)
         for statement in _statements(pool, variants, self._label):
             self._assumptions.add(statement, spec.name)
+        node_pool = self._add_node_pool(spec)
         base = dict([spec.label]) if spec.label else {}
         labeled = [node for node in self._nodes if base.items() <= node.labels.items()]
         zones = Counter(variant.labels.get(ZONE) for variant in variants)
         for variant, labels, name in _name_variants(spec.name, variants):
             selector = exact_selector(base | labels, variant.nodes, labeled) if base else None
             entry = self._entry(self._unique(name), pool, variant, selector, statuses)
+            expected = karpenter.expected_capacity(spec, variant) if node_pool else {}
+            entry = replace(entry, node_pool=node_pool, expected_capacity=expected)
             if spec.zone_sizes and zones[variant.labels.get(ZONE)] == 1 < len(variants):
                 entry = replace(entry, min_size=min(spec.zone_sizes[0], entry.max_size))
             elif len(variants) == 1:
@@ -163,7 +193,8 @@ class _DocumentBuilder:
             spec.chooses_type and self._offerings.has_unknown_types(spec, variants)
         ):
             name = f"{spec.name}-other-types" if variants else spec.name
-            self._add_undescribed(name, spec.template, _spare(pool), blocker(spec, statuses, ()))
+            blocked_by = blocker(spec, statuses, ())
+            self._add_undescribed(name, spec.template, _spare(pool), blocked_by, node_pool)
         else:
             max_size = spec.zone_sizes[1] if spec.zone_sizes else _spare(pool)
             for zone in _zones_without(spec, variants):
@@ -179,19 +210,34 @@ class _DocumentBuilder:
                 LimitEntry(name=spec.name, node_selector=NodeSelectorEntry(base), resources=limits)
             )
 
+    def _add_node_pool(self, spec: PoolSpec) -> str:
+        """Add Karpenter's rules for a pool and return their name, or '' if none apply."""
+        if not spec.follows_pods or karpenter.has_own_autoscaler(self._decoded):
+            return ""
+        types = self._offerings.allowed_types(spec) if spec.min_values and spec.cloud else ()
+        names = [instance.name for instance in types]
+        self._node_pools[spec.name] = karpenter.node_pool_entry(spec, self._decoded, names)
+        return spec.name
+
     def _add_group(self, entry: GroupEntry) -> None:
         self._groups[entry.name] = entry
         if entry.scale_up_blocked_by:
             self._assumptions.add(assumptions.BLOCKED.format(entry.scale_up_blocked_by), entry.name)
 
     def _add_undescribed(
-        self, name: str, template: TemplateEntry, max_size: int, blocked_by: str
+        self,
+        name: str,
+        template: TemplateEntry,
+        max_size: int,
+        blocked_by: str,
+        node_pool: str = "",
     ) -> None:
         """Add a group for nodes of unknown size, so that results that depend on it can say so."""
         entry = GroupEntry(
             name=self._unique(name),
             max_size=max_size,
             scale_up_blocked_by=blocked_by,
+            node_pool=node_pool,
             template=TemplateEntry(labels=template.labels, taints=template.taints),
         )
         self._add_group(entry)
@@ -228,6 +274,9 @@ class _DocumentBuilder:
             scale_up_blocked_by=blocker(spec, statuses, nodes, variant.labels.get(ZONE, "")),
             instance_type=variant.instance_type,
             template=variant.template or (TemplateEntry(labels=fixed) if fixed else None),
+            missing_device_plugin=self._plugins.missing(pool, variant)
+            if variant.instance_type
+            else "",
         )
 
     def _unique(self, name: str) -> str:
@@ -285,7 +334,7 @@ def _name_variants(
 
 def _max_size(pool: DiscoveredPool, variant: Variant, statuses: Sequence[GroupStatus]) -> int:
     size = len(variant.nodes)
-    if _is_drifted(variant, pool.spec):
+    if _is_closed(variant, pool.spec):
         return size
     if variant.slice_hosts:
         return variant.slice_hosts
@@ -320,6 +369,26 @@ def _zones_without(spec: PoolSpec, variants: Sequence[Variant]) -> list[str]:
     return sorted(set(spec.listed(ZONE)) - covered)
 
 
+def _is_closed(variant: Variant, spec: PoolSpec) -> bool:
+    """Return whether the pool's next node cannot be relied on to be like these."""
+    if _is_drifted(variant, spec):
+        return True
+    if not (variant.nodes and spec.chooses_type):
+        return False
+    labels = variant.nodes[0].labels
+    # Once a reservation is used up, Karpenter falls back to other capacity.
+    has_fallback = any(spec.allows(KARPENTER_CAPACITY_TYPE, name) for name in ("on-demand", "spot"))
+    is_reserved = labels.get(KARPENTER_CAPACITY_TYPE) == RESERVED
+    return is_reserved and (has_fallback or not karpenter.is_offered(spec, labels))
+
+
 def _is_drifted(variant: Variant, spec: PoolSpec) -> bool:
-    labels = variant.nodes[0].labels if variant.nodes and spec.chooses_type else {}
-    return any(term.key in labels and not term.matches(labels) for term in spec.requirements)
+    if not (variant.nodes and spec.chooses_type):
+        return False
+    labels, template = variant.nodes[0].labels, spec.template
+    taints = {(t.key, t.value, t.effect) for node in variant.nodes for t in node.taints}
+    return (
+        any(term.key in labels and not term.matches(labels) for term in spec.requirements)
+        or not any(template.labels.items() <= node.labels.items() for node in variant.nodes)
+        or not taints.issuperset((t.key, t.value, t.effect) for t in template.taints)
+    )

@@ -13,7 +13,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.groups import node_setup
-from springtide.apps.groups.assumptions import CLAIMS, ON_DEMAND, TOLERATED, Assumptions
+from springtide.apps.groups.assumptions import ON_DEMAND, TOLERATED, Assumptions
+from springtide.apps.groups.karpenter import is_offered, overlay_capacity
 from springtide.apps.groups.membership import DiscoveredPool
 from springtide.apps.groups.variants import Variant
 from springtide.base.resource_names import CPU, MEMORY, PODS
@@ -26,6 +27,7 @@ from springtide.model.node_group import TPU, tpu_slice_hosts
 from springtide.model.node_labels import (
     AKS_PRIORITY,
     ARCH,
+    EKS_COMPUTE_TYPE,
     GKE_COMPUTE_CLASS,
     GKE_POOL,
     GKE_PROVISIONING,
@@ -35,6 +37,7 @@ from springtide.model.node_labels import (
     KARPENTER_POOL,
     OS,
     REGION,
+    RESERVED,
     ZONE,
 )
 from springtide.model.pod import PodSpec
@@ -76,8 +79,6 @@ class Offerings:
     def variants(self, pool: DiscoveredPool, running: Sequence[Variant]) -> Iterator[Variant]:
         """Yield the variants that the pool can launch in addition to the running ones."""
         spec = pool.spec
-        if self._has_device_claims and KARPENTER_POOL in spec.template.labels:
-            self._assumptions.add(CLAIMS, spec.name)
         if not spec.rules:
             yield from self._variants(spec, pool.nodes, [variant.nodes[0] for variant in running])
             return
@@ -109,6 +110,8 @@ class Offerings:
         template = replace(template, capacity={**seen, **template.capacity})
         for instance, chosen in product(self._instance_types(spec), self._combinations(spec)):
             labels = {INSTANCE_TYPE: instance.name}
+            if not is_offered(spec, labels | chosen):
+                continue
             labels |= {key: chosen[key] for key in chosen if self._is_split_by(spec, key)}
             labels |= {key: template.labels[key] for key in _RULE_LABELS if key in template.labels}
             new_node = self._new_node(spec, instance, template, chosen)
@@ -149,6 +152,8 @@ class Offerings:
         """Return what a new node has besides the defaults of its instance type."""
         labels = {**self._cluster_labels, **chosen, **template.labels}
         capacity = dict(template.capacity)
+        if spec.overlays:
+            capacity |= overlay_capacity(spec, instance.labels(labels))
         if spec.uses_instance_store and instance.instance_store_gb:
             disk_gib = instance.instance_store_gb * 10**9 // 2**30
             capacity[catalog.STORAGE] = catalog.allocatable_storage(disk_gib)
@@ -200,7 +205,8 @@ class Offerings:
                 return not known.issuperset(spec.listed(term.key))
         return any(accelerator_family(name) == "Intel" for name in self._requested)
 
-    def _instance_types(self, spec: PoolSpec) -> list[catalog.InstanceType]:
+    def allowed_types(self, spec: PoolSpec) -> list[catalog.InstanceType]:
+        """Return all types of the catalog that a pool may launch."""
         listed = spec.listed(INSTANCE_TYPE)
         unknown = (name for name in listed if catalog.instance_type(name) is None)
         self._assumptions.add("Instance types that are not in the catalog", *unknown)
@@ -208,29 +214,39 @@ class Offerings:
         allowed = [
             instance
             for instance in filter(None, map(catalog.instance_type, dict.fromkeys(names)))
-            if listed or _may_be_chosen(instance, spec)
+            if (listed or _may_be_chosen(instance, spec)) and _is_supported(instance, spec)
         ]
         requirements = list(self._type_requirements(spec, allowed[0])) if allowed else []
+        labeled = ((instance, instance.labels(spec.template.labels)) for instance in allowed)
+        return [
+            instance
+            for instance, labels in labeled
+            if all(requirement.matches(labels) for requirement in requirements)
+        ]
+
+    def _instance_types(self, spec: PoolSpec) -> list[catalog.InstanceType]:
+        """Return the allowed types, or a sample of them if the pool does not list them."""
+        reserved = {name for name, _ in spec.reservations or ()}
         classes: defaultdict[Hashable, list[catalog.InstanceType]] = defaultdict(list)
-        for instance in sorted(allowed, key=_preference):
-            labels = instance.labels(spec.template.labels)
-            if all(requirement.matches(labels) for requirement in requirements):
-                selected = [
-                    (key, labels[key])
-                    for key, values in self._selected.items()
-                    if labels.get(key) in values
-                ]
-                devices = (
-                    instance.gpus,
-                    instance.gpu_vendor,
-                    instance.gpu_memory_mib,
-                    instance.is_neuron,
-                    instance.neurons,
-                    instance.neuron_cores,
-                )
-                efas = instance.efas if catalog.EFA in self._requested else 0
-                classes[instance.arch, devices, efas, *selected].append(instance)
-        if listed:
+        for instance in sorted(self.allowed_types(spec), key=_preference):
+            labels = instance.labels(spec.template.labels) if self._selected else {}
+            selected = [
+                (key, labels[key])
+                for key, values in self._selected.items()
+                if labels.get(key) in values
+            ]
+            devices = (
+                instance.gpus,
+                instance.gpu_vendor,
+                instance.gpu_memory_mib,
+                instance.is_neuron,
+                instance.neurons,
+                instance.neuron_cores,
+            )
+            efas = instance.efas if catalog.EFA in self._requested else 0
+            reservation = instance.name if instance.name in reserved else ""
+            classes[instance.arch, devices, efas, reservation, *selected].append(instance)
+        if spec.listed(INSTANCE_TYPE):
             return [instance for similar in classes.values() for instance in similar]
         types = [instance for similar in classes.values() for instance in _representatives(similar)]
         return [instance for instance in types if self._is_wanted(instance)] or types
@@ -255,7 +271,7 @@ class Offerings:
                 yield term
 
     def _is_split_by(self, spec: PoolSpec, key: str) -> bool:
-        return key in self._selected or (spec.is_zonal and key == ZONE)
+        return key in self._selected or (key == ZONE and (spec.is_zonal or bool(spec.reservations)))
 
     def _combinations(self, spec: PoolSpec) -> list[dict[str, str]]:
         """Return the combinations of the labels that do not depend on the instance type."""
@@ -268,20 +284,19 @@ class Offerings:
         if spec.has_unknown_zones or not choices.get(ZONE):
             choices.pop(ZONE, None)
         if KARPENTER_POOL in spec.template.labels:
-            choices |= {KARPENTER_CAPACITY_TYPE: ["on-demand", "spot"], OS: ["linux"]}
+            capacity_types = ["on-demand", "spot", *([RESERVED] if spec.reservations else [])]
+            choices |= {KARPENTER_CAPACITY_TYPE: capacity_types, OS: ["linux"]}
         requirements = [term for term in spec.requirements if not _depends_on_type(term)]
         for term in requirements:
             if term.operator is Operator.IN:
-                choices[term.key] = sorted(set(term.values))
-            elif term.operator is Operator.EXISTS and self._selected.get(term.key):
-                choices.setdefault(term.key, sorted(self._selected[term.key]))
+                # A reservation may be used up, so it is the last choice.
+                choices[term.key] = sorted(set(term.values), key=lambda v: (v == RESERVED, v))
+            elif term.operator in {Operator.EXISTS, Operator.NOT_IN} and term.key in self._selected:
+                # Karpenter makes up a value if the pod names none.
+                choices.setdefault(term.key, [*sorted(self._selected[term.key]), "any"])
         axes = []
         for key in sorted(choices.keys() - spec.template.labels.keys()):
-            allowed = [
-                (key, value)
-                for value in choices[key]
-                if all(term.matches({key: value}) for term in requirements if term.key == key)
-            ]
+            allowed = [(key, value) for value in choices[key] if spec.allows(key, value)]
             axes.append(allowed if self._is_split_by(spec, key) else allowed[:1])
             if spec.listed(key) and (KARPENTER_CAPACITY_TYPE, "spot") in allowed[len(axes[-1]) :]:
                 self._assumptions.add(ON_DEMAND, spec.name)
@@ -302,6 +317,13 @@ def _may_be_chosen(instance: catalog.InstanceType, spec: PoolSpec) -> bool:
         wants_tpus = GKE_TPU_TOPOLOGY in spec.template.labels
         return "-metal" not in instance.name and (wants_tpus or not instance.tpus)
     return True
+
+
+def _is_supported(instance: catalog.InstanceType, spec: PoolSpec) -> bool:
+    """Return False for the small types that EKS Auto Mode does not launch even by name."""
+    if spec.template.labels.get(EKS_COMPUTE_TYPE) != "auto":
+        return True
+    return instance.cpus > 1 and not instance.name.endswith((".nano", ".micro", ".small"))
 
 
 def _is_like(

@@ -60,6 +60,7 @@ _YES: Final = {Verdict.STARTS_NOW, Verdict.AFTER_SCALE_UP}
 _NEVER: Final = {
     CauseKind.POD_DENIED,
     CauseKind.POD_FITS_NOWHERE,
+    CauseKind.NOT_LAUNCHED,
     CauseKind.CONSTRAINT,
     CauseKind.ASSIGNED_NODES,
     CauseKind.TOO_LARGE,
@@ -311,6 +312,8 @@ def _reason(diagnosis: Diagnosis) -> str:  # noqa: C901, PLR0912 - one case for 
             reason = _failure(cause)
         case CauseKind.POD_FITS_NOWHERE:
             reason = _fits_nowhere(diagnosis)
+        case CauseKind.NOT_LAUNCHED:
+            reason = cause.pod_reason
         case CauseKind.ASSIGNED_NODES:
             reason = (
                 f"Kueue assigns its pods to {join_truncated([*cause.assigned])}, "
@@ -358,6 +361,8 @@ def _no_room(diagnosis: Diagnosis) -> str:
     if gang and (gang.constraint or not obstacle):
         return _obstacle(cause)
     text = nearest.text if nearest else _too_little_room(diagnosis)
+    if cause.pod_reason:
+        return f"{text}, and {cause.pod_reason}"
     rejection = dict(obstacle.on_groups).get(obstacle.closest) if obstacle else None
     if obstacle and gang and gang.nodes_needed:
         needed = pluralize(gang.nodes_needed, "new node")

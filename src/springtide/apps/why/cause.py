@@ -60,6 +60,7 @@ class CauseKind(Enum):
     POD_DENIED = auto()
     POD_BLOCKED = auto()
     POD_FITS_NOWHERE = auto()
+    NOT_LAUNCHED = auto()
     CONSTRAINT = auto()
     ASSIGNED_NODES = auto()
     TOO_LARGE = auto()
@@ -77,7 +78,7 @@ class CauseKind(Enum):
 class Cause(msgspec.Struct, frozen=True, kw_only=True):
     """Why a job starts, waits or never starts. Each kind sets the fields that it has.
 
-    - Objects: `pod` names the one that decides, and `pod_reason` why it is denied or blocked.
+    - Objects: `pod` names the one that decides, and `pod_reason` why it is denied, blocked or given no node.
     - Amounts: `added` has the new nodes by group. If nothing else ran, `unplaced` pods would be
       left out, and there would be room for `fitting`.
     - Evidence: the queue's `hold`, the plan's `gang` and `obstacle`, and the status `condition`.

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
+from springtide.apps.why.advice import sentence
 from springtide.apps.why.answer import job_report
 from springtide.apps.why.capacity import capacity_objects
 from springtide.apps.why.cause import Cause, CauseKind, Diagnosis, Remedy, RemedyKind
@@ -25,6 +26,7 @@ from springtide.engine.explain import ChangeKind
 from springtide.engine.gang_planning.target import ExistingNodes
 from springtide.engine.scaleup.plan_types import ConstraintKind, GangResult, ScaleUpPlan
 from springtide.engine.scaleup.unschedulable import LIMIT, UnschedulablePods
+from springtide.engine.templates import launch
 from springtide.model.admission import Admission, AdmissionState
 from springtide.model.capacity_request import (
     READY_FOR_PROVISIONING,
@@ -34,6 +36,7 @@ from springtide.model.capacity_request import (
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
+from springtide.model.rejection import Rejection
 from springtide.state.checks.pools import pool_problems
 from springtide.state.checks.scale_ups import (
     failed_scale_up,
@@ -340,6 +343,8 @@ class JobEvaluator:
             for other in self._decoded.pods
         )
         cause = _left_out(planned, pod, Verdict.WAITS_FOR_NODES, CauseKind.NODES_IN_USE)
+        if refusal := _launch_refusal(cause.obstacle):
+            return replace(cause, pod_reason=refusal.text, remedies=_launch_remedy(refusal))
         return replace(cause, remedies=(Remedy(kind=RemedyKind.PREEMPT),)) if may_preempt else cause
 
     def _never(self, planned: JobPlan, job: SelectedJob) -> Cause | None:
@@ -367,6 +372,9 @@ class JobEvaluator:
         obstacle = cause.obstacle
         if obstacle is None or not (obstacle.on_nodes or obstacle.on_groups):
             return replace(cause, remedies=_constraint_remedies(cause.gang))
+        if refusal := _launch_refusal(obstacle):
+            cause = replace(cause, kind=CauseKind.NOT_LAUNCHED, pod_reason=refusal.text)
+            return replace(cause, remedies=_launch_remedy(refusal))
         pod, explainer = obstacle.pods[0], self._explainer_in(idle.decoded, idle.state)
         alone = explainer.explain(SelectedPod(pod=pod, state=State.WAITING), searches=self._advises)
         if alone.fits or any(change.kind is ChangeKind.ADD_NODE for change in alone.changes):
@@ -382,6 +390,16 @@ def _left_out(plan: JobPlan, pod: Pod, verdict: Verdict, kind: CauseKind) -> Cau
     """Return a cause with the plan's evidence on a pod that it has not placed."""
     gang, obstacle = plan.short_gang(pod), plan.obstacle(pod)
     return Cause(verdict=verdict, kind=kind, pod=pod.name, gang=gang, obstacle=obstacle)
+
+
+def _launch_refusal(obstacle: UnschedulablePods | None) -> Rejection | None:
+    """Return why the nearest group launches no node for a pod that would fit it."""
+    rejection = dict(obstacle.on_groups).get(obstacle.closest) if obstacle else None
+    return rejection if rejection and rejection.rule == launch.RULE else None
+
+
+def _launch_remedy(refusal: Rejection) -> tuple[Remedy, ...]:
+    return _advice(sentence(refusal.detail))
 
 
 def _held(hold: Admission) -> Cause:

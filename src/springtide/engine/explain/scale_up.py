@@ -14,6 +14,7 @@ from springtide.engine.scaleup.estimator import estimate
 from springtide.engine.scaleup.limits import EstimationLimiter, EstimationThreshold
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scaleup.quotas import CapacityTracker
+from springtide.engine.templates import launch
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.node_group import NodeGroup
 from springtide.model.node_labels import KARPENTER_POOL
@@ -110,7 +111,9 @@ def add_template_nodes(results: Sequence[NewNodeResult]) -> dict[int, str]:
             result.group.group.name
         )
         for result in results
-        if result.can_scale_up and result.context is not None
+        if result.can_scale_up
+        and result.context is not None
+        and not (result.rejection and result.rejection.rule == launch.RULE)
     }
 
 

@@ -8,6 +8,7 @@ import msgspec
 import numpy as np
 
 from springtide.base.formatting import join_truncated
+from springtide.base.taints import first_untolerated
 from springtide.engine.devices.reasons import NODE_UNREGISTERED
 from springtide.engine.scheduler.dra.cards import Card, cards_by_node
 from springtide.engine.scheduler.preemption.pods_by_node import PodsByNode
@@ -27,6 +28,7 @@ from springtide.model.resource_claims import DraObjects
 from springtide.model.resources import amount_list
 
 NAMED_NODES_MAX: Final = 2
+_OPERATOR_SELECTOR: Final = "nvidia.com/gpu.deploy.device-plugin"
 _PLUGIN_OFF_LABELS: Final = (
     ("nvidia.com/gpu.deploy.device-plugin", "false"),
     ("nvidia.com/gpu.deploy.operands", "false"),
@@ -57,6 +59,7 @@ class DeviceCauses:
         self._devices = devices or DraObjects()
         self._faults: dict[str, Mapping[int, DeviceFault]] = {}
         self._failing: dict[str, Mapping[int, Sequence[Pod]]] = {}
+        self._peers: dict[str, Pod | None] = {}
         self._unready: dict[int, Sequence[Pod]] = {}
 
     @cached_property
@@ -147,9 +150,6 @@ class DeviceCauses:
                 cause=f"{node.name} offers its devices to ResourceClaims, by the driver {card.driver}"
             )
         plugins = self._plugins(row, family)
-        labels = [
-            f"{key}={value}" for key, value in _PLUGIN_OFF_LABELS if node.labels.get(key) == value
-        ]
         if failing := self._failing_plugins(row, family):
             status, repair = _status(failing), f"fix pod {failing[0].key}"
         elif running := [pod for pod in plugins if "plugin" in pod.name]:
@@ -157,13 +157,36 @@ class DeviceCauses:
             repair = f"check the driver and the log of pod {running[0].key}"
         else:
             status = "the input has no device plugin pod on it"
-            status += f", and the label {labels[0]} turns the plugin off" if labels else ""
+            status += (
+                f", and {obstacle}" if (obstacle := self._plugin_obstacle(node, family)) else ""
+            )
             repair = f"run the {family} device plugin"
         return DeviceFault(
             cause=f"{node.name} has {family} devices ({evidence}) but advertises none: {status}",
             repair=f"{repair} on node {node.name}",
             capacity=capacity,
         )
+
+    def _plugin_obstacle(self, node: Node, family: str) -> str:
+        """Return what keeps the plugin's DaemonSet off a node, as far as its other pods show."""
+        labels = node.labels
+        for key, value in _PLUGIN_OFF_LABELS:
+            if labels.get(key) == value:
+                return f"the label {key}={value} turns the plugin off"
+        if (value := labels.get(_OPERATOR_SELECTOR, "true")) != "true":
+            return f"its DaemonSet selects {_OPERATOR_SELECTOR}=true, which is {value} there"
+        if family not in self._peers:
+            pods = (pod for row in range(len(self._nodes)) for pod in self._plugins(row, family))
+            self._peers[family] = next((pod for pod in pods if "plugin" in pod.name), None)
+        peer = self._peers[family]
+        if peer is None or peer.owner is None:
+            return ""
+        for key, value in peer.spec.node_selector:
+            if labels.get(key) != value:
+                return f"DaemonSet {peer.owner.name} selects {key}={value}, which the node lacks"
+        if (index := first_untolerated(node.taints, peer.spec.tolerations)) is None:
+            return ""
+        return f"DaemonSet {peer.owner.name} does not tolerate {node.taints[index].key}"
 
     def _plugins(self, row: int, family: str) -> list[Pod]:
         return [pod for pod in self._running_pods.on(row) if is_device_plugin(pod, family)]

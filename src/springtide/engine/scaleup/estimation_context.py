@@ -21,6 +21,7 @@ from springtide.engine.scheduler.framework.pod_info import has_inter_pod_constra
 from springtide.engine.scheduler.framework.taint_toleration import TaintToleration
 from springtide.engine.scheduler.framework.volume_binding import VolumeBinding
 from springtide.engine.scheduler.framework.volume_zone import VolumeZone
+from springtide.engine.templates import launch
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.device import DeviceView, Inventory, without_device_ids
 from springtide.model.ledger import Holding
@@ -218,8 +219,17 @@ def _rejection(context: EstimationContext, pod_class: PodClass, row: int) -> Rej
     If a family's devices are unknown, the reason comes from the template.
     """
     result = context.tables.place(pod_class, row)
+    template, spec = context.template, pod_class.info.spec
     if not isinstance(result, Rejection):
-        return None
+        return launch.launch_rejection(template, spec)
+    may_fit = result.rule in _TEMPLATE_RULES and launch.may_fit_once_registered(template, spec)
+    rejection = launch.launch_rejection(template, spec) if may_fit else None
+    return rejection or _with_detail(context, pod_class, row, result)
+
+
+def _with_detail(
+    context: EstimationContext, pod_class: PodClass, row: int, result: Rejection
+) -> Rejection:
     if result.rule == NodeResourcesFit.name:
         free = context.overlay.ledger.resources.free(row)
         return replace(result, detail=describe_shortage(result, pod_class, free))

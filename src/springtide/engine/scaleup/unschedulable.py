@@ -3,7 +3,7 @@
 Groups rank by how little would have to change:
 
 - the pod fits, but a limit prevents the scale-up
-- devices are insufficient, or only a scheduler extender rejects the node
+- devices are insufficient, or only a scheduler extender or the provisioner rejects the node
 - CPU or memory is insufficient, or other pods conflict
 - the template or its devices are unknown
 - the pod's own constraints exclude the group
@@ -19,6 +19,7 @@ from springtide.engine.placement import extenders
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.quota import QuotaShortage
 from springtide.engine.scaleup.batches import PodBatch
+from springtide.engine.templates import launch
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.accelerators import DRIVER_RESOURCES
 from springtide.model.pod import Pod
@@ -111,6 +112,8 @@ def _lacks_resource(result: GroupEvaluation, pod_class: PodClass) -> bool:
     template = result.template
     if result.rejection is None or isinstance(template, Rejection) or pod_class.device_requests:
         return False
+    if result.rejection.rule == launch.RULE:
+        return False
     drivers = {part.driver for part in template.node.device_slices}
     if pod_class.info.spec.device_claims and not drivers:
         return True
@@ -124,7 +127,7 @@ def _rank(result: GroupEvaluation, families: set[str], *, has_devices: bool) -> 
     rule = result.rejection.rule
     if rule in families:
         return 1 if has_devices else 3
-    if rule in {extenders.RULE, extenders.FAILURE}:
+    if rule in {extenders.RULE, extenders.FAILURE, launch.RULE}:
         return 1
     if rule in {"profile", "template"}:
         return 3

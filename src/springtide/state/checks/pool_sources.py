@@ -2,7 +2,10 @@
 
 from typing import Final
 
+from springtide.engine.scheduler.framework.requests import pod_requests
+from springtide.engine.templates.suitability import required_values
 from springtide.model import node_labels
+from springtide.model.pod import PodSpec
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.platforms import AUTO_CREATED_POOL_PREFIX, AUTOPILOT_NODE_PREFIX
 from springtide.wire.k8s.pool_kinds import (
@@ -37,8 +40,15 @@ _NODE_CLASSES: Final = {
     "karpenter.azure.com": "aksnodeclasses",
     "karpenter.k8s.gcp": "gcenodeclasses",
 }
-_GKE_MAY_CREATE: Final = (
-    "GKE {} may create a node for it, which no group describes. " + DESCRIBE_GROUP
+_ADD_GKE_CLUSTER: Final = _ADD.format("gcloud container clusters describe CLUSTER --format json")
+_AUTO_PROVISIONED_LABELS: Final = frozenset(
+    {
+        node_labels.GKE_ACCELERATOR,
+        f"{node_labels.GKE_ACCELERATOR}-count",
+        node_labels.ZONE,
+        node_labels.OS,
+        node_labels.ARCH,
+    }
 )
 _NOT_READ: Final = "empty pools were not read."
 
@@ -57,16 +67,42 @@ def unmodelled_provisioner(decoded: DecodedInput) -> str:
             return f"Karpenter's NodePools were not read. {remedy}"
         if pool := node.labels.get(node_labels.GKE_POOL):
             if node.name.startswith(AUTOPILOT_NODE_PREFIX):
-                return _GKE_MAY_CREATE.format("Autopilot")
+                return _describe_gke("Autopilot", decoded)
             # A ComputeClass also creates pools in a cluster without node auto-provisioning.
             is_auto_created = pool.startswith(AUTO_CREATED_POOL_PREFIX)
             if is_auto_created and node_labels.GKE_COMPUTE_CLASS not in node.labels:
-                return _GKE_MAY_CREATE.format("node auto-provisioning")
-    for kind, value, _ in decoded.pool_objects:
-        scaling = value.get("autoscaling") if kind == GKE_CLUSTER else None
-        if isinstance(scaling, dict) and scaling.get("enableNodeAutoprovisioning"):
-            return _GKE_MAY_CREATE.format("node auto-provisioning")
-    return ""
+                return _describe_gke("node auto-provisioning", decoded)
+    return _describe_gke("node auto-provisioning", decoded) if _auto_provisions(decoded) else ""
+
+
+def has_auto_provisioned_groups(decoded: DecodedInput, spec: PodSpec) -> bool:
+    """Return whether the discovered groups have every node that GKE could create for a pod.
+
+    They do if it names its GPU, and needs no label or resource that GKE adds on demand.
+    """
+    keys = {key for key, _ in spec.node_selector}
+    keys.update(expr.key for term in spec.required_node_terms or () for expr in term.expressions)
+    return (
+        bool(required_values(spec, node_labels.GKE_ACCELERATOR))
+        and keys <= _AUTO_PROVISIONED_LABELS
+        and all(name == "nvidia.com/gpu" for name in pod_requests(spec) if "/" in name)
+        and not spec.device_claims
+        and _auto_provisions(decoded)
+    )
+
+
+def _auto_provisions(decoded: DecodedInput) -> bool:
+    sections = (
+        value.get("autoscaling") for kind, value, _ in decoded.pool_objects if kind == GKE_CLUSTER
+    )
+    return any(
+        isinstance(item, dict) and item.get("enableNodeAutoprovisioning") for item in sections
+    )
+
+
+def _describe_gke(provisioner: str, decoded: DecodedInput) -> str:
+    remedy = DESCRIBE_GROUP if GKE_CLUSTER in _pool_kinds(decoded) else _ADD_GKE_CLUSTER
+    return f"GKE {provisioner} may create a node for it. {remedy}"
 
 
 def missing_pools(decoded: DecodedInput) -> str:
@@ -78,13 +114,24 @@ def missing_pools(decoded: DecodedInput) -> str:
     is_listed = _lists_all_pools(decoded)
     if node_labels.GKE_POOL in keys or GKE_NODE_POOL in kinds:
         # Only the cluster's description shows whether node auto-provisioning is on.
-        remedy = _ADD.format("gcloud container clusters describe CLUSTER --format json")
         doubt = "GKE may auto-provision a pool." if is_listed else _NOT_READ
-        return f"{doubt} {remedy}"
+        return f"{doubt} {_ADD_GKE_CLUSTER}"
     if is_listed or not kinds.isdisjoint({*_DEFINING_KINDS, STATUS_CONFIG_MAP}):
         return ""
     provider = next((key for key in (*_REMEDIES, *node_labels.POOL_LABELS) if key in keys), None)
     return f"{_NOT_READ} {_REMEDIES.get(provider, DESCRIBE_GROUP)}" if provider else ""
+
+
+def zone_remedy(decoded: DecodedInput) -> str:
+    """Say how to supply the zones of a NodePool."""
+    is_ec2 = any(
+        "EC2NodeClass" in str(value.get("spec"))
+        for kind, value, _ in decoded.pool_objects
+        if kind == "NodePool"
+    )
+    if is_ec2:
+        return _ADD.format("kubectl get ec2nodeclasses -o json")
+    return f"List its zones in a requirement on {node_labels.ZONE}."
 
 
 def _lists_all_pools(decoded: DecodedInput) -> bool:

@@ -5,38 +5,55 @@ taints and size for it. Otherwise a quota, a limit or another pod is the obstacl
 """
 
 import re
-from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
-from msgspec.structs import replace
-
 from springtide.base.formatting import join_truncated, pluralize
 from springtide.base.resource_names import EPHEMERAL_STORAGE
-from springtide.base.selectors import term_matches
 from springtide.base.taints import first_untolerated
 from springtide.engine.scaleup.plan_types import SizedGroup
-from springtide.engine.scheduler.dra.cards import idle_cards
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates.builder import NodeTemplate, TemplateSource
+from springtide.engine.templates.launch import (
+    launch_rejection,
+    pool_rejection,
+    unforeseen_exclusion,
+)
+from springtide.engine.templates.suitability import (
+    dra_cards,
+    is_suitable,
+    may_select,
+    required_values,
+    shortages,
+)
 from springtide.model.accelerators import (
-    DRIVER_RESOURCES,
     accelerator_evidence,
     accelerator_family,
     has_accelerators,
 )
 from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.node_group import is_multi_host_tpu
-from springtide.model.node_labels import GKE_COMPUTE_CLASS, KARPENTER_POOL, POOL_LABELS, ZONE
+from springtide.model.node_labels import (
+    GKE_COMPUTE_CLASS,
+    KARPENTER_CAPACITY_TYPE,
+    KARPENTER_POOL,
+    POOL_LABELS,
+    RESERVED,
+    ZONE,
+)
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.problem import InputProblem
-from springtide.model.resources import amounts, lookup
+from springtide.model.resources import lookup
 from springtide.model.template_devices import is_estimated
+from springtide.model.volumes import ClaimVolume
 from springtide.state.checks.pool_sources import (
     DESCRIBE_GROUP,
+    has_auto_provisioned_groups,
     missing_pools,
     unmodelled_provisioner,
+    zone_remedy,
 )
 from springtide.state.reporting.text import join_words
 from springtide.state.snapshot import ClusterSnapshot
@@ -64,8 +81,12 @@ def pool_problems(
     groups whose new nodes the result relies on.
     """
     for item in snapshot.groups:
-        if item.group.name in scaled_up and (message := _renamed_devices(item, decoded.nodes)):
+        if item.group.name in scaled_up and (
+            message := _renamed_devices(item, decoded.nodes) or _reserved_capacity(item)
+        ):
             yield InputProblem(source="", object="", message=message, is_blocking=True)
+    if message := _excluded_launch(snapshot, scaled_up):
+        yield InputProblem(source="", object="", message=message, is_blocking=True)
     unknowns = _UnknownNodes(decoded, snapshot.groups, scaled_up)
     messages: dict[tuple[PodSpec, str], str] = {}
     affected: defaultdict[str, list[str]] = defaultdict(list)
@@ -105,16 +126,47 @@ def _renamed_devices(item: SizedGroup, nodes: Sequence[Node]) -> str:
     return ""
 
 
+def _excluded_launch(snapshot: ClusterSnapshot, scaled_up: Collection[str]) -> str:
+    """Describe a node that Karpenter may prefer to the planned one, and that the pod then refuses."""
+    templates = [
+        item.template
+        for item in snapshot.groups
+        if item.group.node_pool and isinstance(item.template, NodeTemplate)
+    ]
+    planned = [template for template in templates if template.group.name in scaled_up]
+    for spec in dict.fromkeys(pod.spec for pod in snapshot.pending) if planned else ():
+        if spec.required_node_terms and any(is_suitable(template, spec) for template in planned):
+            for template in templates:
+                if key := unforeseen_exclusion(template, spec):
+                    return (
+                        f"Karpenter does not know {key}, so it may launch a node of "
+                        f"{template.group.name}, which a pod excludes by that label. Exclude the "
+                        "instance type or family instead."
+                    )
+    return ""
+
+
+def _reserved_capacity(item: SizedGroup) -> str:
+    """Describe a discovered group in a reservation, whose size no Kubernetes object shows."""
+    labels = item.template.node.labels if isinstance(item.template, NodeTemplate) else {}
+    if not item.group.is_discovered or labels.get(KARPENTER_CAPACITY_TYPE) != RESERVED:
+        return ""
+    return (
+        f"How many reserved instances are left for group {item.group.name} is unknown. Set its "
+        "maxSize in the output of `springtide groups`, and pass that file with --groups."
+    )
+
+
 def _dra_gap(decoded: DecodedInput, groups: Sequence[SizedGroup], spec: PodSpec) -> str:
     """Name the empty groups whose devices might satisfy a pod's claims, or return ''."""
     # A template without any device may hide some if it was derived, or no group shows any.
     may_hide = bool(decoded.pool_objects) or not (
         decoded.device_objects.slices
-        or any(template.node.device_slices for template in _scalable_templates(groups))
+        or any(template.node.device_slices for template in _scalable_templates(groups, spec))
     )
     names = [
         template.group.name
-        for template in _scalable_templates(groups)
+        for template in _scalable_templates(groups, spec)
         if template.source is TemplateSource.INPUT
         and not template.node.device_slices
         # The catalog lists hardware, but a written template lists what a device plugin offers.
@@ -123,7 +175,7 @@ def _dra_gap(decoded: DecodedInput, groups: Sequence[SizedGroup], spec: PodSpec)
             if template.group.instance_type
             else may_hide and not has_accelerators(template.node)
         )
-        and _is_suitable(template, spec)
+        and is_suitable(template, spec)
     ]
     if not names:
         return ""
@@ -147,7 +199,7 @@ class _UnknownNodes:
     def describe(self, pod: Pod) -> str:
         """Return the fact and how to supply it, or '' if the result does not depend on one."""
         spec = pod.spec
-        if pod.is_daemon or not _selects(spec, {}, lambda key: key != HOSTNAME_LABEL):
+        if pod.is_daemon or not may_select(spec, {}, lambda key: key != HOSTNAME_LABEL):
             return ""
         has_claims = bool(spec.device_claims) or RESOURCE_CLAIMS in spec.fields
         if message := self._unknown_devices(pod) or (
@@ -159,9 +211,10 @@ class _UnknownNodes:
             for item in self._groups
             if isinstance(item.template, NodeTemplate)
             and (item.template.node.device_slices or not spec.device_claims)
-            and _is_suitable(item.template, spec)
+            and is_suitable(item.template, spec)
+            and not launch_rejection(item.template, spec)
         ]
-        if message := self._zone_gap(spec):
+        if message := self._zone_gap(spec) or self._other_zones(pod):
             return message
         if not suitable:
             return (
@@ -180,24 +233,17 @@ class _UnknownNodes:
             )
         # A provisioner also launches nodes in zones that have none.
         is_zonal = spec.volumes or spec.neighbours.spread
-        return self._provisioner if is_zonal and not self._is_pinned(spec) else ""
+        return self._other_pools(spec) if is_zonal and self._provisioner else ""
 
     def _other_pools(self, spec: PodSpec) -> str:
-        return "" if self._is_pinned(spec) else self._provisioner or self._missing_pools
+        if self._is_pinned(spec) or has_auto_provisioned_groups(self._decoded, spec):
+            return ""
+        return self._provisioner or self._missing_pools
 
     def _is_pinned(self, spec: PodSpec) -> bool:
         """Return whether a pod accepts only known pools by name, so that no other one can help."""
-        known = self._known_pools
-        return not known.isdisjoint(spec.node_selector) or (
-            bool(spec.required_node_terms)
-            and all(
-                any(
-                    expr.operator == "In" and known.issuperset((expr.key, v) for v in expr.values)
-                    for expr in term.expressions
-                )
-                for term in spec.required_node_terms or ()
-            )
-        )
+        named = ({(key, value) for value in required_values(spec, key)} for key in POOL_LABELS)
+        return any(pools and pools <= self._known_pools for pools in named)
 
     @cached_property
     def _known_pools(self) -> set[tuple[str, str]]:
@@ -214,10 +260,11 @@ class _UnknownNodes:
 
     def _unknown_devices(self, pod: Pod) -> str:
         """Describe what the pod's claims read that a template's DRA devices cannot show."""
-        for template in _scalable_templates(self._groups):
+        spec = pod.spec
+        for template in _scalable_templates(self._groups, spec):
             if (
                 is_estimated(template.node.device_slices)
-                and _is_suitable(template, pod.spec)
+                and is_suitable(template, pod.spec)
                 and (names := self._allocator.unknown_properties(pod, template.node))
             ):
                 return (
@@ -247,14 +294,14 @@ class _UnknownNodes:
         keys = [term.topology_key for term in (*rules.affinity, *rules.anti_affinity)]
         keys += [term.topology_key for term in rules.spread if term.is_hard]
         needs_zone = (spec.volumes and self._decoded.storage.claims) or any(map(_is_zone, keys))
-        for template in _scalable_templates(self._groups):
+        for template in _scalable_templates(self._groups, spec):
             group = template.group
             if (
                 group.is_discovered
                 and group.instance_type
                 and ZONE not in template.node.labels
-                and _is_suitable(template, spec, is_unknown_label=_is_zone)
-                and (needs_zone or not _is_suitable(template, spec))
+                and is_suitable(template, spec, is_unknown_label=_is_zone)
+                and (needs_zone or not is_suitable(template, spec))
             ):
                 return (
                     f"the zone of a new node of group {group.name} is unknown. Set {ZONE} in its "
@@ -263,12 +310,41 @@ class _UnknownNodes:
                 )
         return ""
 
+    def _other_zones(self, pod: Pod) -> str:
+        """Describe a NodePool whose zones are unknown, if the pod needs one that no group has."""
+        spec, storage = pod.spec, self._decoded.storage
+        claims = (
+            storage.claims.get(f"{pod.namespace}/{volume.claim}")
+            for volume in spec.volumes
+            if isinstance(volume, ClaimVolume)
+        )
+        volumes = filter(None, (storage.volumes.get(claim.volume) for claim in claims if claim))
+        needs = [spec, *(PodSpec(required_node_terms=volume.node_terms) for volume in volumes)]
+        is_alone = any(_is_zone(term.topology_key) for term in spec.neighbours.anti_affinity)
+        candidates, reached = set(), set()
+        for template in _scalable_templates(self._groups, spec):
+            pool, labels = template.group.node_pool, template.node.labels
+            if (
+                pool
+                and pool.has_unknown_zones
+                and is_suitable(template, spec, is_unknown_label=_is_zone)
+                and all(may_select(need, labels, _is_zone) for need in needs)
+            ):
+                candidates.add(pool.name)
+                if not is_alone and all(
+                    may_select(need, labels, lambda _: False) for need in needs
+                ):
+                    reached.add(pool.name)
+        if name := min(candidates - reached, default=""):
+            return f"NodePool {name} may also launch nodes in other zones. {zone_remedy(self._decoded)}"
+        return ""
+
     def _template_gap(self, spec: PodSpec) -> str:
         gaps = (
             _catalog_gap(template, spec)
             if template.source is TemplateSource.INPUT
             else _device_plugin_gap(template, spec)
-            for template in _scalable_templates(self._groups)
+            for template in _scalable_templates(self._groups, spec)
         )
         return next(filter(None, gaps), "")
 
@@ -284,6 +360,8 @@ class _UnknownNodes:
                 labels.items() <= template.node.labels.items() for template in exhausted
             )
             if (labels and is_exhausted) or not _may_accept(node, pod.spec):
+                continue
+            if item.group.node_pool and pool_rejection(item.group.node_pool, pod.spec, labels):
                 continue
             if GKE_COMPUTE_CLASS not in labels:
                 names.append(item.group.name)
@@ -302,7 +380,7 @@ class _UnknownNodes:
     def _uses_compute_class(self, pod: Pod, name: str) -> bool:
         namespace = self._decoded.namespaces.get(pod.namespace, {})
         is_default = name == namespace.get(DEFAULT_COMPUTE_CLASS, "default")
-        return is_default or not _selects(pod.spec, {}, lambda key: key != GKE_COMPUTE_CLASS)
+        return is_default or not may_select(pod.spec, {}, lambda key: key != GKE_COMPUTE_CLASS)
 
 
 def _catalog_gap(template: NodeTemplate, spec: PodSpec) -> str:
@@ -322,7 +400,7 @@ def _catalog_gap(template: NodeTemplate, spec: PodSpec) -> str:
         if "/" in name
         and name.partition("/")[0] not in shared
         and lookup(node.capacity, name) is None
-        and name not in _dra_cards(node)
+        and name not in dra_cards(node)
         and instance.may_have(name)
     ]
     disk = lookup(node.capacity, EPHEMERAL_STORAGE)
@@ -332,17 +410,15 @@ def _catalog_gap(template: NodeTemplate, spec: PodSpec) -> str:
     def is_unknown(key: str) -> bool:
         return key not in node.labels and instance.may_have_label(key)
 
-    may_suit = _is_suitable(
-        template, spec, unknown_resources=resources, is_unknown_label=is_unknown
-    )
-    if not may_suit or _is_suitable(template, spec):
+    may_suit = is_suitable(template, spec, unknown_resources=resources, is_unknown_label=is_unknown)
+    if not may_suit or is_suitable(template, spec):
         return ""
-    lacking = [name for name in _shortages(template, spec) if name in resources]
+    lacking = [name for name in shortages(template, spec) if name in resources]
     subject = f"a new {instance.name} node of group {group.name}"
     if lacking == [EPHEMERAL_STORAGE]:
         remedy = (
             "Add the output of `kubectl get ec2nodeclasses -o json` to the input, or set"
-            if instance.cloud == catalog.AWS
+            if instance.cloud == catalog.AWS and KARPENTER_POOL in node.labels
             else "Set"
         )
         return (
@@ -365,10 +441,10 @@ def _device_plugin_gap(template: NodeTemplate, spec: PodSpec) -> str:
     node = template.node
     if has_accelerators(node) or template.inventories:
         return ""
-    families = (accelerator_family(name) for name in _shortages(template, spec))
+    families = (accelerator_family(name) for name in shortages(template, spec))
     family = next((name for name in families if name and accelerator_evidence(node, name)), "")
     devices = list(filter(accelerator_family, pod_requests(spec)))
-    if not family or not _is_suitable(template, spec, unknown_resources=devices):
+    if not family or not is_suitable(template, spec, unknown_resources=devices):
         return ""
     return (
         f"the number of {family} devices on a new node of group {template.group.name} is unknown, "
@@ -377,56 +453,10 @@ def _device_plugin_gap(template: NodeTemplate, spec: PodSpec) -> str:
     )
 
 
-def _is_suitable(
-    template: NodeTemplate,
-    spec: PodSpec,
-    *,
-    unknown_resources: Collection[str] = (),
-    is_unknown_label: Callable[[str], bool] = lambda _: False,
-) -> bool:
-    """Return whether a template has the labels, taints and size for a pod, unknown facts aside."""
-    node = template.node
-    return (
-        _selects(spec, node.labels, is_unknown_label)
-        and first_untolerated(node.taints, spec.tolerations) is None
-        and all(name in unknown_resources for name in _shortages(template, spec))
-    )
-
-
 def _may_accept(node: Node, spec: PodSpec) -> bool:
     """Return whether a pod may run on a node of which only the taints and some labels are known."""
-    return first_untolerated(node.taints, spec.tolerations) is None and _selects(
+    return first_untolerated(node.taints, spec.tolerations) is None and may_select(
         spec, node.labels, lambda key: key not in node.labels
-    )
-
-
-def _dra_cards(node: Node) -> Mapping[str, int]:
-    """Count a template's DRA cards by the resource that a DeviceClass may back with them."""
-    return Counter(DRIVER_RESOURCES.get(card.driver, "") for card in idle_cards(node.device_slices))
-
-
-def _shortages(template: NodeTemplate, spec: PodSpec) -> Iterator[str]:
-    allocatable = {**_dra_cards(template.node), **amounts(template.node.allocatable)}
-    for name, requested in pod_requests(spec).items():
-        used = sum(pod_requests(daemon.spec).get(name, 0) for daemon in template.pods)
-        if requested and requested > allocatable.get(name, 0) - used:
-            yield name
-
-
-def _selects(spec: PodSpec, labels: Mapping[str, str], is_unknown: Callable[[str], bool]) -> bool:
-    """Return whether a pod may select a new node, if its unknown labels are as the pod needs them."""
-    if any(labels.get(key) != value and not is_unknown(key) for key, value in spec.node_selector):
-        return False
-    terms = (
-        replace(
-            term, expressions=tuple(expr for expr in term.expressions if not is_unknown(expr.key))
-        )
-        for term in spec.required_node_terms or ()
-        if term.expressions or term.fields
-    )
-    return spec.required_node_terms is None or any(
-        not (term.expressions or term.fields) or term_matches(term, labels, name="")
-        for term in terms
     )
 
 
@@ -438,7 +468,7 @@ def _may_scale_up(item: SizedGroup) -> bool:
     return item.blocked_by is None and item.size < item.group.max_size
 
 
-def _scalable_templates(groups: Sequence[SizedGroup]) -> Iterator[NodeTemplate]:
+def _scalable_templates(groups: Sequence[SizedGroup], spec: PodSpec) -> Iterator[NodeTemplate]:
     for item in filter(_may_scale_up, groups):
-        if isinstance(item.template, NodeTemplate):
+        if isinstance(item.template, NodeTemplate) and not launch_rejection(item.template, spec):
             yield item.template

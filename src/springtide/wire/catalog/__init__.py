@@ -13,7 +13,7 @@ import msgspec
 from springtide.wire.catalog.aws import AUTO_MODE_PREFIX, KARPENTER_PREFIX, AwsInstance
 from springtide.wire.catalog.azure import AzureInstance
 from springtide.wire.catalog.data import AWS, AZURE, GCP, cloud_of, read_text
-from springtide.wire.catalog.gcp import GcpInstance, custom_type, gke_gpu
+from springtide.wire.catalog.gcp import GcpInstance, custom_type, gke_gpu, gke_gpu_names
 from springtide.wire.catalog.instance import (
     AMD_GPU,
     EFA,
@@ -45,6 +45,7 @@ __all__ = [
     "allocatable_storage",
     "cloud_of",
     "gke_gpu",
+    "gke_gpu_names",
     "instance_type",
     "instance_types",
     "type_attribute",

@@ -102,6 +102,11 @@ def gke_gpu(accelerator: str) -> tuple[str, int] | None:
     return _GPUS.get(accelerator)
 
 
+def gke_gpu_names() -> list[str]:
+    """Return GKE's names for all known GPUs."""
+    return list(_GPUS)
+
+
 def custom_type(name: str) -> GcpInstance | None:
     """Return a custom machine type, whose name has its size, or None for any other name."""
     if match := re.fullmatch(_CUSTOM, name):

@@ -17,7 +17,8 @@ from springtide.base.suggestions import closest_match
 from springtide.base.taints import Taint
 from springtide.model.device_profile import Homogeneity
 from springtide.model.node import HOSTNAME_LABEL, Node
-from springtide.model.node_group import NodeGroup, SharedLimit
+from springtide.model.node_group import KarpenterPool, NodeGroup, SharedLimit
+from springtide.model.node_labels import EKS_COMPUTE_TYPE, KARPENTER_POOL
 from springtide.model.resources import Resources
 from springtide.model.template_devices import DEVICES_MAX, accelerator_slices, with_dra_accelerators
 from springtide.wire import strict
@@ -107,6 +108,35 @@ class GroupEntry(_Strict, frozen=True, kw_only=True):
     """AWS, Azure or GCP instance type that provides the template."""
     template: TemplateEntry | None = None
     """Describes a new node of an empty group. Without any resource, its size is unknown."""
+    missing_device_plugin: str = ""
+    """A reason for which a new node would advertise no accelerator."""
+    node_pool: str = ""
+    """Name of the entry of `nodePools` whose rules decide on new nodes."""
+    expected_capacity: _Quantities = {}
+    """Extended resources as Karpenter counts them before the launch: physical GPUs, and those of NodeOverlays."""
+
+
+class MinValuesEntry(_Strict, frozen=True, kw_only=True):
+    key: str
+    """Label key."""
+    count: int
+    """How many of its values must suit a pod."""
+
+
+class NodePoolEntry(_Strict, frozen=True, kw_only=True):
+    """The rules by which Karpenter launches nodes. The autoscaler ignores them."""
+
+    name: str
+    """Name of the NodePool."""
+    label_keys: tuple[str, ...] = ()
+    """The labels that a pod may select, besides the well-known ones."""
+    min_values: tuple[MinValuesEntry, ...] = ()
+    instance_types: tuple[str, ...] = ()
+    """All allowed types, for `minValues`."""
+    has_unknown_zones: bool = False
+    """It may launch nodes in other zones than those of its groups."""
+    accepts_device_claims: bool = False
+    """Karpenter runs with `IGNORE_DRA_REQUESTS=false`."""
 
 
 class LimitEntry(_Strict, frozen=True, kw_only=True):
@@ -128,6 +158,7 @@ class NodeGroupsDocument(_Strict, frozen=True, kw_only=True):
     groups: tuple[GroupEntry, ...]
     """Each needs a way to select nodes, or a template. A node joins the first match."""
     limits: tuple[LimitEntry, ...] = ()
+    node_pools: tuple[NodePoolEntry, ...] = ()
 
 
 def read_node_groups(value: object, *, origin: Origin) -> tuple[NodeGroup, ...]:
@@ -145,10 +176,14 @@ def read_node_groups(value: object, *, origin: Origin) -> tuple[NodeGroup, ...]:
         )
         for index, limit in enumerate(document.limits)
     )
+    pools = {
+        entry.name: _karpenter_pool(entry, origin, ("nodePools", index))
+        for index, entry in enumerate(document.node_pools)
+    }
     seen: set[str] = set()
     groups = []
     for index, entry in enumerate(document.groups):
-        group = _GroupReader(entry, origin, ("groups", index)).group(limits)
+        group = _GroupReader(entry, origin, ("groups", index)).group(limits, pools)
         if group.name in seen:
             reason = f'the name "{group.name}" is duplicated; group names must be unique.'
             raise origin.error(("groups", index, "name"), reason)
@@ -157,9 +192,29 @@ def read_node_groups(value: object, *, origin: Origin) -> tuple[NodeGroup, ...]:
     return tuple(groups)
 
 
+def _karpenter_pool(entry: NodePoolEntry, origin: Origin, path: FieldPath) -> KarpenterPool:
+    labels = {KARPENTER_POOL: entry.name}
+    if EKS_COMPUTE_TYPE in entry.label_keys:
+        labels[EKS_COMPUTE_TYPE] = "auto"
+    template = TemplateEntry(labels=labels)
+    types = (
+        GroupEntry(name=entry.name, max_size=0, instance_type=name, template=template)
+        for name in entry.instance_types
+    )
+    nodes = (_GroupReader(item, origin, path).group((), {}).template for item in types)
+    return KarpenterPool(
+        name=entry.name,
+        label_keys=frozenset(entry.label_keys),
+        min_values=tuple((item.key, item.count) for item in entry.min_values),
+        instance_types=tuple(filter(None, nodes)),
+        has_unknown_zones=entry.has_unknown_zones,
+        accepts_device_claims=entry.accepts_device_claims,
+    )
+
+
 def read_group(entry: GroupEntry, *, origin: Origin) -> NodeGroup:
     """Validate a group that a cloud provider describes, or raise InvalidDocumentError."""
-    return _GroupReader(entry, origin, ()).group(())
+    return _GroupReader(entry, origin, ()).group((), {})
 
 
 def template_entry(node: Node) -> TemplateEntry:
@@ -188,7 +243,9 @@ class _GroupReader:
         self._origin = origin
         self._path = path
 
-    def group(self, limits: tuple[SharedLimit, ...]) -> NodeGroup:
+    def group(
+        self, limits: tuple[SharedLimit, ...], pools: Mapping[str, KarpenterPool]
+    ) -> NodeGroup:
         entry = self._entry
         self._check_name()
         self._check_sizes()
@@ -196,6 +253,11 @@ class _GroupReader:
         template = self._from_catalog() if entry.instance_type else entry.template
         if not (entry.provider_id_pattern or entry.node_selector or entry.node_names or template):
             self._reject((), "the group selects no nodes; add providerIdPattern or nodeSelector.")
+        if entry.node_pool and entry.node_pool not in pools:
+            self._reject(
+                ("nodePool",),
+                f'nodePools has no "{entry.node_pool}"; add it, or remove this field.',
+            )
         return NodeGroup(
             name=entry.name,
             provider_id_pattern=entry.provider_id_pattern,
@@ -219,6 +281,11 @@ class _GroupReader:
             limits=limits,
             scale_up_blocked_by=entry.scale_up_blocked_by,
             is_in_backoff=entry.in_backoff,
+            node_pool=pools.get(entry.node_pool),
+            expected_capacity=to_resources(
+                entry.expected_capacity, origin=self._origin, path=(*self._path, "expectedCapacity")
+            ),
+            missing_device_plugin=entry.missing_device_plugin,
         )
 
     def _from_catalog(self) -> TemplateEntry:

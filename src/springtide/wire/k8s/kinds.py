@@ -143,6 +143,7 @@ API_KINDS: Final = (
     _report("karpenter.azure.com", "AKSNodeClass", "pool_objects",
             versions=("v1beta1", "v1alpha2"), is_namespaced=False),
     _report("karpenter.k8s.gcp", "GCENodeClass", "pool_objects", versions=_ALPHA, is_namespaced=False),
+    _report("karpenter.sh", "NodeOverlay", "pool_objects", versions=_ALPHA, is_namespaced=False),
     _cluster("karpenter.sh", "NodePool", "pool_objects", versions=_V1_OR_BETA),
     _report("karpenter.sh", "NodeClaim", "node_claims", node_claims.NodeClaim,
             lambda claim, _: node_claims.to_node_claim(claim),

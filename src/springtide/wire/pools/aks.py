@@ -21,6 +21,14 @@ class _PowerState(Schema, frozen=True):
     code: str = ""
 
 
+class _NvidiaProfile(Schema, frozen=True):
+    management_mode: str = ""
+
+
+class _GpuProfile(Schema, frozen=True):
+    nvidia: _NvidiaProfile = _NvidiaProfile()
+
+
 class AgentPool(Schema, frozen=True):
     """An AgentPool. Versions of `az` differ in the case of two fields."""
 
@@ -42,6 +50,7 @@ class AgentPool(Schema, frozen=True):
     node_labels: dict[str, str] = msgspec.field(default_factory=dict)
     node_taints: tuple[str, ...] = ()
     gpu_instance_profile: str = ""
+    gpu_profile: _GpuProfile = _GpuProfile()
     power_state: _PowerState = _PowerState()
 
 
@@ -65,6 +74,7 @@ def to_pool(pool: AgentPool, origin: Origin) -> PoolSpec:
         # The names of MIG resources depend on the device plugin's strategy.
         cloud=catalog.AZURE if types and not pool.gpu_instance_profile else "",
         blocked_by=_blocker(pool),
+        has_device_plugin=pool.gpu_profile.nvidia.management_mode == "Managed",
     )
 
 

@@ -129,6 +129,15 @@ def read_compute_class(value: object, origin: Origin) -> PoolSpec | None:
     return replace(pool, rules=tuple(rules)) if rules else None
 
 
+def gpu_rules(
+    pool: PoolSpec, card: str, *, zones: tuple[str, ...], disk_gib: int
+) -> list[PoolSpec]:
+    """Return a rule for each number of these GPUs that a known machine type has."""
+    common = _Rule(location=_Location(zones), storage=_Storage(disk_gib))
+    rules = (replace(common, gpu=_Gpu(type=card, count=count)) for count in (1, 2, 4, 8, 16))
+    return [spec for rule in rules if (spec := _rule(pool, rule, _Spec())).cloud]
+
+
 def _rule(pool: PoolSpec, rule: _Rule, spec: _Spec) -> PoolSpec:
     machine = catalog.instance_type(rule.machine_type)
     gpus, sharing = None, rule.gpu.gpu_sharing

@@ -6,13 +6,21 @@ line tool raises InvalidDocumentError, like any other file that only the user ca
 
 from collections.abc import Iterable
 
+from msgspec.structs import replace
+
 from springtide.base.labels import label_value_errors
 from springtide.model.problem import InputProblem
 from springtide.wire import strict
-from springtide.wire.config.nodegroups import to_resources
+from springtide.wire.config.nodegroups import LimitEntry, to_resources
 from springtide.wire.errors import InvalidDocumentError
-from springtide.wire.k8s.pool_kinds import CLOUD_KINDS, COMPANION_STATUS_CONFIG_MAP, PoolObject
+from springtide.wire.k8s.pool_kinds import (
+    CLOUD_KINDS,
+    COMPANION_STATUS_CONFIG_MAP,
+    GKE_CLUSTER,
+    PoolObject,
+)
 from springtide.wire.origin import Origin
+from springtide.wire.pools.auto_provisioning import read_auto_provisioning
 from springtide.wire.pools.autoscaler_status import GroupStatus, read_status
 from springtide.wire.pools.cloud_output import read_cloud_pool
 from springtide.wire.pools.cluster_api import MachineObject, read_machine_group, read_machine_set
@@ -20,7 +28,8 @@ from springtide.wire.pools.compute_class import read_compute_class
 from springtide.wire.pools.eksctl import read_cluster_config
 from springtide.wire.pools.karpenter import read_node_pool
 from springtide.wire.pools.node_classes import NodeClass, read_node_class
-from springtide.wire.pools.spec import PoolSpec
+from springtide.wire.pools.node_overlay import read_node_overlay
+from springtide.wire.pools.spec import NodeOverlay, PoolSpec
 from springtide.wire.validation import without_nulls
 
 
@@ -30,16 +39,23 @@ class PoolDefinitions:
     def __init__(self, objects: Iterable[PoolObject]) -> None:
         self.specs: dict[object, PoolSpec] = {}
         self.statuses: dict[str, GroupStatus] = {}
+        self.auto_provisioned: list[PoolSpec] = []
+        self.limits: list[LimitEntry] = []
         self.problems: list[InputProblem] = []
         self.notes: list[str] = []
         self._templates: dict[str, MachineObject] = {}
         self._classes: dict[str, NodeClass] = {}
+        self._overlays: list[NodeOverlay] = []
         templates_first = sorted(
-            objects, key=lambda obj: not obj[0].endswith(("Template", "NodeClass"))
+            objects, key=lambda obj: not obj[0].endswith(("Template", "NodeClass", "NodeOverlay"))
         )
         for kind, value, origin in templates_first:
             if kind == "ConfigMap" and value["metadata"]["name"] == COMPANION_STATUS_CONFIG_MAP:
                 continue  # The pools belong to the other autoscaler.
+            if kind == GKE_CLUSTER:
+                self.auto_provisioned, self.limits = read_auto_provisioning(
+                    without_nulls(value), origin
+                )
             if kind in CLOUD_KINDS:
                 if spec := read_cloud_pool(kind, without_nulls(value), origin):
                     self._add([spec], origin)
@@ -58,7 +74,7 @@ class PoolDefinitions:
                 )
                 self.problems.append(problem)
 
-    def _read(self, kind: str, value: object, origin: Origin) -> None:
+    def _read(self, kind: str, value: object, origin: Origin) -> None:  # noqa: C901 - a case per kind
         match kind:
             case "ConfigMap":
                 for status in read_status(value, origin):
@@ -66,7 +82,10 @@ class PoolDefinitions:
             case "ClusterConfig":
                 self._add(read_cluster_config(value, origin), origin)
             case "NodePool":
-                self._add([read_node_pool(value, origin, self._classes)], origin)
+                pool = read_node_pool(value, origin, self._classes)
+                self._add([replace(pool, overlays=tuple(self._overlays))], origin)
+            case "NodeOverlay":
+                self._add_overlay(read_node_overlay(value, origin))
             case "EC2NodeClass" | "AKSNodeClass" | "GCENodeClass":
                 node_class = read_node_class(kind, value, origin)
                 self._classes.setdefault(node_class.name, node_class)
@@ -80,6 +99,14 @@ class PoolDefinitions:
             case _:
                 template = strict.read(value, MachineObject, origin=origin)
                 self._templates.setdefault(template.key(kind), template)
+
+    def _add_overlay(self, overlay: NodeOverlay) -> None:
+        if overlay.ignored_because:
+            self.notes.append(f"{overlay.ignored_because}; it is ignored.")
+            return
+        self._overlays.append(overlay)
+        if overlay.has_price:
+            self.notes.append(f"The price in NodeOverlay {overlay.name} is not used.")
 
     def _add(self, specs: list[PoolSpec], origin: Origin) -> None:
         if not specs:

@@ -101,6 +101,7 @@ def to_pool(group: Nodegroup, origin: Origin) -> PoolSpec:
         cloud=catalog.AWS if instance else "",
         assumptions=tuple(assumptions),
         blocked_by=blocked_by,
+        has_device_plugin=group.ami_type.startswith("BOTTLEROCKET"),
     )
 
 

@@ -107,6 +107,7 @@ def _pool(
         requirements=allowing(allowed),
         cloud=catalog.AWS if types else "",
         attaches_efa=group.efa_enabled,
+        has_device_plugin=group.ami_family == "Bottlerocket",
     )
 
 

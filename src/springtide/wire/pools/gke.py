@@ -203,8 +203,20 @@ class NodePool(Schema, frozen=True):
     status_message: str = ""
 
 
+class _ResourceLimit(Schema, frozen=True):
+    resource_type: str = ""
+    maximum: _Int64 = 0
+
+
+class _PoolDefaults(Schema, frozen=True):
+    disk_size_gb: Size = 0
+
+
 class _ClusterAutoscaling(Schema, frozen=True):
     enable_node_autoprovisioning: bool = False
+    resource_limits: tuple[_ResourceLimit, ...] = ()
+    autoprovisioning_locations: tuple[str, ...] = ()
+    autoprovisioning_node_pool_defaults: _PoolDefaults = _PoolDefaults()
 
 
 class Cluster(Schema, frozen=True):
@@ -212,6 +224,16 @@ class Cluster(Schema, frozen=True):
 
     current_master_version: str
     autoscaling: _ClusterAutoscaling = _ClusterAutoscaling()
+    autopilot: Feature = Feature()
+    locations: tuple[str, ...] = ()
+
+    def limits(self, origin: Origin) -> dict[str, int]:
+        """Return the cluster's maximum of `cpu`, `memory` in GB, and each type of accelerator."""
+        path = ("autoscaling", "resourceLimits")
+        return {
+            limit.resource_type: _count(limit.maximum, origin, (*path, index, "maximum"))
+            for index, limit in enumerate(self.autoscaling.resource_limits)
+        }
 
 
 def to_pool(pool: NodePool, origin: Origin) -> PoolSpec:
@@ -327,6 +349,6 @@ def _gpus(config: _Config, origin: Origin) -> Gpus | None:
 
 
 def _count(value: int | str, origin: Origin, path: FieldPath) -> int:
-    if not re.fullmatch(r"[0-9]{1,9}", str(value)):
+    if not re.fullmatch(r"[0-9]{1,18}", str(value)):
         raise origin.error(path, f'"{value}" is not a count; use an integer of 0 or more.')
     return int(value)

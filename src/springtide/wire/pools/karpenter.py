@@ -1,9 +1,10 @@
 """Reads a Karpenter NodePool (v1 and v1beta1), including those of EKS Auto Mode and of AKS."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final, Literal
 
 import msgspec
+from msgspec.structs import replace
 
 from springtide.base.selectors import Operator, Requirement
 from springtide.base.selectors.requirement import parse_int64
@@ -13,6 +14,8 @@ from springtide.model.node_labels import (
     INSTANCE_TYPE,
     KARPENTER_CAPACITY_TYPE,
     KARPENTER_POOL,
+    RESERVED,
+    ZONE,
 )
 from springtide.wire import catalog, strict
 from springtide.wire.config.nodegroups import TemplateEntry
@@ -25,8 +28,10 @@ from springtide.wire.pools.spec import (
     Schema,
     Size,
     TemplateMetadata,
+    allowing,
     describe_blocker,
 )
+from springtide.wire.validation import FieldPath
 
 _SET_OPERATORS: Final = {
     "In": Operator.IN,
@@ -52,10 +57,11 @@ _ALIASES: Final = {
 }
 
 
-class _Requirement(Schema, frozen=True):
+class RequirementEntry(Schema, frozen=True):
     key: str
     operator: Literal["In", "NotIn", "Exists", "DoesNotExist", "Gt", "Gte", "Lt", "Lte"]
     values: tuple[str, ...] = ()
+    min_values: Size = 0
 
 
 class _NodeClassRef(Schema, frozen=True):
@@ -65,7 +71,7 @@ class _NodeClassRef(Schema, frozen=True):
 
 
 class _ClaimSpec(Schema, frozen=True):
-    requirements: tuple[_Requirement, ...] = ()
+    requirements: tuple[RequirementEntry, ...] = ()
     taints: tuple[ForeignTaint, ...] = ()
     startup_taints: tuple[ForeignTaint, ...] = ()
     node_class_ref: _NodeClassRef = _NodeClassRef()
@@ -108,7 +114,9 @@ def read_node_pool(
         *(_LABEL_DOMAINS.get(entry.key.partition("/")[0]) for entry in claim.requirements),
     )
     blocked_by = describe_blocker("NodePool", pool.metadata, pool.status.conditions, expected=READY)
-    return PoolSpec(
+    path = ("spec", "template", "spec", "requirements")
+    requirements = to_requirements(claim.requirements, origin, path)
+    spec = PoolSpec(
         name=name,
         source="Karpenter NodePools",
         label=(KARPENTER_POOL, name),
@@ -121,9 +129,7 @@ def read_node_pool(
             taints=claim.taints,
             capacity=dict(node_class.capacity),
         ),
-        requirements=tuple(
-            _requirement(entry, index, origin) for index, entry in enumerate(claim.requirements)
-        ),
+        requirements=(*requirements, *allowing({ZONE: node_class.zones})),
         startup_taints=tuple(taint.key for taint in claim.startup_taints),
         automatic_taints=node_class.automatic_taints,
         cloud=next(filter(None, clouds), ""),
@@ -134,10 +140,35 @@ def read_node_pool(
         attaches_efa=True,
         uses_instance_store=node_class.uses_instance_store,
         blocked_by=", and ".join(filter(None, (blocked_by, node_class.blocked_by))),
+        has_device_plugin=is_auto_mode or node_class.has_device_plugin,
+        follows_pods=pool.spec.replicas is None,
+        min_values=tuple(
+            (term.key, entry.min_values)
+            for term, entry in zip(requirements, claim.requirements, strict=True)
+            if entry.min_values > 1
+        ),
+        reservations=node_class.reservations,
     )
+    return replace(spec, blocked_by=spec.blocked_by or _lacking_offering(spec, node_class))
 
 
-def _requirement(entry: _Requirement, index: int, origin: Origin) -> Requirement:
+def _lacking_offering(spec: PoolSpec, node_class: NodeClass) -> str:
+    """Return why the node class has nothing that the pool allows, or ''."""
+    if node_class.zones and not any(spec.allows(ZONE, zone) for zone in node_class.zones):
+        return f"node class {node_class.name} has no subnet in the zones of NodePool {spec.name}"
+    if spec.listed(KARPENTER_CAPACITY_TYPE) == (RESERVED,) and spec.reservations == frozenset():
+        return f"node class {node_class.name} has no active capacity reservation"
+    return ""
+
+
+def to_requirements(
+    entries: Sequence[RequirementEntry], origin: Origin, path: FieldPath
+) -> tuple[Requirement, ...]:
+    """Return the requirements at a path, or raise InvalidDocumentError."""
+    return tuple(_requirement(entry, origin, (*path, index)) for index, entry in enumerate(entries))
+
+
+def _requirement(entry: RequirementEntry, origin: Origin, path: FieldPath) -> Requirement:
     if entry.operator in _SET_OPERATORS:
         key, values = _ALIASES.get(entry.key, entry.key), entry.values
         if entry.key == AKS_PRIORITY:
@@ -145,7 +176,7 @@ def _requirement(entry: _Requirement, index: int, origin: Origin) -> Requirement
         return Requirement(key=key, operator=_SET_OPERATORS[entry.operator], values=values)
     bound = parse_int64(entry.values[0]) if len(entry.values) == 1 else None
     if bound is None:
-        path = ("spec", "template", "spec", "requirements", index, "values")
-        raise origin.error(path, f'{entry.operator} needs exactly one integer, such as ["4"].')
+        reason = f'{entry.operator} needs exactly one integer, such as ["4"].'
+        raise origin.error((*path, "values"), reason)
     operator, offset = _COMPARISONS[entry.operator]
     return Requirement(key=entry.key, operator=operator, values=(str(bound + offset),))

@@ -28,6 +28,22 @@ class Status(Schema, frozen=True):
     conditions: tuple[Condition, ...] = ()
 
 
+class _Subnet(Schema, frozen=True):
+    zone: str = ""
+
+
+class _Reservation(Schema, frozen=True):
+    instance_type: str = ""
+    availability_zone: str = ""
+    state: str = "active"
+
+
+class _ClassStatus(Status, frozen=True):
+    subnets: tuple[_Subnet, ...] = ()
+    zones: tuple[str, ...] = ()
+    capacity_reservations: tuple[_Reservation, ...] = ()
+
+
 class _Ebs(Schema, frozen=True):
     volume_size: str | int | None = None
 
@@ -73,11 +89,11 @@ class _Spec(Schema, frozen=True):
 class _NodeClass(Schema, frozen=True):
     metadata: Metadata
     spec: _Spec = _Spec()
-    status: Status = Status()
+    status: _ClassStatus = _ClassStatus()
 
 
 class NodeClass(msgspec.Struct, frozen=True, kw_only=True):
-    """What a node class sets for the nodes of its pools."""
+    """What a node class sets for the nodes of its pools. Only its status has zones and reservations."""
 
     name: str = ""
     cloud: str = ""
@@ -86,13 +102,16 @@ class NodeClass(msgspec.Struct, frozen=True, kw_only=True):
     system_reserved: Resources = ()
     automatic_taints: tuple[str, ...] = ()
     uses_instance_store: bool = False
+    has_device_plugin: bool = False
+    zones: tuple[str, ...] = ()
+    reservations: frozenset[tuple[str, str]] | None = None
     blocked_by: str = ""
 
 
 def read_node_class(kind: str, value: object, origin: Origin) -> NodeClass:
     """Return the node class, or raise InvalidDocumentError."""
     node_class, cloud = strict.read(value, _NodeClass, origin=origin), CLOUDS[kind]
-    spec = node_class.spec
+    spec, status = node_class.spec, node_class.status
     field, kubelet = (
         ("kubeletConfiguration", spec.kubelet_configuration)
         if cloud == catalog.GCP
@@ -103,6 +122,11 @@ def read_node_class(kind: str, value: object, origin: Origin) -> NodeClass:
     }
     if max_pods := kubelet.max_pods or spec.max_pods:
         capacity[PODS] = max_pods
+    reservations = frozenset(
+        (item.instance_type, item.availability_zone)
+        for item in status.capacity_reservations
+        if item.state == "active"
+    )
     return NodeClass(
         name=node_class.metadata.name,
         cloud=cloud,
@@ -115,9 +139,10 @@ def read_node_class(kind: str, value: object, origin: Origin) -> NodeClass:
         ),
         automatic_taints=(catalog.GPU,) if spec.auto_gpu_taint else (),
         uses_instance_store=spec.instance_store_policy == "RAID0",
-        blocked_by=describe_blocker(
-            kind, node_class.metadata, node_class.status.conditions, expected=READY
-        ),
+        has_device_plugin=_ami_family(spec).startswith("bottlerocket"),
+        zones=tuple(sorted({*status.zones, *(subnet.zone for subnet in status.subnets)} - {""})),
+        reservations=reservations if status.subnets else None,
+        blocked_by=describe_blocker(kind, node_class.metadata, status.conditions, expected=READY),
     )
 
 
@@ -133,9 +158,13 @@ def _disk_gib(cloud: str, spec: _Spec, origin: Origin) -> int:
     return amount.value() // 2**30
 
 
+def _ami_family(spec: _Spec) -> str:
+    return (spec.ami_family or "".join(term.alias for term in spec.ami_selector_terms)).lower()
+
+
 def _pod_volume_size(spec: _Spec) -> str | int | None:
     """Return the size of the root volume, else of the AMI family's device, else of the last one."""
-    family = (spec.ami_family or "".join(term.alias for term in spec.ami_selector_terms)).lower()
+    family = _ami_family(spec)
     name = next((name for key, name in _POD_DEVICES.items() if family.startswith(key)), None)
     devices = spec.block_device_mappings
     candidates = (

@@ -23,6 +23,17 @@ Size = Annotated[int, msgspec.Meta(ge=0)]
 Name = Annotated[str, msgspec.Meta(min_length=1)]
 
 
+class NodeOverlay(msgspec.Struct, frozen=True, kw_only=True):
+    """The `capacity` that Karpenter expects of the nodes that meet the `requirements`."""
+
+    name: str
+    weight: int
+    requirements: tuple[Requirement, ...]
+    capacity: Mapping[str, str | int | float]
+    has_price: bool
+    ignored_because: str
+
+
 class PoolSpec(msgspec.Struct, frozen=True, kw_only=True):
     """A node pool as its provider defines it; `max_size` is None if it is unknown.
 
@@ -40,6 +51,10 @@ class PoolSpec(msgspec.Struct, frozen=True, kw_only=True):
     A pool that `chooses_type` picks an instance type to suit pending pods, among `candidate_types`
     if there are any. If it has `rules`, they describe its new nodes instead. `assumptions` are
     reported with the pool. `blocked_by` is the reason why it launches no node, if there is one.
+    The image of a pool that `has_device_plugin` needs no DaemonSet to advertise its accelerators.
+
+    Karpenter launches the nodes of a pool that `follows_pods` by its own view of pending pods, with
+    `min_values` and `overlays`. `reservations` are pairs of a type and a zone, or None if unknown.
     """
 
     name: str
@@ -72,11 +87,20 @@ class PoolSpec(msgspec.Struct, frozen=True, kw_only=True):
     uses_instance_store: bool = False
     assumptions: tuple[str, ...] = ()
     blocked_by: str = ""
+    has_device_plugin: bool = False
+    follows_pods: bool = False
+    min_values: tuple[tuple[str, int], ...] = ()
+    overlays: tuple[NodeOverlay, ...] = ()
+    reservations: frozenset[tuple[str, str]] | None = None
 
     def listed(self, key: str) -> tuple[str, ...]:
         """Return the values that a requirement lists for a label, if one does."""
         terms = (term for term in self.requirements if term.operator is Operator.IN)
         return next((term.values for term in terms if term.key == key), ())
+
+    def allows(self, key: str, value: str) -> bool:
+        """Return whether the requirements allow a value of a label."""
+        return all(term.matches({key: value}) for term in self.requirements if term.key == key)
 
 
 def allowing(values: Mapping[str, tuple[str, ...]]) -> tuple[Requirement, ...]:

@@ -115,7 +115,8 @@ class _Anonymizer:
             **{(field, "name"): self._enumerated for field in fields.PLUGIN_LISTS},
             **{(field, "name"): pseudonyms.model for field in fields.MODEL_LISTS},
             ("devices", "type"): pseudonyms.model,
-            "instanceType": self._labels.instance_text,
+            **dict.fromkeys(("instanceType", "instanceTypes"), self._labels.instance_text),
+            "missingDevicePlugin": lambda text: text and "no device plugin would run there",
             "reason": lambda reason: statuses.anonymize_reason(
                 reason, self._labels.key, self._enumerated
             ),

@@ -110,7 +110,7 @@ SELECTORS: Final = word_set(
 QUANTITIES: Final = word_set(
     "capacity allocatable requests limits resources allocatedResources podFixed overhead hard used "
     "deserved capability resource min max default defaultRequest maxLimitRequestRatio minResources "
-    "resourceUsage outputs flavors"
+    "resourceUsage outputs flavors expectedCapacity"
 )
 """Maps whose keys are resource names, unless they hold further maps."""
 AMOUNTS: Final = word_set(
@@ -118,7 +118,7 @@ AMOUNTS: Final = word_set(
     "borrowingLimit lendingLimit total"
 )
 KEYS: Final = word_set("""
-    key topologyKey topologyKeys matchLabelKeys mismatchLabelKeys ignoredTaints labelKey
+    key topologyKey topologyKeys matchLabelKeys mismatchLabelKeys ignoredTaints labelKey labelKeys
     apiVersion apiGroup resource extendedResourceName ignoredResources resourceName resourceCountName
     resourceMemoryName resourceMemoryPercentageName resourceCoreName resourcePriorityName
     resourceVCountName resourceVMemoryName resourceVCoreName resourceNameGCU resourceNameVGCU

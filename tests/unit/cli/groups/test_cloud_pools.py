@@ -338,14 +338,6 @@ def test_shared_card_has_the_memory_that_its_driver_reports(report, mib, expecte
     assert added(report("plan", [aks(vmSize="Standard_ND96isr_H100_v5"), *pending])) == expected
 
 
-def test_plan_says_that_karpenter_may_ignore_claims(report):
-    definitions = karpenter("EC2NodeClass", (INSTANCE_TYPE, "In", "g6.xlarge"))
-    claims = [{"name": "gpu", "resourceClaimTemplateName": "gpu"}]
-    assert "device claims" not in notes(report("plan", [*definitions, *pods(1)]))
-    result = report("plan", [*definitions, *pods(1, {"cpu": "1"}, resourceClaims=claims)])
-    assert "Karpenter is assumed to launch nodes for device claims" in notes(result)
-
-
 @pytest.mark.parametrize(
     "definitions",
     [

@@ -303,7 +303,11 @@ def typed_group(instance_type):
         (typed_group("trn2.48xlarge"), pods(1, {f"{NEURON}core": "1"}), "template.capacity"),
         (typed_group("trn2u.48xlarge"), pods(1, {NEURON: "1"}), "template.capacity"),
         (typed_group("p4d.24xlarge"), pods(1, {"nvidia.com/mig-1g.5gb": "1"}), "template.capacity"),
-        (G5_POOL, pods(1, nodeSelector={"nvidia.com/gpu.product": "A10G"}), "template.labels"),
+        (
+            typed_group("g5.2xlarge"),
+            pods(1, nodeSelector={"nvidia.com/gpu.product": "A10G"}),
+            "template.labels",
+        ),
         (node_pool((FAMILY, "In", "g6f")), pods(1), "group gpu, whose size"),
         (typed_group("Standard_NV4ads_V710_v5"), pods(1, {"amd.com/gpu": "1"}), "how much amd.com"),
         (

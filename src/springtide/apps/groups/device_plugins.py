@@ -1,0 +1,89 @@
+"""Checks that a device plugin would advertise the accelerators of an instance type."""
+
+import re
+from typing import Final
+
+from springtide.apps.groups.membership import DiscoveredPool
+from springtide.apps.groups.variants import Variant
+from springtide.base.taints import Taint, first_untolerated
+from springtide.engine.scaleup.causes import format_terms
+from springtide.engine.templates.suitability import may_select
+from springtide.model.accelerators import DRIVER_RESOURCES, accelerator_family, is_plugin_name
+from springtide.model.node import Node
+from springtide.model.workload import DaemonSet
+from springtide.wire import catalog
+from springtide.wire.config.nodegroups import TemplateEntry
+from springtide.wire.documents import DecodedInput
+
+_OPERATOR: Final = re.compile(r"gpu-operator|neuron-operator")
+_LABELERS: Final = {
+    "feature.node.kubernetes.io/": re.compile(r"node-feature-discovery|\bnfd\b"),
+    "nvidia.com/": re.compile(r"gpu-feature-discovery|\bgfd\b"),
+}
+"""The DaemonSets that add labels with a prefix to a node, once it has joined."""
+
+
+class DevicePlugins:
+    """The device plugins of one input."""
+
+    def __init__(self, decoded: DecodedInput) -> None:
+        self._decoded = decoded
+        self._daemons = daemons = decoded.daemon_sets
+        has_all_daemons = "DaemonSet" in decoded.listed_kinds or any(
+            daemon.namespace == "kube-system" for daemon in daemons
+        )
+        # An operator creates its plugin's DaemonSet only when the first such node has joined.
+        self._are_known = has_all_daemons and not any(
+            _OPERATOR.search(item.key) for item in (*daemons, *decoded.pods)
+        )
+        self._added_prefixes = tuple(
+            prefix
+            for prefix, name in _LABELERS.items()
+            if any(name.search(daemon.key) for daemon in daemons)
+        )
+
+    def missing(self, pool: DiscoveredPool, variant: Variant) -> str:
+        """Return why a node of a catalog type would advertise none of its accelerators, or ''."""
+        instance, template = catalog.instance_type(variant.instance_type), variant.template
+        assert instance is not None
+        assert template is not None
+        family = next(filter(None, map(accelerator_family, instance.capacity())), "")
+        # GKE brings its plugins, and they are DaemonSets only in some versions.
+        is_included = instance.cloud == catalog.GCP or pool.spec.has_device_plugin
+        if is_included or not (family and self._are_known):
+            return ""
+        drivers = self._decoded.device_objects.classes.keys() & DRIVER_RESOURCES.keys()
+        if any(accelerator_family(DRIVER_RESOURCES[driver]) == family for driver in drivers):
+            return ""
+        plugins = [d for d in self._daemons if "plugin" in d.name and is_plugin_name(d.key, family)]
+        # Devices on a node prove that a plugin runs, whatever its name.
+        if any(_advertises(n, family) for n in (pool.nodes if plugins else self._decoded.nodes)):
+            return ""
+        obstacles = [self._obstacle(daemon, instance, template) for daemon in plugins]
+        return min(obstacles, default=f"no DaemonSet is a device plugin for {family}")
+
+    def _obstacle(
+        self, daemon: DaemonSet, instance: catalog.InstanceType, template: TemplateEntry
+    ) -> str:
+        """Return what keeps a DaemonSet off a new node, or ''."""
+        spec, labels = daemon.spec, instance.labels(template.labels)
+        taints = [Taint(key=t.key, value=t.value, effect=t.effect) for t in template.taints]
+        if (index := first_untolerated(taints, spec.tolerations)) is not None:
+            return f"DaemonSet {daemon.key} does not tolerate its taint {taints[index].key}"
+
+        def is_unknown(key: str) -> bool:
+            if key.startswith(tuple(_LABELERS)):
+                return key not in labels and key.startswith(self._added_prefixes)
+            return key not in labels and instance.may_have_label(key)
+
+        if may_select(spec, labels, is_unknown):
+            return ""
+        lacking = (
+            f"{key}={value}" for key, value in spec.node_selector if labels.get(key) != value
+        )
+        selector = ", ".join(lacking) or format_terms(spec.required_node_terms or ())
+        return f"DaemonSet {daemon.key} requires {selector}"
+
+
+def _advertises(node: Node, family: str) -> bool:
+    return any(amount.nano and accelerator_family(name) == family for name, amount in node.capacity)
