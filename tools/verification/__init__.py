@@ -7,6 +7,7 @@
 | Checker: an answer is compared with what happens | `checker` |
 | Runner: control planes, the executable, the results | `runner`, `summary` |
 | `--manifests`: its generator, kubectl, and its checks | `manifest_cases`, `kubectl_apply`, `manifest_runner` |
+| `--karpenter`: its cloud, generator, testbed and checks | `karpenter_cloud`, `karpenter_cases`, `karpenter_testbed`, `karpenter_runner` |
 
 To cover another pod feature, add a function to `features`. Put the objects that it needs into
 `clusters`, and their kinds into `api.KINDS`. No module imports the product.

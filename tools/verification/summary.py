@@ -1,7 +1,7 @@
 """The table of verdicts, and the goals that a run must meet."""
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from tools.verification.checker import Result, Verdict
 
@@ -30,14 +30,16 @@ def table(results: Results) -> str:
     return "\n".join("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
 
 
-def missed_goals(results: Results, *, is_sample: bool = True) -> list[str]:
+def missed_goals(
+    results: Results, *, is_sample: bool = True, max_shares: Mapping[Verdict, float] = MAX_SHARES
+) -> list[str]:
     """Return a sentence for each missed goal. Only a sample needs both answers."""
     total = len(results)
     verdicts = Counter(result.verdict for _, result in results)
     answers = Counter(result.is_yes for _, result in results)
     missed = [
         f"{verdict}: {verdicts[verdict]} of {total} cases; the goal is at most {share:.0%}"
-        for verdict, share in MAX_SHARES.items()
+        for verdict, share in max_shares.items()
         if verdicts[verdict] > share * total
     ]
     if is_sample:

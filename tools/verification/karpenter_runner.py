@@ -1,0 +1,91 @@
+"""Compares `why --allow-scale-up` with whether Karpenter and kube-scheduler then start a job."""
+
+import json
+import shutil
+import subprocess
+from collections.abc import Callable, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
+from pathlib import Path
+
+from tools.verification import summary
+from tools.verification.api import Object
+from tools.verification.checker import Result, Verdict
+from tools.verification.karpenter_cases import ScaleUpCase, generate
+from tools.verification.karpenter_testbed import running_karpenter
+from tools.verification.runner import COMMAND_TIMEOUT_S, Options
+
+CASES_PER_PLANE = 100
+MAX_SHARES = summary.MAX_SHARES | {Verdict.FALSE_NO: 0.02}
+
+Answer = subprocess.CompletedProcess[str]
+
+
+def case_names(count: int) -> list[str]:
+    return [f"case-{number}" for number in range(count)]
+
+
+def run(
+    options: Options, names: Sequence[str], report: Callable[[ScaleUpCase, Result], None]
+) -> None:
+    """Run the cases, and keep the input and the answer of those that do not agree."""
+
+    def finish(case: ScaleUpCase, answer: Future[Answer], bound: int) -> None:
+        result = _check(case, answer.result(), bound)
+        if result.verdict is Verdict.AGREE:
+            shutil.rmtree(_folder(options, case))
+        report(case, result)
+
+    numbers = [int(name.removeprefix("case-")) for name in names]
+    # The executable answers while Karpenter works on the same cases, or on later ones.
+    with ThreadPoolExecutor(options.jobs) as pool:
+        checks = []
+        for start in range(0, len(numbers), CASES_PER_PLANE):
+            cases = [generate(options.seed, n) for n in numbers[start : start + CASES_PER_PLANE]]
+            with running_karpenter(options.programs) as testbed:
+                testbed.build(cases)
+                dumps = testbed.dump(cases)
+                answers = [pool.submit(_ask, options, case, dumps[case.name]) for case in cases]
+                bound = testbed.start_jobs(cases)
+            for case, answer in zip(cases, answers, strict=True):
+                checks.append(pool.submit(finish, case, answer, bound[case.name]))
+        for check in checks:
+            check.result()
+
+
+def _folder(options: Options, case: ScaleUpCase) -> Path:
+    return options.output / f"karpenter-{options.seed}-{case.name}"
+
+
+def _ask(options: Options, case: ScaleUpCase, dump: list[Object]) -> Answer:
+    folder = _folder(options, case)
+    folder.mkdir(parents=True, exist_ok=True)
+    (folder / "cluster.json").write_text(
+        json.dumps({"apiVersion": "v1", "kind": "List", "items": dump})
+    )
+    (folder / "job.json").write_text(json.dumps(case.job))
+    arguments = ["why", "-f", "cluster.json", "-f", "job.json", "--allow-scale-up", "-o", "json"]
+    done = subprocess.run(
+        [*options.executable, *arguments],
+        cwd=folder,
+        capture_output=True,
+        text=True,
+        timeout=COMMAND_TIMEOUT_S,
+        check=False,
+    )
+    (folder / "answer.json").write_text(done.stdout)
+    return done
+
+
+def _check(case: ScaleUpCase, done: Answer, bound: int) -> Result:
+    if done.returncode not in {0, 1} or not done.stdout:
+        return Result(Verdict.ERROR, detail=done.stderr.strip())
+    (job,) = json.loads(done.stdout)["jobs"]
+    detail = (
+        f"{bound} of {case.replicas} pods bound, with {', '.join(case.features)}: {job['answer']}"
+    )
+    is_yes = done.returncode == 0
+    if job["verdict"] == "Unknown":
+        return Result(Verdict.INCOMPLETE, detail=detail)
+    if is_yes == (bound == case.replicas):
+        return Result(Verdict.AGREE, is_yes, detail)
+    return Result(Verdict.FALSE_YES if is_yes else Verdict.FALSE_NO, is_yes, detail)

@@ -1,0 +1,221 @@
+"""A control plane with the real Karpenter, whose nodes boot and get their GPUs from a DaemonSet."""
+
+import json
+import math
+import sys
+import tempfile
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
+from itertools import count
+from pathlib import Path
+
+from tests.e2e.support.autoscaler import isolate
+from tests.e2e.support.autoscaler.addons import install_crds
+from tests.e2e.support.commands import PlaneOptions
+from tests.e2e.support.controlplane import control_plane
+from tools.addons.build import addon_dir
+from tools.verification import karpenter_cloud as cloud
+from tools.verification.api import ApiError, Client, Object, WatchCache, name_of, new_object
+from tools.verification.karpenter_cases import (
+    BOOTING,
+    CASE,
+    NAMESPACE,
+    ScaleUpCase,
+    daemon_sets,
+    pod_spec,
+    probe_pool,
+)
+
+QUIET_S = 11
+"""kube-scheduler backs off for up to 10 s."""
+PROBE = "probe"
+SETTLE_TIMEOUT_S = 400
+POOLS = "/apis/karpenter.sh/v1/nodepools"
+OVERLAYS = "/apis/karpenter.sh/v1alpha1/nodeoverlays"
+SETUP = PlaneOptions(
+    has_controllers=True,
+    api_flags=("--disable-admission-plugins=TaintNodesByCondition,ServiceAccount",),
+    controller_flags=("--controllers=daemonset,job,persistentvolume-binder",),
+)
+DUMPED = (
+    POOLS,
+    OVERLAYS,
+    "/apis/apps/v1/daemonsets",
+    *(
+        f"/api/v1/{name}"
+        for name in ("nodes", "pods", "persistentvolumes", "persistentvolumeclaims")
+    ),
+)
+
+
+@contextmanager
+def running_karpenter(programs: Path) -> Iterator["KarpenterTestbed"]:
+    addon = addon_dir("karpenter")
+    with (
+        tempfile.TemporaryDirectory(prefix="verify-") as folder,
+        control_plane(programs, Path(folder), SETUP) as plane,
+        closing(Client(plane.url, plane.trust, "admin-token")) as client,
+    ):
+        install_crds(plane, sorted(addon.glob("*.yaml")))
+        header = {"apiVersion": "karpenter.kwok.sh/v1alpha1", "kind": "KWOKNodeClass"}
+        path = f"/apis/{header['apiVersion']}/kwoknodeclasses"
+        client.request("POST", path, header | {"metadata": {"name": "default"}})
+        types = plane.layout.file("instance-types.json")
+        types.write_text(json.dumps(cloud.instance_types()))
+        plane.processes.start(
+            "karpenter",
+            [
+                *(sys.executable, isolate.__file__, str(plane.layout.ports.api)),
+                str(addon / "karpenter"),
+                "--disable-leader-election",
+                "--feature-gates=NodeOverlay=true",
+                f"--instance-types-file-path={types}",
+            ],
+            environ={"KUBECONFIG": plane.kubeconfig("admin")},
+        )
+        yield KarpenterTestbed(client)
+
+
+class KarpenterTestbed:
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self._cache = WatchCache(client, ("Node", "Pod"))
+
+    def build(self, cases: Sequence[ScaleUpCase]) -> None:
+        """Create the pools, have Karpenter launch their first nodes, fill those, and edit the pools."""
+        client = self._client
+        for item in daemon_sets():
+            client.create(item)
+        for case in cases:
+            client.request("POST", POOLS, case.pool)
+            for item in case.objects:
+                if item["kind"] == "NodeOverlay":
+                    client.request("POST", OVERLAYS, item)
+                else:
+                    client.create(item)
+        running = {case.name: case.running.name for case in cases if case.running}
+        for name, machine in running.items():
+            self._hold(f"{name}-first", "1", nodeSelector={CASE: name, cloud.TYPE: machine})
+        self._settle(lambda: len(self._bound("holder")) == len(running))
+        for node in self._cache["Node"]:
+            if rest := int(node["status"]["capacity"].get(cloud.GPU, 1)) - 1:
+                self._hold(f"{name_of(node)}-rest", str(rest), nodeName=name_of(node))
+        for case in cases:
+            if case.edit:
+                client.request("PATCH", f"{POOLS}/{case.name}", {"spec": {"template": case.edit}})
+        self._settle(self._are_pools_ready)
+
+    def dump(self, cases: Sequence[ScaleUpCase]) -> dict[str, list[Object]]:
+        """Return, for each case, the objects of a cluster that has no other."""
+        items = []
+        for path in DUMPED:
+            listing = self._client.request("GET", path)
+            header = {
+                "apiVersion": listing["apiVersion"],
+                "kind": listing["kind"].removesuffix("List"),
+            }
+            items += [header | item for item in listing["items"]]
+        owners = {
+            name_of(node): node["metadata"]["labels"][CASE]
+            for node in items
+            if node["kind"] == "Node"
+        }
+        dumps = {case.name: [cloud.NODE_CLASS] for case in cases}
+        for item in items:
+            item["metadata"].pop("managedFields", None)
+            name = item["spec"].get("nodeName", name_of(item))
+            owner = owners.get(name, name.partition(".")[0])
+            for case_name in dumps if item["kind"] == "DaemonSet" else dumps.keys() & {owner}:
+                dumps[case_name].append(
+                    cloud.as_on_eks(item) if item["kind"] == "NodePool" else item
+                )
+        return dumps
+
+    def start_jobs(self, cases: Sequence[ScaleUpCase]) -> Counter[str]:
+        """Create the jobs, and return how many pods of each are bound once nothing changes."""
+        for case in cases:
+            self._client.create(case.job)
+        total = sum(case.replicas for case in cases)
+        self._client.request("POST", POOLS, probe_pool(PROBE))
+        self._settle(lambda: self._attempted() == total)
+        # Karpenter decides on all pending pods at once. So when a probe has got its node, and nothing
+        # else has changed, it has refused the rest. Silence alone may be a slow machine.
+        for number in count(1):
+            before = self._progress()
+            self._hold(f"{PROBE}-{number}", "1", label=PROBE, nodeSelector={CASE: PROBE})
+            self._settle(lambda probes=number: len(self._bound(PROBE)) == probes)
+            self._settle(lambda: False, quiet_s=QUIET_S)
+            if self._progress() == before:
+                break
+        return Counter(self._bound("job"))
+
+    def _attempted(self) -> int:
+        """Count the pods of jobs that kube-scheduler has bound or found unschedulable."""
+        pods = (pod for pod in self._cache["Pod"] if "job" in pod["metadata"]["labels"])
+        return sum("conditions" in pod["status"] for pod in pods)
+
+    def _progress(self) -> tuple[int, int]:
+        nodes = sum(node["metadata"]["labels"][CASE] != PROBE for node in self._cache["Node"])
+        return nodes, len(self._bound("job"))
+
+    def _hold(self, name: str, gpus: str, label: str = "holder", **fields: object) -> None:
+        spec = pod_spec(
+            {cloud.GPU: gpus}, tolerations=[{"key": cloud.GPU, "operator": "Exists"}], **fields
+        )
+        self._client.create(new_object("Pod", name, NAMESPACE, labels={label: "true"}, spec=spec))
+
+    def _bound(self, label: str) -> list[str]:
+        labels = (
+            pod["metadata"]["labels"] for pod in self._cache["Pod"] if "nodeName" in pod["spec"]
+        )
+        return [item[label] for item in labels if label in item]
+
+    def _are_pools_ready(self) -> bool:
+        return all(
+            any(
+                (condition["type"], condition["status"], condition.get("observedGeneration"))
+                == ("Ready", "True", item["metadata"]["generation"])
+                for condition in item.get("status", {}).get("conditions", ())
+            )
+            for path in (POOLS, OVERLAYS)
+            for item in self._client.request("GET", path)["items"]
+        )
+
+    def _settle(self, is_done: Callable[[], bool], *, quiet_s: float = math.inf) -> None:
+        """Act as the nodes until the goal is reached, or no node or pod has changed for a while."""
+        start_s = changed_s = time.monotonic()
+        while not is_done():
+            if self._cache.refresh(timeout_s=1):
+                changed_s = time.monotonic()
+                self._act_as_nodes()
+                time.sleep(0.3)
+            if time.monotonic() - start_s > SETTLE_TIMEOUT_S:
+                raise TimeoutError(f"the cluster has not settled in {SETTLE_TIMEOUT_S} s")
+            if time.monotonic() - changed_s > quiet_s:
+                return
+
+    def _act_as_nodes(self) -> None:
+        plugins = {
+            pod["spec"].get("nodeName")
+            for pod in self._cache["Pod"]
+            if pod["metadata"]["labels"].get("app") == "nvidia-device-plugin"
+        }
+        for node in self._cache["Node"]:
+            labels, taints = node["metadata"]["labels"], node["spec"].get("taints", [])
+            machine = cloud.MACHINES[labels[cloud.TYPE]]
+            # A patch of an outdated node fails, and the newer node's event repeats it.
+            version = {"resourceVersion": node["metadata"]["resourceVersion"]}
+            with suppress(ApiError):
+                if node["status"]["phase"] == "Pending":
+                    self._client.patch(
+                        node, {"metadata": version, "status": cloud.kubelet_status(machine)}
+                    )
+                elif "karpenter.sh/registered" in labels and any(
+                    t["key"] == BOOTING for t in taints
+                ):
+                    rest = [taint for taint in taints if taint["key"] != BOOTING]
+                    self._client.patch(node, {"metadata": version, "spec": {"taints": rest}})
+                elif name_of(node) in plugins and cloud.GPU not in node["status"]["capacity"]:
+                    self._client.patch(node, cloud.plugin_patch(machine, labels))
