@@ -19,7 +19,7 @@ from springtide.state.checks.events import event_subjects
 from springtide.state.reporting.reporter import Reporter
 from springtide.wire.documents import DecodedInput, InputDecoder, admit, decode
 from springtide.wire.k8s.api_resources import QUEUED_WORKLOADS, ApiResource, planning_resources
-from springtide.wire.k8s.warning_events import STOCK_OUTS, event_queries
+from springtide.wire.k8s.warning_events import ALL_WARNINGS, STOCK_OUTS, event_queries
 from springtide.wire.published_groups import KEY
 from springtide.wire.source import InputSource
 
@@ -39,9 +39,12 @@ def open_session(
 def read(
     cluster: ClusterOptions, resources: Sequence[ApiResource], *, reporter: Reporter
 ) -> kube.ClusterDump:
-    """List these resources. Raises `CommandError`."""
+    """List these resources, and a bounded number of warnings. Raises `CommandError`."""
     with open_session(cluster, reporter) as session, translate_errors():
-        return list_resources(session, resources, reporter)
+        dump = list_resources(session, resources, reporter)
+        pages, _ = kube.list_events(session, [ALL_WARNINGS], _backoff())
+    events = (InputSource(f"cluster {dump.name}, events", page) for page in pages)
+    return msgspec.structs.replace(dump, sources=(*dump.sources, *events))
 
 
 def decode_cluster(
@@ -99,11 +102,15 @@ def list_resources(
     return kube.dump_cluster(
         session,
         resources,
-        patience=kube.ApiBackoff(rng=SeededRng(random_seed())),
+        patience=_backoff(),
         progress=progress.add_kind,
         consume=None if decoder is None else consume,
         preload=preload,
     )
+
+
+def _backoff() -> kube.ApiBackoff:
+    return kube.ApiBackoff(rng=SeededRng(random_seed()))
 
 
 def as_live(
@@ -134,8 +141,7 @@ def add_events(
         queries.append(STOCK_OUTS)
     if not queries:
         return decoded
-    backoff = kube.ApiBackoff(rng=SeededRng(random_seed()))
-    pages, errors = kube.list_events(session, queries, backoff)
+    pages, errors = kube.list_events(session, queries, _backoff())
     events = decode([InputSource("events", page) for page in pages]).events
     notes = decoded.notes
     if errors := [error for error in errors if not isinstance(error, kube.NotServedError)]:

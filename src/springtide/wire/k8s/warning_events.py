@@ -28,6 +28,7 @@ _SCHEDULER: Final = "default-scheduler"
 _SELECTOR: Final = ",".join(
     ("type=Warning", f"source!={_SCHEDULER}", *(f"reason!={item}" for item in _REPEATED_REASONS))
 )
+ALL_WARNINGS: Final = ("", _SELECTOR)
 STOCK_OUTS: Final = ("default", "reason=InsufficientCapacityError,involvedObject.kind=NodeClaim")
 """The query for Karpenter's failed launches. Events on objects without a namespace are in this one."""
 _NAME: Final = lazy_pattern(r"[a-z0-9][a-z0-9.-]*")
@@ -123,7 +124,7 @@ def event_queries(objects: Iterable[tuple[str, str]]) -> Iterator[tuple[str, str
         if _NAME.fullmatch(namespace) and _NAME.fullmatch(name):
             by_namespace[namespace].add(name)
     if len(by_namespace) > NAMESPACES_MAX:
-        yield "", _SELECTOR
+        yield ALL_WARNINGS
         return
     for namespace, names in sorted(by_namespace.items()):
         if len(names) > NAMES_MAX:

@@ -61,6 +61,16 @@ def test_a_long_list_of_events_is_cut_off(why):
     assert [request.query["limit"] for request in requests] == ["500", "500"]
 
 
+def test_a_snapshot_of_a_cluster_has_its_warnings(tmp_path, capsys):
+    with api_server([gpu_node("a"), STARTING]) as server:
+        server.scripted["/api/v1/events"].append(
+            page(warning(STARTING, "FailedMount", "no secret"))
+        )
+        run(["snapshot", "--kubeconfig", kubeconfig(tmp_path / "c", server.url)])
+
+    assert "no secret" in capsys.readouterr().out
+
+
 def test_forbidden_events_are_a_note(why):
     report, _ = why([STARTING], [status(403, "events is forbidden")])
 
