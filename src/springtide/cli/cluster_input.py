@@ -37,12 +37,16 @@ def open_session(
 
 
 def read(
-    cluster: ClusterOptions, resources: Sequence[ApiResource], *, reporter: Reporter
+    cluster: ClusterOptions,
+    resources: Sequence[ApiResource],
+    *,
+    reporter: Reporter,
+    with_warnings: bool = False,
 ) -> kube.ClusterDump:
-    """List these resources, and a bounded number of warnings. Raises `CommandError`."""
+    """List these resources, and a bounded number of warnings if requested. Raises `CommandError`."""
     with open_session(cluster, reporter) as session, translate_errors():
         dump = list_resources(session, resources, reporter)
-        pages, _ = kube.list_events(session, [ALL_WARNINGS], _backoff())
+        pages, _ = kube.list_events(session, [ALL_WARNINGS] if with_warnings else [], _backoff())
     events = (InputSource(f"cluster {dump.name}, events", page) for page in pages)
     return msgspec.structs.replace(dump, sources=(*dump.sources, *events))
 

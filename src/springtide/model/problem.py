@@ -15,7 +15,8 @@ class InputProblem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     `is_blocking` marks a problem that makes the result incomplete, such as a dropped workload or a
     vendor that is not modelled. Commands print these after the result and do not exit with 0.
-    `lacks_objects` means that the remedy is to add objects to the input.
+    `lacks_objects` means that the remedy is to add objects to the input. One that only
+    `hides_more_pods` of a workload does not matter if those that are known can never start.
     """
 
     source: str
@@ -24,6 +25,7 @@ class InputProblem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     message: str
     is_blocking: bool = False
     lacks_objects: bool = False
+    hides_more_pods: bool = False
 
     @property
     def kind(self) -> str:

@@ -239,6 +239,7 @@ class Evaluation:
         scaled_up: Collection[str] = (),
         is_met: bool = True,
         asked: Container[str] | None = None,
+        never: Container[str] = (),
     ) -> Outcome:
         """Add a report's own problems and notes to those of the input, and decide about success.
 
@@ -246,10 +247,11 @@ class Evaluation:
         has found room for them. Even so, it is no success if it is incomplete, or if admission or
         a queue stops a pod. `asked` has the UIDs of the pods that count for this, by default all.
         The report adds nodes to the groups in `scaled_up`, and so uses the assumptions about them.
-        It lets the pods in `started` run even if it is not met.
+        It lets the pods in `started` run even if it is not met. The jobs in `never` cannot start.
         """
         state = self.state
-        problems = tuple(dict.fromkeys((*self.problems, *problems)))
+        own = (p for p in self.problems if not (p.hides_more_pods and p.object in never))
+        problems = tuple(dict.fromkeys((*own, *problems)))
         stopped = [pod.uid for pod, _ in state.snapshot.denied]
         stopped += (pod.uid for pod in state.held_pods())
         if asked is None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.builders.queued_jobs import api_object, batch_job, gpu_node, pod_spec
+from tests.support.builders.queued_jobs import api_object, batch_job, gpu_node, gpu_pool, pod_spec
 from tests.support.builders.statuses import NOON, stored_pod
 from tests.support.harness.reports import Reports
 
@@ -46,6 +46,17 @@ def test_jupyterhubs_scheduler_is_a_kube_scheduler(reports, component, expected)
     job = batch_job("notebook", 1, schedulerName="jhub-user-scheduler")
 
     assert reports.job([gpu_node("a"), scheduler, job])["verdict"] == expected
+
+
+@pytest.mark.parametrize(("gpus", "expected"), [(8, "Unknown"), (16, "Never")])
+def test_the_number_of_pods_does_not_matter_if_one_never_starts(reports, gpus, expected):
+    server = api_object(
+        "example.com/v1", "ModelServer", "llm", {"template": {"spec": pod_spec(gpus)}}
+    )
+
+    _, report = reports.json("why", [gpu_node("a"), gpu_pool(2), server])
+
+    assert (report["jobs"][0]["verdict"], bool(report["problems"])) == (expected, gpus == 8)
 
 
 def test_two_shares_of_an_mps_gpu_never_start(reports):

@@ -24,7 +24,7 @@ from springtide.wire.documents import DecodedInput
 PAUSE_S: Final = 0.4
 """Changes within this time are counted together."""
 RECHECK_S: Final = 60.0
-"""An autoscaler's status goes stale without any event, so it is checked this often."""
+"""An autoscaler's status goes stale and a new node overdue without any event, so they are checked this often."""
 _NO_TEMPLATE: Final = Rejection(rule="template", reasons=("counting needs no template",))
 
 
@@ -61,7 +61,8 @@ class ClusterWatcher:
             read_s = MachineWallClock().unix_s()
             decoded, stale = self._read(), informers.stale_reason
             has_status = any(kind == "ConfigMap" for kind, _, _ in decoded.pool_objects)
-            current = decoded, has_status and read_s // RECHECK_S
+            has_scale_ups = self._grouped is not None and bool(self._grouped[1].scale_ups)
+            current = decoded, (has_status or has_scale_ups) and read_s // RECHECK_S
             if informers.synced.is_set() and current != counted:
                 try:
                     decoded, counts = await asyncio.to_thread(
@@ -112,7 +113,9 @@ class ClusterWatcher:
         basis = replace(decoded, pods=unbound if _chooses_types(decoded) else ()), period
         if self._grouped is None or self._grouped[0] != basis:
             published = with_published_groups(decoded, self._namespace, now_s)
-            self._grouped = basis, builder.with_groups(published)
+            grouped = builder.with_groups(replace(published, read_at_s=now_s))
+            # The passing of time alone is no reason to simulate again.
+            self._grouped = basis, replace(grouped, read_at_s=0.0)
         decoded = replace(self._grouped[1], pods=decoded.pods)
         groups = [
             SizedGroup(group=group, size=0, template=_NO_TEMPLATE) for group in decoded.groups

@@ -181,6 +181,7 @@ def explain(
         is_met=all(entry.fits for entry in merged)
         and all(job.verdict in STARTING for job in verdicts),
         asked={item.pod.uid for item in pods},
+        never={job.job for job in verdicts if job.verdict is Verdict.NEVER},
     )
     return WhyReport(
         fits=outcome.is_success,

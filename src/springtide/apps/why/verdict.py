@@ -121,6 +121,8 @@ class JobEvaluator:
         # Nothing that is unknown lets a rejected or failed job start.
         known = () if stopped and stopped.verdict is Verdict.NEVER else known
         capacity_object = self._capacity_objects.get(job.label)
+        if cause.verdict is Verdict.NEVER:
+            known = [problem for problem in known if not problem.hides_more_pods]
         diagnosis = Diagnosis(
             job=job.label,
             cause=_with_status(cause, capacity_object) if capacity_object else cause,

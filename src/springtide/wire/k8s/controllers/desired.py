@@ -30,6 +30,7 @@ class Caveat(msgspec.Struct, frozen=True):
     field: str
     message: str
     is_blocking: bool = True
+    hides_more_pods: bool = False
 
 
 class DesiredState(msgspec.Struct, frozen=True, kw_only=True):

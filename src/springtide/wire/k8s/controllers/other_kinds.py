@@ -115,4 +115,4 @@ def _unknown_count(kind: str) -> Caveat:
         f"{kind} is not a known kind, so the number of its pods is unknown, and one is evaluated "
         "for each pod template. To check them all, pass them as a Job."
     )
-    return Caveat("kind", message)
+    return Caveat("kind", message, hides_more_pods=True)
