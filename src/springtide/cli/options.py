@@ -242,12 +242,12 @@ def whole_cluster_options(command: Callable[..., ResultT]) -> Callable[..., Resu
         )
         return command(*args, cluster=cluster, **kwargs)
 
-    with_cluster = impersonation_options(with_cluster)
+    decorated = impersonation_options(with_cluster)
     if command.__name__ in _EVALUATES_MANIFESTS:
-        with_cluster = _DRY_RUN(with_cluster)
+        decorated = _DRY_RUN(decorated)
     for option in reversed(_CLUSTER):
-        with_cluster = option(with_cluster)
-    return with_cluster
+        decorated = option(decorated)
+    return decorated
 
 
 _NAMESPACE: Final = click.option(

@@ -69,7 +69,8 @@ def rows_table(
     for header in () if style.is_wide else optional:
         if header in headers and not _fits([headers, *shown], style.width):
             index = headers.index(header)
-            headers, *shown = ([*row[:index], *row[index + 1 :]] for row in (headers, *shown))
+            headers = [*headers[:index], *headers[index + 1 :]]
+            shown = [[*row[:index], *row[index + 1 :]] for row in shown]
     lines = table(
         headers,
         shown,
