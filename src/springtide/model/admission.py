@@ -122,13 +122,14 @@ class Wait(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Race(msgspec.Struct, frozen=True, kw_only=True):
-    """The waiting job `rival` may take what a preemptor has freed, if Kueue tries it in time.
+    """What Kueue's timing can change for a preemptor.
 
-    The preemptor then evicts more `victims`, named `Kind/namespace/name`. Without any, it waits.
+    It may evict more `victims`, named `Kind/namespace/name`, or lose what it has freed to the
+    waiting job `winner`.
     """
 
-    rival: str
     victims: tuple[str, ...] = ()
+    winner: str = ""
 
 
 class QueueName(NamedTuple):

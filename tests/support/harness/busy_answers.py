@@ -74,11 +74,7 @@ def read_recordings():
 def dump(case):
     """Return a case's cluster, with the admitted jobs' pods running where Kueue has put them."""
     objects = [NO_GROUPS, configuration(**SETTINGS)]
-    admitted = {
-        obj["metadata"]["ownerReferences"][0]["name"]: obj["status"]
-        for obj in case["objects"]
-        if obj["kind"] == "Workload" and "admission" in obj.get("status", {})
-    }
+    admitted = _admitted(case)
     for obj in case["objects"]:
         status = admitted.get(obj["metadata"]["name"]) if obj["kind"] == "Job" else None
         objects += _running_job(obj, status) if status else [obj]
@@ -86,6 +82,15 @@ def dump(case):
         version = "v1" if kind == "Pod" else "kueue.x-k8s.io/v1beta2"
         objects.append({"apiVersion": version, "kind": f"{kind}List", "items": []})
     return objects
+
+
+def _admitted(case):
+    """Return the status of the Workload of each running job."""
+    return {
+        obj["metadata"]["ownerReferences"][0]["name"]: obj["status"]
+        for obj in case["objects"]
+        if obj["kind"] == "Workload" and "admission" in obj.get("status", {})
+    }
 
 
 def _running_job(job, workload_status):
@@ -162,8 +167,10 @@ class Score:
         real, predicted = case["outcome"], OUTCOMES.get(job["verdict"], job["verdict"])
         name = "/".join(key_of(case))
         victims = sorted(victim["job"].rpartition("/")[2] for victim in job["victims"])
-        # Whether Kueue needs these too depends on when it tries another waiting job again.
-        at_most = sorted([*victims, *(name.rpartition("/")[2] for name in job["possibleVictims"])])
+        # Whether Kueue needs these too depends on its timing. So does a job that it admits from
+        # the queue while the victims leave, only to preempt it at once.
+        at_most = {*victims, *(name.rpartition("/")[2] for name in job["possibleVictims"])}
+        evicted = set(case["victims"]).intersection(_admitted(case))
         self.cases[real] += 1
         self.right[real] += predicted == real
         if predicted != real:
@@ -174,7 +181,7 @@ class Score:
                 f"{name}: Kueue {real} {case['victims'] or ''}; {job['verdict']}: {job['answer']}"
             )
             (self.errors if is_false else self.misses).append(line)
-        elif real == "preempts" and case["victims"] not in (victims, at_most):
+        elif real == "preempts" and not set(victims) <= evicted <= at_most:
             self.errors.append(f"{name}: Kueue preempts {case['victims']}, not {victims}")
         elif "flavor" in case and list(job["flavors"]) != [case["flavor"]]:
             self.errors.append(f"{name}: Kueue assigns {case['flavor']}, not {job['flavors']}")

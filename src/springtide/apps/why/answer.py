@@ -196,7 +196,7 @@ def _describe_job(diagnosis: Diagnosis) -> str:
         sentences.append(f"{cause.preempted_by} preempts {_victims(cause.victims)} for it.")
     if cause.race and cause.race.victims:
         more = join_truncated([name.partition("/")[2] for name in cause.race.victims])
-        sentences.append(f"If {cause.race.rival} takes the freed quota first, {more} must go too.")
+        sentences.append(f"Depending on Kueue's timing, {more} may have to go too.")
     sentences += describe_wait(cause.wait, cause.hold.behind if cause.hold else "")
     if diagnosis.surplus:
         sentences.append(f"Kueue lowers its parallelism from {size + diagnosis.surplus} to {size}.")

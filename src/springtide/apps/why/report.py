@@ -261,7 +261,7 @@ class JobWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     The pending pods, the first of which was `created` then, have these `wants`, and `scheduled`
     others have a node. `evidence` supports the `cause`, and `advice` is in the order to try it.
 
-    Kueue also preempts the `possibleVictims` if another waiting job takes what the first ones free.
+    Depending on its timing, Kueue also preempts some of the `possibleVictims`.
     A job that waits for Kueue has its `place` in its ClusterQueue, from 1, and the first 100 jobs
     `ahead` of it. It starts once the running jobs `mustEnd` have ended. By the jobs' time limits,
     Kueue admits it at `latestStart`, if no job overtakes it.

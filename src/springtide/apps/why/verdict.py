@@ -282,8 +282,8 @@ class JobEvaluator:
         unchecked = list(cluster.evaluation.check(pods))
         assert self._state.kueue is not None
         race = next(filter(None, map(self._state.kueue.race_of, holds)), None)
-        if race and not race.victims:
-            message = f"{race.rival} may take what its victims free first, and it then waits."
+        if race and race.winner:
+            message = f"{race.winner} may take what its victims free first, and it then waits."
             unchecked.append(
                 InputProblem(source="", object=job.label, message=message, is_blocking=True)
             )

@@ -8,12 +8,17 @@ from functools import cached_property
 from math import inf
 from typing import Final
 
+from msgspec.structs import replace
+
 from springtide.engine.kueue.quota import Holder
 from springtide.engine.kueue.scheduler import Entry, QueueState, Scheduler
 from springtide.model.kueue import Workload
 
 WORK_MAX: Final = 100_000
 """The limit on the scheduler's `work`, for the times and again for the jobs that must end."""
+
+STAGGERED_MAX: Final = 16
+"""With more victims than this, the order in which they leave is not examined."""
 
 EndOf = Callable[[Workload, float | None], float]
 """Returns when a Workload ends at the latest, given its start if that is yet to come."""
@@ -75,22 +80,39 @@ class Forecast:
             fewest = ended if not fewest or len(ended) < len(fewest) else fewest
         return [holder.workload for holder in fewest] if self._work <= WORK_MAX else []
 
-    def race(self, preemptor: Entry) -> tuple[Workload, list[Workload]] | None:
-        """Return a Workload that may get what a preemptor frees, and whom that then evicts too.
-
-        Kueue tries the Workloads that it has set aside up to a second after quota is freed. Those
-        of other queues can be ahead of the preemptor, unless it has been admitted by then.
-        """
+    def race(self, preemptor: Entry) -> tuple[list[Workload], Workload | None]:
+        """Return whom a preemptor may have to evict too, and who may leave it waiting after all."""
+        victims, more = preemptor.victims, list[Holder]()
+        # 1. Kueue tries the Workloads that it has set aside up to a second after quota is freed.
+        # Those of other queues can be ahead of the preemptor, unless it has been admitted by then.
         rivals = [item for item in self._waiting if item.queue is not preemptor.queue]
         entries = [Entry(item.workload, item.queue, may_preempt=False) for item in rivals]
         again = Entry(preemptor.workload, preemptor.queue)
         with self._trial():
             next(h for h in preemptor.queue.node.holders if h.workload is again.workload).end()
             Scheduler(self._queues, [*entries, again]).run()
-        rival = next((item.workload for item in entries if item.admitted), None)
-        known = {id(holder.workload) for holder in preemptor.victims}
-        more = [h.workload for h in again.victims if again.admitted and id(h.workload) not in known]
-        return (rival, more) if rival and (more or not again.admitted) else None
+        if not again.admitted:
+            return [], next((item.workload for item in entries if item.admitted), None)
+        more += again.victims
+        # 2. It searches anew when the first victim has left. The queue of the others may then be
+        # within its quota, so that they no longer count.
+        for first in victims if 1 < len(victims) <= STAGGERED_MAX else ():
+            again = Entry(preemptor.workload, preemptor.queue)
+            with self._trial():
+                for holder in self._holders():
+                    if holder.since_s == inf:
+                        holder.end()
+                for other in set(victims) - {first}:
+                    leaving = replace(other.workload, is_evicted=True)
+                    Holder(
+                        leaving, other.node, other.usage, other.placements, other.since_s
+                    ).start()
+                more += again.queue.assigner.assign(
+                    again.workload.pod_sets, (), again.preemptor
+                ).victims
+        by_label = {holder.workload.full_label: holder.workload for holder in more}
+        known = {holder.workload.full_label for holder in victims}
+        return [workload for label, workload in by_label.items() if label not in known], None
 
     def _before(self, entry: Entry) -> list[Entry]:
         return self._waiting[: self._positions[entry]]

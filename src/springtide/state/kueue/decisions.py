@@ -135,7 +135,7 @@ class KueueDecisions:
         return self._line.wait_of(entry) if entry and not entry.admitted else None
 
     def race_of(self, admission: Admission) -> Race | None:
-        """Return how another job may thwart one that has victims. This runs the admission again."""
+        """Return what timing can change for a job with victims. This runs the admission again."""
         entry = self._by_pod.get(admission.pods[0])
         return self._line.race_of(entry) if entry else None
 

@@ -58,9 +58,11 @@ class WaitingLine:
         )
 
     def race_of(self, preemptor: Entry) -> Race | None:
-        if (found := self._forecast(preemptor.queue.arena).race(preemptor)) is None:
-            return None
-        return Race(rival=found[0].label, victims=tuple(item.full_label for item in found[1]))
+        more, winner = self._forecast(preemptor.queue.arena).race(preemptor)
+        names = tuple(item.full_label for item in more)
+        return (
+            Race(victims=names, winner=winner.label if winner else "") if more or winner else None
+        )
 
     def _to_forecast(self, arena: object) -> Forecast:
         def competes(queue: QueueState) -> bool:

@@ -180,6 +180,26 @@ def test_a_waiting_job_of_another_queue_may_take_the_freed_quota(ask, priority, 
     assert job["possibleVictims"] == ["Job/ml/y"] * (verdict != "Unknown")
 
 
+def test_victims_that_leave_one_by_one_may_cost_another(ask):
+    objects = cluster(
+        "a0 a1 a2", quota=16, cohortName="c", preemption={"reclaimWithinCohort": "Any"}
+    )
+    objects += [
+        *kueue.queue("p", {"gpu": 4}, cohortName="c"),
+        *kueue.queue("r", {"gpu": 4}, cohortName="c"),
+    ]
+    for name, queue, nodes, gpus, priority in (
+        ("x", "p", "a0", 4, -3), ("y", "p", "a1", 8, -2), ("z", "r", "a0 a2 a2", 4, -1),
+    ):  # fmt: skip
+        item, *pods = running(name, nodes, gpus, priority=priority, queueName=queue)
+        item["status"]["admission"]["clusterQueue"] = queue
+        objects += [item, *{pod["metadata"]["name"]: pod for pod in pods}.values()]
+
+    job = ask([*objects, kueue.job("j", "q", 3, 4)])[1]
+
+    assert (victims(job), job["possibleVictims"]) == (["Job/ml/x", "Job/ml/y"], ["Job/ml/z"])
+
+
 @pytest.mark.parametrize("has_topology", [False, True])
 def test_no_node_is_planned_for_a_job_that_preempts(ask, has_topology):
     objects = cluster(quota=99 if has_topology else 16, has_topology=has_topology, **PREEMPTS)
