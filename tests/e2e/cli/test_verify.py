@@ -57,6 +57,16 @@ def headroom(count):
     return {"asks": [{"more": count, "isAtLeast": False}]}
 
 
+@pytest.mark.soak
+@pytest.mark.timeout(1200)
+def test_manifests_agree_with_kubectl_and_the_controllers(tmp_path, capsys):
+    verify.main(["--manifests", "--seed=1", "--cases=30", "--jobs=1", f"--output={tmp_path}"])
+
+    outcomes = [path.read_text() for path in tmp_path.glob("*/outcome.txt")]
+    assert [text for text in outcomes if not text.startswith(("incomplete", "flaky"))] == []
+    assert "only" not in capsys.readouterr().out
+
+
 @pytest.fixture(scope="module")
 def testbed(programs):
     with runner.running_testbed(programs) as testbed:

@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -19,6 +20,9 @@ from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.admission_input import ManifestObject, submitted_labels
 from springtide.wire.k8s.controllers.ownership import Ownership, implied_owners
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
+
+PLAIN_JOBS_MAX: Final = 20
+"""More plain pods than this are a backlog: equal ones are explained together, without verdicts."""
 
 
 class UnknownJobError(SpringtideError):
@@ -79,6 +83,7 @@ def new_pods(decoded: DecodedInput) -> list[Pod]:
 def new_jobs(decoded: DecodedInput, namespace: str) -> list[SelectedJob]:
     """Return the workloads of manifests that would create pods, and the plain pods."""
     owners, by_key, queued = PodOwners(decoded), defaultdict(list), defaultdict(list)
+    plain = defaultdict(list)
     for pod in (pod for pod in new_pods(decoded) if namespace in {"", pod.namespace}):
         if pod.owner and virtual_owner(pod):
             queued[pod.owner.kind, pod.namespace, pod.owner.name].append(pod)
@@ -86,9 +91,12 @@ def new_jobs(decoded: DecodedInput, namespace: str) -> list[SelectedJob]:
             by_key[entry.key].append(pod)
         elif group := pod.labels.get(kueue_keys.POD_GROUP_LABEL):
             queued[POD_GROUP, pod.namespace, group].append(pod)
+        elif kueue_keys.QUEUE_LABEL in pod.labels:
+            queued["Pod", pod.namespace, pod.name].append(pod)
         elif not pod.node_name:
             kind, _, name = workload_name(pod).split("/", 2)
-            queued[kind, pod.namespace, name].append(pod)
+            plain[kind, pod.namespace, name].append(pod)
+    queued |= plain if len(plain) <= PLAIN_JOBS_MAX else {}
     existing = Ownership(decoded.workloads, decoded.pods).pods if by_key else {}
     return [
         SelectedJob(
@@ -117,6 +125,7 @@ def other_manifests(
     if not items:
         return []
     blocked = {problem.object for problem in problems if problem.is_blocking}
+    stored = {f"Pod/{pod.key}": pod for pod in decoded.pods}
     workloads = {key.label: key for key in decoded.workloads}
     owned, others = Ownership(decoded.workloads, decoded.pods).pods, {}
     for item in items:
@@ -128,9 +137,8 @@ def other_manifests(
             )
         elif job.label in blocked:
             others[job.label] = job
-        elif job.kind == "Pod":
-            pods = _active([pod for pod in decoded.pods if f"Pod/{pod.key}" == job.label])
-            others |= {job.label: replace(job, pods=pods, is_left_out=False)} if pods else {}
+        elif pod := stored.get(job.label):
+            others[job.label] = replace(job, pods=_active([pod]), is_left_out=False)
     return list(others.values())
 
 

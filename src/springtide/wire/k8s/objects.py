@@ -266,7 +266,11 @@ class ObjectCollector:
         from springtide.wire.k8s.controllers import fields, other_kinds  # noqa: PLC0415
 
         metadata = obj.metadata
-        if metadata.uid or not any(other_kinds.pod_templates(fields.to_field(obj)["spec"])):
+        if (
+            metadata.uid
+            or "." not in group
+            or not any(other_kinds.pod_templates(fields.to_field(obj)["spec"]))
+        ):
             self._workloads.unsupported.append((source, obj))
             return
         name = metadata.name or f"{metadata.generate_name}new"

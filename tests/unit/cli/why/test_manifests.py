@@ -44,6 +44,15 @@ def test_a_pod_and_a_cron_job_get_verdicts(reports, gpus, expected):
     assert (run["job"], run["verdict"]) == ("CronJob/default/w", expected)
 
 
+@pytest.mark.parametrize(("gpus", "expected"), [(0, 0), (1, 1)])
+def test_a_backlog_of_plain_pods_is_explained_without_verdicts(reports, gpus, expected):
+    pods = [manifest("v1", "Pod", template(gpus)["spec"], f"p{index}") for index in range(21)]
+
+    code, report = reports.run("why", NODES, pods)
+
+    assert (code, report["jobs"]) == (expected, [])
+
+
 def test_a_pod_passes_if_a_scale_up_is_allowed(reports):
     cluster = [node("a", 8, pool="gpu"), *running(job(8, "other"), ["a"]), gpu_pool(4)]
     pod = manifest("v1", "Pod", template(8)["spec"])

@@ -1,5 +1,7 @@
 """The manifest of a workload that is running is a rollout."""
 
+import json
+
 import pytest
 
 from tests.support.builders.applied import (
@@ -133,6 +135,22 @@ def test_a_stuck_rollout_is_recognized(reports):
     assert (verdict["verdict"], "maxUnavailable" in verdict["remedy"]) == ("Never", True)
 
 
+def pinned_job(*, is_applied):
+    value = job()
+    value["spec"]["template"]["spec"]["nodeSelector"] = {"kubernetes.io/hostname": "a"}
+    applied = json.dumps(value if is_applied else job())
+    return stored(value, annotations={"kubectl.kubernetes.io/last-applied-configuration": applied})
+
+
+def test_a_job_may_keep_what_a_queue_added_and_change_its_size_while_suspended(reports):
+    nodes = [node("a", 8)]
+
+    assert (
+        reports.verdict([*nodes, pinned_job(is_applied=False)], [job()])["verdict"] == "StartsNow"
+    )
+    assert reports.verdict([*nodes, stored(job(suspend=True))], [job(2)])["verdict"] == "StartsNow"
+
+
 def other_selector():
     value = service(1)
     value["spec"]["selector"]["matchLabels"]["v"] = value["spec"]["template"]["metadata"]["labels"][
@@ -145,6 +163,14 @@ def other_selector():
     ("cluster", "update", "field"),
     [
         (full(1, 1), other_selector(), "spec.selector"),
+        (
+            [item for item in full(1, 1) if item["kind"] != "Deployment"],
+            other_selector(),
+            "selector",
+        ),
+        ([stored(job(suspend=True))], job(image="app:2"), "spec.template"),
+        ([stored(job(completions=1))], job(completions=2), "spec.completions"),
+        ([pinned_job(is_applied=True)], job(), "spec.template"),
         (running(job(), ["a"]), job(image="app:2"), "spec.template"),
         (
             [stored(job(), {"conditions": [{"type": "Complete", "status": "True"}]})],

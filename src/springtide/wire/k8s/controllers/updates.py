@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -28,6 +28,10 @@ _IMMUTABLE: Final = {
     "StatefulSet": ("selector", "serviceName", "podManagementPolicy", "volumeClaimTemplates"),
     "Job": ("template", "completionMode"),
 }
+_MUTABLE_IF_SUSPENDED: Final = frozenset(
+    {"metadata", "nodeSelector", "nodeAffinity", "tolerations", "schedulingGates", "resources"}
+)
+_LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 class Updates:
@@ -61,7 +65,7 @@ class Updates:
             return state, None
         spec = self._spec(entry)
         try:
-            self._check_update(entry, spec)
+            self._check_update(entry, spec, pods)
             return self._roll_out(entry, spec, state, pods, caveats)
         except MalformedObjectError as error:
             self._rejections[entry.key.label] = str(error).removesuffix(".")
@@ -70,20 +74,27 @@ class Updates:
     def _spec(self, entry: WorkloadEntry) -> Field:
         return Field(decode_untyped(self._json[entry.key.label, entry.is_manifest]()))["spec"]
 
-    def _check_update(self, entry: WorkloadEntry, spec: Field) -> None:
+    def _check_update(self, entry: WorkloadEntry, spec: Field, pods: Sequence[Pod]) -> None:
         """Raise MalformedObjectError if the stored object cannot become the manifest."""
-        if (stored := self._stored.get(entry.key)) is None:
+        # In a live cluster, a ReplicaSet shows the selector of its Deployment.
+        owners = (self._by_uid.get(pod.owner.uid) for pod in pods if pod.owner)
+        if (stored := self._stored.get(entry.key) or next(filter(None, owners), None)) is None:
             return
-        kind, before = entry.key.kind, self._spec(stored)
-        if isinstance(stored.workload, schema.Job):
-            if has_ended(stored.workload):
+        kind, workload = entry.key.kind, stored.workload
+        fields, mutable = _IMMUTABLE.get(kind, ()), frozenset[str]()
+        if isinstance(workload, schema.Job):
+            if has_ended(workload):
                 raise MalformedObjectError("", JOB_HAS_ENDED)
-            if stored.workload.spec.suspend:
-                return  # Where and with what its pods run may still change.
-        for field in _IMMUTABLE.get(kind, ()):
-            old, new = before[field].value, spec[field].value
-            # A queue adds to the template of a Job, and a snapshot keeps only a part of it.
-            if old and new and differs(new, old, with_removals=field == "selector"):
+            fields += () if workload.spec.completion_mode == "Indexed" else ("completions",)
+            mutable = _MUTABLE_IF_SUSPENDED if workload.spec.suspend else mutable
+        specs = spec, self._spec(stored), _last_applied(workload.metadata)
+        for field in fields:
+            new, old, applied = (_without(item[field].value, mutable) for item in specs)
+            # `kubectl apply` leaves what others have added, such as a queue.
+            removes = field == "selector" or bool(
+                applied and differs(applied, new, with_removals=False)
+            )
+            if old and new and differs(new, old, with_removals=removes):
                 reason = (
                     f"the stored {kind} has another value, which cannot change; delete it first."
                 )
@@ -175,3 +186,20 @@ class Updates:
             if role.name in old
             and differs(decode_untyped(role.raw), old[role.name], with_removals=False)
         ]
+
+
+def _last_applied(metadata: schema.Metadata) -> Field:
+    """Return the spec of the manifest that kubectl applied last, if it is known."""
+    try:
+        spec = Field(decode_untyped(metadata.annotations.get(_LAST_APPLIED, "{}").encode()))["spec"]
+        return Field(spec.mapping())
+    except (msgspec.DecodeError, MalformedObjectError, RecursionError):
+        return Field(None)
+
+
+def _without(value: Any, keys: frozenset[str]) -> Any:
+    if keys and isinstance(value, list):
+        return [_without(item, keys) for item in value]
+    if keys and isinstance(value, dict):
+        return {key: _without(item, keys) for key, item in value.items() if key not in keys}
+    return value
