@@ -170,9 +170,8 @@ def beside_others(entry: PodWhy, obstacle: UnschedulablePods) -> PodWhy:
     )
     answer = entry.answer
     if all(change.kind is not ChangeKind.ADD_NODE for change in changes):
-        answer = answer.replace(_NEEDS_NODE, _WAITS, 1)
-    chain = entry.chain.replace(_smallest_change(entry.changes), _smallest_change(changes))
-    chain = chain.replace(entry.answer, answer, 1)
+        answer = f"It {_WAITS}: other pending pods leave no new node for it."
+    chain = f"{answer} {entry.remedy or _smallest_change(changes)}"
     return replace(
         entry, answer=answer, changes=changes, groups=(*entry.groups, *groups), chain=chain
     )
