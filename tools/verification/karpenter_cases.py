@@ -61,6 +61,10 @@ class ScaleUpCase:
         return self.pod["containers"][0]["resources"]["limits"]
 
     @property
+    def has_overlays(self) -> bool:
+        return any(item["kind"] == "NodeOverlay" for item in self.objects)
+
+    @property
     def job(self) -> Object:
         template = {"metadata": {"labels": {"job": self.name}}, "spec": self.pod}
         spec = {"parallelism": self.replicas, "completions": self.replicas, "template": template}
@@ -244,19 +248,20 @@ def neighbours(case: ScaleUpCase, rng: Random) -> None:
 def time_slices(case: ScaleUpCase, rng: Random) -> None:
     case.labels[SHARING] = "time-slices"
     case.requests[GPU] = str(rng.choice((1, 2, TIME_SLICES)))
-    for machine in case.machines if _chance(rng, 0.5) else ():
+    for gpus in sorted({machine.gpus for machine in case.machines}) if _chance(rng, 0.5) else ():
+        names = (machine.name for machine in case.machines if machine.gpus == gpus)
         selected = [
             requirement("karpenter.sh/nodepool", "In", case.name),
-            requirement(TYPE, "In", machine.name),
+            requirement(TYPE, "In", *names),
         ]
         case.objects.append(
             {
                 "apiVersion": "karpenter.sh/v1alpha1",
                 "kind": "NodeOverlay",
-                "metadata": {"name": f"{case.name}.{machine.name}"},
+                "metadata": {"name": f"{case.name}.{gpus}"},
                 "spec": {
                     "requirements": selected,
-                    "capacity": {GPU: str(machine.gpus * TIME_SLICES)},
+                    "capacity": {GPU: str(gpus * TIME_SLICES)},
                 },
             }
         )

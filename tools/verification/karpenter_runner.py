@@ -1,10 +1,11 @@
 """Compares `why --allow-scale-up` with whether Karpenter and kube-scheduler then start a job."""
 
 import json
+import os
 import shutil
 import subprocess
 from collections.abc import Callable, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from tools.verification import summary
@@ -12,9 +13,9 @@ from tools.verification.api import Object
 from tools.verification.checker import Result, Verdict
 from tools.verification.karpenter_cases import ScaleUpCase, generate
 from tools.verification.karpenter_testbed import running_karpenter
-from tools.verification.runner import COMMAND_TIMEOUT_S, Options
+from tools.verification.runner import COMMAND_TIMEOUT_S, GO_ENVIRONMENT, Options
 
-CASES_PER_PLANE = 100
+CASES_PER_PLANE = 64
 MAX_SHARES = summary.MAX_SHARES | {Verdict.FALSE_NO: 0.02}
 
 Answer = subprocess.CompletedProcess[str]
@@ -29,27 +30,31 @@ def run(
 ) -> None:
     """Run the cases, and keep the input and the answer of those that do not agree."""
 
-    def finish(case: ScaleUpCase, answer: Future[Answer], bound: int) -> None:
-        result = _check(case, answer.result(), bound)
-        if result.verdict is Verdict.AGREE:
-            shutil.rmtree(_folder(options, case))
-        report(case, result)
-
-    numbers = [int(name.removeprefix("case-")) for name in names]
-    # The executable answers while Karpenter works on the same cases, or on later ones.
-    with ThreadPoolExecutor(options.jobs) as pool:
-        checks = []
-        for start in range(0, len(numbers), CASES_PER_PLANE):
-            cases = [generate(options.seed, n) for n in numbers[start : start + CASES_PER_PLANE]]
-            with running_karpenter(options.programs) as testbed:
+    def run_plane(cases: Sequence[ScaleUpCase]) -> None:
+        # The executable answers while Karpenter works on the same cases.
+        with ThreadPoolExecutor(1) as pool:
+            with running_karpenter(options.programs, has_overlays=cases[0].has_overlays) as testbed:
                 testbed.build(cases)
                 dumps = testbed.dump(cases)
                 answers = [pool.submit(_ask, options, case, dumps[case.name]) for case in cases]
                 bound = testbed.start_jobs(cases)
             for case, answer in zip(cases, answers, strict=True):
-                checks.append(pool.submit(finish, case, answer, bound[case.name]))
-        for check in checks:
-            check.result()
+                result = _check(case, answer.result(), bound[case.name])
+                if result.verdict is Verdict.AGREE:
+                    shutil.rmtree(_folder(options, case))
+                report(case, result)
+
+    os.environ.update(GO_ENVIRONMENT)
+    cases = [generate(options.seed, int(name.removeprefix("case-"))) for name in names]
+    # Karpenter evaluates all overlays against all pools whenever one changes, so they run apart.
+    kinds = ([case for case in cases if case.has_overlays == has] for has in (False, True))
+    batches = [
+        kind[start : start + CASES_PER_PLANE]
+        for kind in kinds
+        for start in range(0, len(kind), CASES_PER_PLANE)
+    ]
+    with ThreadPoolExecutor(options.jobs) as planes:
+        list(planes.map(run_plane, batches))
 
 
 def _folder(options: Options, case: ScaleUpCase) -> Path:

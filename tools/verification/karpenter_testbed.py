@@ -31,7 +31,7 @@ from tools.verification.karpenter_cases import (
 QUIET_S = 11
 """kube-scheduler backs off for up to 10 s."""
 PROBE = "probe"
-SETTLE_TIMEOUT_S = 400
+SETTLE_TIMEOUT_S = 600
 POOLS = "/apis/karpenter.sh/v1/nodepools"
 OVERLAYS = "/apis/karpenter.sh/v1alpha1/nodeoverlays"
 SETUP = PlaneOptions(
@@ -51,7 +51,7 @@ DUMPED = (
 
 
 @contextmanager
-def running_karpenter(programs: Path) -> Iterator["KarpenterTestbed"]:
+def running_karpenter(programs: Path, *, has_overlays: bool) -> Iterator["KarpenterTestbed"]:
     addon = addon_dir("karpenter")
     with (
         tempfile.TemporaryDirectory(prefix="verify-") as folder,
@@ -70,7 +70,7 @@ def running_karpenter(programs: Path) -> Iterator["KarpenterTestbed"]:
                 *(sys.executable, isolate.__file__, str(plane.layout.ports.api)),
                 str(addon / "karpenter"),
                 "--disable-leader-election",
-                "--feature-gates=NodeOverlay=true",
+                f"--feature-gates=NodeOverlay={str(has_overlays).lower()}",
                 f"--instance-types-file-path={types}",
             ],
             environ={"KUBECONFIG": plane.kubeconfig("admin")},
