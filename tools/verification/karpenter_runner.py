@@ -4,18 +4,32 @@ import json
 import os
 import shutil
 import subprocess
-from collections.abc import Callable, Sequence
+import sys
+import tempfile
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
 from pathlib import Path
 
+from tests.e2e.support.autoscaler import isolate
+from tests.e2e.support.autoscaler.addons import install_crds
+from tests.e2e.support.commands import PlaneOptions
+from tests.e2e.support.controlplane import control_plane
+from tools.addons.build import addon_dir
+from tools.verification import karpenter_cloud as cloud
 from tools.verification import summary
-from tools.verification.api import Object
+from tools.verification.api import Client, Object
 from tools.verification.checker import Result, Verdict
 from tools.verification.karpenter_cases import ScaleUpCase, generate
-from tools.verification.karpenter_testbed import running_karpenter
+from tools.verification.karpenter_testbed import KarpenterTestbed
 from tools.verification.runner import COMMAND_TIMEOUT_S, GO_ENVIRONMENT, Options
 
 CASES_PER_PLANE = 64
+SETUP = PlaneOptions(
+    has_controllers=True,
+    api_flags=("--disable-admission-plugins=TaintNodesByCondition,ServiceAccount",),
+    controller_flags=("--controllers=daemonset,job,persistentvolume-binder",),
+)
 MAX_SHARES = summary.MAX_SHARES | {Verdict.FALSE_NO: 0.02}
 
 Answer = subprocess.CompletedProcess[str]
@@ -55,6 +69,34 @@ def run(
     ]
     with ThreadPoolExecutor(options.jobs) as planes:
         list(planes.map(run_plane, batches))
+
+
+@contextmanager
+def running_karpenter(programs: Path, *, has_overlays: bool) -> Iterator[KarpenterTestbed]:
+    addon = addon_dir("karpenter")
+    with (
+        tempfile.TemporaryDirectory(prefix="verify-") as folder,
+        control_plane(programs, Path(folder), SETUP) as plane,
+        closing(Client(plane.url, plane.trust, "admin-token")) as client,
+    ):
+        install_crds(plane, sorted(addon.glob("*.yaml")))
+        header = {"apiVersion": "karpenter.kwok.sh/v1alpha1", "kind": "KWOKNodeClass"}
+        path = f"/apis/{header['apiVersion']}/kwoknodeclasses"
+        client.request("POST", path, header | {"metadata": {"name": "default"}})
+        types = plane.layout.file("instance-types.json")
+        types.write_text(json.dumps(cloud.instance_types()))
+        plane.processes.start(
+            "karpenter",
+            [
+                *(sys.executable, isolate.__file__, str(plane.layout.ports.api)),
+                str(addon / "karpenter"),
+                "--disable-leader-election",
+                f"--feature-gates=NodeOverlay={str(has_overlays).lower()}",
+                f"--instance-types-file-path={types}",
+            ],
+            environ={"KUBECONFIG": plane.kubeconfig("admin")},
+        )
+        yield KarpenterTestbed(client)
 
 
 def _folder(options: Options, case: ScaleUpCase) -> Path:

@@ -1,21 +1,12 @@
-"""A control plane with the real Karpenter, whose nodes boot and get their GPUs from a DaemonSet."""
+"""Carries out cases under Karpenter, whose nodes boot and get their GPUs from a DaemonSet."""
 
-import json
 import math
-import sys
-import tempfile
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing, contextmanager, suppress
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from itertools import count
-from pathlib import Path
 
-from tests.e2e.support.autoscaler import isolate
-from tests.e2e.support.autoscaler.addons import install_crds
-from tests.e2e.support.commands import PlaneOptions
-from tests.e2e.support.controlplane import control_plane
-from tools.addons.build import addon_dir
 from tools.verification import karpenter_cloud as cloud
 from tools.verification.api import ApiError, Client, Object, WatchCache, name_of, new_object
 from tools.verification.karpenter_cases import (
@@ -34,11 +25,6 @@ PROBE = "probe"
 SETTLE_TIMEOUT_S = 600
 POOLS = "/apis/karpenter.sh/v1/nodepools"
 OVERLAYS = "/apis/karpenter.sh/v1alpha1/nodeoverlays"
-SETUP = PlaneOptions(
-    has_controllers=True,
-    api_flags=("--disable-admission-plugins=TaintNodesByCondition,ServiceAccount",),
-    controller_flags=("--controllers=daemonset,job,persistentvolume-binder",),
-)
 DUMPED = (
     POOLS,
     OVERLAYS,
@@ -48,34 +34,6 @@ DUMPED = (
         for name in ("nodes", "pods", "persistentvolumes", "persistentvolumeclaims")
     ),
 )
-
-
-@contextmanager
-def running_karpenter(programs: Path, *, has_overlays: bool) -> Iterator["KarpenterTestbed"]:
-    addon = addon_dir("karpenter")
-    with (
-        tempfile.TemporaryDirectory(prefix="verify-") as folder,
-        control_plane(programs, Path(folder), SETUP) as plane,
-        closing(Client(plane.url, plane.trust, "admin-token")) as client,
-    ):
-        install_crds(plane, sorted(addon.glob("*.yaml")))
-        header = {"apiVersion": "karpenter.kwok.sh/v1alpha1", "kind": "KWOKNodeClass"}
-        path = f"/apis/{header['apiVersion']}/kwoknodeclasses"
-        client.request("POST", path, header | {"metadata": {"name": "default"}})
-        types = plane.layout.file("instance-types.json")
-        types.write_text(json.dumps(cloud.instance_types()))
-        plane.processes.start(
-            "karpenter",
-            [
-                *(sys.executable, isolate.__file__, str(plane.layout.ports.api)),
-                str(addon / "karpenter"),
-                "--disable-leader-election",
-                f"--feature-gates=NodeOverlay={str(has_overlays).lower()}",
-                f"--instance-types-file-path={types}",
-            ],
-            environ={"KUBECONFIG": plane.kubeconfig("admin")},
-        )
-        yield KarpenterTestbed(client)
 
 
 class KarpenterTestbed:
