@@ -66,7 +66,8 @@ class Choice(msgspec.Struct, frozen=True, gc=False):
     def fits_under(self, limit: Callable[[FlavorResource], int]) -> bool:
         """Return whether any flavor has enough for these pod sets alone."""
         for needs in self.candidates.values():
-            for key, amount in needs.items():
+            # Devices, which are scarcest, mostly come last.
+            for key, amount in reversed(needs.items()):
                 if amount > limit(key):
                     break
             else:
