@@ -37,6 +37,7 @@ from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.rejection import Rejection
+from springtide.state.checks.events import present_s
 from springtide.state.checks.pools import pool_problems
 from springtide.state.checks.scale_ups import (
     failed_scale_up,
@@ -312,6 +313,10 @@ class JobEvaluator:
         gangs = GangFitCache((), existing)
         return PodExplainer(decoded, state, gangs, clock=self._clock, shows_all_nodes=False)
 
+    @cached_property
+    def _now_s(self) -> float:
+        return present_s(self._decoded)
+
     def _with_kueue(self, cause: Cause, pending: Sequence[Pod]) -> Cause:
         """Add when a job that waits in Kueue's queue starts, or the nodes that Kueue has chosen."""
         kueue, admissions = self._state.kueue, self._admissions(pending)
@@ -326,7 +331,7 @@ class JobEvaluator:
                 cause, kind=CauseKind.ASSIGNED_NODES, assigned=assigned, remedies=(remedy,)
             )
         if cause.verdict in _WAITING and len(admissions) == 1:
-            return replace(cause, wait=kueue.wait_of(admissions[0]))
+            return replace(cause, wait=kueue.wait_of(admissions[0], self._now_s))
         return cause
 
     def _waiting(self, planned: JobPlan, unplaced: Sequence[Pod]) -> Cause:

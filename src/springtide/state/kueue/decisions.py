@@ -129,10 +129,10 @@ class KueueDecisions:
                     victims.setdefault(item.preempted_for, {})[item.name] = item
         return victims
 
-    def wait_of(self, admission: Admission) -> Wait | None:
+    def wait_of(self, admission: Admission, now_s: float) -> Wait | None:
         """Return when a job that waits for quota or room starts. This runs the admission again."""
         entry = self._by_pod.get(admission.pods[0])
-        return self._line.wait_of(entry) if entry and not entry.admitted else None
+        return self._line.wait_of(entry, now_s) if entry and not entry.admitted else None
 
     def race_of(self, admission: Admission) -> Race | None:
         """Return what timing can change for a job with victims. This runs the admission again."""

@@ -9,7 +9,6 @@ from springtide.engine.kueue.forecast import Forecast
 from springtide.engine.kueue.scheduler import Entry, QueueState
 from springtide.model.admission import Race, Wait
 from springtide.model.kueue import Workload
-from springtide.state.checks.events import present_s
 from springtide.state.kueue.queues import KueueQueues
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s import schema
@@ -31,12 +30,12 @@ class WaitingLine:
         times = (
             time for item in queues.objects.workloads for time in (item.queued, item.admitted_at)
         )
-        self._now_s = max(present_s(decoded), parse_timestamp(max(times, default="")))
+        self._newest_s = parse_timestamp(max(times, default=""))
         self._forecast = cache(self._to_forecast)
 
-    def wait_of(self, entry: Entry) -> Wait | None:
+    def wait_of(self, entry: Entry, now_s: float) -> Wait | None:
         """Return None if the order of the queue is not known."""
-        queue, now_s = entry.queue, self._now_s
+        queue, now_s = entry.queue, max(now_s, self._newest_s)
         if (
             queue.spec.orders_by_usage
             or self._queues.blind_spot(queue)
