@@ -208,18 +208,22 @@ def test_dry_run_uses_the_mutated_pod(command):
 def test_dry_run_submits_the_workload_itself(plane, command):
     # Only the API server knows these rules: one for a new object, and one for an update.
     invalid = workload("Deployment", name="new", minReadySeconds=700)
-    job = workload("Job", spec(restartPolicy="Never"), "stored", completions=2, suspend=True)
+    pod = sized(None, {GPU: 1}, restartPolicy="Never")
+    job = workload("Job", pod, "stored", completions=2, suspend=True)
     stored = in_namespace(job, "default")
     assert create(plane, stored)
     changed = stored | {"spec": stored["spec"] | {"managedBy": "example.com/other"}}
 
     _, report = command("why", [invalid, changed], "--server-dry-run")
     _, unchanged = command("why", [stored], "--server-dry-run")
+    plane.request(
+        "DELETE", "/apis/batch/v1/namespaces/default/jobs/stored?propagationPolicy=Background"
+    )
 
     answers = {job["job"]: job["answer"] for job in report["jobs"]}
     assert "progressDeadlineSeconds" in answers["Deployment/default/new"]
     assert "spec.managedBy" in answers["Job/default/stored"]
-    assert [job["verdict"] for job in unchanged["jobs"]] == ["StartsNow"]
+    assert [job["verdict"] for job in unchanged["jobs"]] == ["StartsNow"], unchanged["jobs"]
 
 
 def test_dry_run_quotes_an_admission_policy(plane, command):
