@@ -269,7 +269,9 @@ class Evaluation:
         new = {pod.uid for pod in self.decoded.manifests}
         started = (*started, *(scheduled if is_met or scaled_up else ()))
         starts_new_pods = any(pod.uid in new for pod in started)
-        subjects = {*scaled_up, *(pod.key for pod in (*scheduled, *started))}
+        # That a queue resumes its jobs is no assumption.
+        unqueued = (pod for pod in (*scheduled, *started) if pod.uid not in state.admissions)
+        subjects = {*scaled_up, *(pod.key for pod in unqueued)}
         summary = input_report(
             self.decoded, notes, subjects=subjects, starts_new_pods=starts_new_pods
         )

@@ -93,7 +93,7 @@ def compose(
         summary=" ".join(
             [
                 opening,
-                *_effects(plan, pending, is_reliable=is_reliable),
+                *_effects(plan, pending, is_reliable=is_reliable, is_all=not (queued or denied)),
                 *_awaited(awaited),
                 *_failures(plan, evaluation.decoded.scale_ups),
                 *summarize_blocked_gangs(plan.gangs),
@@ -232,7 +232,7 @@ def _opening(pending: int, *, queued: int, denied: int) -> str:
     return f"{total} pods wait: {join_words(counts)}."
 
 
-def _effects(plan: ScaleUpPlan, pending: int, *, is_reliable: bool) -> list[str]:
+def _effects(plan: ScaleUpPlan, pending: int, *, is_reliable: bool, is_all: bool) -> list[str]:
     if not pending:
         return _min_size_summary(plan.steps)
     parts = []
@@ -249,6 +249,8 @@ def _effects(plan: ScaleUpPlan, pending: int, *, is_reliable: bool) -> list[str]
             f"; {unschedulable} {conjugate_fit(unschedulable)} nowhere." if unschedulable else "."
         )
         pods = _helped_phrase(helped, pending, fitting=len(plan.on_existing))
+        if helped == pending and not is_all:
+            pods = "that one" if helped == 1 else f"those {helped}"
         effect = f"lets {pods} run" if is_reliable else f"makes room for {pods}"
         if plan.spare_nodes and not helped:
             effect = "keeps room for them in any order"

@@ -3,6 +3,8 @@
 from collections import Counter
 from typing import Final
 
+from msgspec.structs import replace
+
 from springtide.apps.consolidate.report import ConsolidationReport, NodeOutcome
 from springtide.cli.output.layout import TableStyle, paragraph, paragraphs, price_header, rows_table
 from springtide.cli.output.notes import footer, note_lines, summary_lines
@@ -10,7 +12,7 @@ from springtide.cli.output.progress import CommandTimings
 from springtide.state.reporting.text import format_price, format_sources
 
 ALIKE_MAX: Final = 5
-"""More nodes that stay for the same reason share one line."""
+"""More nodes that stay for the same reason share one line. As many others are listed."""
 _OPTIONAL: Final = ("GROUP", "UTILIZATION")
 
 
@@ -59,6 +61,7 @@ def _kept(report: ConsolidationReport, style: TableStyle) -> list[str]:
     # Nodes that a single pod blocks are the easiest to act on.
     nodes = sorted(report.kept, key=lambda node: not node.blocking_pod)
     rows = [(*_cells(node), node.message) for node in nodes if node.message not in common]
+    style = style if style.is_wide else replace(style, limit=ALIKE_MAX)
     lines = rows_table(("KEEP", "GROUP", "UTILIZATION", "WHY"), rows, style, optional=("GROUP",))
     merged = (f"Keep each of {count} nodes: {text}." for text, count in common.items())
     return [*lines, *paragraphs(merged, style)]

@@ -4,6 +4,7 @@ Lines contain colour codes, which the writer strips for non-terminals. Control c
 given text are escaped, so apply colour afterwards.
 """
 
+import re
 import textwrap
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import zip_longest
@@ -208,4 +209,7 @@ def _longest_word(cell: str) -> int:
 def _wrap(text: str, size: int) -> list[str]:
     if len(text) <= size:
         return [text]
-    return textwrap.wrap(text, size, break_long_words=False, break_on_hyphens=False) or [""]
+    # A command stays on one line if it can, so that it can be copied. The text has no NUL.
+    text = re.sub("`[^`]*`", lambda m: m[0].replace(" ", "\0") if len(m[0]) < size else m[0], text)
+    lines = textwrap.wrap(text, size, break_long_words=False, break_on_hyphens=False)
+    return [line.replace("\0", " ") for line in lines] or [""]

@@ -59,6 +59,12 @@ def test_a_paragraph_keeps_its_indent_on_every_line() -> None:
     assert " ".join(line.strip() for line in lines) == LONG
 
 
+def test_a_command_is_not_wrapped_if_it_fits_a_line() -> None:
+    lines = paragraph("Add the output of `kubectl get pdb -A -o json`.", width=40)
+
+    assert lines == ["Add the output of", "`kubectl get pdb -A -o json`."]
+
+
 def test_a_paragraph_without_a_width_is_one_line() -> None:
     assert paragraph(LONG, width=None, indent="  ") == [f"  {LONG}"]
 
