@@ -39,7 +39,7 @@ def plan_gangs(
         policies,
         scope=None,
         demand=Demand.NONE,
-        queues=Queues.KUEUE,
+        queues=Queues.KUEUE | Queues.VOLCANO_SCHEDULER,
         with_preferences=True,
     )
     state, queued = evaluation.released, evaluation.queued

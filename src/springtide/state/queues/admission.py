@@ -34,11 +34,12 @@ _VOLCANO_GATE: Final = "scheduling.volcano.sh/queue-allocation-gate"
 
 
 class Queues(Flag):
-    """Whose queues decide."""
+    """Whose queues decide. `VOLCANO_SCHEDULER` is the part of `VOLCANO` that `gang run` lacks."""
 
     NONE = 0
     KUEUE = auto()
     VOLCANO = auto()
+    VOLCANO_SCHEDULER = auto()
     ALL = KUEUE | VOLCANO
 
 
@@ -85,6 +86,10 @@ def apply_queues(
     if Queues.KUEUE in queues and (kueue := kueue_decisions(decoded, state)):
         state = with_admissions(decoded, state, kueue.admissions())
         state = replace(state, held_jobs=tuple(kueue.held_jobs()), kueue=kueue)
+    if Queues.VOLCANO_SCHEDULER in queues and decoded.queues:
+        from springtide.state.queues.volcano import volcano_scheduler_holds  # noqa: PLC0415
+
+        state = with_admissions(decoded, state, volcano_scheduler_holds(decoded, state.released()))
     if Queues.VOLCANO not in queues:
         return state
     if decoded.queues:

@@ -8,8 +8,8 @@ from springtide.state.kueue.decisions import SYSTEM as KUEUE
 from springtide.state.kueue.decisions import KueueDecisions
 from springtide.state.kueue.jobs import workload_finder
 from springtide.state.queues.admission import AdmittedState
-from springtide.state.queues.volcano import SYSTEM as VOLCANO
 from springtide.state.queues.volcano import VolcanoQuotas
+from springtide.state.queues.volcano_limits import SYSTEM as VOLCANO
 from springtide.wire.documents import DecodedInput
 
 

@@ -1,12 +1,12 @@
 """Decides what Volcano's queues admit, with the queue accounting of the gang scheduler.
 
-Only a `capability` holds a job back. The limits that derive from the size of the cluster grow with
-it, so a job that they block is demand.
+A `capability` holds back the jobs of any scheduler. Volcano's own scheduler adds the limits of
+`volcano_limits`.
 """
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Container, Iterator, Mapping, Sequence
-from functools import cache, partial
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -18,7 +18,6 @@ from springtide.engine.gang_scheduler.queues import (
     QueueShares,
     min_resources,
     requested,
-    share_resource,
     uncreated,
 )
 from springtide.engine.gang_scheduler.session import Session
@@ -32,24 +31,65 @@ from springtide.model.admission import (
 from springtide.model.gang import GANG_SCHEDULER, GangApi
 from springtide.model.gang_job import DEFAULT_QUEUE, Job, Task, WaitReason
 from springtide.model.problem import InputProblem
-from springtide.model.queue import ROOT_QUEUE, NodeGroupAffinity, Queue
+from springtide.model.queue import NodeGroupAffinity, Queue
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.policy_jobs import open_session
 from springtide.state.gangs.definition import is_enqueued
-from springtide.state.pod_owners import PodOwners
+from springtide.state.queues.volcano_limits import (
+    SCHEDULER,
+    SYSTEM,
+    VolcanoLimits,
+    job_name,
+    uses_volcano,
+)
 from springtide.state.reporting.text import format_resource, join_words
 from springtide.wire.documents import DecodedInput
 
-SYSTEM: Final = "Volcano"
-_VOLCANO: Final = "volcano"
-_SCHEDULERS: Final = frozenset({_VOLCANO, GANG_SCHEDULER})
+_SCHEDULERS: Final = frozenset({SCHEDULER, GANG_SCHEDULER})
 
 
 def volcano_admissions(
     decoded: DecodedInput, state: ClusterState, malformed: Mapping[str, InputProblem]
-) -> Iterator[Admission]:
-    """Yield the decisions on the pending pods. `malformed` has the skipped queues by name."""
-    return _VolcanoQueues(open_session(decoded, state), malformed).admit_all(PodOwners(decoded))
+) -> list[Admission]:
+    """Return the decisions on the pending pods. `malformed` has the skipped queues by name."""
+    session = open_session(decoded, state)
+    admissions = _VolcanoQueues(session, malformed).admit_all()
+    uids = {task.pod.uid for job in _volcano_jobs(session) for task in job.pending}
+    # The autoscaler does not watch Volcano's configuration, and new nodes raise its limits.
+    if decoded.has_all_kinds or not uids:
+        return admissions
+    limits = VolcanoLimits(decoded, session)
+    holds, limited = limits.holds({uid for a in admissions if a.holds_pods for uid in a.pods})
+    held = {uid for hold in holds for uid in hold.pods}
+    decisions = []
+    for admission in admissions:
+        if admission.holds_pods or admission.pods[0] not in uids:
+            decisions.append(admission)
+        elif pods := tuple(uid for uid in admission.pods if uid not in held):
+            # Volcano keeps less free for guarantees than the gang scheduler does.
+            caveat = "" if limited.isdisjoint(pods) else admission.caveat
+            decisions.append(replace(admission, pods=pods, caveat=limits.rules.doubt or caveat))
+    return decisions + holds
+
+
+def volcano_scheduler_holds(decoded: DecodedInput, state: ClusterState) -> list[Admission]:
+    """Return only what Volcano's scheduler holds back before any plugin could place or evict."""
+    session = open_session(decoded, state)
+    if not (jobs := _volcano_jobs(session)):
+        return []
+    limits = VolcanoLimits(decoded, session)
+    admissions = _VolcanoQueues(session, {}).admit_all()
+    never = {uid for a in admissions if a.state is AdmissionState.NEVER for uid in a.pods}
+    doubts = [
+        replace(_decision(job, job.pending, AdmissionState.ADMITTED), caveat=limits.rules.doubt)
+        for job in jobs
+        if limits.rules.doubt
+    ]
+    return doubts + limits.holds(never, may_evict=True)[0]
+
+
+def _volcano_jobs(session: Session) -> list[Job]:
+    return [job for job in session.jobs.values() if job.pending and uses_volcano(job)]
 
 
 class VolcanoQuotas:
@@ -66,6 +106,7 @@ class VolcanoQuotas:
         self._queues = decoded.queues
         jobs = list(filter(_is_queued, session.jobs.values()))
         self._shares = QueueShares(session, (), jobs)
+        self._limits = VolcanoLimits(decoded, session)
         self._charged: dict[str, list[Task]] = defaultdict(list)
         for job in jobs:
             self._charged[job.queue] += job.running
@@ -83,6 +124,9 @@ class VolcanoQuotas:
                 continue
             problem = shares.tree.problem(queue.name)
             free = {} if problem else shares.available(queue.name)
+            for resource in () if problem else resources:
+                if (room := self._limits.available(queue.name, resource)) is not None:
+                    free[resource] = min(room, free.get(resource, room))
             for resource in sorted({*free, *resources}):
                 yield QueueQuota(
                     system=SYSTEM,
@@ -115,46 +159,10 @@ class _VolcanoQueues:
             {name for job in jobs if job.running for name in self._malformed_above(job)}
         )
 
-    def admit_all(self, owners: PodOwners) -> Iterator[Admission]:
+    def admit_all(self) -> list[Admission]:
         jobs = [job for job in self._jobs if job.pending]
         jobs.sort(key=lambda job: (not is_enqueued(job.group), job.sort_key))
-        decisions = [(job, admission) for job in jobs for admission in self._admit(job)]
-        held = {uid for _, item in decisions if item.holds_pods for uid in item.pods}
-        stored: dict[str, list[Task]] = defaultdict(list)
-        for job in jobs:
-            stored[job.queue] += (
-                t for t in job.pending if t.pod.uid in held and not owners.is_manifest(t.pod)
-            )
-        idle_shares = cache(partial(self._idle_shares, stored))
-        for job, admission in decisions:
-            is_promised = not (admission.holds_pods or admission.caveat)
-            if is_promised and job.pending[0].pod.spec.scheduler_name == _VOLCANO:
-                caveat = self._share_caveat(job, idle_shares(share_resource(job)))
-                yield replace(admission, caveat=caveat)
-            else:
-                yield admission
-
-    def _idle_shares(self, held: Mapping[str, Sequence[Task]], resource: str) -> dict[str, int]:
-        """Return, by queue, the fair share that Volcano gives to pods which cannot start."""
-        shares = self._shares
-        return {
-            queue: amount
-            for queue, tasks in held.items()
-            if tasks and queue in shares.by_name
-            for demand in (requested(tasks, resource),)
-            if (amount := min(demand, shares.available(queue).get(resource, demand)))
-        }
-
-    def _share_caveat(self, job: Job, idle_shares: Mapping[str, int]) -> str:
-        resource, shares = share_resource(job), self._shares
-        others = {queue: amount for queue, amount in idle_shares.items() if queue != job.queue}
-        spare = shares.capacity[resource] - shares.by_name[ROOT_QUEUE].used[resource]
-        if not others or sum(others.values()) <= spare:
-            return ""
-        return (
-            f"Volcano's fair share may keep {format_resource(resource, sum(others.values()))} free "
-            f"for pods that cannot start, as in queue {min(others)}. Remove those pods, or add nodes."
-        )
+        return [admission for job in jobs for admission in self._admit(job)]
 
     def _admit(self, job: Job) -> Iterator[Admission]:
         shares = self._shares
@@ -290,11 +298,7 @@ class _VolcanoQueues:
             shares.charge_amounts(job, later)
 
     def _record(self, job: Job, tasks: Sequence[Task]) -> None:
-        name = (
-            f"{job.key.partition('/')[0]}/{owner.name}"
-            if (owner := job.group and job.group.owner)
-            else job.key
-        )
+        name = job_name(job)
         for queue in self._shares.tree.paths.get(job.queue, ()):
             for resource in queue.capability:
                 if amount := requested(tasks, resource):

@@ -17,6 +17,7 @@ from springtide.wire.snapshot.objects import Object
 from springtide.wire.snapshot.pseudonyms import Pseudonyms
 from springtide.wire.snapshot.survey import select, texts
 from springtide.wire.snapshot.words import word_set
+from springtide.wire.volcano_rules import anonymous_rules
 
 MALFORMED: Final = "["
 _NODE_PREFIXES: Final = (keys.DEVICE_INFO_PREFIX, keys.NODE_INFO_PREFIX, keys.SWITCH_INFO_PREFIX)
@@ -55,7 +56,7 @@ def anonymize_health(config_map: Object, pseudonyms: Pseudonyms) -> tuple[str, d
 def anonymize_volcano_config(
     text: str, pseudonyms: Pseudonyms, label_key: Callable[[str], str]
 ) -> str:
-    """Rewrite `volcano-scheduler.conf`, keeping only its `init-params`."""
+    """Rewrite `volcano-scheduler.conf`, keeping only its rules and `init-params`."""
     try:
         documents = [document.value for document in yaml.load_documents(text.encode(), "")]
     except DocumentError:
@@ -76,7 +77,7 @@ def anonymize_volcano_config(
         else:
             parameters[key] = pseudonyms.text(value)
     section = {"name": "init-params", "arguments": parameters}
-    return msgspec.json.encode({"configurations": [section]}).decode()
+    return msgspec.json.encode({**anonymous_rules(text), "configurations": [section]}).decode()
 
 
 def _rewrite_json(text: str, rewrite: Callable[[Any], object]) -> str:

@@ -126,20 +126,13 @@ def test_an_enqueued_job_holds_its_quota_against_a_higher_priority(verdict):
 
 def test_the_unused_guarantee_of_another_queue_is_not_promised(verdict):
     other = queue("other", guarantee={"resource": {GPU: 12}})
+    job = volcano_job("train", 1)
+    job["spec"]["schedulerName"] = "springtide-gang"
 
-    job = verdict(queue("team"), other, volcano_job("train", 1))
+    entry = verdict(queue("team"), other, job)
 
-    assert (job["verdict"], job["provisional"]) == ("Unknown", "StartsNow")
-    assert "guarantees" in job["remedy"]
-
-
-@pytest.mark.parametrize(("pods", "expected"), [(1, "StartsNow"), (2, "Unknown")])
-def test_the_fair_share_of_pods_that_cannot_start_is_not_promised(verdict, pods, expected):
-    stuck = stored_gang("stuck", [""], queue="full", phase="Pending")
-
-    job = verdict(queue("team"), queue("full", 4), *stuck, volcano_job("train", pods))
-
-    assert job["verdict"] == expected
+    assert (entry["verdict"], entry["provisional"]) == ("Unknown", "StartsNow")
+    assert "guarantees" in entry["remedy"]
 
 
 def test_a_job_stays_in_the_node_groups_of_its_queue(verdict):
