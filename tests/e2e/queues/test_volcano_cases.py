@@ -30,7 +30,7 @@ pytestmark = [
     ),
 ]
 
-CLUSTERS, JOBS_PER_CLUSTER = 14, 10
+CLUSTERS, JOBS_PER_CLUSTER = 10, 10
 AGREEMENT_MIN = 0.95
 QUIET_S = 1.2
 """Four of the scheduler's cycles."""

@@ -11,7 +11,7 @@ import lzma
 import sys
 from collections import Counter
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import datetime
 from pathlib import Path
 
 import msgspec
@@ -186,13 +186,16 @@ class Score:
         elif "flavor" in case and list(job["flavors"]) != [case["flavor"]]:
             self.errors.append(f"{name}: Kueue assigns {case['flavor']}, not {job['flavors']}")
         if job.get("latestStart") and real == "waits":
-            self._add_start(name, job["latestStart"], case.get("startedAt"))
+            self._add_start(name, job["latestStart"], case)
 
-    def _add_start(self, name, stated, started):
-        real = datetime.fromisoformat(started) if started else datetime.max.replace(tzinfo=UTC)
-        self.delays_s.append((real - datetime.fromisoformat(stated)).total_seconds())
-        if self.delays_s[-1] > CONTROLLER_DELAY_S:
-            self.errors.append(f"{name}: started at {started}, not by {stated}")
+    def _add_start(self, name, stated, case):
+        started = case.get("startedAt")
+        seen = datetime.fromisoformat(started or case["watchedUntil"])
+        delay_s = (seen - datetime.fromisoformat(stated)).total_seconds()
+        if started:
+            self.delays_s.append(delay_s)
+        if delay_s > CONTROLLER_DELAY_S:
+            self.errors.append(f"{name}: did not start by {stated}, but at {started}")
 
     def __str__(self):
         parts = ", ".join(f"{k} {self.right[k]}/{n}" for k, n in sorted(self.cases.items()))
