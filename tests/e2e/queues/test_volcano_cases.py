@@ -4,7 +4,6 @@ Volcano's limits derive from the whole cluster, so the cases run one after anoth
 """
 
 import json
-import time
 from collections import Counter
 from pathlib import Path
 
@@ -32,8 +31,7 @@ pytestmark = [
 
 CLUSTERS, JOBS_PER_CLUSTER = 10, 10
 AGREEMENT_MIN = 0.95
-QUIET_S = 1.2
-"""Four of the scheduler's cycles."""
+QUIET_CYCLES = 3
 QUEUES = f"/apis/{VOLCANO}/queues"
 GROUPS = f"/apis/{VOLCANO}/namespaces/default/podgroups"
 CLASSES = "/apis/scheduling.k8s.io/v1/priorityclasses"
@@ -61,7 +59,7 @@ def items(plane, path):
 
 
 def job_states(plane):
-    """Return, for each job on which Volcano has decided, its phase and its bound pods."""
+    """Return, for each job, its phase and its bound pods; None until all pods have been tried."""
     bound, tried, states = Counter(), Counter(), {}
     for pod in items(plane, PODS):
         job = pod["metadata"]["labels"][JOB_LABEL]
@@ -72,16 +70,20 @@ def job_states(plane):
     }
     for group in items(plane, GROUPS):
         job, status = group["metadata"]["ownerReferences"][0]["name"], group.get("status", {})
-        is_rejected = status.get("phase") == "Pending" and status.get("conditions")
-        if is_rejected or tried[job] == sizes.get(job):
+        if status.get("phase") == "Pending" or tried[job] == sizes.get(job):
             states[job] = status.get("phase"), bound[job]
     return states if states.keys() == sizes.keys() else None
 
 
-def settle(plane):
+def settle(plane, scheduler):
+    """Wait until several scheduling cycles change nothing. A group that is not enqueued shows none."""
+
+    def cycles():
+        return plane.processes.log(scheduler).read_bytes().count(b"Close Session")
+
     def stable():
-        before = job_states(plane)
-        time.sleep(QUIET_S)
+        before, first = job_states(plane), cycles()
+        eventually(cycles, lambda count: count > first + QUIET_CYCLES)
         return before if before == job_states(plane) else None
 
     return eventually(stable, lambda states: states is not None, timeout_s=120)
@@ -128,11 +130,11 @@ def run_case(plane, case, folder, capsys):
     for number in range(JOBS_PER_CLUSTER):
         if ended := case.ended([name for name, (_, bound) in states.items() if bound]):
             delete_jobs(plane, ended)
-            settle(plane)
+            settle(plane, case.name)
         job = case.job(number)
         entry = verdict(plane, case, job, folder, capsys)
         plane.create(JOBS, job)
-        states = settle(plane)
+        states = settle(plane, case.name)
         yield entry, states[job["metadata"]["name"]][1] == job["spec"]["tasks"][0]["replicas"]
     plane.stop(case.name)
     delete_jobs(plane, list(states))
