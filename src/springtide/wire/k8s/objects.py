@@ -461,15 +461,13 @@ class ObjectCollector:
 
         pods = self.pods | self.manifests
         runtimes = list(self._workloads.runtimes.values())
-        entries, updates = self._workloads.entries, None
+        entries, update = self._workloads.entries, None
         if any(entry.is_manifest for entry in entries.values()):
             from springtide.wire.k8s.controllers.updates import Updates  # noqa: PLC0415 - as above
 
-            updates = Updates(self._workloads.stored, self._workload_json, self.rejections)
+            update = Updates(self._workloads.stored, self._workload_json, self.rejections).apply
         all_missing = list(
-            find_missing(
-                entries, runtimes, pods.values(), self.cache, self.problems, updates=updates
-            )
+            find_missing(entries, runtimes, pods.values(), self.cache, self.problems, update=update)
         )
         all_missing += queued
         if not all_missing:

@@ -1,7 +1,7 @@
 """Compares the desired state of workloads with the pods that exist."""
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 import msgspec
@@ -31,7 +31,6 @@ from springtide.wire.k8s.workloads import (
 
 if TYPE_CHECKING:
     from springtide.wire.k8s.controllers.rollouts import Rollout
-    from springtide.wire.k8s.controllers.updates import Updates
 
 NOT_PLANNED: Final = (
     "the template differs from that of the existing pods, and replacing them is not planned. "
@@ -45,6 +44,12 @@ _JOB_NAME_LABELS: Final = ("job-name", "batch.kubernetes.io/job-name")
 
 # Other controllers wait until a terminating pod is gone, and its capacity is free again.
 _REPLACES_TERMINATING: Final = frozenset({"Deployment", "ReplicaSet", "ReplicationController"})
+
+ApplyManifest = Callable[
+    [WorkloadEntry, DesiredState, Sequence[Pod], Sequence[schema.CustomResource], list[Caveat]],
+    tuple[DesiredState, "Rollout | None"],
+]
+"""`Updates.apply`, which only an input with manifests loads."""
 
 
 class MissingRole(msgspec.Struct, frozen=True):
@@ -77,7 +82,7 @@ def find_missing(
     cache: DecodeCache,
     problems: list[InputProblem],
     *,
-    updates: "Updates | None" = None,
+    update: ApplyManifest | None = None,
 ) -> Iterator[MissingPods]:
     """Yield the workloads that lack pods, sorted by key; problems are added to the list."""
     ownership = Ownership(workloads, pods)
@@ -96,8 +101,8 @@ def find_missing(
         rollout = None
         try:
             state = desired_state(entry, runtimes)
-            if updates and entry.is_manifest:
-                state, rollout = updates.apply(entry, state, existing, runtimes, caveats)
+            if update and entry.is_manifest:
+                state, rollout = update(entry, state, existing, runtimes, caveats)
             if rollout:
                 replaced = {pod.key for pod in rollout.old}
                 existing = [pod for pod in existing if pod.key not in replaced]

@@ -1,7 +1,7 @@
 """The pods of a manifest whose kind is not in the table: one for each template that it holds."""
 
 from collections.abc import Callable, Iterator
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -11,13 +11,16 @@ from springtide.wire.k8s.controllers.desired import Caveat, DesiredState, Worklo
 from springtide.wire.k8s.controllers.fields import Field, to_field
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 from springtide.wire.k8s.decode_cache import decode_typed
-from springtide.wire.k8s.kinds import CUSTOM_DECODER, DECODERS, group_of
 from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
 
 APP_WRAPPER: Final = ("workload.codeflare.dev", "AppWrapper")
 _TEMPLATE: Final = msgspec.json.Decoder(schema.PodTemplate)
 _DEPTH_MAX: Final = 16
-_BUILT_IN: Final = frozenset({("batch", "Job"), ("apps", "Deployment"), ("apps", "StatefulSet")})
+_BUILT_IN: Final = {
+    ("batch", "Job"): schema.Job,
+    ("apps", "Deployment"): schema.Deployment,
+    ("apps", "StatefulSet"): schema.StatefulSet,
+}
 # These run `spec.replicas` pods of their only template, or one.
 _REPLICATED: Final = frozenset(
     {
@@ -80,7 +83,7 @@ def _unwrap(
     roles: list[WorkloadRole] = []
     caveats: list[Caveat] = []
     for component in spec.select("components.*.template"):
-        kind = group_of(component["apiVersion"].text()), component["kind"].text()
+        kind = component["apiVersion"].text().rpartition("/")[0], component["kind"].text()
         if kind not in _BUILT_IN and kind not in WORKLOAD_KINDS:
             templates = list(pod_templates(component))
             roles += map(_role, templates)
@@ -88,7 +91,10 @@ def _unwrap(
                 caveats.append(_unknown_count(kind[1]))
             continue
         raw = msgspec.json.encode(component.value)
-        workload = decode_typed(raw, DECODERS.get(kind, CUSTOM_DECODER), path=component.path)
+        decoder: msgspec.json.Decoder[Any] = msgspec.json.Decoder(
+            _BUILT_IN.get(kind, schema.CustomResource)
+        )
+        workload = decode_typed(raw, decoder, path=component.path)
         key = WorkloadKey(*kind, entry.key.namespace, workload.metadata.name)
         state = state_of(replace(entry, key=key, workload=workload))
         own = msgspec.Raw(msgspec.json.encode(component["spec.template"].value))
