@@ -182,7 +182,7 @@ class Domains:
         if not set(filter(None, labels)).issubset(self.levels):
             return None
         depths = [self.levels.index(label) for label in labels if label]
-        if depths != sorted(depths) or any(size < 1 for _, size in need.slices):
+        if depths != sorted(depths) or not all(0 < size < _PODS_MAX for _, size in need.slices):
             return None
         last = len(self.levels) - 1
         (depth, size), *inner = [(self.levels.index(at), n) for at, n in need.slices] or [(last, 1)]

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from functools import cache
 from math import inf
+from typing import Final
 
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.kueue.forecast import Forecast
@@ -12,6 +13,9 @@ from springtide.model.kueue import Workload
 from springtide.state.kueue.queues import KueueQueues
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s import schema
+
+LIMIT_S_MAX: Final = 365 * 24 * 3600
+"""A longer time limit only stands for none."""
 
 
 class WaitingLine:
@@ -78,14 +82,15 @@ class WaitingLine:
             return inf
         ends = [inf]
         admitted_s = parse_timestamp(workload.admitted_at) if start_s is None else start_s
-        if admitted_s and workload.limit_s is not None:
+        if admitted_s and workload.limit_s is not None and workload.limit_s < LIMIT_S_MAX:
             ends.append(admitted_s + workload.limit_s)
         job = self._jobs.get(workload.owner_uids[0]) if workload.owner_uids else None
-        if job and job.spec.active_deadline_seconds is not None:
+        deadline_s = job.spec.active_deadline_seconds if job else None
+        if job and deadline_s is not None and 0 <= deadline_s < LIMIT_S_MAX:
             # The deadline counts anew whenever the Job is resumed.
             resumed_s = 0 if job.spec.suspend else parse_timestamp(job.status.start_time)
             if resumed_s := (resumed_s if start_s is None else start_s):
-                ends.append(resumed_s + job.spec.active_deadline_seconds)
+                ends.append(resumed_s + deadline_s)
         return min(ends)
 
     def _has_checks(self, workload: Workload) -> bool:

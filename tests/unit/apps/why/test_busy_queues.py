@@ -263,14 +263,15 @@ def test_the_limit_of_a_job_ahead_counts_from_its_own_start(ask, limit, expected
     assert (job["latestStart"], job["mustEnd"]) == (expected, [])
 
 
-def test_the_deadline_of_a_job_is_a_time_limit(ask):
+@pytest.mark.parametrize(("seconds", "expected"), [(120, "2026-03-01T10:02:05Z"), (2**63 - 1, "")])
+def test_the_deadline_of_a_job_is_a_time_limit(ask, seconds, expected):
     stored = kueue.job("x", "q", 2, 8, metadata={"uid": "uid-x"})
-    stored["spec"] |= {"suspend": False, "activeDeadlineSeconds": 120}
+    stored["spec"] |= {"suspend": False, "activeDeadlineSeconds": seconds}
     stored["status"] = {"active": 2, "startTime": "2026-03-01T10:00:05Z"}
 
     job = ask([*cluster(), *running("x", "a0 a1"), stored, kueue.job("j", "q")])[1]
 
-    assert job["latestStart"] == "2026-03-01T10:02:05Z"
+    assert job["latestStart"] == expected
 
 
 def test_the_jobs_that_must_end_are_those_of_the_emptiest_rack(ask):

@@ -48,6 +48,7 @@ def place(*pod_sets, levels=(RACK, HOST), free=FREE):
         pytest.param(
             pod_set(6, required=RACK, slices=((HOST, 3),)), {"a0": 3, "a1": 3}, id="slices"
         ),
+        pytest.param(pod_set(8, slices=((HOST, 2**70),)), None, id="absurd_slices"),
         pytest.param(pod_set(8, slices=((HOST, 4),)), None, id="too_few_slices"),
         pytest.param(pod_set(2, required=HOST, slices=((RACK, 2),)), None, id="slice_too_wide"),
     ],
