@@ -66,7 +66,7 @@ function autoscalerState({ source, status, activity, isStale }) {
       Max: (each) => count(each.health?.maxSize),
     }),
     paged("Activity", activity, (shown) => shown.map((text) => h("p", null, text))),
-    muted(`From ${source}, written ${status.time}.`),
+    muted(`From ${source}${status.time ? `, written ${status.time}` : ""}.`),
   ];
 }
 
