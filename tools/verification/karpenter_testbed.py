@@ -5,7 +5,8 @@ import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from itertools import count
+from http import HTTPStatus
+from itertools import chain, count
 
 from tools.verification import karpenter_cloud as cloud
 from tools.verification.api import ApiError, Client, Object, WatchCache, name_of, new_object
@@ -131,14 +132,20 @@ class KarpenterTestbed:
         return [item[label] for item in labels if label in item]
 
     def _are_pools_ready(self) -> bool:
+        try:
+            items = [self._client.request("GET", path)["items"] for path in (POOLS, OVERLAYS)]
+        except ApiError as error:
+            # The first request for a custom resource starts its storage, and is told to retry.
+            if error.status != HTTPStatus.TOO_MANY_REQUESTS:
+                raise
+            return False
         return all(
             any(
                 (condition["type"], condition["status"], condition.get("observedGeneration"))
                 == ("Ready", "True", item["metadata"]["generation"])
                 for condition in item.get("status", {}).get("conditions", ())
             )
-            for path in (POOLS, OVERLAYS)
-            for item in self._client.request("GET", path)["items"]
+            for item in chain(*items)
         )
 
     def _settle(self, is_done: Callable[[], bool], *, quiet_s: float = math.inf) -> None:
