@@ -1,28 +1,24 @@
 """Words a diagnosis. Every sentence of a verdict on a job is made here, and none is read back.
 
-Most functions return what follows "It", so that the subject is chosen last.
+`job_advice` words what would help. Most functions return what follows "It", so that the subject is chosen last.
 """
 
-from collections.abc import Iterator, Sequence
-from enum import Enum
+from collections.abc import Sequence
 from itertools import islice
 from typing import Final
 
-from msgspec.structs import replace
-
 from springtide.apps.plan.compose import format_added
 from springtide.apps.plan.gang_report import gang_report
-from springtide.apps.why.advice import ADVICE_MAX, pod_advice, sentence
-from springtide.apps.why.cause import Cause, CauseKind, Diagnosis, Remedy, RemedyKind
+from springtide.apps.why.advice import ADVICE_MAX, sentence
+from springtide.apps.why.cause import FOR_ROOM, Cause, CauseKind, Diagnosis, camel_case
 from springtide.apps.why.demand import format_quantity
+from springtide.apps.why.job_advice import describe_remedies, job_advice
 from springtide.apps.why.obstacle import describe_obstacle
 from springtide.apps.why.report import (
     AddedNodes,
-    Advice,
     CauseReport,
     JobWhy,
     ObstacleReport,
-    PodWhy,
     QuotaHolder,
     ShortfallReport,
     Verdict,
@@ -32,7 +28,7 @@ from springtide.apps.why.wait_text import describe_wait
 from springtide.apps.why.waiting import created
 from springtide.base.formatting import join_truncated, pluralize
 from springtide.base.timestamps import format_timestamp
-from springtide.engine.explain.changes import ChangeKind, ObstacleKind
+from springtide.engine.explain.changes import ObstacleKind
 from springtide.engine.scaleup.plan_types import ConstraintKind
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.model.admission import Admission, AdmissionState, QuotaShortfall
@@ -40,7 +36,7 @@ from springtide.model.capacity_request import Condition, ProvisioningRequest, Re
 from springtide.model.problem import InputProblem
 from springtide.state.checks.evidence import quote
 from springtide.state.queues.admission import describe_hold
-from springtide.state.reporting.text import format_price, join_words, with_detail
+from springtide.state.reporting.text import join_words, with_detail
 from springtide.state.reporting.upcoming import describe_awaited
 
 HOLDERS_MAX: Final = 100
@@ -54,47 +50,15 @@ _DELAYS: Final = {
     CauseKind.NAMESPACE_QUOTA,
     CauseKind.NODES_IN_USE,
 }
-_FOR_ROOM: Final = {CauseKind.SCALE_UP, CauseKind.NODES_IN_USE}
-_WITHOUT_NEW_NODES: Final = {ChangeKind.RESTORE_NODE, ChangeKind.MOVE_PODS}
 _YES: Final = {Verdict.STARTS_NOW, Verdict.AFTER_SCALE_UP}
-_NEVER: Final = {
-    CauseKind.POD_DENIED,
-    CauseKind.POD_FITS_NOWHERE,
-    CauseKind.NOT_LAUNCHED,
-    CauseKind.CONSTRAINT,
-    CauseKind.ASSIGNED_NODES,
-    CauseKind.TOO_LARGE,
-}
-_JOB_CHANGES: Final = {
-    RemedyKind.FEWER_PODS,
-    RemedyKind.FEWER_PODS_PER_DOMAIN,
-    RemedyKind.WIDER_DOMAIN,
-}
-_CHANGES: Final = {
-    RemedyKind.FEWER_PODS: "run at most {pods}",
-    RemedyKind.FEWER_PODS_PER_DOMAIN: "put fewer pods in one domain",
-    RemedyKind.WIDER_DOMAIN: "allow a wider domain",
-    RemedyKind.LARGER_DOMAIN: "add nodes to one domain",
-    RemedyKind.LARGER_GROUP: "allow {more_nodes} in group {subject}",
-    RemedyKind.ADD_NODES: "add nodes that fit its pods",
-    RemedyKind.POD_CHANGE: "{text}",
-}
-_SENTENCES: Final = {
-    RemedyKind.LOWER_MIN_RESOURCES: "Lower the minResources, or add nodes: none is planned for pods that do not exist.",
-    RemedyKind.NAMESPACE_QUOTA: "Its pod {subject} {text}.",
-    RemedyKind.PREEMPT: "It may start sooner by preempting pods of lower priority.",
-    RemedyKind.FILL_NODES: "Let each pod request more than half of a node, or remove what keeps the pods apart.",
-    RemedyKind.STRATEGY: "Raise maxUnavailable in its strategy, or use the strategy Recreate.",
-    RemedyKind.NEW_REQUEST: "Create a new request.",
-    RemedyKind.CHECK_AUTOSCALER: "No autoscaler has accepted it; check that one serves the class {subject}.",
-    RemedyKind.ADVICE: "{text}",
-}
+_PREDICTIONS: Final = {CauseKind.QUEUE, CauseKind.PREEMPTION, CauseKind.ROLLOUT}
+"""These are worded as certain, and have no wording of their own for a doubt."""
 
 
 def job_report(diagnosis: Diagnosis) -> JobWhy:
     """Return the entry of the report. A doubt makes the verdict provisional."""
     cause, doubt, hold = diagnosis.cause, diagnosis.doubt, diagnosis.cause.hold
-    verdict, provisional, remedy = cause.verdict, None, _describe_remedies(cause.remedies)
+    verdict, provisional, remedy = cause.verdict, None, describe_remedies(cause.remedies)
     if doubt and verdict is not Verdict.UNKNOWN:
         remedy = ": ".join(filter(None, (doubt.object, doubt.field, doubt.message)))
         verdict, provisional = Verdict.UNKNOWN, verdict
@@ -121,7 +85,7 @@ def job_report(diagnosis: Diagnosis) -> JobWhy:
         scheduled=diagnosis.size - len(diagnosis.pending),
         cause=_cause_report(diagnosis),
         evidence=obstacle.evidence if (obstacle := _nearest(cause)) else (),
-        advice=tuple(islice(_advice(diagnosis), ADVICE_MAX)),
+        advice=tuple(islice(job_advice(diagnosis), ADVICE_MAX)),
         possible_victims=cause.race.victims if cause.race else (),
         place=len(wait.ahead) + 1 if wait else None,
         ahead=wait.ahead[:HOLDERS_MAX] if wait else (),
@@ -140,7 +104,7 @@ def _cause_report(diagnosis: Diagnosis) -> CauseReport:
         reason = cause.hold.cause
     describe = _describe_capacity if diagnosis.capacity_object else _describe_cause
     return CauseReport(
-        kind=_camel_case(cause.kind),
+        kind=camel_case(cause.kind),
         text=sentence(reason or f"it {describe(diagnosis)}"),
         pod=cause.alone.pods[0] if cause.alone else "",
         obstacle=_nearest(cause),
@@ -151,10 +115,6 @@ def _lacking_quota(hold: Admission) -> str:
     first = min(hold.shortfalls, key=lambda item: "/" not in item.resource)
     text = f"the queue {hold.queue} lacks quota for {format_quantity(first.resource, first.missing, 'more')}"
     return f"{text}; {len(first.holders)} jobs hold it" if first.holders[1:] else text
-
-
-def _camel_case(kind: Enum) -> str:
-    return kind.name.title().replace("_", "")
 
 
 def _nearest(cause: Cause) -> ObstacleReport | None:
@@ -175,13 +135,13 @@ def _describe_finding(diagnosis: Diagnosis) -> str:
         return f"has room now, but may not start: {_doubt(doubt)}"
     if cause.kind is CauseKind.SCALE_UP:
         return f"needs {_new_nodes(cause)}, but may not start even then: {_doubt(doubt)}"
-    return text if cause.kind in _NEVER else f"apparently {text}"
+    return f"apparently {text}" if cause.kind in _PREDICTIONS else text
 
 
 def _describe_job(diagnosis: Diagnosis) -> str:
     cause, size = diagnosis.cause, diagnosis.size
     sentences = [f"{_describe_finding(diagnosis)}."]
-    is_counted = cause.kind in _FOR_ROOM and not _nearest(cause)
+    is_counted = cause.kind in FOR_ROOM and not _nearest(cause)
     if (
         diagnosis.starting
         and not is_counted
@@ -233,7 +193,8 @@ def _describe_cause(diagnosis: Diagnosis) -> str:  # noqa: C901, PLR0912 - one c
         case CauseKind.NODES_IN_USE:
             text = f"waits for nodes: {_reason(diagnosis)}"
         case CauseKind.POD_BLOCKED:
-            verb = "can never start" if cause.verdict is Verdict.NEVER else "waits for a volume"
+            never = f"{_can(diagnosis)} never start"
+            verb = never if cause.verdict is Verdict.NEVER else "waits for a volume"
             text = f"{verb}: {cause.pod_reason}"
         case CauseKind.POD_NOT_EVALUATED:
             text = f"cannot be evaluated: its pod {cause.pod} {cause.pod_reason}"
@@ -288,8 +249,11 @@ def _describe_never(diagnosis: Diagnosis) -> str:
         goal = "run all its pods at once"
     elif pending < diagnosis.size:
         goal = f"place its pending pod{'s' if pending > 1 else ''}"
-    verb = "may" if diagnosis.doubt else "can"
-    return f"{verb} never {goal}{_flavors(diagnosis)}: {_reason(diagnosis)}"
+    return f"{_can(diagnosis)} never {goal}{_flavors(diagnosis)}: {_reason(diagnosis)}"
+
+
+def _can(diagnosis: Diagnosis) -> str:
+    return "may" if diagnosis.doubt else "can"
 
 
 def _reason(diagnosis: Diagnosis) -> str:  # noqa: C901, PLR0912 - one case for each kind
@@ -300,8 +264,6 @@ def _reason(diagnosis: Diagnosis) -> str:  # noqa: C901, PLR0912 - one case for 
             reason = nearest.text if nearest else _too_little_room(diagnosis)
         case CauseKind.NODES_IN_USE:
             reason = _no_room(diagnosis)
-        case CauseKind.SCALE_UP_FAILED:
-            reason = _failure(cause)
         case CauseKind.POD_BLOCKED:
             reason = cause.pod_reason
         case CauseKind.POD_DENIED:
@@ -455,60 +417,6 @@ def _reported(condition: Condition) -> str:
 def _quote(condition: Condition) -> str:
     text = ": ".join(filter(None, (condition.reason, condition.message)))
     return f"Its status is {condition.type}={condition.status}" + (f' ("{text}").' if text else ".")
-
-
-def _advice(diagnosis: Diagnosis) -> Iterator[Advice]:
-    """Yield what would help, in the order to try it."""
-    cause = diagnosis.cause
-    if cause.kind is CauseKind.NAMESPACE_QUOTA:
-        text = "Wait for other pods of the namespace to end, or raise its quota."
-        yield Advice(kind=ChangeKind.RAISE_QUOTA.value, text=text)
-        return
-    if cause.alone and cause.kind is CauseKind.POD_FITS_NOWHERE:
-        yield from pod_advice(cause.alone)
-        return
-    if diagnosis.doubt and cause.verdict is Verdict.UNKNOWN and cause.hold:
-        return  # The incomplete result has the queue's remedy.
-    remedies = sorted(cause.remedies, key=lambda remedy: remedy.kind in _JOB_CHANGES)
-    for remedy in remedies:
-        yield Advice(kind=_camel_case(remedy.kind), text=sentence(_describe_remedy(remedy)))
-    if cause.alone and cause.kind in _FOR_ROOM:
-        yield from _room_advice(diagnosis, cause.alone)
-
-
-def _room_advice(diagnosis: Diagnosis, alone: PodWhy) -> Iterator[Advice]:
-    """Yield the changes that make room for a pod. Which nodes to add is the plan's decision."""
-    cause = diagnosis.cause
-    changes = [item for item in alone.changes if item.kind is not ChangeKind.ADD_NODE]
-    if cause.kind is CauseKind.SCALE_UP:
-        if not cause.is_submitted:
-            return
-        text = "wait for the autoscaler, or scale up yourself"
-        if cause.hourly_price is not None:
-            amount = f"{format_price(cause.hourly_price)} {cause.currency}".rstrip()
-            text += f", for {amount} per hour"
-        yield Advice(kind=ChangeKind.ADD_NODE.value, text=sentence(text))
-        changes = [item for item in changes if item.kind in _WITHOUT_NEW_NODES]
-    is_partial = len(diagnosis.pending) - diagnosis.starting > 1
-    yield from pod_advice(replace(alone, changes=tuple(changes)), is_partial=is_partial)
-
-
-def _describe_remedy(remedy: Remedy) -> str:
-    return (_CHANGES.get(remedy.kind) or _SENTENCES[remedy.kind]).format(
-        subject=remedy.subject,
-        text=remedy.text,
-        pods=pluralize(remedy.count, "pod"),
-        more_nodes=pluralize(remedy.count, "more node") if remedy.count else "more nodes",
-    )
-
-
-def _describe_remedies(remedies: Sequence[Remedy]) -> str:
-    texts = list(map(_describe_remedy, remedies))
-    if not remedies or remedies[0].kind in _SENTENCES:
-        return " ".join(texts)
-    if len(texts) > 1:
-        texts[-1] = f"or {texts[-1]}"
-    return f"Smallest change: {', '.join(texts)}."
 
 
 def _shortfall(item: QuotaShortfall) -> ShortfallReport:

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from enum import Enum, auto
+from typing import Final
 
 import msgspec
 
@@ -73,6 +74,15 @@ class CauseKind(Enum):
     DELETED = auto()
     REQUEST_ENDED = auto()
     BUFFER_NOT_READY = auto()
+
+
+FOR_ROOM: Final = frozenset({CauseKind.SCALE_UP, CauseKind.NODES_IN_USE})
+"""The existing nodes lack room for the job, whether or not it gets new ones."""
+
+
+def camel_case(kind: CauseKind | RemedyKind) -> str:
+    """Return a kind as the report names it."""
+    return kind.name.title().replace("_", "")
 
 
 class Cause(msgspec.Struct, frozen=True, kw_only=True):

@@ -39,8 +39,6 @@ from springtide.state.reporting.sections import GangPlaces, GroupVerdict
 
 REASONS_MAX: Final = 3
 NODES_MAX: Final = 3
-_NEEDS_NODE: Final = "needs a new node"
-_WAITS: Final = "waits for nodes"
 _SCHEDULABLE_STATES: Final = frozenset({State.WAITING, State.NOMINATED})
 _WOULD_FIT: Final = {
     State.GATED: "Without them it would fit",
@@ -74,13 +72,13 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
             caveat if fits else "",
         )
         headline, changes = " ".join(filter(None, sentences)), self._changes_for(selected.pod)
-        return PodWhy(
+        entry = PodWhy(
             pods=(selected.pod.key,),
             state=selected.state,
             fits=fits,
             node=selected.node,
             answer=headline,
-            chain=" ".join([headline, *self._reason_sentences(), *self._remedy_sentences(changes)]),
+            chain="",
             message=self.message,
             last_message=selected.pod.scheduled_message,
             verdicts=self.verdicts,
@@ -90,6 +88,7 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
             gang=gang,
             obstacle=self.obstacle,
         )
+        return replace(entry, chain=_chain(entry))
 
     def _changes_for(self, pod: Pod) -> tuple[ChangeReport, ...]:
         """Return the changes without those that end other pods of the pod's own job."""
@@ -106,9 +105,9 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
         if self.obstacle:
             verdict = "fits no node"
             if self.changes and self.changes[0].kind is ChangeKind.ADD_NODE:
-                verdict = _NEEDS_NODE
+                verdict = "needs a new node"
             elif self.obstacle.kind is ObstacleKind.IN_USE:
-                verdict = _WAITS
+                verdict = "waits for nodes"
             elif self.obstacle.kind is ObstacleKind.CONFLICT:
                 verdict = "fits no node now"
             elif self.obstacle.kind is ObstacleKind.NO_NODES:
@@ -123,22 +122,23 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
             f"{prefix} on {len(self.names)} of {pluralize(self.nodes, 'node')}: {listed}{suffix}."
         )
 
-    def _reason_sentences(self) -> Iterator[str]:
-        if self.fits:
-            return
-        shown = self.verdicts[:REASONS_MAX]
-        for verdict in shown:
-            where = _nodes_phrase(verdict.nodes, self.nodes)
-            yield f"On {where}: {verdict.sentence or verdict.reason}."
-        omitted = len(self.verdicts) - len(shown)
-        if omitted > 0:
-            yield f"There {'is 1 other reason' if omitted == 1 else f'are {omitted} other reasons'}."
 
-    def _remedy_sentences(self, changes: Sequence[ChangeReport]) -> Iterator[str]:
-        if self.remedy:
-            yield self.remedy
-        elif changes or (not self.fits and self.nodes):
-            yield _smallest_change(changes)
+def _chain(entry: PodWhy) -> str:
+    """Return an entry's answer with the reasons of the nodes and the first change."""
+    sentences, total = [entry.answer], sum(len(verdict.nodes) for verdict in entry.verdicts)
+    has_fit = any(verdict.fits for verdict in entry.verdicts)
+    for verdict in () if has_fit else entry.verdicts[:REASONS_MAX]:
+        where = _nodes_phrase(verdict.nodes, total)
+        sentences.append(f"On {where}: {verdict.sentence or verdict.reason}.")
+    omitted = 0 if has_fit else len(entry.verdicts) - REASONS_MAX
+    if omitted > 0:
+        others = "is 1 other reason" if omitted == 1 else f"are {omitted} other reasons"
+        sentences.append(f"There {others}.")
+    if entry.remedy:
+        sentences.append(entry.remedy)
+    elif entry.changes or (total and not has_fit):
+        sentences.append(_smallest_change(entry.changes))
+    return " ".join(sentences)
 
 
 def _smallest_change(changes: Sequence[ChangeReport]) -> str:
@@ -168,13 +168,11 @@ def beside_others(entry: PodWhy, obstacle: UnschedulablePods) -> PodWhy:
     groups = (
         GroupVerdict(group=n, reason=why.text, detail=why.detail) for n, why in closed.items()
     )
-    answer = entry.answer
+    entry = replace(entry, changes=changes, groups=(*entry.groups, *groups))
     if all(change.kind is not ChangeKind.ADD_NODE for change in changes):
-        answer = f"It {_WAITS}: other pending pods leave no new node for it."
-    chain = f"{answer} {entry.remedy or _smallest_change(changes)}"
-    return replace(
-        entry, answer=answer, changes=changes, groups=(*entry.groups, *groups), chain=chain
-    )
+        text = "It waits for nodes: other pending pods leave no new node for it."
+        entry = replace(entry, answer=text)
+    return replace(entry, chain=_chain(entry))
 
 
 def _nodes_phrase(nodes: Sequence[str], total: int) -> str:

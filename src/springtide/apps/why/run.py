@@ -155,11 +155,11 @@ def explain(
         advises=not request.is_brief or len(queue) <= 1,
         clock=clock,
     )
-    waiting = None
+    waiting_jobs = None
     if queue:
         # The list only informs: the result is still whether each pod fits.
         devices = format_devices(pod for job in queue for pod in job.pods)
-        waiting = WaitingJobs(total=len(queue), devices=devices, jobs=tuple(verdicts))
+        waiting_jobs = WaitingJobs(total=len(queue), devices=devices, jobs=tuple(verdicts))
         verdicts, plan_problems = [], []
 
     # 6. Compose the report.
@@ -186,7 +186,7 @@ def explain(
     return WhyReport(
         fits=outcome.is_success,
         jobs=tuple(verdicts),
-        waiting=waiting,
+        waiting=waiting_jobs,
         pods=merged,
         not_evaluated=not_evaluated(evaluated),
         extenders=outcome.extenders,
@@ -226,7 +226,8 @@ def _waiting_jobs(
     selection = request.names
     if not request.waiting_max or selection.pods or selection.selector:
         return []
-    return [] if job_selection.new_pods(decoded) else unscheduled_jobs(item.pod for item in pods)
+    unreserved = (item.pod for item in pods if item.state is not State.RESERVED)
+    return [] if job_selection.new_pods(decoded) else unscheduled_jobs(unreserved)
 
 
 def _explainer(

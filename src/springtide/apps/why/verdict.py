@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from springtide.apps.why.advice import sentence
 from springtide.apps.why.answer import job_report
 from springtide.apps.why.capacity import capacity_objects
-from springtide.apps.why.cause import Cause, CauseKind, Diagnosis, Remedy, RemedyKind
+from springtide.apps.why.cause import FOR_ROOM, Cause, CauseKind, Diagnosis, Remedy, RemedyKind
 from springtide.apps.why.explainer import PodExplainer
 from springtide.apps.why.failed_scale_up import failed_for_pod, failed_group
 from springtide.apps.why.idle_cluster import IdleClusters
@@ -164,7 +164,7 @@ class JobEvaluator:
 
     def _with_pod(self, cause: Cause, planned: JobPlan, pending: Sequence[Pod]) -> Cause:
         """Add the explanation of a pod that the existing nodes have no room for."""
-        if cause.kind not in {CauseKind.SCALE_UP, CauseKind.NODES_IN_USE}:
+        if cause.kind not in FOR_ROOM:
             return cause
         left_out = planned.unplaced(pending) or [p for p in pending if p.key not in planned.now]
         # A gang is left out as a whole, also its small pods.

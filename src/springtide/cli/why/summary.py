@@ -37,9 +37,11 @@ _COLOURS: Final = {
 }
 _WAITS: Final = "yellow"
 _SETTLED: Final = frozenset({State.RUNNING, State.FINISHED})
+_NOT_WAITING: Final = frozenset({State.STARTING, State.RESERVED, State.DELETED})
 _HEADERS: Final = ("JOB", "WANTS", "AGE", "VERDICT")
 _AGE_UNITS: Final = (("d", 86_400), ("h", 3_600), ("m", 60))
 _SHAPES_MAX: Final = 2
+_PODS_BESIDE_LIST_MAX: Final = 3
 
 
 def answers(report: WhyReport, style: TableStyle, now_s: float) -> Iterator[list[str]]:
@@ -52,17 +54,17 @@ def answers(report: WhyReport, style: TableStyle, now_s: float) -> Iterator[list
     for job in jobs:
         yield job_answer(job, style)
     pods = _beyond_jobs(report)
-    shown = pods[: style.rows_max]
+    shown = pods[: _PODS_BESIDE_LIST_MAX if waiting else style.rows_max]
     for item in shown:
         yield _pod(item, style)
     if omitted := sum(len(item.pods) for item in pods[len(shown) :]):
-        yield [f"{omitted} more pods; -o wide lists them."]
+        yield [f"{pluralize(omitted, 'more pod')}; -o wide lists them."]
 
 
 def _beyond_jobs(report: WhyReport) -> list[PodWhy]:
     """Return the entries of the pods that no verdict on a job covers."""
     if report.waiting:
-        return [item for item in report.pods if item.node and item.state is not State.NOMINATED]
+        return [item for item in report.pods if item.state in _NOT_WAITING]
     pending = {pod for job in report.jobs for pod in job.pending}
     return [
         item
