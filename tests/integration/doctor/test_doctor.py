@@ -368,7 +368,7 @@ def test_a_pending_pod_is_explained_on_a_node_that_has_devices():
 
     (finding,) = cluster.report().findings
 
-    assert "On a: " in finding.message
+    assert "fits no node: on a, " in finding.message
 
 
 def test_a_pod_that_waits_for_room_is_a_note():

@@ -57,7 +57,9 @@ CAUSES = {
     "unhealthy-gpus": ("", ["1 of 8", "unhealthy"]),
     "update-on-full-pool": ("", ["cannot finish its rollout"]),
     "update-with-new-selector": ("", ["no node has the label gpu=h100"]),
-    "volcano-pending-group": ("-n ml vcjob/j", ["Pending", "Unschedulable"]),
+    "volcano-enqueued-gang": ("", ["waits", "big"]),
+    "volcano-fair-share": ("", ["waits", "16"]),
+    "volcano-pending-group": ("-n ml vcjob/j", ["waits", "ml/big is ahead"]),
     "volume-in-other-zone": ("", ["claim ml/models", "zone-b", "zone-a"]),
 }
 """For each case, what `why` is asked about, and the facts of the cause."""
