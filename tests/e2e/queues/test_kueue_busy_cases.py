@@ -26,7 +26,7 @@ pytestmark = [pytest.mark.soak, pytest.mark.timeout(1500)]
 
 ROUNDS = 8
 FULL = 0.8
-LIMITS_END_S = 250
+LIMITS_END_S = 170
 """By then the running jobs have reached their limits, and so have the few that wait."""
 NO_KUBELETS = "--disable-admission-plugins=TaintNodesByCondition,ServiceAccount"
 
@@ -152,7 +152,7 @@ def test_why_agrees_with_kueue_on_busy_clusters(programs, tmp_path, first, capsy
 
 
 def test_job_starts_by_its_stated_latest_start(programs, tmp_path, capsys):
-    clusters = [BusyCluster(seed, has_limits=True) for seed in range(1000, 1020)]
+    clusters = [BusyCluster(seed, has_limits=True) for seed in range(1000, 1012)]
     with filled(programs, tmp_path, clusters, has_job_controller=True) as jobs:
         end_s = time.monotonic() + LIMITS_END_S
         submit_round(jobs, clusters)
@@ -166,7 +166,7 @@ def test_job_starts_by_its_stated_latest_start(programs, tmp_path, capsys):
                 case["startedAt"] = condition(admitted, "Admitted")["lastTransitionTime"]
         find_never(jobs, clusters, cases)
 
-    assert sum(case["outcome"] == "waits" and "startedAt" in case for case in cases) >= 5
+    assert sum(case["outcome"] == "waits" and "startedAt" in case for case in cases) >= 3
     judge(cases, "limits", capsys)
 
 

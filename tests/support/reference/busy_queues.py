@@ -61,7 +61,7 @@ class BusyCluster:
                     queue = max(unused, key=unused.get)
                 room = left if self.cohorts[queue] else min(left, unused[queue])
                 pods, each = self._shape(room, [(1, 4), (1, 6), (1, 8), (2, 4), (2, 8), (3, 4)])
-                jobs.append(self._job(queue, pods, each, [5, 4, 1], limit_s=(180, 220)))
+                jobs.append(self._job(queue, pods, each, [5, 4, 1], limit_s=(110, 140)))
                 unused[queue] -= pods * each
                 left -= pods * each
         return jobs
@@ -72,7 +72,7 @@ class BusyCluster:
         queue = max(unused, key=unused.get)
         room = min(unused[queue], self.gpus - sum(used.values()))
         pods, each = self._shape(room, [(n, each) for n in range(2, 7) for each in (1, 2, 4)])
-        return self._job(queue, pods, each, [5, 4, 1], limit_s=(180, 220), is_plain=True)
+        return self._job(queue, pods, each, [5, 4, 1], limit_s=(110, 140), is_plain=True)
 
     def new_job(self):
         rng = self.rng
