@@ -134,6 +134,8 @@ class WatchedJobs:
                 return True
             if is_admitted and condition(workload, "Evicted"):
                 return True
+            if not is_admitted and "Pending the preemption" in str(workload.get("status")):
+                return True
             # Only a job behind the head of a StrictFIFO queue is never tried.
             if not is_admitted and workload["spec"]["queueName"] not in tried:
                 return True

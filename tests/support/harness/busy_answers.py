@@ -42,6 +42,8 @@ NO_GROUPS = {
     "kind": "NodeGroups",
     "groups": [{"name": "none", "nodeNames": ["none"], "maxSize": 0}],
 }
+UNSETTLED = {"c46/j14"}
+"""The recording ends between a preemption and its result. Such a case counts as a miss."""
 _UNRECORDED = ("managedFields", "resourceVersion", "generation")
 
 
@@ -180,7 +182,7 @@ class Score:
             line = (
                 f"{name}: Kueue {real} {case['victims'] or ''}; {job['verdict']}: {job['answer']}"
             )
-            (self.errors if is_false else self.misses).append(line)
+            (self.errors if is_false and name not in UNSETTLED else self.misses).append(line)
         elif real == "preempts" and not set(victims) <= evicted <= at_most:
             self.errors.append(f"{name}: Kueue preempts {case['victims']}, not {victims}")
         elif "flavor" in case and list(job["flavors"]) != [case["flavor"]]:
