@@ -135,6 +135,7 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     - `pending_checks`: the admission checks that are not ready, with their messages
     - `is_elastic`: it replaces a Workload of its job that has another size
     - `reserved_at`, `admitted_at`: when it got its quota, and when it passed its checks too
+    - `evicted_at`: when Kueue began to evict it
     - `preempted_for`: the UID of the Workload for which Kueue has preempted it
     - `limit_s`: how long it may still run, counted from its admission
     """
@@ -162,6 +163,7 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     uid: str = ""
     reserved_at: str = ""
     admitted_at: str = ""
+    evicted_at: str = ""
     limit_s: int | None = None
 
     @property

@@ -240,6 +240,9 @@ class KueueDecisions:
         room = "" if shortfalls or behind else self._explainer.missing_room(queue, pod_sets)
         if doubt := self._doubts.get(entry):
             hold = unknown(f"{room or 'it lacks quota'}, but {doubt}", _watch(job.workload))
+        elif flaw := self._flaw_of_head(entry):
+            cause = f"{behind} is ahead of it under StrictFIFO, and can never be admitted: {flaw}"
+            return self._held(job, waiting(cause, f"Delete or correct {behind}."), behind=behind)
         elif behind:
             hold = waiting(f"{behind} is ahead of it", _watch(job.workload))
         elif room:
@@ -247,6 +250,14 @@ class KueueDecisions:
         else:
             hold = _NO_QUOTA
         return self._held(job, hold, shortfalls, behind)
+
+    def _flaw_of_head(self, entry: Entry) -> str:
+        """Return why the Workload that blocks an entry's own queue is never admitted, or ''."""
+        head = entry.behind
+        if head is None or self.queues.resolve(head.namespace, head.queue) is not entry.queue:
+            return ""
+        obstacle = self._explainer.obstacle(entry.queue, head.pod_sets)
+        return obstacle.cause if obstacle else ""
 
     def _unseen(self, queue: QueueState) -> str:
         """Return a sentence on the objects that could give a queue more quota, if any are missing."""

@@ -1,7 +1,7 @@
 """The place of a waiting job in its queue, and when it starts."""
 
 from collections.abc import Sequence
-from functools import cache
+from functools import cache, partial
 from math import inf
 from typing import Final
 
@@ -16,6 +16,8 @@ from springtide.wire.k8s import schema
 
 LIMIT_S_MAX: Final = 365 * 24 * 3600
 """A longer time limit only stands for none."""
+STOP_S_MAX: Final = 15 * 60
+"""A Workload that still has its quota this long after it had to stop is stuck."""
 
 
 class WaitingLine:
@@ -32,7 +34,9 @@ class WaitingLine:
             if isinstance(entry.workload, schema.Job) and entry.uid
         }
         times = (
-            time for item in queues.objects.workloads for time in (item.queued, item.admitted_at)
+            time
+            for item in queues.objects.workloads
+            for time in (item.queued, item.admitted_at, item.evicted_at)
         )
         self._newest_s = parse_timestamp(max(times, default=""))
         self._forecast = cache(self._to_forecast)
@@ -52,7 +56,8 @@ class WaitingLine:
             return Wait(ahead=ahead)
         # What else has to pass before a job starts has no time limit.
         is_open = queue.spec.checks or self._queues.config.blocks_until_ready
-        start_s = None if is_open else forecast.latest_start_s(entry, now_s, self._end_s)
+        end_of = partial(self._end_s, now_s)
+        start_s = None if is_open else forecast.latest_start_s(entry, now_s, end_of)
         return Wait(
             ahead=ahead,
             must_end=tuple(workload.label for workload in forecast.must_end(entry)),
@@ -74,10 +79,14 @@ class WaitingLine:
         queues = list(filter(competes, self._queues.states.values()))
         return Forecast(queues, (entry for entry in self._waiting if competes(entry.queue)))
 
-    def _end_s(self, workload: Workload, start_s: float | None) -> float:
+    def _end_s(self, now_s: float, workload: Workload, start_s: float | None) -> float:
+        due_s = self._due_s(workload, start_s)
+        return inf if 0 < due_s < now_s - STOP_S_MAX else due_s
+
+    def _due_s(self, workload: Workload, start_s: float | None) -> float:
         """Return when Kueue or the Job controller ends a Workload, or infinity."""
         if start_s is None and workload.is_evicted:
-            return 0
+            return parse_timestamp(workload.evicted_at)
         if start_s is not None and self._has_checks(workload):
             return inf
         ends = [inf]

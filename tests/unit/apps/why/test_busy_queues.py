@@ -274,6 +274,31 @@ def test_the_deadline_of_a_job_is_a_time_limit(ask, seconds, expected):
     assert job["latestStart"] == expected
 
 
+@pytest.mark.parametrize("is_evicted", [False, True])
+@pytest.mark.parametrize(("now", "has_time"), [("10:10", True), ("12:00", False)])
+def test_no_time_is_given_behind_a_job_that_is_long_overdue(ask, is_evicted, now, has_time):
+    overdue = running("x", "a0 a1", minutes=None if is_evicted else 1)
+    if is_evicted:
+        evicted = {"type": "Evicted", "status": "True", "lastTransitionTime": START}
+        overdue[0]["status"]["conditions"].append(evicted)
+    later = waiting("later", 2, priority=-5)
+    later["metadata"]["creationTimestamp"] = f"2026-03-01T{now}:00Z"
+
+    job = ask([*cluster(), *overdue, later, kueue.job("j", "q")])[1]
+
+    assert (job["mustEnd"], bool(job["latestStart"])) == (["ml/x"], has_time)
+
+
+@pytest.mark.parametrize(("pods", "is_flawed"), [(2, False), (3, True)])
+def test_a_head_that_blocks_its_queue_for_good_is_named_as_such(ask, pods, is_flawed):
+    objects = [*cluster(queueingStrategy="StrictFIFO"), *running("x", "a0"), waiting("head", pods)]
+
+    job = ask([*objects, kueue.job("j", "q")])[1]
+
+    assert (job["verdict"], job["behind"]) == ("WaitsForQuota", "ml/head")
+    assert ("can never be admitted" in job["answer"]) == is_flawed
+
+
 def test_the_jobs_that_must_end_are_those_of_the_emptiest_rack(ask):
     objects = cluster("a0 a1 b0 b1", quota=99, has_topology=True)
     for name, node, gpus in (("x", "a0", 8), ("y", "a1", 8), ("z", "b0", 1)):

@@ -115,6 +115,7 @@ class WorkloadConverter:
             uid=metadata.uid,
             reserved_at=_since(met.get("QuotaReserved")),
             admitted_at=_since(met.get("Admitted")),
+            evicted_at=_since(evicted),
             limit_s=_limit_s(spec, status),
         )
 
