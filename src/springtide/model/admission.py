@@ -66,6 +66,9 @@ class Admission(msgspec.Struct, frozen=True, kw_only=True):
     - `remedy`: a sentence; for `NEVER`, the smallest change
     - `updates`, `caveat`: for `ADMITTED`; a caveat says what may still hold the pods back
     - `shortfalls`, `behind`: the quota that is lacking, or the job that blocks the queue
+    - `limit`: what the `shortfalls` are of, if that is not simply the quota of `queue`
+    - `eviction`: how Volcano may start it although it has to wait, as a clause
+    - `enqueue_limit`: for `ADMITTED`; what keeps Volcano from enqueuing it until nodes are added
     - `cause`: for `NEVER`, the part of `reason` that does not name the queue, if there is one
     - `quota_queue`: the queue that has the quota, if that is another: Kueue's ClusterQueue
     - `quote`: what the queue's own status says
@@ -94,6 +97,9 @@ class Admission(msgspec.Struct, frozen=True, kw_only=True):
     is_surplus: bool = False
     victims: tuple[str, ...] = ()
     lacks_room: bool = False
+    limit: str = ""
+    eviction: str = ""
+    enqueue_limit: str = ""
 
     @property
     def flavors(self) -> tuple[str, ...]:

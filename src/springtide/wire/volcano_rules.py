@@ -30,13 +30,12 @@ _HOLDING_ARGUMENTS: Final = frozenset(
 )
 """With one of these, the plugin `extender` or `resource-strategy-fit` can reject a job."""
 _SIDECAR_VERBS: Final = frozenset({"extender.allocateFuncVerb", "extender.deallocateFuncVerb"})
-_EVICTING_ACTIONS: Final = frozenset({"preempt", "reclaim", "gangpreempt", "gangreclaim"})
 
 
 class VolcanoRules(msgspec.Struct, frozen=True, kw_only=True):
     """The defaults are those of Volcano's default configuration.
 
-    - `evicts`: an action preempts or reclaims
+    - `preempts`, `reclaims`: an action evicts within a job's queue, or in other queues
     - `overcommit_factor`: running and enqueued jobs may take this multiple of the cluster
     - `limits_enqueue`, `limits_pods`: a queue's limit applies to enqueuing, and to placing pods
     - `has_shares`: a queue's pods are also limited to its share by weight
@@ -44,7 +43,8 @@ class VolcanoRules(msgspec.Struct, frozen=True, kw_only=True):
     - `doubt`: a sentence on what else may hold a job back
     """
 
-    evicts: bool = False
+    preempts: bool = False
+    reclaims: bool = False
     overcommit_factor: float | None = _OVERCOMMIT_FACTOR
     limits_enqueue: bool = True
     limits_pods: bool = True
@@ -96,7 +96,8 @@ def read_rules(text: str) -> VolcanoRules | None:
     voters = _enqueue_voters(tiers) if "enqueue" in actions else {}
     limiting = {plugin.name for plugin in plugins if plugin.enabled_allocatable is not False}
     return VolcanoRules(
-        evicts=not actions.isdisjoint(_EVICTING_ACTIONS),
+        preempts=not actions.isdisjoint({"preempt", "gangpreempt"}),
+        reclaims=not actions.isdisjoint({"reclaim", "gangreclaim"}),
         overcommit_factor=_factor(voters["overcommit"]) if "overcommit" in voters else None,
         limits_enqueue=not _QUEUE_PLUGINS.isdisjoint(voters),
         limits_pods=not _QUEUE_PLUGINS.isdisjoint(limiting),
@@ -121,7 +122,7 @@ def anonymous_rules(text: str) -> dict[str, object]:
         plugins.append({"name": "overcommit", "arguments": {"overcommit-factor": factor}})
     if rules.doubt:
         plugins.append({"name": "unknown"})
-    actions = "enqueue, allocate, preempt" if rules.evicts else "enqueue, allocate"
+    actions = "enqueue, allocate" + ", preempt" * rules.preempts + ", reclaim" * rules.reclaims
     return {"actions": actions, "tiers": [{"plugins": plugins}]}
 
 

@@ -113,7 +113,10 @@ def _cause_report(diagnosis: Diagnosis) -> CauseReport:
 
 def _lacking_quota(hold: Admission) -> str:
     first = min(hold.shortfalls, key=lambda item: "/" not in item.resource)
-    text = f"the queue {hold.queue} lacks quota for {format_quantity(first.resource, first.missing, 'more')}"
+    missing = format_quantity(first.resource, first.missing, "more")
+    text = f"the queue {hold.queue} lacks quota for {missing}"
+    if hold.limit:
+        text = f"it needs {missing} of {hold.limit}"
     return f"{text}; {len(first.holders)} jobs hold it" if first.holders[1:] else text
 
 
@@ -138,9 +141,15 @@ def _describe_finding(diagnosis: Diagnosis) -> str:
     return f"apparently {text}" if cause.kind in _PREDICTIONS else text
 
 
+def _unless_evicting(diagnosis: Diagnosis) -> str:
+    waits = diagnosis.cause.verdict in {Verdict.WAITS_FOR_NODES, Verdict.WAITS_FOR_QUOTA}
+    evictions = (item.eviction for item in diagnosis.admissions if waits and item.eviction)
+    return next((f", unless {clause}" for clause in evictions), "")
+
+
 def _describe_job(diagnosis: Diagnosis) -> str:
     cause, size = diagnosis.cause, diagnosis.size
-    sentences = [f"{_describe_finding(diagnosis)}."]
+    sentences = [f"{_describe_finding(diagnosis)}{_unless_evicting(diagnosis)}."]
     is_counted = cause.kind in FOR_ROOM and not _nearest(cause)
     if (
         diagnosis.starting
@@ -150,7 +159,8 @@ def _describe_job(diagnosis: Diagnosis) -> str:
     ):
         verb = "starts" if diagnosis.starting == 1 else "start"
         sentences.append(f"{diagnosis.starting} of its {len(diagnosis.pending)} pods {verb} now.")
-    if cause.kind is CauseKind.SCALE_UP and (queue := _admitting(diagnosis)):
+    is_enqueued = not any(item.enqueue_limit for item in diagnosis.admissions)
+    if cause.kind is CauseKind.SCALE_UP and is_enqueued and (queue := _admitting(diagnosis)):
         sentences.append(f"{queue} admits it{_flavors(diagnosis)}.")
     if cause.victims and cause.kind is not CauseKind.PREEMPTION:
         sentences.append(f"{cause.preempted_by} preempts {_victims(cause.victims)} for it.")

@@ -40,6 +40,7 @@ from springtide.model.rejection import Rejection
 from springtide.state.checks.events import present_s
 from springtide.state.checks.pools import pool_problems
 from springtide.state.checks.scale_ups import (
+    enqueue_problems,
     failed_scale_up,
     scale_up_problems,
     unexplained_failure,
@@ -236,6 +237,8 @@ class JobEvaluator:
             decoded, self._state.snapshot, unplaced=(), scaled_up={*added, *awaited}
         )
         problems += scale_up_problems(decoded, needing, awaited)
+        if added:
+            problems += enqueue_problems(decoded, job.label, self._admissions(pending))
         kind = CauseKind.NODES_STARTING if awaited and not added else CauseKind.SCALE_UP
         cause = Cause(verdict=Verdict.AFTER_SCALE_UP, kind=kind, added=added, awaited=awaited)
         return cause, problems

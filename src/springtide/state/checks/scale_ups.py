@@ -5,6 +5,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from springtide.engine.scaleup.unschedulable import LIMIT, UnschedulablePods
+from springtide.model.admission import Admission
 from springtide.model.event import WarningEvent
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
@@ -13,6 +14,7 @@ from springtide.state.checks.events import FAILED_SCALE_UP, PodEvents
 from springtide.state.checks.evidence import quote
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import DocumentError
+from springtide.wire.k8s.pool_kinds import is_own_status
 
 if TYPE_CHECKING:
     from springtide.wire.autoscaler_status import AutoscalerStatus
@@ -73,6 +75,20 @@ def scale_up_problems(
         pod, event = failed
         message = f"a new node would fit it, but the cluster reports {quote(event.reason, event.message)}."
         yield InputProblem(source="", object=f"Pod/{pod.key}", message=message, is_blocking=True)
+
+
+def enqueue_problems(
+    decoded: DecodedInput, job: str, admissions: Iterable[Admission]
+) -> Iterator[InputProblem]:
+    """Yield a problem if a job gets no pods before new nodes, and no new nodes before it has pods."""
+    limit = next((item.enqueue_limit for item in admissions if item.enqueue_limit), "")
+    if limit and decoded.pool_objects and not any(map(is_own_status, decoded.pool_objects)):
+        message = (
+            f"Volcano creates no pod for it while it exceeds {limit}, and Cluster Autoscaler and "
+            "Karpenter add nodes only for pods. Add the nodes first, or remove the action enqueue "
+            "from Volcano's configuration."
+        )
+        yield InputProblem(source="", object=job, message=message, is_blocking=True)
 
 
 def _refusal(decoded: DecodedInput, pods: Iterable[Pod]) -> tuple[Pod, WarningEvent] | None:

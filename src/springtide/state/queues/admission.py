@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 HOLDERS_MAX: Final = 3
 _WORDED_FIELDS: Final = attrgetter(
-    "state", "system", "queue", "reason", "remedy", "behind", "quote", "cause"
+    "state", "system", "queue", "reason", "remedy", "behind", "quote", "cause", "limit"
 )
 _VOLCANO_GATE: Final = "scheduling.volcano.sh/queue-allocation-gate"
 
@@ -169,7 +169,8 @@ def _describe_shortfalls(admission: Admission) -> str:
     needed = join_words(list(dict.fromkeys(amounts)))
     held = f", held by {join_words(holders)}" if holders else ""
     behind = f"; {admission.behind} is ahead of it" if admission.behind else ""
-    return f"waits for {needed} of quota in {_queue_name(admission)}{held}{behind}"
+    limit = admission.limit or f"quota in {_queue_name(admission)}"
+    return f"waits for {needed} of {limit}{held}{behind}"
 
 
 def _queue_name(admission: Admission) -> str:

@@ -39,6 +39,7 @@ from springtide.state.queues.volcano_limits import (
     SCHEDULER,
     SYSTEM,
     VolcanoLimits,
+    ancestor_quota,
     job_name,
     uses_volcano,
 )
@@ -69,7 +70,7 @@ def volcano_admissions(
             # Volcano keeps less free for guarantees than the gang scheduler does.
             caveat = "" if limited.isdisjoint(pods) else admission.caveat
             decisions.append(replace(admission, pods=pods, caveat=limits.rules.doubt or caveat))
-    return decisions + holds
+    return list(map(limits.with_outlook, decisions + holds))
 
 
 def volcano_scheduler_holds(decoded: DecodedInput, state: ClusterState) -> list[Admission]:
@@ -274,7 +275,7 @@ class _VolcanoQueues:
                 )
                 raises[queue.name].append(format_resource(resource, total))
         change = join_words([f"of queue {name} to {join_words(to)}" for name, to in raises.items()])
-        return _decision(
+        hold = _decision(
             job,
             held,
             AdmissionState.WAITING,
@@ -282,6 +283,9 @@ class _VolcanoQueues:
             remedy=f"To start it now, raise the capability {change}." if raises else "",
             shortfalls=tuple(shortfalls),
         )
+        if raises and job.queue not in raises:
+            return replace(hold, limit=ancestor_quota(next(iter(raises)), job.queue))
+        return hold
 
     def _fullest(self, job: Job, resource: str) -> Queue | None:
         accounts = self._shares.by_name

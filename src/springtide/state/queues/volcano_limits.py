@@ -14,6 +14,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from springtide.base.formatting import join_truncated
 from springtide.base.resource_names import PODS
 from springtide.engine.gang_scheduler.allocate import allocate_job, missing_pods, required_first
 from springtide.engine.gang_scheduler.queue_tree import QueueTree
@@ -73,6 +74,10 @@ def job_name(job: Job) -> str:
     return _owner_name(job.group) if job.group and job.group.owner else job.key
 
 
+def ancestor_quota(ancestor: str, queue: str) -> str:
+    return f"quota in Volcano's queue {ancestor}, which contains its queue {queue}"
+
+
 class VolcanoLimits:
     """Volcano's accounts at the start of a scheduling cycle. `holds` runs that cycle, once."""
 
@@ -110,6 +115,7 @@ class VolcanoLimits:
                 self._reserve(group)
         self._limits: dict[tuple[str, str], float] = {}
         self._ranked: dict[tuple[str, str, bool], tuple[tuple[str, int], ...]] = {}
+        self._rejected: dict[tuple[int, bool, str, str], _Excess] = {}
 
     def available(self, queue: str, resource: str) -> int | None:
         """Return the most that a new job can get, if that is less than what the nodes have free."""
@@ -131,7 +137,7 @@ class VolcanoLimits:
         The pods with `skipped` UIDs are held back already. With `may_evict`, an enqueued job is
         left to the caller if Volcano may evict for it.
         """
-        rejected = self._enqueue()
+        self._rejected = rejected = self._enqueue()
         waiting = [(g, g.job) for g in self._groups if g.job and g.job.pending]
         if not rejected and not any(self._may_exceed(queue) for queue in self._demand):
             return [], set()
@@ -146,12 +152,68 @@ class VolcanoLimits:
                 excess = rejected.get(group.order)
                 if excess is None:
                     job, excess = self._place(group, job, free)
-                is_left = may_evict and self.rules.evicts and group.is_enqueued
+                is_left = may_evict and self._may_evict(group)
                 if excess and job.pending and not is_left:
                     limited.update(task.pod.uid for task in job.pending)
                     if self._fits(group, job, free):
                         holds.append(self._hold(group, job, excess))
         return holds, limited
+
+    def with_outlook(self, admission: Admission) -> Admission:
+        """Add what Volcano does for a job that has no room. This follows `holds`."""
+        group = self._by_pod.get(admission.pods[0])
+        if group is None or group.job is None:
+            return admission
+        if self._may_evict(group):
+            return replace(admission, eviction=self._eviction(group, group.job))
+        # The controller of a job with a PodGroup of its own creates pods once that is enqueued.
+        lacks_pods = group.job.group and not group.demand
+        if (excess := self._rejected.get(group.order)) and lacks_pods:
+            return replace(admission, enqueue_limit=_describe_limit(excess))
+        return admission
+
+    @cached_property
+    def _by_pod(self) -> dict[str, _Group]:
+        return {task.pod.uid: g for g in self._groups if g.job for task in g.job.pending}
+
+    def _may_evict(self, group: _Group) -> bool:
+        return group.is_enqueued and (self.rules.preempts or self.rules.reclaims)
+
+    def _eviction(self, group: _Group, job: Job) -> str:
+        """Return the action that has candidates for a job, as a clause; it may still find none."""
+        needed = _requests(_required(job) or job.pending[:1])
+        if not (resources := self._counted(needed)) or not job.pending[0].pod.spec.may_preempt:
+            return ""
+        resource, queue = resources[0], group.queue
+        if self.rules.preempts and self._lowest_priorities[queue, resource] < job.priority:
+            return f"Volcano preempts jobs of lower priority in queue {queue}"
+        if self.rules.reclaims and needed[resource] <= self._unclaimed(queue, resource):
+            borrowers = (
+                name
+                for name, path in self._tree.paths.items()
+                if path[0].is_reclaimable and not self._tree.children[name]
+                if self._unclaimed(name, resource) < 0
+            )
+            if borrower := next(borrowers, ""):
+                return f"Volcano reclaims what queue {borrower} has borrowed"
+        return ""
+
+    def _unclaimed(self, queue: str, resource: str) -> float:
+        """Return what a queue deserves beyond its pods; less than 0 if it has borrowed."""
+        spec = self._tree.paths[queue][0]
+        stated = max(spec.deserved.get(resource, 0), spec.guarantee.get(resource, 0))
+        deserved = self._deserved[resource].get(queue, stated)
+        return deserved + ROUNDING - self._allocated[queue][resource]
+
+    @cached_property
+    def _lowest_priorities(self) -> dict[tuple[str, str], float]:
+        """Return the lowest priority among the running jobs, by queue and resource."""
+        lowest: dict[tuple[str, str], float] = defaultdict(lambda: inf)
+        for group in self._groups:
+            if job := group.job:
+                for key in ((group.queue, name) for name in +_requests(job.running)):
+                    lowest[key] = min(lowest[key], job.priority)
+        return lowest
 
     def _enqueue(self) -> dict[tuple[int, bool, str, str], _Excess]:
         """Enqueue the groups that have room, and return the others by their order."""
@@ -278,6 +340,7 @@ class VolcanoLimits:
             pods=tuple(task.pod.uid for task in job.pending),
             reason=f"waits for Volcano's queue {job.queue}",
             shortfalls=(shortfall,),
+            limit=ancestor_quota(queue, job.queue) if queue not in {"", job.queue} else "",
         )
         if excess.is_share:
             rivals = (other for other in self._groups if other.queue != queue)
@@ -286,24 +349,36 @@ class VolcanoLimits:
                 f"Queue {queue} has a share of {size} while other queues ask for the rest. "
                 "Raise its weight, or add nodes."
             )
-            return replace(hold, behind=ahead, remedy=remedy)
+            return replace(hold, behind=ahead, remedy=remedy, limit=_describe_limit(excess))
         if queue and excess.requested > excess.size and missing_pods(job, ()):
             needs = format_resource(resource, excess.requested)
             return replace(
                 hold,
                 state=AdmissionState.NEVER,
-                reason=f"can never start in Volcano: it needs {needs} at once, and queue {queue} is limited to {size}",
+                reason=f"can never start in Volcano: it needs {needs} at once, and queue {queue} is limited to {size}{self._guarantees(queue, resource)}",
                 remedy="Lower the guarantees of other queues, or add nodes.",
             )
         limit = f"queue {queue} to {size}" if queue else f"the cluster to {size}, with overcommit"
         members = () if group.is_enqueued else self._members(queue)
-        if ahead := _largest({g.name: _unused(g)[resource] for g in members if g.is_enqueued}):
-            remedy = (
-                f"Volcano limits {limit}, and counts enqueued jobs even if they cannot start. "
-                f"Remove {ahead}, or add nodes."
-            )
-            return replace(hold, behind=ahead, remedy=remedy)
-        return replace(hold, remedy=f"Volcano limits {limit}.")
+        if not queue:
+            hold = replace(hold, limit=_describe_limit(excess))
+        unused = +Counter({g.name: _unused(g)[resource] for g in members if g.is_enqueued})
+        if not unused:
+            return replace(hold, remedy=f"Volcano limits {limit}.")
+        remedy = f"Volcano limits {limit}, and counts enqueued jobs even if they cannot start."
+        if enough := _enough(unused, shortfall.missing):
+            remedy += f" Remove {join_truncated(enough)}, or add nodes."
+        return replace(hold, behind=_largest(unused), remedy=remedy)
+
+    def _guarantees(self, queue: str, resource: str) -> str:
+        """Return the end of a sentence on the guarantees that lower a queue's limit, or ''."""
+        own = self._path(queue)
+        names = [
+            name
+            for name, path in self._tree.paths.items()
+            if name not in own and path[0].guarantee.get(resource)
+        ]
+        return f" by what is guaranteed to {join_truncated(names)}" if names else ""
 
     def _holders(
         self, queue: str, resource: str, *, with_enqueued: bool
@@ -433,6 +508,24 @@ def _requests(tasks: Iterable[Task]) -> Counter[str]:
     for task in tasks:
         total.update(pod_requests(task.pod.spec))
     return total
+
+
+def _describe_limit(excess: _Excess) -> str:
+    size = format_resource(excess.resource, floor(excess.size + ROUNDING))
+    if not excess.queue:
+        return f"Volcano's overcommit limit for the cluster ({size})"
+    noun = "share" if excess.is_share else "limit"
+    return f"the {noun} of Volcano's queue {excess.queue} ({size})"
+
+
+def _enough(sizes: Counter[str], needed: int) -> list[str]:
+    """Return the fewest names whose amounts reach `needed`; none if all together do not."""
+    names = []
+    for name, size in sizes.most_common():
+        names.append(name)
+        if (needed := needed - size) <= 0:
+            return names
+    return []
 
 
 def _largest(sizes: Mapping[str, int]) -> str:

@@ -68,6 +68,13 @@ def _is_nodegroup(value: Mapping[str, object]) -> bool:
     return "nodegroupArn" in value or {"nodegroupName", "scalingConfig"} <= value.keys()
 
 
+def is_own_status(item: PoolObject) -> bool:
+    """Return whether this is the status of Springtide's autoscaler, which also lists `groups`."""
+    kind, value, _ = item
+    data = value.get("data")
+    return kind == "ConfigMap" and isinstance(data, dict) and "groups" in data
+
+
 def is_autoscaler_status(config_map: Mapping[str, object]) -> bool:
     metadata = config_map.get("metadata")
     return isinstance(metadata, dict) and metadata.get("name") in STATUS_CONFIG_MAPS

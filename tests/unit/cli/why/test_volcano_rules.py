@@ -117,6 +117,83 @@ def test_a_job_that_fits_no_node_still_causes_a_scale_up(verdict):
     assert (job["verdict"], job["scaleUp"][0]["nodes"]) == ("StartsAfterScaleUp", 2)
 
 
+@pytest.mark.parametrize(
+    ("workload", "data", "expected"),
+    [
+        (volcano_job("new", 4), {}, "Unknown"),
+        (volcano_job("new", 4), {"groups": '{"groups": []}'}, "StartsAfterScaleUp"),
+        (batch_job("new", 4, schedulerName="volcano"), {}, "StartsAfterScaleUp"),
+    ],
+    ids=["no pods", "own autoscaler", "pods without enqueuing"],
+)
+def test_other_autoscalers_add_no_node_for_a_job_that_is_not_enqueued(
+    verdict, workload, data, expected
+):
+    status = config_map("") | {"data": {"status": "autoscalerStatus: Running", **data}}
+    status["metadata"] = {"name": "cluster-autoscaler-status", "namespace": "kube-system"}
+    running = stored_gang("run", list("ab"), queue="default", minResources={GPU: 16})
+    queues = [queue("default"), queue("team", parent="root")]
+
+    job = verdict(*queues, gpu_pool(9), status, *running, workload)
+
+    assert job["verdict"] == expected
+    assert ("creates no pod" in job["answer"]) == (expected == "Unknown")
+
+
+@pytest.mark.parametrize(
+    ("action", "owner", "spec", "expected"),
+    [
+        ("preempt", "team", {}, "unless Volcano preempts"),
+        ("preempt", "other", {}, ""),
+        ("reclaim", "other", {}, "unless Volcano reclaims what queue other"),
+        ("reclaim", "other", {"reclaimable": False}, ""),
+        ("reclaim", "other", {"deserved": {GPU: 32}}, ""),
+        ("enqueue, preempt", "team", {}, ""),
+        ("backfill", "team", {}, ""),
+    ],
+)
+def test_a_waiting_job_is_told_if_volcano_may_evict_for_it(verdict, action, owner, spec, expected):
+    text = conf(["capacity"], actions=f"{action}, allocate")
+    queues = [queue("team", deserved={GPU: 8}), queue("other", **spec), config_map(text)]
+    running = stored_gang("run", list("abcd"), queue=owner, minResources={GPU: 32})
+
+    answer = verdict(*queues, *running, volcano_job("new", 1, priority=10))["answer"]
+
+    assert expected in answer
+    assert ("unless" in answer) == bool(expected)
+    assert read_rules(json.dumps(anonymous_rules(text))) == read_rules(text)
+
+
+@pytest.mark.parametrize(
+    ("objects", "limit"),
+    [
+        ([*QUEUES, *HALF_FULL, *stuck("other")], "overcommit limit for the cluster (38 "),
+        (
+            [*QUEUES, config_map(conf(["proportion"])), *TWO_FULL, *stuck("other", 3)],
+            "share of Volcano's queue team (16 ",
+        ),
+        ([queue("org", 16), queue("team", parent="org"), *TWO_FULL], "queue org, which contains"),
+        ([queue("team"), queue("other", guarantee={"resource": {GPU: 30}})], "guaranteed to other"),
+    ],
+)
+def test_the_first_sentence_names_the_limit_that_holds_a_job(verdict, objects, limit):
+    answer = verdict(*objects, volcano_job("new", 7, 1))["answer"]
+
+    assert limit in answer.partition(". ")[0]
+
+
+def test_the_enqueued_jobs_to_remove_leave_enough_room(verdict):
+    small = [
+        item
+        for name in "xyz"
+        for item in stored_gang(name, [""], 5, phase="Inqueue", minResources={GPU: 5})
+    ]
+
+    job = verdict(*QUEUES, *HALF_FULL, *small, volcano_job("new", 8, 1))
+
+    assert "Remove default/x, default/y, or" in job["remedy"]
+
+
 def test_the_jobs_of_other_schedulers_are_not_held(verdict):
     job = verdict(*QUEUES, *HALF_FULL, *stuck(), batch_job("new", 1, 1))
 
