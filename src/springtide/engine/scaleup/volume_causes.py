@@ -13,10 +13,13 @@ from springtide.engine.scheduler.framework import (
     volume_zone,
 )
 from springtide.engine.scheduler.framework.pod_info import PodInfo
+from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.scheduler.framework.volume_claims import requested_claims
+from springtide.model.accelerators import accelerator_family
 from springtide.model.ledger import Ledger
 from springtide.model.node import Node
 from springtide.model.rejection import Rejection
+from springtide.model.resources import amounts
 from springtide.model.storage import (
     READ_WRITE_ONCE_POD,
     WAIT_FOR_FIRST_CONSUMER,
@@ -73,18 +76,35 @@ def volume_cause(
 def volume_advice(pod: PodInfo, storage: StorageObjects | None, ledger: Ledger) -> str:
     """Advise a class for a claim without one, or a node that can reach the pod's bound volumes."""
     storage = storage or StorageObjects()
+    devices = [name for name, n in pod_requests(pod.spec).items() if n and accelerator_family(name)]
+    nodes = [node for node in ledger.nodes if _offers(node, devices)] or ledger.nodes
     for reference in requested_claims(pod):
         claim = storage.claims.get(reference.key)
         if claim and not (claim.volume or claim.class_name):
             return f"Set storageClassName in claim {reference.key}, or make a StorageClass the default."
+        if (
+            claim
+            and not claim.volume
+            and storage.classes
+            and claim.class_name not in storage.classes
+        ):
+            return (
+                f"Create StorageClass {claim.class_name}, or recreate claim {reference.key} with "
+                f"one that exists: {join_truncated(sorted(storage.classes))}."
+            )
         volume = storage.volumes.get(claim.volume) if claim else None
         for terms in (volume.node_terms or (), *_zone_terms(volume)) if volume else ():
-            if terms and not any(_matches(terms, node) for node in ledger.nodes):
+            if terms and not any(_matches(terms, node) for node in nodes):
                 return (
-                    f"Add a node with {format_terms(terms)}, where the volume of claim "
+                    f"Add a node with {' and '.join((*devices, format_terms(terms)))}, where the volume of claim "
                     f"{reference.key} is, or copy its data to a new claim."
                 )
     return ""
+
+
+def _offers(node: Node, resources: Sequence[str]) -> bool:
+    allocatable = amounts(node.allocatable)
+    return all(allocatable.get(name) for name in resources)
 
 
 def _claim_causes(

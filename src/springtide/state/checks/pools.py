@@ -216,7 +216,7 @@ class _UnknownNodes:
         ]
         if message := self._zone_gap(spec) or self._other_zones(pod):
             return message
-        if not suitable:
+        if not suitable or self._is_beyond_zones(pod, [template for _, template in suitable]):
             return (
                 self._template_gap(spec)
                 or self._undescribed_group(pod, ())
@@ -234,6 +234,25 @@ class _UnknownNodes:
         # A provisioner also launches nodes in zones that have none.
         is_zonal = spec.volumes or spec.neighbours.spread
         return self._other_pools(spec) if is_zonal and self._provisioner else ""
+
+    def _is_beyond_zones(self, pod: Pod, templates: Sequence[NodeTemplate]) -> bool:
+        """Return whether a volume of the pod is in a zone that none of the templates has."""
+        return any(
+            may_select(need, {}, _is_zone)
+            and not any(may_select(need, item.node.labels, lambda _: False) for item in templates)
+            for need in self._volume_needs(pod)
+        )
+
+    def _volume_needs(self, pod: Pod) -> list[PodSpec]:
+        """Return the node affinity of each bound volume, as that of a pod."""
+        storage = self._decoded.storage
+        claims = (
+            storage.claims.get(f"{pod.namespace}/{volume.claim}")
+            for volume in pod.spec.volumes
+            if isinstance(volume, ClaimVolume)
+        )
+        volumes = filter(None, (storage.volumes.get(claim.volume) for claim in claims if claim))
+        return [PodSpec(required_node_terms=volume.node_terms) for volume in volumes]
 
     def _other_pools(self, spec: PodSpec) -> str:
         if self._is_pinned(spec) or has_auto_provisioned_groups(self._decoded, spec):
@@ -312,14 +331,8 @@ class _UnknownNodes:
 
     def _other_zones(self, pod: Pod) -> str:
         """Describe a NodePool whose zones are unknown, if the pod needs one that no group has."""
-        spec, storage = pod.spec, self._decoded.storage
-        claims = (
-            storage.claims.get(f"{pod.namespace}/{volume.claim}")
-            for volume in spec.volumes
-            if isinstance(volume, ClaimVolume)
-        )
-        volumes = filter(None, (storage.volumes.get(claim.volume) for claim in claims if claim))
-        needs = [spec, *(PodSpec(required_node_terms=volume.node_terms) for volume in volumes)]
+        spec = pod.spec
+        needs = [spec, *self._volume_needs(pod)]
         is_alone = any(_is_zone(term.topology_key) for term in spec.neighbours.anti_affinity)
         candidates, reached = set(), set()
         for template in _scalable_templates(self._groups, spec):

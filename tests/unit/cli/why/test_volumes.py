@@ -2,11 +2,12 @@
 
 import pytest
 
-from tests.support.builders.queued_jobs import api_object, batch_job, gpu_node, pod_spec
+from tests.support.builders.queued_jobs import GPU, api_object, batch_job, gpu_node, pod_spec
 from tests.support.builders.statuses import stored_pod
 from tests.support.harness.reports import Reports
 
 EBS = "ebs.csi.aws.com"
+ZONE = "topology.kubernetes.io/zone"
 STORAGE = "storage.k8s.io/v1"
 VOLUMES = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
 JOB = batch_job("train", 1, volumes=VOLUMES)
@@ -117,3 +118,39 @@ def test_an_inference_service_mounts_the_claim_of_its_model(reports, is_custom):
     )
 
     assert "default/holder" in reports.job([*in_use("other"), service])["answer"]
+
+
+def test_a_claim_of_an_unknown_class_is_told_the_classes_that_exist(reports):
+    misspelt = claim()
+    misspelt["spec"]["storageClassName"] = "disc"
+
+    (advice,) = reports.job([*cluster(), misspelt, JOB])["advice"]
+
+    assert advice["text"].startswith("Create StorageClass disc")
+    assert advice["text"].endswith("one that exists: disk.")
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "verdict"),
+    [(ZONE, "b", "Unknown"), ("kubernetes.io/hostname", "cpu", "Never")],
+)
+def test_a_volume_beside_nodes_without_gpus_needs_a_gpu_node_there(reports, key, value, verdict):
+    pool = "eks.amazonaws.com/nodegroup"
+    with_gpus = gpu_node("gpu", **{ZONE: "a", pool: "gpu"})
+    without = gpu_node("cpu", **{ZONE: "b", pool: "cpu"})
+    del without["status"]["allocatable"][GPU]
+    bound, disk = claim(volumeName="disk-1"), volume()
+    bound["metadata"]["annotations"] = {"pv.kubernetes.io/bind-completed": "yes"}
+    term = {"matchExpressions": [{"key": key, "operator": "In", "values": [value]}]}
+    disk["spec"]["nodeAffinity"] = {"required": {"nodeSelectorTerms": [term]}}
+
+    drivers = [
+        api_object(STORAGE, "CSINode", name, {"drivers": [{"name": EBS}]})
+        for name in ("gpu", "cpu")
+    ]
+
+    job = reports.job([with_gpus, without, cluster()[1], *drivers, bound, disk, JOB])
+
+    # An empty pool, which the input does not show, may be in that zone.
+    assert job["verdict"] == verdict
+    assert job["advice"][0]["text"].startswith(f"Add a node with {GPU} and {key} In ({value})")
