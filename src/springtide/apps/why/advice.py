@@ -32,6 +32,9 @@ def pod_advice(entry: PodWhy, *, is_partial: bool = False) -> Iterator[Advice]:
             yield Advice(
                 kind=ADD_NODES, text=f"Add a pool whose nodes have more {obstacle.resource}."
             )
+        elif obstacle.kind is ObstacleKind.NOT_OFFERED and obstacle.resource and not entry.changes:
+            text = f"Make the nodes advertise {obstacle.resource}, or remove that request."
+            yield Advice(kind=OTHER, text=text)
         elif obstacle.kind is ObstacleKind.SELECTOR:
             yield Advice(
                 kind=ADD_NODES, text="Correct the selector, or add a pool that matches it."

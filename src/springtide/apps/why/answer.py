@@ -5,6 +5,7 @@
 
 from collections.abc import Sequence
 from itertools import islice
+from math import ceil
 from typing import Final
 
 from springtide.apps.plan.compose import format_added
@@ -113,7 +114,7 @@ def _cause_report(diagnosis: Diagnosis) -> CauseReport:
 
 def _lacking_quota(hold: Admission) -> str:
     first = min(hold.shortfalls, key=lambda item: "/" not in item.resource)
-    missing = format_quantity(first.resource, first.missing, "more")
+    missing = format_quantity(first.resource, first.missing, "more", rounding=ceil)
     text = f"the queue {hold.queue} lacks quota for {missing}"
     if hold.limit:
         text = f"it needs {missing} of {hold.limit}"

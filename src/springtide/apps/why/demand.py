@@ -2,7 +2,8 @@
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from math import floor
 from typing import Final
 
 import numpy as np
@@ -18,13 +19,14 @@ from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.accelerators import accelerator_family, labelled_product
 from springtide.model.pod import Pod, PodSpec
-from springtide.model.resources import format_amount, lookup
+from springtide.model.resources import format_amount, is_bytes, lookup
 from springtide.state.reporting.text import format_resource, join_words
 from springtide.state.snapshot import ClusterSnapshot
 
 _MODEL: Final = re.compile(r"(?:^|[-_ ])((?:[ABHLPTV]|G[BH]|MI)\d{1,3}[GSX]?)(?=$|[-_ ])")
 _NOUNS: Final = {"nvidia.com/gpu": "GPU", "amd.com/gpu": "GPU", "google.com/tpu": "TPU", CPU: "CPU"}
 _CLAIMS: Final = "resourceClaims"
+_GIB: Final = 2**30
 
 
 class Demands:
@@ -98,9 +100,23 @@ def _short_model(product: str) -> str:
     return match[1] if match and "MIG" not in product.upper() else ""
 
 
-def format_quantity(resource: str, amount: int, adjective: str = "") -> str:
+def round_amount(resource: str, amount: int, rounding: Callable[[float], int] = floor) -> str:
+    """Return CPUs as a decimal and large sizes in Gi, so that a reader can compare two amounts.
+
+    Round a need up and a supply down, and a shortage never reads as enough.
+    """
+    if resource == CPU:
+        return f"{amount / 1000:.3f}".rstrip("0").rstrip(".")
+    if is_bytes(resource) and amount > _GIB and amount % _GIB:
+        return f"{rounding(amount * 10 / _GIB) / 10}Gi"
+    return format_amount(resource, amount)
+
+
+def format_quantity(
+    resource: str, amount: int, adjective: str = "", *, rounding: Callable[[float], int] = floor
+) -> str:
     """Return `8 GPUs`, `2 free CPUs` or `16Gi of free memory`."""
-    number, space = format_amount(resource, amount), f"{adjective} " if adjective else ""
+    number, space = round_amount(resource, amount, rounding), f"{adjective} " if adjective else ""
     noun = "NPU" if accelerator_family(resource) == "Ascend" else _NOUNS.get(resource)
     if resource == _CLAIMS:
         return pluralize(amount, "device claim")

@@ -3,11 +3,12 @@
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from difflib import get_close_matches
+from math import ceil
 from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.apps.why.demand import format_quantity
+from springtide.apps.why.demand import format_quantity, round_amount
 from springtide.apps.why.report import ObstacleReport
 from springtide.base.formatting import pluralize
 from springtide.base.resource_names import PODS
@@ -19,15 +20,15 @@ from springtide.engine.explain.nearest import (
     RejectedRows,
     allocatable,
     by_obstacle,
+    devices_first,
     free,
 )
 from springtide.engine.explain.scale_up import add_template_nodes
-from springtide.engine.explain.tolerations import missing_tolerations
+from springtide.engine.explain.tolerations import describe_condition, missing_tolerations
 from springtide.engine.explain.trial import PodTrial
 from springtide.engine.scaleup.causes import device_holders, format_taint, format_terms
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.model.pod import Pod
-from springtide.model.resources import format_amount
 from springtide.state.pod_owners import workload_name
 from springtide.state.reporting.text import join_words, with_detail
 
@@ -100,7 +101,7 @@ class _Obstacles:
             case ObstacleKind.TOO_SMALL:
                 report = self._too_small(items, noun)
             case ObstacleKind.NOT_OFFERED:
-                report = self._not_offered(largest, noun)
+                report = self._not_offered(items, largest, noun)
             case ObstacleKind.SELECTOR:
                 report = self._not_selected(_rows(items), noun)
             case ObstacleKind.TAINT | ObstacleKind.UNAVAILABLE:
@@ -138,7 +139,7 @@ class _Obstacles:
             text = f"every eligible node is at its limit of {pluralize(report.allocatable, 'pod')}"
             return replace(report, text=text)
         state = (
-            f"{format_amount(resource, amount)} of {format_quantity(resource, report.allocatable)}"
+            f"{round_amount(resource, amount)} of {format_quantity(resource, report.allocatable)}"
         )
         holders = self._holders(next(item for item in nearest if row in item.rows), row)
         where = report.node if len(rows) == 1 else f"The nearest, {report.node},"
@@ -162,20 +163,41 @@ class _Obstacles:
         report = self._with_amounts(ObstacleKind.TOO_SMALL, resource, row)
         text = (
             f"a pod needs {self._quantity(resource)}, and the largest eligible {noun} has "
-            f"{format_amount(resource, size)}"
+            f"{round_amount(resource, size)}"
         )
         evidence = (f"That is {report.node}.",) if row in self._trial.new else ()
         return replace(report, text=text, evidence=evidence)
 
-    def _not_offered(self, item: RejectedRows, noun: str) -> ObstacleReport:
-        if not item.resources:
-            return self._rejected(item, lead=f"no {noun} offers its devices:")
-        (resource,) = item.resources
-        eligible = "selected " if ObstacleKind.SELECTOR in self._by_kind else ""
-        rows = _rows(self._by_kind[item.kind])
-        instead = self._inputs.device_causes.describe(item.rejection, rows)
-        text = "; ".join(filter(None, (f"no {eligible}{noun} offers {resource}", instead)))
-        return replace(self._with_amounts(item.kind, resource, item.rows[0]), text=text)
+    def _not_offered(
+        self, items: Sequence[RejectedRows], largest: RejectedRows, noun: str
+    ) -> ObstacleReport:
+        if not largest.resources:
+            return self._rejected(largest, lead=f"no {noun} offers its devices:")
+        # Each node is filed under the first resource that it lacks, so the last one is nearest.
+        *present, resource = sorted({n for i in items for n in i.resources}, key=devices_first)
+        nearest = [item for item in items if item.resources == (resource,)]
+        # A node that does not exist yet has no free devices to count.
+        rows = [row for row in _rows(nearest) if row not in self._trial.new]
+        describe = self._inputs.device_causes.describe
+        instead = describe(nearest[0].rejection, rows) or describe(
+            nearest[0].rejection, _rows(nearest)
+        )
+        selects = self._selection() if ObstacleKind.SELECTOR in self._by_kind else ""
+        nodes = f"{'selected ' if ObstacleKind.SELECTOR in self._by_kind else ''}{noun}"
+        nodes += f" with {join_words(present)}" if present else ""
+        clauses = (
+            f"no {nodes} offers {resource}",
+            instead or (selects and f"it selects {selects}"),
+        )
+        report = self._with_amounts(ObstacleKind.NOT_OFFERED, resource, nearest[0].rows[0])
+        return replace(report, text="; ".join(filter(None, clauses)))
+
+    def _selection(self) -> str:
+        """Return the pod's node selector and required node affinity, or ''."""
+        spec = self._pod.spec
+        terms = [f"{key}={value}" for key, value in spec.node_selector]
+        terms += [format_terms(spec.required_node_terms)] if spec.required_node_terms else []
+        return " and ".join(terms)
 
     def _not_selected(self, rows: Sequence[int], noun: str) -> ObstacleReport:
         spec, nodes = self._pod.spec, [self._ledger.nodes[row] for row in rows]
@@ -185,20 +207,19 @@ class _Obstacles:
             if value not in values:
                 text = f"no {noun} has the label {key}={value}"
                 return replace(report, text=text, evidence=(_other_values(value, values),))
-        terms = [f"{key}={value}" for key, value in spec.node_selector]
-        terms += [format_terms(spec.required_node_terms)] if spec.required_node_terms else []
-        if not terms:
+        if not (selection := self._selection()):
             return self._rejected(self._by_kind[ObstacleKind.SELECTOR][0])
-        return replace(report, text=f"no {noun} matches {' and '.join(terms)}")
+        return replace(report, text=f"no {noun} matches {selection}")
 
     def _tainted(self, item: RejectedRows) -> ObstacleReport:
         node, name = self._ledger.nodes[item.rows[0]], self._trial.name(item.rows[0])
-        taints = join_words(sorted(map(format_taint, missing_tolerations(self._pod, node))))
+        missing = missing_tolerations(self._pod, node)
+        taints = join_words(sorted(map(format_taint, missing)))
         where = self._where(item.rows)
         if item.kind is ObstacleKind.TAINT:
             text = f"it does not tolerate the taint {taints} of {where}"
         else:
-            state = "cordoned" if node.is_unschedulable else f"tainted {taints}"
+            state = "cordoned" if node.is_unschedulable else describe_condition(missing)
             text = f"{where} would suit it, but {'is' if len(item.rows) == 1 else 'are'} {state}"
         return ObstacleReport(kind=item.kind, text=text, node=name)
 
@@ -258,7 +279,7 @@ class _Obstacles:
         return dict(self._class.amounts).get(resource, 1)
 
     def _quantity(self, resource: str, adjective: str = "") -> str:
-        return format_quantity(resource, self._requested(resource), adjective)
+        return format_quantity(resource, self._requested(resource), adjective, rounding=ceil)
 
     def _count(self, rows: Sequence[int]) -> int:
         return sum(row not in self._trial.new for row in rows)

@@ -124,7 +124,7 @@ def _shortages(
 ) -> Iterator[RejectedRows]:
     """Split rows into those that lack a resource, have too little of it, or have it in use."""
     requested, remaining = dict(pod_class.amounts), np.array(rows)
-    resources = sorted(rejection.short_resources, key=lambda name: not is_extended_resource(name))
+    resources = sorted(rejection.short_resources, key=devices_first)
     for name in resources:
         needed = requested.get(name, 1)
         sizes = allocatable(ledger, name, remaining.tolist())
@@ -146,6 +146,11 @@ def _shortages(
         rows=remaining.tolist(),
         resources=tuple(resources),
     )
+
+
+def devices_first(resource: str) -> tuple[bool, bool, str]:
+    """Return a sort key: accelerators, then other devices, then CPU and memory."""
+    return not accelerator_family(resource), not is_extended_resource(resource), resource
 
 
 def allocatable(ledger: Ledger, resource: str, rows: Sequence[int]) -> list[int]:

@@ -134,7 +134,8 @@ def _distinct(amounts: Amounts) -> list[int]:
 
 
 def _reduce_node_request(pod: Pod, name: str, trial: PodTrial) -> Iterator[SuggestedChange]:
-    step, requested = _step(name), _largest_request(pod, name)
+    largest = max(_requests(pod, name), key=lambda quantity: quantity.nano)
+    step, requested = _step(name), amount(name, largest)
     value = largest_fitting(
         1,
         -(-requested // step),
@@ -144,7 +145,9 @@ def _reduce_node_request(pod: Pod, name: str, trial: PodTrial) -> Iterator[Sugge
     if value is None:
         return
     after = value * step
-    formatted = format_amount(name, requested), format_amount(name, after)
+    # The owner looks for the amount as the manifest has it: 60G, not 58593750Ki.
+    written = min(str(largest), format_amount(name, requested), key=len)
+    formatted = written, format_amount(name, after)
     yield _change(name, (requested, after), formatted, _capped(pod, name, after), trial)
 
 
@@ -190,18 +193,12 @@ def _requested_names(pod: Pod) -> list[str]:
     return sorted(names)
 
 
-def _largest_request(pod: Pod, name: str) -> int:
-    return max(_amounts(pod, name), default=0)
-
-
-def _amounts(pod: Pod, name: str) -> Iterable[int]:
+def _requests(pod: Pod, name: str) -> Iterable[Quantity]:
     spec = pod.spec
     requested: list[Resources] = [spec.requests]
     requested += [container.requests for container in (*spec.init_containers, *spec.containers)]
     return (
-        amount(name, quantity)
-        for resources in requested
-        if (quantity := lookup(resources, name)) is not None
+        quantity for resources in requested if (quantity := lookup(resources, name)) is not None
     )
 
 

@@ -4,7 +4,7 @@ Taints that reflect node conditions should not be tolerated, so for those the su
 or uncordon the node.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 import msgspec
@@ -26,6 +26,13 @@ _TEMPORARY: Final = REMOVED_TAINTS.union(TRANSIENT_TAINTS)
 _ALL: Final = Toleration(operator="Exists")
 
 Missing = frozenset[Taint]
+_CONDITIONS: Final = {
+    UNSCHEDULABLE.key: "cordoned",
+    "node.kubernetes.io/not-ready": "not ready",
+    "node.kubernetes.io/unreachable": "unreachable",
+    "node.kubernetes.io/disk-pressure": "short of disk space (DiskPressure)",
+    "node.kubernetes.io/memory-pressure": "short of memory (MemoryPressure)",
+}
 
 
 class _TaintGroup(msgspec.Struct, frozen=True):
@@ -123,8 +130,13 @@ def _is_cordon(taints: list[Taint]) -> bool:
 def _restore_message(node: str, taints: list[Taint]) -> str:
     if _is_cordon(taints):
         return f"uncordon node {node}"
-    names = " and ".join(map(format_taint, taints))
-    return f"restore node {node}, which is tainted {names}"
+    return f"restore node {node}, which is {describe_condition(taints)}"
+
+
+def describe_condition(taints: Iterable[Taint]) -> str:
+    """Return what taints say about a node's state, such as `unreachable`."""
+    states = {_CONDITIONS.get(taint.key) or f"tainted {format_taint(taint)}" for taint in taints}
+    return " and ".join(sorted(states))
 
 
 def _toleration(taint: Taint) -> Toleration:

@@ -18,6 +18,10 @@ from tests.support.harness.reports import Reports
 
 CREATED = "2026-03-01T10:00:00Z"
 TAINT = {"key": "team", "value": "x", "effect": "NoSchedule"}
+UNREACHABLE = [
+    {"key": "node.kubernetes.io/unreachable", "effect": effect}
+    for effect in ("NoSchedule", "NoExecute")
+]
 
 
 @pytest.fixture
@@ -38,6 +42,20 @@ def pod(job, gpus, on="", *, index=0, cpu="0", **spec):
     status, name = {"phase": "Running" if on else "Pending"}, f"{job}-{index}"
     metadata = {"uid": name, "ownerReferences": owners, "creationTimestamp": CREATED}
     return api_object("v1", "Pod", name, spec, status, **metadata)
+
+
+def cpu_node(name, **labels):
+    result = node(name, **labels)
+    for amounts in result["status"]["allocatable"], result["status"]["capacity"]:
+        del amounts[GPU]
+    return result
+
+
+def asking(gpus=1, **resources):
+    result = pod("p", gpus)
+    for amounts in result["spec"]["containers"][0]["resources"].values():
+        amounts.update(resources)
+    return result
 
 
 @pytest.mark.parametrize(
@@ -83,6 +101,36 @@ def pod(job, gpus, on="", *, index=0, cpu="0", **spec):
             "DeviceFault",
             f"1 of 8 {GPU} on a is unhealthy",
         ),
+        (
+            [node("a", spec={"taints": UNREACHABLE}), pod("p", 1)],
+            "Unavailable",
+            "a would suit it, but is unreachable",
+        ),
+        (
+            [node("a", allocatable={"cpu": "7910m"}), pod("p", 1, cpu="16")],
+            "TooSmall",
+            "a pod needs 16 CPUs, and the largest eligible node has 7.91",
+        ),
+        (
+            [node("a", allocatable={"memory": "58593749Ki"}), asking(memory="60G")],
+            "TooSmall",
+            "a pod needs 55.9Gi of memory, and the largest eligible node has 55.8Gi",
+        ),
+        (
+            [node("a"), cpu_node("b"), cpu_node("c"), asking(**{"example.com/rdma": "1"})],
+            "NotOffered",
+            f"no node with {GPU} offers example.com/rdma",
+        ),
+        (
+            [node("a"), cpu_node("b", shared="yes"), pod("p", 1, nodeSelector={"shared": "yes"})],
+            "NotOffered",
+            f"no selected node offers {GPU}; it selects shared=yes",
+        ),
+        (
+            [node("a"), node("b"), gpu_pool(4), asking(0, **{f"{GPU}.shared": "1"})],
+            "NotOffered",
+            f"offered instead: {GPU} (16 free)",
+        ),
     ],
 )
 def test_a_pod_and_its_job_begin_with_the_obstacle_of_the_nearest_nodes(
@@ -93,6 +141,12 @@ def test_a_pod_and_its_job_begin_with_the_obstacle_of_the_nearest_nodes(
     assert obstacle["kind"] == kind
     for name in "job/p", "p-0":
         assert text in reports.text("why", objects, name)[1].splitlines()[0]
+
+
+def test_advice_quotes_a_request_as_it_is_written(reports):
+    job = reports.job([node("a", allocatable={"memory": "54Gi"}), asking(memory="60G")], "job/p")
+
+    assert job["advice"][-1]["text"] == "Request memory: 54Gi instead of 60G."
 
 
 def test_the_cause_is_a_record_with_the_amounts_of_the_nearest_node(reports):

@@ -33,7 +33,7 @@ CAUSES = {
     "kueue-preemption": ("", ["after Kueue preempts Job ml/x"]),
     "kueue-quota": ("", ["queue ml/main", "at most 2", "needs 4"]),
     "long-answer": ("", ["Pod ml/train", "starts after adding 1 node"]),
-    "mig-only-node": ("", ["nvidia.com/mig-1g.10gb (8 free)"]),
+    "mig-only-node": ("", ["nvidia.com/mig-1g.10gb (4 free)"]),
     "no-csi-driver": ("", ["CSI driver ebs.csi.aws.com"]),
     "no-device-plugin": ("", ["would advertise no nvidia.com/gpu", "device plugin"]),
     "no-such-scheduler": ("", ["volcano-scheduler", "never reported"]),

@@ -66,7 +66,7 @@ def test_suggests_restoring_a_not_ready_node() -> None:
     suggestions = changes(node("n1", taints=[NOT_READY]), node("n2", taints=[NEW]))
 
     assert [change.text for change in suggestions] == [
-        "restore node n1, which is tainted node.kubernetes.io/not-ready:NoExecute",
+        "restore node n1, which is not ready",
         "tolerate the taint new:NoSchedule",
     ]
 
