@@ -124,6 +124,7 @@ class StorageClass(msgspec.Struct, frozen=True, kw_only=True):
     topologies: tuple[tuple[tuple[str, tuple[str, ...]], ...], ...] = ()
     is_default: bool = False
     created: str = ""
+    disk_type: str = ""
 
     @property
     def can_provision(self) -> bool:

@@ -7,6 +7,7 @@ from typing import Final
 
 from springtide.base.quantity import NANO, Quantity
 from springtide.model.node import HOSTNAME_LABEL
+from springtide.model.node_labels import INSTANCE_TYPE
 from springtide.model.pod import Pod
 from springtide.model.storage import VolumeClaim
 from springtide.model.volumes import ClaimVolume
@@ -17,6 +18,8 @@ from springtide.state.pod_owners import workload_name
 from springtide.wire.documents import DecodedInput
 
 _CLASS_PREFIX: Final = ".storageclass.storage.k8s.io/"
+_ONLY_HYPERDISK: Final = ("a3-ultragpu-", "a4-", "a4x-", "g4-", "ct6e-")
+"""GCP's machine types with accelerators that attach no Persistent Disk."""
 
 
 class VolumeChecks:
@@ -33,11 +36,29 @@ class VolumeChecks:
         for key in _claim_keys(pod):
             if (claim := self._storage.claims.get(key)) is None:
                 continue
-            if gap := self._provisioners.gap(claim) or self._sharing_gap(pod, claim):
+            gap = self._provisioners.gap(claim) or self._disk_type_gap(pod, claim)
+            if gap := gap or self._sharing_gap(pod, claim):
                 yield gap
             if key in self._storage.new_claims and (excess := self._excess(claim)):
                 remedy = "Raise the quota, or request less."
                 yield Gap(f"its new claims would be denied: {excess}.", remedy=remedy)
+
+    def _disk_type_gap(self, pod: Pod, claim: VolumeClaim) -> Gap | None:
+        """Return the gap if the pod may land on a machine that cannot attach the claim's disk."""
+        storage_class = self._storage.classes.get(claim.class_name)
+        if storage_class is None or not storage_class.disk_type.startswith("pd-"):
+            return None
+        state = self._state
+        rows = state.tables.candidates(state.classifier.classify(pod)).tolist()
+        types = {state.snapshot.ledger.nodes[row].labels.get(INSTANCE_TYPE, "") for row in rows}
+        if not (refusing := {name for name in types if name.startswith(_ONLY_HYPERDISK)}):
+            return None
+        return Gap(
+            f"its claim {claim.key} is a {storage_class.disk_type} disk, which {min(refusing)} "
+            "cannot attach.",
+            remedy="Use a StorageClass of Hyperdisk.",
+            is_certain=refusing == types,
+        )
 
     def _sharing_gap(self, pod: Pod, claim: VolumeClaim) -> Gap | None:
         """Return the gap if the pods that use a claim may land on different nodes."""

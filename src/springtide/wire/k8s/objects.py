@@ -142,7 +142,7 @@ class ObjectCollector:
         self.last_heartbeat = ""
         self.read_counts: Counter[str] = Counter()
         self.ignored: Counter[str] = Counter()
-        self._storage = StorageCollector()
+        self._storage = StorageCollector(self.rejections)
         self._devices = DraCollector()
         self._selectors = SelectorCollector()
         self._gangs = PodGroupCollector()
@@ -291,6 +291,8 @@ class ObjectCollector:
                 return False
             data = cron.next_job(fields.Field(value))
             job = decode_typed(data, DECODERS["batch", "Job"], path=cron.TEMPLATE)
+            if rejection := cron.rejection(fields.Field(value)):
+                self.rejections[name] = rejection
             if self._workloads.add(job, source, CRON_JOB):
                 self.sources[name] = source
                 self._workload_json[name, True] = partial(msgspec.Raw, data)

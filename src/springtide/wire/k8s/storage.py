@@ -40,7 +40,10 @@ _CLAIM: Final = msgspec.json.Decoder(storage_schema.PersistentVolumeClaim)
 
 
 class StorageCollector:
-    def __init__(self) -> None:
+    """Adds to the `rejections` by label if a manifest cannot be applied to its stored claim."""
+
+    def __init__(self, rejections: dict[str, str] | None = None) -> None:
+        self._rejections = {} if rejections is None else rejections
         self._claims: dict[str, VolumeClaim] = {}
         self._volumes: dict[str, PersistentVolume] = {}
         self._classes: dict[str, StorageClass] = {}
@@ -61,6 +64,15 @@ class StorageCollector:
             raise MalformedObjectError("metadata.name", "the object has no name; set one.")
         namespaced = f"{metadata.namespace or DEFAULT_NAMESPACE}/{metadata.name}"
         key = type(obj), namespaced
+        is_update = key in (self._manifests if metadata.uid else self._stored)
+        if is_update and isinstance(obj, storage_schema.PersistentVolumeClaim):
+            known, given = self._claims[namespaced], to_claim(obj)
+            if (
+                error := _update_error(given, known)
+                if metadata.uid
+                else _update_error(known, given)
+            ):
+                self._rejections[f"PersistentVolumeClaim/{namespaced}"] = error
         if key in self._stored or (key in self._manifests and not metadata.uid):
             return key in self._stored and not metadata.uid
         self._convert(obj, namespaced)
@@ -101,6 +113,22 @@ class StorageCollector:
             capacities=tuple(self._capacities.values()),
             attached=attached,
         )
+
+
+def _update_error(stored: VolumeClaim, manifest: VolumeClaim) -> str:
+    """Return why the API server would not let a claim become its manifest, or ''."""
+    fixed = "the stored claim has another value, which cannot change; keep it, or use a new claim"
+    if (
+        stored.class_name
+        and not manifest.uses_default_class
+        and manifest.class_name != stored.class_name
+    ):
+        return f"spec.storageClassName: {fixed}"
+    if manifest.access_modes and set(manifest.access_modes) != set(stored.access_modes):
+        return f"spec.accessModes: {fixed}"
+    if stored.requested and manifest.requested and manifest.requested.nano < stored.requested.nano:
+        return f"spec.resources.requests.storage: a claim cannot shrink; keep {stored.requested}"
+    return ""
 
 
 def to_claim(claim: storage_schema.PersistentVolumeClaim) -> VolumeClaim:
@@ -174,6 +202,7 @@ def to_class(obj: storage_schema.StorageClass) -> StorageClass:
             tuple((expr.key, expr.values) for expr in term.match_label_expressions)
             for term in obj.allowed_topologies
         ),
+        disk_type=obj.parameters.type if obj.parameters else "",
         is_default="true" in map(obj.metadata.annotations.get, _DEFAULT_CLASS_ANNOTATIONS),
         created=obj.metadata.creation_timestamp or "",
     )

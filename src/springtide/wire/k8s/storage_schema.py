@@ -78,12 +78,17 @@ class TopologyTerm(ApiStruct, frozen=True):
     match_label_expressions: tuple[TopologyExpression, ...] = ()
 
 
+class DiskParameters(ApiStruct, frozen=True):
+    type: str = ""
+
+
 class StorageClass(ApiStruct, frozen=True, tag="StorageClass", tag_field="kind"):
     api_version: str = ""
     metadata: Metadata = Metadata()
     provisioner: str = ""
     volume_binding_mode: str | None = None
     allowed_topologies: tuple[TopologyTerm, ...] = ()
+    parameters: DiskParameters | None = None
 
 
 class VolumeLimit(ApiStruct, frozen=True):

@@ -1,4 +1,4 @@
-"""The Job that a CronJob creates for one run."""
+"""The Job that a CronJob creates for one run, and what makes the CronJob itself invalid."""
 
 from typing import Final
 
@@ -7,6 +7,10 @@ import msgspec
 from springtide.wire.k8s.controllers.fields import Field
 
 TEMPLATE: Final = "spec.jobTemplate"
+NAME_CHARS_MAX: Final = 52
+"""The name of each Job adds 11 characters, and becomes a label."""
+_SCHEDULE_FIELDS: Final = 5
+_POLICIES: Final = ("Allow", "Forbid", "Replace")
 
 
 def next_job(cron_job: Field) -> bytes:
@@ -17,3 +21,21 @@ def next_job(cron_job: Field) -> bytes:
     if cron_job["spec.suspend"].typed(bool, default=False):
         spec = spec | {"suspend": True}
     return msgspec.json.encode({"metadata": template["metadata"].mapping() | names, "spec": spec})
+
+
+def rejection(cron_job: Field) -> str:
+    """Return why the API server would reject a CronJob, or ''. Raises MalformedObjectError."""
+    schedule, policy = cron_job["spec.schedule"].text(), cron_job["spec.concurrencyPolicy"].text()
+    if len(cron_job["metadata.name"].text()) > NAME_CHARS_MAX:
+        return (
+            f"metadata.name: a CronJob's name has at most {NAME_CHARS_MAX} characters; shorten it"
+        )
+    # One that is stored may keep a time zone in its schedule.
+    if (
+        not schedule.startswith(("@", "TZ=", "CRON_TZ="))
+        and len(schedule.split()) != _SCHEDULE_FIELDS
+    ):
+        return "spec.schedule: this needs five fields: minute, hour, day, month and weekday"
+    if policy not in {"", *_POLICIES}:
+        return f"spec.concurrencyPolicy: {policy!r} is not supported; use {' or '.join(_POLICIES)}"
+    return ""

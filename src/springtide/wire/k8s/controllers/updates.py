@@ -18,6 +18,7 @@ from springtide.wire.k8s.controllers.missing import NOT_PLANNED, desired_state, 
 from springtide.wire.k8s.controllers.rollouts import Rollout
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 from springtide.wire.k8s.controllers.template_changes import differs, needs_other_room
+from springtide.wire.k8s.controllers.validation import check_spec
 from springtide.wire.k8s.decode_cache import DecodeCache, decode_untyped
 from springtide.wire.k8s.pod_specs import to_spec
 from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
@@ -65,6 +66,7 @@ class Updates:
             return state, None
         spec = self._spec(entry)
         try:
+            check_spec(entry.key.kind, spec)
             self._check_update(entry, spec, pods)
             return self._roll_out(entry, spec, state, pods, caveats)
         except MalformedObjectError as error:
