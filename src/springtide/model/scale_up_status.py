@@ -7,7 +7,7 @@ class NodeClaim(msgspec.Struct, frozen=True, kw_only=True):
     """Karpenter's request for one node.
 
     `error` is the cloud's response to a launch that failed. `awaited` is what a launched node still
-    lacks; it is empty once the node is initialized.
+    lacks; it is empty once the node is initialized. If it `is_given_up`, the node cannot register.
     """
 
     name: str
@@ -19,6 +19,7 @@ class NodeClaim(msgspec.Struct, frozen=True, kw_only=True):
     is_terminating: bool = False
     error: str = ""
     awaited: str = ""
+    is_given_up: bool = False
 
 
 class ScaleUpStatus(msgspec.Struct, frozen=True, kw_only=True):

@@ -57,7 +57,7 @@ def with_scale_ups(decoded: DecodedInput) -> DecodedInput:
             status = ScaleUpStatus(failure=status.failure, retry_s=status.retry_s)
         if status != _NO_STATUS:
             statuses[group.name] = status
-        is_new = nodes and len(status.young) + len(status.stalled) == len(nodes)
+        is_new = nodes and len({*status.young, *dict(status.stalled)}) == len(nodes)
         updated = _with_expected_devices(group, nodes) if is_new else group
         if status.failure and not group.scale_up_blocked_by:
             assumptions.add(BLOCKED.format(status.failure), group.name)
@@ -117,7 +117,12 @@ class _Karpenter:
             and registered.isdisjoint((claim.node, claim.provider_id))
         ]
         # Karpenter counts on a registered node however long it takes, and launches no other.
-        self._stalled = {c.node: c.awaited for c in awaited if now_s - c.created_s >= STARTUP_S}
+        names = {node.provider_id: node.name for node in decoded.nodes if node.provider_id}
+        self._stalled = {
+            claim.node or names.get(claim.provider_id, ""): claim.awaited
+            for claim in awaited
+            if claim.is_given_up or now_s - claim.created_s >= STARTUP_S
+        }
         self._failures: dict[str, tuple[str, float | None]] = {}
 
     def status(self, group: NodeGroup, pool: str, nodes: Sequence[Node]) -> ScaleUpStatus:

@@ -107,9 +107,16 @@ def _cause_report(diagnosis: Diagnosis) -> CauseReport:
     return CauseReport(
         kind=camel_case(cause.kind),
         text=sentence(reason or f"it {describe(diagnosis)}"),
-        pod=cause.alone.pods[0] if cause.alone else "",
+        pod=_deciding_pod(diagnosis),
         obstacle=_nearest(cause),
     )
+
+
+def _deciding_pod(diagnosis: Diagnosis) -> str:
+    cause = diagnosis.cause
+    if cause.kind is CauseKind.SCHEDULED and cause.pod:
+        return f"{diagnosis.job.split('/')[1]}/{cause.pod}"
+    return cause.alone.pods[0] if cause.alone else ""
 
 
 def _lacking_quota(hold: Admission) -> str:
@@ -133,6 +140,8 @@ def _doubt(problem: InputProblem) -> str:
 def _describe_finding(diagnosis: Diagnosis) -> str:
     """Return the verdict with its cause. With a doubt, it reads neither as yes nor as never."""
     cause, doubt, text = diagnosis.cause, diagnosis.doubt, _describe_cause(diagnosis)
+    if doubt and cause.kind is CauseKind.NOT_EVALUATED and doubt.object == diagnosis.job:
+        return f"{text}: {': '.join(filter(None, (doubt.field, _doubt(doubt))))}"
     if doubt is None or cause.verdict is Verdict.UNKNOWN:
         return text
     if cause.kind is CauseKind.HAS_ROOM:
@@ -177,6 +186,8 @@ def _describe_job(diagnosis: Diagnosis) -> str:
 def _describe_cause(diagnosis: Diagnosis) -> str:  # noqa: C901, PLR0912 - one case for each kind
     cause = diagnosis.cause
     match cause.kind:
+        case CauseKind.SCHEDULED if cause.pod:
+            text = f"has been scheduled, but its pod {cause.pod} {cause.pod_reason}"
         case CauseKind.SCHEDULED if diagnosis.size:
             text = f"has been scheduled, with {pluralize(diagnosis.size, 'pod')}"
         case CauseKind.SCHEDULED:
@@ -189,7 +200,7 @@ def _describe_cause(diagnosis: Diagnosis) -> str:  # noqa: C901, PLR0912 - one c
         case CauseKind.SCALE_UP:
             text = f"starts after adding {format_added(cause.added)}: {_reason(diagnosis)}"
         case CauseKind.NODES_STARTING:
-            text = f"waits for {describe_awaited(cause.awaited)}"
+            text = f"waits for {describe_awaited(cause.awaited, cause.stalled)}"
         case CauseKind.SCALE_UP_FAILED:
             text = f"waits for nodes: {_reason(diagnosis)}"
         case CauseKind.PREEMPTION:
@@ -234,6 +245,11 @@ def _describe_workload(cause: Cause) -> str:
         case CauseKind.NOT_ENQUEUED:
             assert cause.condition is not None
             text = f"seems to fit, but its PodGroup is Pending: {_reported(cause.condition)}"
+        case CauseKind.ROLLOUT if cause.pod_reason:
+            text = (
+                "cannot finish its rollout: a new pod must start before an old one is deleted, "
+                f"but {cause.pod_reason}"
+            )
         case CauseKind.ROLLOUT:
             room = "quota" if cause.verdict is Verdict.WAITS_FOR_QUOTA else "room"
             text = (

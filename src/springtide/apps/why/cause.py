@@ -88,11 +88,13 @@ def camel_case(kind: CauseKind | RemedyKind) -> str:
 class Cause(msgspec.Struct, frozen=True, kw_only=True):
     """Why a job starts, waits or never starts. Each kind sets the fields that it has.
 
-    - Objects: `pod` names the one that decides, and `pod_reason` why it is denied, blocked or given no node.
+    - Objects: `pod` names the one that decides, and `pod_reason` why it is denied, blocked, given no node
+      or not running on its node.
     - Amounts: `added` has the new nodes by group. If nothing else ran, `unplaced` pods would be
       left out, and there would be room for `fitting`.
     - Evidence: the queue's `hold`, the plan's `gang` and `obstacle`, and the status `condition`.
     - Scale-ups: `awaited` has the nodes that are on their way, by group; one without a name is ''.
+      `stalled` has those that are overdue, with the cause.
       `failure` is why the last scale-up of `group` failed, which is retried in `retry_s` seconds.
     - Preemption: `preempted_by` is Kueue or kube-scheduler, which evicts the `victims`.
     - `alone` explains a pod on its own: on the nodes as they are, or on idle ones for `NEVER`.
@@ -115,6 +117,7 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
     obstacle: UnschedulablePods | None = None
     condition: Condition | None = None
     awaited: Mapping[str, Sequence[str]] = {}
+    stalled: tuple[tuple[str, str], ...] = ()
     group: str = ""
     failure: str = ""
     retry_s: float | None = None

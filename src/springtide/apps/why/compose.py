@@ -60,6 +60,8 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
     obstacle: ObstacleReport | None = None
     victim_jobs: Mapping[str, str] = {}
     """The workload of each pod that a change would end."""
+    awaited: str = ""
+    """The node on its way that would take the pod, described."""
 
     def entry_for(self, selected: SelectedPod, gang: GangPlaces | None, caveat: str = "") -> PodWhy:
         """Return the entry for one pod, with its gang if it has one, and the caveat if it fits."""
@@ -105,7 +107,7 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
         if self.obstacle:
             verdict = "fits no node"
             if self.changes and self.changes[0].kind is ChangeKind.ADD_NODE:
-                verdict = "needs a new node"
+                verdict = f"waits for {self.awaited}" if self.awaited else "needs a new node"
             elif self.obstacle.kind is ObstacleKind.IN_USE:
                 verdict = "waits for nodes"
             elif self.obstacle.kind is ObstacleKind.CONFLICT:

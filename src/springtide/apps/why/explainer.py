@@ -12,6 +12,7 @@ from springtide.apps.why.pod_selection import SelectedPod
 from springtide.apps.why.report import PodWhy, State
 from springtide.base.clock import Clock
 from springtide.engine.explain import ExplainInput, PodExplanation, explain
+from springtide.engine.explain.changes import ChangeKind
 from springtide.engine.explain.device_results import confirmed_rows
 from springtide.engine.explain.explanation import with_templates
 from springtide.engine.explain.moves import MoveSearch
@@ -26,6 +27,7 @@ from springtide.state.checks.remedies import accelerator_remedy, config_remedy
 from springtide.state.gang_policies.gang_fit import GangFitCache
 from springtide.state.queues.admission import AdmittedState
 from springtide.state.reporting.prices import PriceList
+from springtide.state.reporting.upcoming import describe_awaited
 from springtide.state.scale_down import scale_down_input
 from springtide.wire.documents import DecodedInput
 
@@ -108,7 +110,7 @@ class PodExplainer:
             # The dry runs have discarded the rejections that only exact placement finds.
             confirmed_rows(state.tables, explanation.pod_class)
             message = self._message(selected.pod, explanation) if inputs.searches else ""
-        return compose_explanation(
+        composed = compose_explanation(
             selected.pod,
             explanation,
             tables=state.tables,
@@ -122,6 +124,25 @@ class PodExplainer:
             obstacle=obstacle,
             shows_all_nodes=self._shows_all_nodes,
         )
+        return self._with_awaited(composed)
+
+    def _with_awaited(self, composed: ClassExplanation) -> ClassExplanation:
+        """Name the node on its way, if the first change is to wait for it."""
+        if not composed.changes or composed.changes[0].kind is not ChangeKind.ADD_NODE:
+            return composed
+        first, *others = composed.changes
+        sized = next(g for g in self._state.snapshot.groups if g.group.name == first.subject)
+        if not sized.upcoming:
+            return composed
+        names = (*sized.upcoming_names, *[""] * sized.upcoming)[: sized.upcoming]
+        stalled = [
+            item for item in self._decoded.scale_ups[first.subject].stalled if item[0] in names
+        ]
+        if len(stalled) < sized.upcoming:
+            return replace(composed, awaited=describe_awaited({first.subject: names}))
+        text = f"repair or delete node {stalled[0][0]}; Karpenter launches no other in its place"
+        changes = (replace(first, text=text), *others)
+        return replace(composed, awaited=describe_awaited({}, stalled), changes=changes)
 
     def _move_search(self) -> MoveSearch:
         cluster = scale_down_input(self._state, self._decoded)

@@ -3,10 +3,15 @@
 from contextlib import suppress
 from typing import Final
 
+from msgspec.structs import replace
+
 from springtide.apps.why.cause import Cause, CauseKind
 from springtide.apps.why.job_selection import SelectedJob
+from springtide.apps.why.pod_selection import is_starting
+from springtide.apps.why.pod_status import has_only_begun, kubelet_reason
 from springtide.apps.why.report import Verdict
 from springtide.model.capacity_request import Condition
+from springtide.state.checks.events import PodEvents
 from springtide.state.pod_owners import PodOwners
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import MalformedObjectError
@@ -26,6 +31,7 @@ class JobStatuses:
     def __init__(self, decoded: DecodedInput) -> None:
         self._decoded = decoded
         self._owners = PodOwners(decoded)
+        self._events = PodEvents(decoded)
 
     def cause(self, job: SelectedJob) -> Cause | None:
         """Return what stops a job wherever its pods would fit, if anything does."""
@@ -46,6 +52,18 @@ class JobStatuses:
         if any(item.is_admitted and entry.uid in item.owner_uids for item in workloads):
             return Cause(verdict=Verdict.UNKNOWN, kind=CauseKind.NOT_RESUMED)
         return None
+
+    def scheduled(self, job: SelectedJob) -> Cause:
+        """Return the cause for a job without unscheduled pods, with a pod that does not run."""
+        cause = Cause(verdict=Verdict.SCHEDULED, kind=CauseKind.SCHEDULED)
+        bound = (p for p in job.pods if p.node_name and not (p.is_finished or p.is_terminating))
+        waiting = [pod for pod in bound if is_starting(pod) or pod.status_reason]
+        if not waiting:
+            return cause
+        pod = min(waiting, key=lambda pod: has_only_begun(pod, self._events.of(pod)))
+        state = "has not started" if is_starting(pod) else "is not running"
+        reason = f"{state} on node {pod.node_name}{kubelet_reason(pod, self._events.of(pod))}"
+        return replace(cause, pod=pod.name, pod_reason=reason)
 
     def contradiction(self, job: SelectedJob, cause: Cause) -> Cause | None:
         """Return the word of a job's scheduler, if it holds back a job that seems to start now."""

@@ -5,6 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from springtide.apps.why.obstacle import describe_obstacle
 from springtide.apps.why.pod_selection import SelectedPod
 from springtide.apps.why.report import PodWhy, State
 from springtide.base.annotations import NODE
@@ -66,6 +67,13 @@ def with_blocker(entry: PodWhy, gap: Gap | None) -> PodWhy:
     return replace(entry, answer=text, chain=f"{text} {gap.remedy}")
 
 
+def with_failure(entry: PodWhy, failure: str) -> PodWhy:
+    """Return the entry of a pod that needs a new node, which its autoscaler has failed to add."""
+    assert entry.obstacle is not None
+    text = f"It waits for nodes: {describe_obstacle(entry.obstacle)}, and its scale-up failed; {failure}."
+    return replace(entry, answer=text, chain=text)
+
+
 def with_events(entry: PodWhy, events: Events) -> PodWhy:
     """Return the entry of an unscheduled pod with what the cluster has reported about it."""
     if entry.fits or not events:
@@ -91,6 +99,27 @@ def fit_caveat(pod: Pod, owners: PodOwners) -> str:
     return ""
 
 
+def kubelet_reason(pod: Pod, events: Events) -> str:
+    """Return why a bound pod does not run, as the rest of a sentence that says so."""
+    events, status = (
+        [item for item in events if item[1].reason not in _BEFORE_BINDING],
+        pod.status_reason,
+    )
+    if events and (status is None or status.reason in _PREPARING):
+        return f": {_quote_events(events)}"
+    if status:
+        container = f"container {status.container} is waiting: " if status.container else ""
+        return f": {container}{quote(status.reason, status.message)}"
+    return ". The kubelet gives no reason; `kubectl describe pod` shows its events"
+
+
+def has_only_begun(pod: Pod, events: Events) -> bool:
+    """Return whether the kubelet reports nothing wrong with a pod that it has not started."""
+    status = pod.status_reason
+    is_preparing = status is None or status.reason in _PREPARING
+    return is_preparing and all(event.reason in _BEFORE_BINDING for _, event in events)
+
+
 def _sentences(selected: SelectedPod, state: ClusterState, events: Events) -> str:
     pod, node, status = selected.pod, selected.node, selected.pod.status_reason
     cause = quote(status.reason, status.message) if status else ""
@@ -101,15 +130,7 @@ def _sentences(selected: SelectedPod, state: ClusterState, events: Events) -> st
         case State.RUNNING:
             return f"It is on node {node}{_describe_devices(pod, state)}.{detail}"
         case State.STARTING:
-            events = [item for item in events if item[1].reason not in _BEFORE_BINDING]
-            if events and (status is None or status.reason in _PREPARING):
-                ending = f": {_quote_events(events)}."
-            elif status:
-                container = f"container {status.container} is waiting: " if status.container else ""
-                ending = f": {container}{cause}."
-            else:
-                ending = ". The kubelet gives no reason; `kubectl describe pod` shows its events."
-            return f"It is bound to node {node}, but has not started{ending}"
+            return f"It is bound to node {node}, but has not started{kubelet_reason(pod, events)}."
         case State.RESERVED:
             ledger = state.snapshot.ledger
             row = ledger.rows.get(node)

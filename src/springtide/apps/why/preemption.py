@@ -77,6 +77,23 @@ def is_predictable(pod: Pod, state: ClusterState) -> bool:
     )
 
 
+def leaving_victims(nominated: Sequence[Pod], pods: Iterable[Pod]) -> tuple[Victim, ...]:
+    """Return the victims that have not yet left the nodes to which these pods are nominated."""
+    priorities = {pod.nominated_node: pod.spec.priority for pod in nominated}
+    return _by_workload(
+        pod
+        for pod in pods
+        if pod.is_terminating
+        and not pod.is_finished
+        and pod.spec.priority < priorities.get(pod.node_name, pod.spec.priority)
+    )
+
+
+def scheduler_of(pod: Pod) -> str:
+    name = pod.spec.scheduler_name
+    return name if name in _OWN_PREEMPTION else "kube-scheduler"
+
+
 def _may_preempt(pod: Pod, state: ClusterState) -> bool:
     # A scheduler that has rejected a pod and nominated no node has found no victims.
     if not pod.spec.may_preempt or pod.scheduled_message or virtual_owner(pod):

@@ -68,5 +68,9 @@ def _earlier_revisions(job: SelectedJob) -> tuple[Pod, ...]:
 def _blocked(cause: Cause, job: SelectedJob, old_pods: int) -> Cause:
     remedies = (Remedy(kind=RemedyKind.STRATEGY),) if job.kind == "Deployment" else ()
     return Cause(
-        verdict=cause.verdict, kind=CauseKind.ROLLOUT, old_pods=old_pods, remedies=remedies
+        verdict=cause.verdict,
+        kind=CauseKind.ROLLOUT,
+        pod_reason=cause.pod_reason if cause.kind is CauseKind.POD_BLOCKED else "",
+        old_pods=old_pods,
+        remedies=remedies,
     )

@@ -12,6 +12,7 @@ from springtide.apps.why.competition import find_competition
 from springtide.apps.why.compose import beside_others
 from springtide.apps.why.demand import format_devices
 from springtide.apps.why.explainer import PodExplainer
+from springtide.apps.why.failed_scale_up import failed_for_pod
 from springtide.apps.why.job_names import job_label
 from springtide.apps.why.job_selection import (
     SelectedJob,
@@ -26,6 +27,7 @@ from springtide.apps.why.pod_status import (
     fit_caveat,
     with_blocker,
     with_events,
+    with_failure,
     with_hold,
 )
 from springtide.apps.why.report import (
@@ -49,8 +51,9 @@ from springtide.model.problem import InputProblem
 from springtide.state.checks.completeness import (
     is_complete,
 )
-from springtide.state.checks.events import PodEvents
+from springtide.state.checks.events import FAILED_SCALE_UP, PodEvents
 from springtide.state.checks.pods import has_hidden_request
+from springtide.state.checks.scale_ups import unexplained_failure
 from springtide.state.evaluation import Demand, Evaluation, evaluate
 from springtide.state.gang_policies.gang_fit import GangFitCache, find_policy_jobs
 from springtide.state.pod_owners import PodOwners
@@ -262,11 +265,16 @@ def _explain_pods(
             selected, fit_caveat(pod, owners), searches=pod.key not in covered
         )
         entry = with_blocker(entry, evaluation.blocker(pod))
-        entries[pod.key] = (
-            with_hold(entry, state.admissions[pod.uid])
-            if state.holds(pod)
-            else with_events(entry, events.of(pod))
-        )
+        if state.holds(pod):
+            entries[pod.key] = with_hold(entry, state.admissions[pod.uid])
+        elif (
+            _needs_node(entry)
+            and events.latest(pod, FAILED_SCALE_UP)
+            and (failed := unexplained_failure(decoded, [pod]))
+        ):
+            entries[pod.key] = with_failure(entry, failed_for_pod(*failed).failure)
+        else:
+            entries[pod.key] = with_events(entry, events.of(pod))
     return entries
 
 
@@ -333,6 +341,10 @@ def _check(
     return evaluation.check(
         pods, fitting=fitting, unplaced=unplaced, scaled_up=scaled_up, with_certain=False
     )
+
+
+def _needs_node(entry: PodWhy) -> bool:
+    return entry.obstacle is not None and not _is_unplaced(entry)
 
 
 def _is_unplaced(entry: PodWhy) -> bool:

@@ -18,7 +18,12 @@ from springtide.apps.why.job_plan import JobPlan, JobPlanner
 from springtide.apps.why.job_selection import SelectedJob
 from springtide.apps.why.job_status import JobStatuses
 from springtide.apps.why.pod_selection import SelectedPod
-from springtide.apps.why.preemption import Preemptions, is_predictable
+from springtide.apps.why.preemption import (
+    Preemptions,
+    is_predictable,
+    leaving_victims,
+    scheduler_of,
+)
 from springtide.apps.why.report import JobWhy, State, Verdict
 from springtide.apps.why.rollout import with_rollout
 from springtide.base.clock import Clock
@@ -131,7 +136,7 @@ class JobEvaluator:
             size=len(kept),
             surplus=len(job.pods) - len(kept),
             pending=pending,
-            starting=sum(pod.key in planned.now for pod in pending) if planned else 0,
+            starting=_starting(planned, pending, cause) if planned else 0,
             admissions=tuple(self._admissions(pending)),
             capacity_object=capacity_object,
             wants=self._explainer.demands.of(pending),
@@ -165,7 +170,7 @@ class JobEvaluator:
 
     def _with_pod(self, cause: Cause, planned: JobPlan, pending: Sequence[Pod]) -> Cause:
         """Add the explanation of a pod that the existing nodes have no room for."""
-        if cause.kind not in FOR_ROOM:
+        if cause.kind not in FOR_ROOM or cause.alone:
             return cause
         left_out = planned.unplaced(pending) or [p for p in pending if p.key not in planned.now]
         # A gang is left out as a whole, also its small pods.
@@ -190,7 +195,7 @@ class JobEvaluator:
         self, planned: JobPlan | None, job: SelectedJob, pending: Sequence[Pod]
     ) -> tuple[Cause, list[InputProblem]]:
         if planned is None:
-            return Cause(verdict=Verdict.SCHEDULED, kind=CauseKind.SCHEDULED), []
+            return self._statuses.scheduled(job), []
         cause, problems = self._by_plan(planned, job, pending)
         if blocked := self._blocked(cause, pending):
             return blocked, []
@@ -228,7 +233,8 @@ class JobEvaluator:
             # The planner may find a packing that Kueue does not try.
             if any(item.lacks_room for item in self._admissions(pending)):
                 return Cause(verdict=Verdict.WAITS_FOR_NODES, kind=CauseKind.NODES_IN_USE), problems
-            return Cause(verdict=Verdict.STARTS_NOW, kind=CauseKind.HAS_ROOM), problems
+            has_room = Cause(verdict=Verdict.STARTS_NOW, kind=CauseKind.HAS_ROOM)
+            return self._nominated(pending) or has_room, problems
         decoded, needing = self._decoded, planned.needing_scale_up(pending)
         if failed := unexplained_failure(decoded, needing):
             return failed_for_pod(*failed), problems
@@ -241,7 +247,22 @@ class JobEvaluator:
             problems += enqueue_problems(decoded, job.label, self._admissions(pending))
         kind = CauseKind.NODES_STARTING if awaited and not added else CauseKind.SCALE_UP
         cause = Cause(verdict=Verdict.AFTER_SCALE_UP, kind=kind, added=added, awaited=awaited)
-        return cause, problems
+        stalled = tuple(item for name in awaited for item in decoded.scale_ups[name].stalled)
+        return replace(cause, stalled=stalled), problems
+
+    def _nominated(self, pending: Sequence[Pod]) -> Cause | None:
+        """Return the cause for a job whose pods are promised room that is not free yet."""
+        nominated = [pod for pod in pending if pod.nominated_node]
+        for pod in nominated:
+            selected = SelectedPod(pod=pod, state=State.NOMINATED)
+            alone = self._explainer.explain(selected, searches=False)
+            if alone.obstacle is None:
+                continue
+            if victims := leaving_victims(nominated, self._decoded.pods):
+                cause = Cause(verdict=Verdict.AFTER_PREEMPTION, kind=CauseKind.PREEMPTION)
+                return replace(cause, preempted_by=scheduler_of(pod), victims=victims)
+            return Cause(verdict=Verdict.WAITS_FOR_NODES, kind=CauseKind.NODES_IN_USE, alone=alone)
+        return None
 
     def _not_starting(
         self, planned: JobPlan, job: SelectedJob, unplaced: Sequence[Pod]
@@ -394,6 +415,12 @@ class JobEvaluator:
         return replace(
             cause, kind=CauseKind.POD_FITS_NOWHERE, pod=pod.name, alone=alone, remedies=remedies
         )
+
+
+def _starting(planned: JobPlan, pending: Sequence[Pod], cause: Cause) -> int:
+    """Count the pods that start now. A nominated one may still wait for its victims."""
+    has_room = cause.verdict is Verdict.STARTS_NOW
+    return sum(pod.key in planned.now and (has_room or not pod.nominated_node) for pod in pending)
 
 
 def _left_out(plan: JobPlan, pod: Pod, verdict: Verdict, kind: CauseKind) -> Cause:

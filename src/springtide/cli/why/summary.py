@@ -65,11 +65,12 @@ def _beyond_jobs(report: WhyReport) -> list[PodWhy]:
     """Return the entries of the pods that no verdict on a job covers."""
     if report.waiting:
         return [item for item in report.pods if item.state in _NOT_WAITING]
-    pending = {pod for job in report.jobs for pod in job.pending}
+    covered = {pod for job in report.jobs for pod in job.pending}
+    covered.update(job.cause.pod for job in report.jobs if job.cause)
     return [
         item
         for item in report.pods
-        if not pending.issuperset(item.pods) and not (report.jobs and item.state in _SETTLED)
+        if not covered.issuperset(item.pods) and not (report.jobs and item.state in _SETTLED)
     ]
 
 

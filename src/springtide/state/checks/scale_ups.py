@@ -15,6 +15,7 @@ from springtide.state.checks.evidence import quote
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import DocumentError
 from springtide.wire.k8s.pool_kinds import is_own_status
+from springtide.wire.k8s.warning_events import NO_SCALE_UP
 
 if TYPE_CHECKING:
     from springtide.wire.autoscaler_status import AutoscalerStatus
@@ -96,6 +97,7 @@ def _refusal(decoded: DecodedInput, pods: Iterable[Pod]) -> tuple[Pod, WarningEv
     for pod in pods if decoded.events else ():
         for _, event in events.of(pod):
             is_current = events.now_s - event.seen_s <= REFUSAL_S
-            if event.reason == "FailedScheduling" and "karpenter" in event.component and is_current:
+            is_karpenter = event.reason == "FailedScheduling" and "karpenter" in event.component
+            if is_current and (is_karpenter or event.reason == NO_SCALE_UP):
                 return pod, event
     return None

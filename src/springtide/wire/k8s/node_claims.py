@@ -44,6 +44,7 @@ def to_node_claim(claim: NodeClaim) -> scale_up_status.NodeClaim:
         is_terminating=bool(metadata.deletion_timestamp),
         error=_cause(launched) if has_failed else "",
         awaited=_cause(unmet[0]) if unmet else "",
+        is_given_up=conditions.get("Registered", Condition()).status == "False",
     )
 
 

@@ -21,6 +21,8 @@ NAMESPACES_MAX: Final = 5
 """With more namespaces, one request for all of them is cheaper."""
 NAMES_MAX: Final = 2
 """Up to this many objects of a namespace are requested by name."""
+NO_SCALE_UP: Final = "NotTriggerScaleUp"
+"""Cluster Autoscaler's refusal has the type Normal. One that tells of a backoff is read if given."""
 
 # The status of a pod says the same as these.
 _REPEATED_REASONS: Final = ("BackOff", "Unhealthy")
@@ -83,7 +85,9 @@ def read_warning(data: bytes | msgspec.Raw) -> tuple[str, WarningEvent] | None:
     about = event.involved_object or event.regarding
     component = event.source.component or event.reporting_component or event.reporting_controller
     is_repeated = event.reason in _REPEATED_REASONS or component == _SCHEDULER
-    if about is None or event.type != "Warning" or is_repeated:
+    is_backoff = event.reason == NO_SCALE_UP and "backoff" in (event.message or event.note)
+    is_warning = event.type == "Warning" or is_backoff
+    if about is None or not is_warning or is_repeated:
         return None
     times = (
         event.series.last_observed_time if event.series else None,

@@ -115,3 +115,14 @@ def test_a_snapshot_keeps_warnings_unless_it_is_anonymized(reports):
     assert "pulled" not in plain
     assert "hub-token" not in anonymized
     assert "Event" not in anonymized
+
+
+def test_the_verdict_on_a_scheduled_job_names_the_pod_that_fails_to_start(reports):
+    job = api_object("batch/v1", "Job", "train", batch_job("train", 2)["spec"], uid="uid-train")
+    pods = [stored_pod(name, 4, node="a", phase="Pending", owner="train") for name in ("x", "y")]
+    event = warning(pods[1], "FailedMount", "hub-token")
+
+    verdict = reports.job([NODE, job, *pods, event], "job/default/train")
+
+    assert (verdict["verdict"], verdict["cause"]["pod"]) == ("Scheduled", "default/y")
+    assert "hub-token" in verdict["answer"]

@@ -300,3 +300,53 @@ def test_a_pod_group_that_volcano_has_not_enqueued_is_believed(reports):
 
     assert verdict["verdict"] == "Unknown"
     assert "queue is overused" in verdict["answer"]
+
+
+def job_with(**fields):
+    return edited(job(), lambda spec, _: (spec.pop("completions", None), spec.update(fields)))
+
+
+@pytest.mark.parametrize(
+    ("invalid", "field"),
+    [
+        (job_with(completionMode="Indexed", parallelism=2), "spec.completions"),
+        (job_with(completionMode="indexed"), "spec.completionMode"),
+        (job_with(backoffLimitPerIndex=1), "spec.backoffLimitPerIndex"),
+        (service(1, template(), "StatefulSet", podManagementPolicy="parallel"), "Policy"),
+        (cron_job(1, schedule="0 0 3 * * ?"), "spec.schedule"),
+        (cron_job(1, concurrencyPolicy="Never"), "spec.concurrencyPolicy"),
+        (cron_job(1) | {"metadata": {"name": "n" * 53}}, "metadata.name"),
+    ],
+)
+def test_a_workload_whose_own_fields_are_invalid_is_rejected(reports, invalid, field):
+    verdict = reports.verdict(NODES, [invalid])
+
+    assert (verdict["verdict"], verdict["cause"]["kind"]) == ("Never", "Rejected")
+    assert field in verdict["answer"]
+
+
+def test_a_manifest_without_a_verdict_is_told_why_at_once(reports):
+    old = service(1) | {"apiVersion": "extensions/v1beta1"}
+
+    assert "apiVersion" in reports.verdict(NODES, [old])["answer"]
+
+
+def volume_claim(size="2Gi", mode="ReadWriteOnce", **spec):
+    spec |= {"accessModes": [mode], "resources": {"requests": {"storage": size}}}
+    return manifest("v1", "PersistentVolumeClaim", spec)
+
+
+@pytest.mark.parametrize(
+    ("update", "code"),
+    [
+        (volume_claim(), 0),
+        (volume_claim("3Gi"), 0),
+        (volume_claim("1Gi"), 1),
+        (volume_claim(mode="ReadWriteMany"), 1),
+        (volume_claim(storageClassName="slow"), 1),
+    ],
+)
+def test_a_stored_claim_can_only_grow(reports, update, code):
+    cluster = [*NODES, stored(volume_claim(storageClassName="fast"))]
+
+    assert reports.run("why", cluster, [update, job()])[0] == code

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.support.builders.queued_jobs import api_object, batch_job, gpu_node, gpu_pool
-from tests.support.builders.statuses import stored_pod
+from tests.support.builders.statuses import at, stored_pod
 from tests.support.harness.reports import Reports
 
 CLUSTER = [
@@ -77,3 +77,22 @@ def test_two_jobs_do_not_count_on_the_same_victim(reports):
     _, report = reports.json("why", [*CLUSTER, *jobs])
 
     assert [job["victims"] for job in report["jobs"]] == [[SPARE], [SWEEP]]
+
+
+@pytest.mark.parametrize(
+    ("holder", "expected"),
+    [("leaving", "StartsAfterPreemption"), ("staying", "WaitsForNodes"), ("gone", "StartsNow")],
+)
+def test_a_nominated_pod_starts_only_once_its_room_is_free(reports, holder, expected):
+    job = api_object("batch/v1", "Job", "train", batch_job("train", 1)["spec"], uid="uid-train")
+    pod = stored_pod("train-0", owner="train", priority=5)
+    pod["status"]["nominatedNodeName"] = "a"
+    spare = stored_pod("spare", node="a", priority=-1)
+    if holder == "leaving":
+        spare["metadata"]["deletionTimestamp"] = at(30)
+    objects = [gpu_node("a"), job, pod, *([] if holder == "gone" else [spare])]
+
+    verdict = reports.job(objects, "job/default/train")
+
+    assert (verdict["verdict"], verdict["starting"]) == (expected, int(holder == "gone"))
+    assert verdict["victims"] == ([SPARE] if holder == "leaving" else [])

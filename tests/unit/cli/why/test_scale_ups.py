@@ -219,3 +219,46 @@ def test_karpenters_refusal_contradicts_a_scale_up(reports):
 
     assert code == 1
     assert "no known values" in plan["problems"][0]["message"]
+
+
+@pytest.mark.parametrize(("minutes", "fact"), [(0, "starting"), (-60, "ResourceNotRegistered")])
+def test_the_answer_tells_a_starting_node_from_a_stuck_one(reports, minutes, fact):
+    awaited = claim(
+        "gpu-x7k2p", minutes, node_name="b", Launched=True, Initialized="ResourceNotRegistered"
+    )
+    objects = [*CLUSTER, node("b", minutes, gpus=False), awaited]
+
+    (entry,) = reports.json("why", [*objects, PENDING], "default/train")[1]["pods"]
+    job = reports.job(
+        [*objects, stored_pod("clock", 0, node="a", phase="Pending"), batch_job("train", 1)]
+    )
+
+    for answer in (entry["answer"], job["answer"]):
+        assert answer.startswith("It waits for node b")
+        assert fact in answer
+    assert ("repair" in entry["changes"][0]["text"]) == (minutes < 0)
+
+
+@pytest.mark.parametrize(("cause", "code"), [("in backoff", 1), ("max node group size reached", 0)])
+def test_a_backoff_that_only_a_normal_event_shows_contradicts_a_scale_up(reports, cause, code):
+    event = warning(PENDING, "NotTriggerScaleUp", f"1 {cause}") | {"type": "Normal"}
+
+    assert reports.json("plan", [*CLUSTER, PENDING, event])[0] == code
+
+
+def test_a_node_that_cannot_register_is_stuck_at_once(reports):
+    failed = claim("gpu-x7k2p", node_name="b", Launched=True, Registered="MultipleNodesFound")
+    failed["status"]["conditions"][1]["status"] = "False"
+
+    job = reports.job([*CLUSTER, node("b", 1, gpus=False), failed, batch_job("train", 1)])
+
+    assert job["verdict"] == "Unknown"
+    assert "MultipleNodesFound" in job["answer"]
+
+
+def test_the_first_sentence_on_a_pod_has_its_failed_scale_up(reports):
+    objects = [*CLUSTER, PENDING, FAILURES["event"][0]]
+
+    (entry,) = reports.json("why", objects, "default/train")[1]["pods"]
+
+    assert "GCE quota exceeded" in entry["answer"].partition(". ")[0]

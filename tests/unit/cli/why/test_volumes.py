@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.builders.applied import running, service, template
 from tests.support.builders.queued_jobs import GPU, api_object, batch_job, gpu_node, pod_spec
 from tests.support.builders.statuses import stored_pod
 from tests.support.harness.reports import Reports
@@ -154,3 +155,31 @@ def test_a_volume_beside_nodes_without_gpus_needs_a_gpu_node_there(reports, key,
     # An empty pool, which the input does not show, may be in that zone.
     assert job["verdict"] == verdict
     assert job["advice"][0]["text"].startswith(f"Add a node with {GPU} and {key} In ({value})")
+
+
+def test_a_rollout_that_its_disk_blocks_names_the_claim(reports):
+    *objects, _ = in_use("other")
+    old, new = (template(8, image=image, volumes=VOLUMES) for image in ("app:1", "app:2"))
+
+    verdict = reports.job([*objects, *running(service(1, old), ["a"]), service(1, new)])
+
+    assert (verdict["verdict"], verdict["cause"]["kind"]) == ("Never", "Rollout")
+    assert "ReadWriteOnce" in verdict["answer"]
+
+
+@pytest.mark.parametrize(
+    ("disk", "machines", "expected"),
+    [
+        ("pd-balanced", ["a4x-highgpu-4g"], "Never"),
+        ("pd-balanced", ["a4x-highgpu-4g", "a3-highgpu-8g"], "Unknown"),
+        ("pd-balanced", ["a3-highgpu-8g"], "StartsNow"),
+        ("hyperdisk-balanced", ["a4x-highgpu-4g"], "StartsNow"),
+    ],
+)
+def test_some_machines_attach_only_hyperdisk(reports, disk, machines, expected):
+    driver = "pd.csi.storage.gke.io"
+    _, storage_class, *drivers = cluster(driver, running=driver, registered=driver)
+    nodes = [gpu_node(name, **{"node.kubernetes.io/instance-type": name}) for name in machines]
+    objects = [*nodes, storage_class | {"parameters": {"type": disk}}, *drivers, claim(), JOB]
+
+    assert reports.job(objects)["verdict"] == expected
