@@ -240,9 +240,8 @@ class KueueDecisions:
         room = "" if shortfalls or behind else self._explainer.missing_room(queue, pod_sets)
         if doubt := self._doubts.get(entry):
             hold = unknown(f"{room or 'it lacks quota'}, but {doubt}", _watch(job.workload))
-        elif flaw := self._flaw_of_head(entry):
-            cause = f"{behind} is ahead of it under StrictFIFO, and can never be admitted: {flaw}"
-            return self._held(job, waiting(cause, f"Delete or correct {behind}."), behind=behind)
+        elif entry.behind and (blocked := self._blocked(queue, entry.behind, shortfalls)):
+            return self._held(job, blocked, behind=behind)
         elif behind:
             hold = waiting(f"{behind} is ahead of it", _watch(job.workload))
         elif room:
@@ -251,13 +250,22 @@ class KueueDecisions:
             hold = _NO_QUOTA
         return self._held(job, hold, shortfalls, behind)
 
-    def _flaw_of_head(self, entry: Entry) -> str:
-        """Return why the Workload that blocks an entry's own queue is never admitted, or ''."""
-        head = entry.behind
-        if head is None or self.queues.resolve(head.namespace, head.queue) is not entry.queue:
-            return ""
-        obstacle = self._explainer.obstacle(entry.queue, head.pod_sets)
-        return obstacle.cause if obstacle else ""
+    def _blocked(
+        self, queue: QueueState, head: Workload, shortfalls: Sequence[QuotaShortfall]
+    ) -> Hold | None:
+        """Return why a job is behind `head`, unless it is simply not its turn."""
+        other = self.queues.resolve(head.namespace, head.queue)
+        if other is queue and (obstacle := self._explainer.obstacle(queue, head.pod_sets)):
+            return waiting(
+                f"{head.label} is ahead of it under StrictFIFO, and can never be admitted: {obstacle.cause}",
+                f"Delete or correct {head.label}.{self._unseen(queue)}",
+            )
+        if other is not queue and isinstance(other, QueueState) and not shortfalls:
+            return waiting(
+                f"Kueue keeps what is free for {head.label}, which waits at the head of ClusterQueue {other.spec.name}",
+                _watch(head),
+            )
+        return None
 
     def _unseen(self, queue: QueueState) -> str:
         """Return a sentence on the objects that could give a queue more quota, if any are missing."""

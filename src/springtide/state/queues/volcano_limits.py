@@ -367,8 +367,15 @@ class VolcanoLimits:
             return replace(hold, remedy=f"Volcano limits {limit}.")
         remedy = f"Volcano limits {limit}, and counts enqueued jobs even if they cannot start."
         if enough := _enough(unused, shortfall.missing):
-            remedy += f" Remove {join_truncated(enough)}, or add nodes."
+            names = [self._empty_groups.get(name, name) for name in enough]
+            remedy += f" Remove {join_truncated(names)}, or add nodes."
         return replace(hold, behind=_largest(unused), remedy=remedy)
+
+    @cached_property
+    def _empty_groups(self) -> dict[str, str]:
+        """Return, by their owner's name, the groups that may be left over from an ended job."""
+        empty = (group for group in self._groups if group.job is None)
+        return {group.name: f"the PodGroup {group.order[-1]} (no pods)" for group in empty}
 
     def _guarantees(self, queue: str, resource: str) -> str:
         """Return the end of a sentence on the guarantees that lower a queue's limit, or ''."""

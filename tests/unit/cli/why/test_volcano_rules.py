@@ -78,6 +78,7 @@ def test_an_enqueued_group_counts_before_it_has_pods(verdict):
     job = verdict(*QUEUES, *HALF_FULL, stuck()[0], volcano_job("new", 1, 1))
 
     assert job["behind"] == "default/big"
+    assert "Remove the PodGroup default/big" in job["remedy"]
 
 
 def test_pods_beyond_a_minimum_do_not_keep_a_job_out_of_the_queue(verdict):

@@ -210,7 +210,9 @@ def test_blocked_head_keeps_other_queues_from_borrowing_its_quota(decide, read):
         workload("big", "owner", 8),
     ]
 
-    assert decide(objects, job("j", "q"))["j"].behind == "ml/big"
+    decision = decide(objects, job("j", "q"))["j"]
+    assert decision.behind == "ml/big"
+    assert "ml/big, which waits at the head of ClusterQueue owner" in decision.reason
     assert [
         (quota.used, quota.available) for quota in KueueDecisions(read(objects), ()).quotas()
     ] == [
