@@ -177,7 +177,10 @@ def anonymized(sources: Sequence[InputSource]) -> tuple[bytes, Pseudonyms]:
 def renamed(value: Any, names: Pseudonyms) -> Any:
     """Return a report with every old name replaced by the new one."""
     if isinstance(value, dict):
-        return {key: renamed(item, names) for key, item in value.items()}
+        return {
+            renamed(key, names) if "/" in key else key: renamed(item, names)
+            for key, item in value.items()
+        }
     if isinstance(value, list | tuple):
         return [renamed(item, names) for item in value]
     if not isinstance(value, str):

@@ -85,6 +85,7 @@ def test_usage_is_the_same_without_the_kinds_that_it_skips(tmp_path, capsys):
         ("VolumeAttachment", STORAGE, {"spec": {"attacher": "d", "nodeName": "a", "source": {}}}),
         ("CSINode", STORAGE, {"spec": {"drivers": [{"name": "d", "allocatable": {"count": 0}}]}}),
         ("PodDisruptionBudget", "policy/v1", {"spec": {"maxUnavailable": 0, "selector": {}}}),
+        ("NodeClaim", "karpenter.sh/v1", {"spec": {}}),
     ):
         metadata = {"name": "extra", "namespace": "default", "uid": kind}
         objects.append({"apiVersion": version, "kind": kind, "metadata": metadata, **fields})

@@ -1,6 +1,7 @@
 """`springtide demo`, from a checkout and from a wheel."""
 
 import os
+import re
 import subprocess
 import sys
 import zipfile
@@ -18,7 +19,7 @@ def test_every_example_runs_from_any_directory(name, tmp_path, monkeypatch, caps
     monkeypatch.chdir(tmp_path)
 
     assert run(["demo", name]) == 0
-    assert " pending." in capsys.readouterr().out.splitlines()[0]
+    assert re.match(r"\d+ pods? (is pending|are pending|wait:)", capsys.readouterr().out)
 
 
 @pytest.mark.exhaustive

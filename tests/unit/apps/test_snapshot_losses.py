@@ -99,7 +99,9 @@ def test_a_redacted_field_that_admission_rejects_makes_the_plan_incomplete(key, 
     path.write_text(json.dumps(snapshot([NODE, manifest], key)))
 
     assert main.run(["plan", str(path)]) == 1
-    assert "the snapshot lacks information" in capsys.readouterr().out.partition("\n")[0]
+    first_line, _, rest = capsys.readouterr().out.partition("\n")
+    assert "This is incomplete" in first_line
+    assert "snapshot" in rest.partition("Incomplete: ")[2]
 
 
 def test_sources_that_could_not_be_listed_in_full_mark_every_pod():

@@ -34,7 +34,7 @@ class DevicePlugins:
         )
         # An operator creates its plugin's DaemonSet only when the first such node has joined.
         self._are_known = has_all_daemons and not any(
-            _OPERATOR.search(item.key) for item in (*daemons, *decoded.pods)
+            _OPERATOR.search(item.key) for items in (daemons, decoded.pods) for item in items
         )
         self._added_prefixes = tuple(
             prefix

@@ -86,14 +86,13 @@ def compose(
     ]
     queued = tuple(_queued_pods(evaluation))
     pending, denied = len(snapshot.pending), len(snapshot.denied)
-    opening = _opening(pending, queued=len(queued), denied=denied)
+    opening = summary(plan, pending, is_reliable=is_reliable, queued=len(queued), denied=denied)
     if not (pending or denied or queued or plan.steps or outcome.is_complete):
         opening = "No pending pod was evaluated."
     return PlanReport(
         summary=" ".join(
             [
                 opening,
-                *_effects(plan, pending, is_reliable=is_reliable, is_all=not (queued or denied)),
                 *_awaited(awaited),
                 *_failures(plan, evaluation.decoded.scale_ups),
                 *summarize_blocked_gangs(plan.gangs),
@@ -212,6 +211,14 @@ def _not_evaluated(pods: Sequence[Pod], scored: Container[str]) -> tuple[NotEval
     unscored = not_evaluated([pod for pod in pods if pod.uid not in scored])
     preferred = [entry for entry in unscored if not entry.is_required]
     return tuple(sorted((*required, *preferred), key=lambda entry: entry.field))
+
+
+def summary(
+    plan: ScaleUpPlan, pending: int, *, is_reliable: bool = True, queued: int = 0, denied: int = 0
+) -> str:
+    """Say how many pods wait, and what the plan does for them."""
+    effects = _effects(plan, pending, is_reliable=is_reliable, is_all=not (queued or denied))
+    return " ".join([_opening(pending, queued=queued, denied=denied), *effects])
 
 
 def _opening(pending: int, *, queued: int, denied: int) -> str:

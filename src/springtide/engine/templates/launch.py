@@ -53,11 +53,13 @@ _NEGATIONS: Final = frozenset({"NotIn", "DoesNotExist"})
 def launch_rejection(template: NodeTemplate, spec: PodSpec) -> Rejection | None:
     """Return why no node that could run the pod is launched for it, or None."""
     group, pool = template.group, template.group.node_pool
-    rejection = pool and (
-        pool_rejection(pool, spec, template.node.labels)
-        or _unexpected_resource(pool, template, spec)
-        or _too_few_values(pool, template, spec)
-    )
+    rejection = None
+    if pool:
+        rejection = (
+            pool_rejection(pool, spec, template.node.labels)
+            or _unexpected_resource(pool, template, spec)
+            or _too_few_values(pool, template, spec)
+        )
     if rejection or not group.missing_device_plugin:
         return rejection
     resource = next(filter(accelerator_family, pod_requests(spec)), "")
@@ -162,8 +164,8 @@ def _undefined_labels(
 
     yield from (key for key, _ in spec.node_selector if is_undefined(key))
     rules = spec.neighbours
-    topologies = (*rules.hard_spread, *rules.affinity, *rules.anti_affinity)
-    yield from (term.topology_key for term in topologies if is_undefined(term.topology_key))
+    for terms in (rules.hard_spread, rules.affinity, rules.anti_affinity):
+        yield from (term.topology_key for term in terms if is_undefined(term.topology_key))
     alternatives = [
         [e.key for e in term.expressions if e.operator not in _NEGATIONS and is_undefined(e.key)]
         for term in spec.required_node_terms or ()

@@ -35,6 +35,9 @@ WELL_KNOWN: Final = (
     filter prioritize bind preempt string int bool version metadata.name * 0.0.0.0 :: 127.0.0.1 ::1
     mig.nvidia.com resource.kubernetes.io
     kubernetes.io/no-provisioner ebs.csi.aws.com pd.csi.storage.gke.io disk.csi.azure.com
+    ebs.csi.eks.amazonaws.com file.csi.azure.com cinder.csi.openstack.org csi.vsphere.vmware.com
+    diskplugin.csi.alibabacloud.com rancher.io/local-path kubernetes.io/aws-ebs kubernetes.io/gce-pd
+    kubernetes.io/azure-disk kubernetes.io/azure-file kubernetes.io/cinder kubernetes.io/vsphere-volume
 """)
 )
 """Kept everywhere, also as names and label values."""
@@ -86,7 +89,7 @@ _KEY_PARTS: Final = word_set("""
     queue required security slice storageclass total unconstrained vram with 10de 0300 0302
     first next part partial timeout remediator sharing strategy updateinprogress
     gated prebuilt workload replacement for consume provisioning
-    clique dra partition superpodid topotree
+    clique dra drivers elastic requested partition superpodid topotree
     interruptible scalesetpriority
     cost deletion pre pull affinity allocation anti available gate jdb order revocable rollouts weight
     nodepool nodes nodewithimpairedvolumes not nouse npu num numa number of os out per percentage

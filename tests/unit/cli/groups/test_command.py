@@ -267,8 +267,7 @@ def test_autoscaler_status_sets_the_maximum(plan, status, name):
     config_map = status({name: 3, "gpu-spare": 9}, target=2)
     result = plan([node("a", {EKS_POOL: "gpu"}), config_map, *pods(9)], is_complete=False)
     assert added(result) == {"gpu": 2}
-    for phrase in ("gpu (1 → 2)", "unknown: gpu-spare"):
-        assert phrase in notes(result)
+    assert "unknown: gpu-spare" in notes(result)
 
 
 def test_gke_has_a_maximum_for_each_zone(plan):

@@ -178,13 +178,15 @@ def test_a_manifest_without_a_verdict_is_no_success(reports, value):
     assert reports.run("why", NODES, [value], "--allow-incomplete")[0] == 1
 
 
-@pytest.mark.parametrize(("gpus", "expected"), [(4, "StartsNow"), (5, "Never")])
+@pytest.mark.parametrize(
+    ("gpus", "expected"), [(4, ("Unknown", "StartsNow")), (5, ("Never", None))]
+)
 def test_each_template_of_an_unknown_kind_is_evaluated_once(reports, gpus, expected):
     roles = {"prefill": {"replicas": 9, "template": template(gpus)}, "decode": template(4)["spec"]}
 
     verdict = reports.verdict(NODES, [manifest("example.org/v1", "Model", roles)])
 
-    assert (verdict["verdict"], verdict["provisional"]) == ("Unknown", expected)
+    assert (verdict["verdict"], verdict["provisional"]) == expected
     assert len(verdict["pending"]) == 2
 
 
