@@ -28,7 +28,9 @@ def pod_advice(entry: PodWhy, *, is_partial: bool = False) -> Iterator[Advice]:
         yield Advice(kind=OTHER, text=entry.remedy)
         return
     if (obstacle := entry.obstacle) and _OF_POOLS.isdisjoint(item.kind for item in entry.changes):
-        if obstacle.kind is ObstacleKind.TOO_SMALL:
+        if obstacle.limit and not entry.changes:
+            yield Advice(kind=OTHER, text=f"Remove what keeps {obstacle.group} from growing.")
+        elif obstacle.kind is ObstacleKind.TOO_SMALL:
             yield Advice(
                 kind=ADD_NODES, text=f"Add a pool whose nodes have more {obstacle.resource}."
             )

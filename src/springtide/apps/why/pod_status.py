@@ -9,6 +9,7 @@ from springtide.apps.why.obstacle import describe_obstacle
 from springtide.apps.why.pod_selection import SelectedPod
 from springtide.apps.why.report import PodWhy, State
 from springtide.base.annotations import NODE
+from springtide.engine.explain import ChangeKind
 from springtide.engine.explain.units import format_memory, join_truncated
 from springtide.model.admission import Admission
 from springtide.model.device import Allocation
@@ -71,7 +72,8 @@ def with_failure(entry: PodWhy, failure: str) -> PodWhy:
     """Return the entry of a pod that needs a new node, which its autoscaler has failed to add."""
     assert entry.obstacle is not None
     text = f"It waits for nodes: {describe_obstacle(entry.obstacle)}, and its scale-up failed; {failure}."
-    return replace(entry, answer=text, chain=text)
+    changes = tuple(change for change in entry.changes if change.kind is not ChangeKind.ADD_NODE)
+    return replace(entry, answer=text, chain=text, changes=changes)
 
 
 def with_events(entry: PodWhy, events: Events) -> PodWhy:

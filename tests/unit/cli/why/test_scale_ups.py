@@ -262,3 +262,13 @@ def test_the_first_sentence_on_a_pod_has_its_failed_scale_up(reports):
     (entry,) = reports.json("why", objects, "default/train")[1]["pods"]
 
     assert "GCE quota exceeded" in entry["answer"].partition(". ")[0]
+    assert "AddNode" not in [change["kind"] for change in entry["changes"]]
+
+
+def test_the_advice_for_a_blocked_pool_is_to_unblock_it(reports):
+    group = {"name": "gpu", "maxSize": 2, "instanceType": "p4d.24xlarge"}
+    pools = gpu_pool(0) | {"groups": [group | {"scaleUpBlockedBy": "it has no subnet"}]}
+
+    job = reports.job([api_object("v1", "Node", "system"), pools, batch_job("train", 1)])
+
+    assert [item["text"] for item in job["advice"]] == ["Remove what keeps gpu from growing."]
