@@ -511,6 +511,21 @@ def test_a_backoff_is_the_finding_for_the_pods_that_wait_for_it():
     assert "AccessDenied" in finding.message
 
 
+def test_notes_about_other_components_are_shown_only_before_the_installation():
+    cluster = Cluster()
+    cluster.add_deployment("cluster-autoscaler")
+    installed = cluster.report()
+
+    del cluster.deployments[0]
+    cluster.mutatingwebhookconfigurations.clear()
+    cluster.annotations.clear()
+    before = cluster.report()
+
+    assert (len(installed.notes), installed.used_notes) == (1, ())
+    assert installed.notes[0] in before.used_notes
+    assert not any("webhook" in note for note in before.notes)
+
+
 def test_another_metrics_server_conflicts_once_the_adapter_is_installed():
     cluster = Cluster()
     metadata = {"name": "v1beta1.external.metrics.k8s.io"}

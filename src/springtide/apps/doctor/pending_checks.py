@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from springtide.apps.doctor.report import Finding
 from springtide.apps.groups import resolve_groups
+from springtide.apps.why.advice import pod_advice
 from springtide.apps.why.pod_names import PodSelection
 from springtide.apps.why.report import PodWhy, State
 from springtide.apps.why.run import WhyRequest, evaluate_input, explain
@@ -108,7 +109,7 @@ def _rejected_by_queues(decoded: DecodedInput, admissions: Mapping[str, Admissio
 
 
 def _remedy(entry: PodWhy) -> str:
-    change = f"The smallest change: {entry.changes[0].text}. " if entry.changes else ""
+    change = next((f"{advice.text} " for advice in pod_advice(entry)), "")
     return entry.remedy or f"{change}For details, run springtide why {entry.pods[0]}."
 
 

@@ -21,7 +21,11 @@ class Finding(msgspec.Struct, frozen=True, order=True):
 
 
 class DoctorReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """`notes` need no action, such as a conflict with a component that is not installed."""
+    """`notes` need no action. `used_notes` are those that the text shows.
+
+    The others say how a component that is not installed would get along with the cluster, which
+    matters only before the first installation.
+    """
 
     api_version: Literal["springtide.io/v1alpha1"] = "springtide.io/v1alpha1"
     kind: Literal["DoctorReport"] = "DoctorReport"
@@ -30,3 +34,4 @@ class DoctorReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     components: tuple[str, ...]
     findings: tuple[Finding, ...]
     notes: tuple[str, ...]
+    used_notes: tuple[str, ...] = ()

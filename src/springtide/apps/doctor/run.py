@@ -41,6 +41,7 @@ async def diagnose(
     """
     version = await probes.version()
     notes: list[str] = []
+    outlook: list[str] = []
     decoded, resources = await _check_devices(probes, cluster, now_s, notes)
     error: Exception | None = cluster if isinstance(cluster, DocumentError) else None
     if isinstance(cluster, DecodedInput):
@@ -61,26 +62,27 @@ async def diagnose(
     findings += checks.check_versions(version, installed)
     findings += checks.check_availability(installed, decoded.pods)
     findings += checks.check_volcano(deployments)
-    findings += checks.check_autoscalers(deployments, notes)
+    findings += checks.check_autoscalers(deployments, outlook)
     if isinstance(cluster, DecodedInput):
         findings += check_status(cluster, installed, now_s)
     services = await probes.items(api.API_SERVICES, api.ListPage[api.ApiService])
     if services is not None and listed is not None:
-        await check_metrics_apis(probes, services, deployments, now_s, notes)
+        await check_metrics_apis(probes, services, deployments, now_s, outlook)
     await check_member_policies(probes, decoded.pods, notes)
     for deployment in installed:
         await probes.check_permissions(deployment, checks.lease_of(deployment, decoded))
     webhooks = await _check_webhooks(probes, components, now_s)
     if HAMI_WEBHOOK in webhooks and resources:
         await probes.check_admission(namespace, resources[0])
-    elif not resources:
+    elif HAMI_WEBHOOK in webhooks:
         notes.append("No node registers devices with HAMi, so the webhook was not tested.")
     return DoctorReport(
         kubernetes_version=version,
         nodes=len(decoded.nodes),
         components=tuple(sorted(components)),
         findings=tuple(sorted(set(findings))),
-        notes=tuple(notes),
+        notes=(*notes, *outlook),
+        used_notes=(*notes, *(() if components else outlook)),
     )
 
 

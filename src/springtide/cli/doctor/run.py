@@ -38,7 +38,7 @@ class DoctorFlags(Flags, frozen=True):
 def execute(flags: DoctorFlags) -> DoctorReport:
     """Print and return the report."""
     report = _diagnose(flags)
-    print_report(report, flags.display, table=lambda style: "\n".join(_lines(report, style)))
+    print_report(report, flags.display, table=lambda style: render(report, style))
     return report
 
 
@@ -66,6 +66,10 @@ def _diagnose(flags: DoctorFlags) -> DoctorReport:
         )
 
 
+def render(report: DoctorReport, style: TableStyle) -> str:
+    return "\n".join(_lines(report, style))
+
+
 def _lines(report: DoctorReport, style: TableStyle) -> Iterator[str]:
     width = style.width
     yield from headline(
@@ -82,6 +86,7 @@ def _lines(report: DoctorReport, style: TableStyle) -> Iterator[str]:
             yield from paragraph(f"Remedy: {finding.remedy}", width=width, indent="    ")
         if hidden := findings[SHOWN_PER_CHECK:]:
             yield f"  -o json lists {len(hidden)} more."
-    for note in report.notes:
+    if report.used_notes:
         yield ""
+    for note in report.used_notes:
         yield from paragraph(f"Note: {note}", width=width)
