@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from springtide.apps.why.demand import format_quantity, round_amount
 from springtide.apps.why.report import ObstacleReport
-from springtide.base.formatting import pluralize
+from springtide.base.formatting import join_truncated, pluralize
 from springtide.base.resource_names import PODS
 from springtide.engine.explain import ExplainInput, PodExplanation
 from springtide.engine.explain.changes import ObstacleKind
@@ -134,7 +134,7 @@ class _Obstacles:
         subject = f"none of the {len(rows)} eligible nodes has"
         if len(rows) == 1:
             subject = "the only eligible node does not have"
-        text = f"{subject} {join_words(needs)}"
+        text = f"{subject} {join_words(needs)}{self._why_not_elsewhere()}"
         if resource == PODS:
             text = f"every eligible node is at its limit of {pluralize(report.allocatable, 'pod')}"
             return replace(report, text=text)
@@ -145,6 +145,24 @@ class _Obstacles:
         where = report.node if len(rows) == 1 else f"The nearest, {report.node},"
         evidence = f"{where} has {state} free{f'; in use by {holders}' if holders else ''}."
         return replace(report, text=text, evidence=(evidence,))
+
+    def _why_not_elsewhere(self) -> str:
+        """Return a clause on the rule that keeps a pod off the existing nodes with room, or ''."""
+        items = self._by_kind.get(ObstacleKind.CONSTRAINT, ())
+        item = max(items, key=lambda item: self._count(item.rows), default=None)
+        return f"; {self._rejected(item).text}" if item and self._count(item.rows) else ""
+
+    def _domains_without_devices(self) -> str:
+        """Return a clause on the domains that a spread counts although the pod cannot use them."""
+        for constraint in self._pod.spec.neighbours.hard_spread:
+            lacking, others = set[str](), set[str]()
+            for kind, items in self._by_kind.items():
+                labels = (self._ledger.nodes[row].labels for row in _rows(items))
+                values = filter(None, (each.get(constraint.topology_key) for each in labels))
+                (lacking if kind is ObstacleKind.NOT_OFFERED else others).update(values)
+            if names := sorted(lacking - others):
+                return f", which also counts {join_truncated(names)}, where no node has its devices"
+        return ""
 
     def _holders(self, item: RejectedRows, row: int) -> str:
         residents = self._inputs.evictable.residents
@@ -240,6 +258,8 @@ class _Obstacles:
             tables=self._inputs.tables,
             causes=causes,
         )
+        if item.rejection.rule == "PodTopologySpread" and item.kind is ObstacleKind.CONFLICT:
+            detail += self._domains_without_devices()
         holders = self._holders(item, row)
         return replace(
             report,

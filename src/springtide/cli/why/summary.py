@@ -51,14 +51,16 @@ def answers(report: WhyReport, style: TableStyle, now_s: float) -> Iterator[list
         yield from waiting_table(waiting, style, now_s)
     elif waiting:
         jobs = waiting.jobs
-    for job in jobs:
-        yield job_answer(job, style)
     pods = _beyond_jobs(report)
+    # That a job is scheduled is no answer while one of its pods cannot start.
+    last = [job for job in jobs if pods and job.verdict is Verdict.SCHEDULED]
+    yield from (job_answer(job, style) for job in jobs if job not in last)
     shown = pods[: _PODS_BESIDE_LIST_MAX if waiting else style.rows_max]
     for item in shown:
         yield _pod(item, style)
     if omitted := sum(len(item.pods) for item in pods[len(shown) :]):
         yield [f"{pluralize(omitted, 'more pod')}; -o wide lists them."]
+    yield from (job_answer(job, style) for job in last)
 
 
 def _beyond_jobs(report: WhyReport) -> list[PodWhy]:
