@@ -230,7 +230,9 @@ def _stuck_text(item: StuckReport, pods: PodFormatter) -> str:
 def _stuck_verdicts(item: StuckReport, report: PlanReport, style: TableStyle) -> list[str]:
     lines = []
     if report.input.nodes:
-        text = f"Existing nodes: {item.message}"
+        # kube-scheduler appends what preemption found, in as many words again.
+        message = item.message if style.is_wide else item.message.partition(" preemption: ")[0]
+        text = f"Existing nodes: {message}"
         for sentence in (text, *item.causes[: style.rows_max]):
             lines += paragraph(sentence, width=style.width, indent=INDENT)
     if style.is_wide:

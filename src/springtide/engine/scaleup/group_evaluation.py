@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Final
 
+import numpy as np
 from msgspec.structs import replace
 
 from springtide.engine.placement.classes import PodClass
@@ -38,6 +39,8 @@ from springtide.engine.scaleup.unschedulable import (
     explain_unschedulable,
 )
 from springtide.engine.scaleup.volume_causes import volume_cause
+from springtide.engine.scheduler.framework.interface import RowSelection
+from springtide.engine.scheduler.framework.node_affinity import NodeAffinity
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
@@ -248,7 +251,7 @@ class GroupEvaluator:
 
     def _causes(self, pod_class: PodClass) -> Iterator[str]:
         ledger, running_pods = self._overlay.ledger, self._inputs.evictable.residents
-        for rejection, rows in self._tables.rejections(pod_class, below=self._existing).items():
+        for rejection, rows in self._relevant_rejections(pod_class):
             causes = (
                 constraint_cause(pod_class.info.spec, rejection, ledger, rows),
                 volume_cause(
@@ -260,6 +263,19 @@ class GroupEvaluator:
             if cause := "; ".join(filter(None, causes)):
                 where = f"node {ledger.names[rows[0]]}" if len(rows) == 1 else f"{len(rows)} nodes"
                 yield f"On {where}: {cause}."
+
+    def _relevant_rejections(
+        self, pod_class: PodClass
+    ) -> Iterator[tuple[Rejection, Sequence[int]]]:
+        """Yield the rejections by the nodes that a pod selects, or else that it selects none."""
+        every = np.arange(self._existing)
+        selection = RowSelection(every, every)
+        matches = NodeAffinity().matching_rows(pod_class.info.spec, self._overlay.ledger, selection)
+        for rejection, rows in self._tables.rejections(pod_class, below=self._existing).items():
+            if matches is None or (rejection.rule == "NodeAffinity" and not matches.any()):
+                yield rejection, rows
+            elif selected := [row for row in rows if matches[row]]:
+                yield rejection, selected
 
     def _shortages(self, pod_class: PodClass) -> tuple[QuotaShortage, ...]:
         """Return the quota shortages of pods that would otherwise fit an existing or new node."""

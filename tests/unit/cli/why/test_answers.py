@@ -143,6 +143,51 @@ def test_a_pod_and_its_job_begin_with_the_obstacle_of_the_nearest_nodes(
         assert text in reports.text("why", objects, name)[1].splitlines()[0]
 
 
+def labelled(item):
+    item["metadata"]["labels"] = {"app": "p"}
+    return item
+
+
+def test_a_full_node_is_named_with_the_affinity_that_excludes_the_empty_one(reports):
+    term = {"topologyKey": "zone", "labelSelector": {"matchLabels": {"app": "p"}}}
+    affinity = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    nodes = [node("a", zone="a"), node("b", zone="b")]
+
+    job = reports.job([*nodes, labelled(pod("x", 8, "a")), pod("p", 1, affinity=affinity)], "job/p")
+
+    assert "1 free GPU; on b, the pod needs a pod matching app=p" in job["answer"]
+
+
+def test_a_spread_names_the_zone_that_has_no_gpus(reports):
+    spread = {"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"}
+    spread["labelSelector"] = {"matchLabels": {"app": "p"}}
+    pods = [pod("x", 1, "a"), pod("p", 1, topologySpreadConstraints=[spread])]
+
+    job = reports.job([node("a", zone="a"), cpu_node("c", zone="c"), *map(labelled, pods)], "job/p")
+
+    assert "over zone, which also counts c, where no node has its devices" in job["answer"]
+
+
+def test_a_scheduled_job_begins_with_the_pod_that_cannot_start(reports):
+    stuck = pod("p", 1, "a")
+    waiting = {"name": "main", "state": {"waiting": {"reason": "ImagePullBackOff"}}}
+    stuck["status"] = {"phase": "Pending", "containerStatuses": [waiting]}
+
+    code, text = reports.text("why", [node("a"), stuck], "job/p")
+
+    assert code == 1
+    assert "ImagePullBackOff" in text.splitlines()[0]
+
+
+def test_plan_gives_no_causes_for_nodes_that_the_pod_does_not_select(reports):
+    nodes = [node("a", zone="a"), node("b", zone="b"), node("c", spec={"taints": [TAINT]})]
+    objects = [*nodes, pod("x", 8, "a"), pod("p", 1, nodeSelector={"zone": "a"})]
+
+    (stuck,) = reports.json("plan", objects)[1]["stuck"]
+
+    assert stuck["causes"] == ["On node a: devices held by default/x-0."]
+
+
 def test_advice_quotes_a_request_as_it_is_written(reports):
     job = reports.job([node("a", allocatable={"memory": "54Gi"}), asking(memory="60G")], "job/p")
 
