@@ -28,6 +28,7 @@ from springtide.engine.explain.tolerations import describe_condition, missing_to
 from springtide.engine.explain.trial import PodTrial
 from springtide.engine.scaleup.causes import device_holders, format_taint, format_terms
 from springtide.engine.scaleup.unschedulable import LIMIT
+from springtide.engine.scaleup.volume_causes import VOLUME_PLUGINS
 from springtide.model.pod import Pod
 from springtide.state.pod_owners import workload_name
 from springtide.state.reporting.text import join_words, with_detail
@@ -261,9 +262,13 @@ class _Obstacles:
         if item.rejection.rule == "PodTopologySpread" and item.kind is ObstacleKind.CONFLICT:
             detail += self._domains_without_devices()
         holders = self._holders(item, row)
+        # A claim that no node can use is at fault itself.
+        is_everywhere = sum(map(len, self._by_kind.values())) == 1
+        if not lead and not (is_everywhere and item.rejection.rule in VOLUME_PLUGINS):
+            lead = f"on {self._where(item.rows)},"
         return replace(
             report,
-            text=f"{lead or f'on {self._where(item.rows)},'} {detail}",
+            text=f"{lead} {detail}".lstrip(),
             evidence=(f"On {report.node}, the devices are held by {holders}.",) if holders else (),
         )
 

@@ -30,7 +30,7 @@ from springtide.model.storage import (
 
 _NODES_MAX: Final = 256
 """How many nodes with the same rejection are examined for their labels."""
-_PLUGINS: Final = frozenset(
+VOLUME_PLUGINS: Final = frozenset(
     {"VolumeBinding", "VolumeZone", "VolumeRestrictions", "NodeVolumeLimits"}
 )
 
@@ -45,7 +45,7 @@ def volume_cause(
     rows: Sequence[int],
 ) -> str:
     """Return the claims or disks that keep a pod off these rows; empty for other rejections."""
-    if rejection.rule not in _PLUGINS:
+    if rejection.rule not in VOLUME_PLUGINS:
         return ""
     if volume_restrictions.DISK_IN_USE in rejection.reasons:
         disks = [disk.name for disk in volume_restrictions.restricted_disks(pod.spec.volumes)]

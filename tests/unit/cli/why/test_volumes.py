@@ -125,8 +125,10 @@ def test_a_claim_of_an_unknown_class_is_told_the_classes_that_exist(reports):
     misspelt = claim()
     misspelt["spec"]["storageClassName"] = "disc"
 
-    (advice,) = reports.job([*cluster(), misspelt, JOB])["advice"]
+    job = reports.job([*cluster(), misspelt, JOB])
+    (advice,) = job["advice"]
 
+    assert job["answer"].startswith("It can never start: claim default/")
     assert advice["text"].startswith("Create StorageClass disc")
     assert advice["text"].endswith("one that exists: disk.")
 
