@@ -127,6 +127,21 @@ def test_a_stateful_set_replaces_its_pods_in_place(reports, gpus, strategy, expe
     assert reports.verdict(full(2, kind="StatefulSet"), [update])["verdict"] == expected
 
 
+@pytest.mark.parametrize(
+    ("settings", "expected"),
+    [({}, "Never"), ({"rollingUpdate": {}}, "Never"), ({"rollingUpdate": None}, "Scheduled")],
+)
+def test_on_delete_must_remove_the_stored_rolling_update(reports, settings, expected):
+    defaults = {"type": "RollingUpdate", "rollingUpdate": {"partition": 0}}
+    stored = service(1, template(), "StatefulSet", updateStrategy=defaults)
+    update = service(1, NEXT, "StatefulSet", updateStrategy={"type": "OnDelete"} | settings)
+
+    verdict = reports.verdict([node("a"), *running(stored, ["a"])], [update])
+
+    assert verdict["verdict"] == expected
+    assert ("rollingUpdate: null" in verdict["answer"]) == (expected == "Never")
+
+
 def test_a_stuck_rollout_is_recognized(reports):
     _, *new = running(service(1, NEXT), [""], "new")
 

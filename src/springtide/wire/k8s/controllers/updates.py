@@ -18,7 +18,7 @@ from springtide.wire.k8s.controllers.missing import NOT_PLANNED, desired_state, 
 from springtide.wire.k8s.controllers.rollouts import Rollout
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 from springtide.wire.k8s.controllers.template_changes import differs, needs_other_room
-from springtide.wire.k8s.controllers.validation import check_spec
+from springtide.wire.k8s.controllers.validation import check_spec, check_update_strategy
 from springtide.wire.k8s.decode_cache import DecodeCache, decode_untyped
 from springtide.wire.k8s.pod_specs import to_spec
 from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
@@ -101,6 +101,10 @@ class Updates:
                     f"the stored {kind} has another value, which cannot change; delete it first."
                 )
                 raise MalformedObjectError(spec[field].path, reason)
+        # It also leaves the settings that the API server has filled in.
+        strategy, stored_strategy, last_strategy = (item["updateStrategy"] for item in specs)
+        if "rollingUpdate" not in strategy.mapping() | last_strategy.mapping():
+            check_update_strategy(strategy, stored_strategy["rollingUpdate"])
 
     def _roll_out(
         self,

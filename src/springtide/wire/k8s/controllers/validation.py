@@ -26,6 +26,15 @@ def check_spec(kind: str, spec: Field) -> None:
             raise MalformedObjectError(spec[path].path, reason)
     if kind == "Job":
         _check_job(spec)
+    elif kind == "StatefulSet":
+        check_update_strategy(spec["updateStrategy"], spec["updateStrategy.rollingUpdate"])
+
+
+def check_update_strategy(strategy: Field, rolling_update: Field) -> None:
+    """Raise MalformedObjectError if a StatefulSet's strategy cannot have these settings."""
+    if strategy["type"].text() == "OnDelete" and rolling_update.value is not None:
+        reason = "OnDelete has no such settings; write `rollingUpdate: null`, which removes them."
+        raise MalformedObjectError(strategy["rollingUpdate"].path, reason)
 
 
 def _check_job(spec: Field) -> None:
