@@ -85,7 +85,10 @@ def execute(flags: WhyFlags, *, queries_extender: bool) -> WhyReport:
             report = _evaluate(flags, source, session, stopwatch, reporter)
     table = partial(render, report, stopwatch.stop(), shows_all_nodes=flags.all_nodes)
     print_report(report, flags.display, table=table, names=partial(_names, report))
-    print_problems(report.problems, flags.display)
+    # The verdict on a rejected manifest is its problem, which a table need not repeat.
+    rejected = {job.job for job in report.jobs if job.cause and job.cause.kind == "Rejected"}
+    shown = rejected if flags.display.output in {"table", "wide"} else ()
+    print_problems([item for item in report.problems if item.object not in shown], flags.display)
     return report
 
 

@@ -1,9 +1,11 @@
 """`why` takes a manifest as kubectl does, and gives it a verdict."""
 
 import copy
+import json
 
 import pytest
 
+from springtide.cli.main import run
 from tests.support.builders import kueue
 from tests.support.builders.applied import (
     Reports,
@@ -352,3 +354,11 @@ def test_a_stored_claim_can_only_grow(reports, update, code):
     cluster = [*NODES, stored(volume_claim(storageClassName="fast"))]
 
     assert reports.run("why", cluster, [update, job()])[0] == code
+
+
+def test_a_rejection_is_printed_once(tmp_path, capsys):
+    path = tmp_path / "input.json"
+    path.write_text(json.dumps([*NODES, job(paralelism=2)]))
+
+    assert run(["why", "-f", str(path)]) == 1
+    assert capsys.readouterr().out.count("paralelism") == 1
