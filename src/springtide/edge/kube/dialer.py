@@ -3,6 +3,7 @@
 import asyncio
 import socket
 import ssl
+from contextlib import suppress
 from http import HTTPStatus
 from typing import Final
 
@@ -76,9 +77,15 @@ class Dialer(msgspec.Struct, frozen=True, kw_only=True):
             if hasattr(socket, option):
                 sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, option), value)
         tls = self._context() if url.scheme == "https" else None
-        _, connection = await asyncio.get_running_loop().create_connection(
-            HttpConnection, sock=sock, ssl=tls, server_hostname=name if tls else None
-        )
+        try:
+            _, connection = await asyncio.get_running_loop().create_connection(
+                HttpConnection, sock=sock, ssl=tls, server_hostname=name if tls else None
+            )
+        except asyncio.CancelledError:
+            # asyncio would keep the socket open until the server has ended the TLS session too.
+            with suppress(OSError):
+                sock.shutdown(socket.SHUT_RDWR)
+            raise
         return connection
 
     async def _start_tunnel(self, outer: HttpConnection, name: str) -> HttpConnection:
