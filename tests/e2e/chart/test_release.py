@@ -60,7 +60,8 @@ def test_install_upgrade_rollback_and_uninstall(cluster):
         schedule_gang(cluster)
         serve_external_metric(cluster, metrics)
         guard_scale_down(cluster, metrics)
-        assert doctor(cluster.plane) == []
+        # kube-scheduler may still be backing off from the pod that needed a new node.
+        eventually(lambda: doctor(cluster.plane), lambda findings: not findings)
     assert set(cluster.stop(*OTHERS).values()) == {0}
     for name in set(cluster.plane.processes.names) - {"kube-apiserver"}:
         assert not re.findall(".*is forbidden.*", cluster.plane.processes.log(name).read_text())

@@ -83,7 +83,8 @@ def test_every_kind_is_planned_live_and_from_a_snapshot(cluster, plan, tmp_path,
     assert run(["snapshot", *access]) == 0
     (tmp_path / "saved.json").write_text(capsys.readouterr().out)
 
-    assert len(live["fitting"]) == live["pending"] == 2 + sum(map(len, EXPECTED.values()))
+    # No queue resumes the suspended Job, so it is no demand.
+    assert len(live["fitting"]) == live["pending"] == sum(map(len, EXPECTED.values()))
     assert live["problems"] == []
     assert plan("-n", "ml", str(tmp_path / "saved.json"))["fitting"] == live["fitting"]
 

@@ -307,8 +307,8 @@ def test_killed_member_blocks_scale_down_until_drained_or_released(
     pod.kill()
     chat.load = 100
     assert_stable(chat, 3, for_s=8)
-    _, status = eventually(chat.leader, lambda leader: bool(leader[1].get("complaints")))
-    complaints = status["complaints"]
+    lost = "Index 3 was lost and may hold state: chat-2 did not drain."
+    eventually(chat.leader, lambda leader: lost in str(leader[1].get("complaints")))
     pod.restart()
     pod.application.auto_drain = False
     eventually(lambda: chat.pod_labels()["chat-2"], lambda labels: labels == "T0R1")
@@ -323,9 +323,6 @@ def test_killed_member_blocks_scale_down_until_drained_or_released(
     released = chat.command("release-protection", "3", "--operator=test")
     chat.wait_for_replicas(2)
 
-    assert "Index 3 was lost and may hold state: chat-2 did not drain." in [
-        complaint["message"] for complaint in complaints
-    ]
     assert floor == "3"
     assert "test released index 3" in released
     assert codes[before:] == [KILLED_CODE, KILLED_CODE, 0]
