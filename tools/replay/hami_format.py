@@ -12,6 +12,7 @@ from springtide.base.quantity import Quantity
 from springtide.model.device import Device, DeviceShare, DeviceView, Inventory
 from springtide.model.ledger import Ledger
 from springtide.model.pod import Pod
+from springtide.wire.hami.keys import DEVICE_CORDON
 from springtide.wire.k8s import schema
 from tools.replay.hami_families import Json, RecordedFamily
 
@@ -26,7 +27,7 @@ def fingerprint(node: Json, recorded: RecordedFamily) -> object:
     allocatable = node["status"].get("allocatable", {})
     if not any(recorded.handshakes):
         keys = [key for entry in recorded.family.registrations() for key in entry.annotations]
-        return [annotations.get(key) for key in keys]
+        return [annotations.get(key) for key in keys if key != DEVICE_CORDON]
     return [
         (annotations.get(key), allocatable.get(name)) for key, name in recorded.registers.values()
     ]

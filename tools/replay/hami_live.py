@@ -20,6 +20,7 @@ from msgspec import structs
 
 from springtide.base.annotations import BIND_PHASE, BIND_TIME, NODE
 from springtide.base.quantity import parse
+from springtide.engine.devices.handshake import REQUESTING, kubelet_count
 from springtide.engine.devices.reasons import NODE_UNREGISTERED
 from springtide.engine.devices.rejections import STOCK_PLUGIN
 from springtide.engine.extender import (
@@ -45,6 +46,7 @@ from springtide.engine.extender import (
 from springtide.engine.extender.commands import Command
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.event import RecordEvent
+from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.decode_cache import DecodeCache
@@ -177,6 +179,7 @@ class SchedulerReplay:
         self.written: dict[str, str | None] = {}
         self.limits = QuotaLimits(self.families.values())
         self.has_cordoned = self.is_any_order = False
+        self.answered: set[tuple[str, str]] = set()
         self.live = DeviceScheduler(
             self.families,
             DeviceSchedulerSettings(
@@ -289,6 +292,7 @@ class SchedulerReplay:
 
     def _delete_node(self, step: Json) -> None:
         del self.nodes[step["node"]]
+        self.answered = {pair for pair in self.answered if pair[0] != step["node"]}
         self._run_commands(self.live.delete_node(step["node"], now_s=NOW_S))
 
     def _delete_quota(self, step: Json) -> None:
@@ -452,7 +456,23 @@ class SchedulerReplay:
         self.versions[name] += 1
         decoded = to_node(msgspec.json.decode(json.dumps(node), type=schema.Node), self.cache)
         version = str(self.versions[name])
+        decoded = self._without_unanswered(decoded)
         self._run_commands(self.live.update_node(decoded, now_s=NOW_S, version=version))
+
+    def _without_unanswered(self, node: Node) -> Node:
+        """Hide the registrations that HAMi 2.10 reads only once their handshake has been answered.
+
+        Like 2.11, we need no answer if the kubelet counts the devices. Undoing that difference keeps
+        these scenarios comparable.
+        """
+        annotations = dict(node.annotations)
+        for entry in self.recorded_families:
+            for kind in entry.family.registrations() if entry.is_reread_on_report else ():
+                if REQUESTING not in annotations.get(kind.handshake, ""):
+                    self.answered.add((node.name, kind.handshake))
+                elif (node.name, kind.handshake) not in self.answered and kubelet_count(kind, node):
+                    annotations.pop(kind.source, None)
+        return structs.replace(node, annotations=annotations)
 
     def _run_commands(self, commands: Commands) -> None:
         queue = list(commands)

@@ -12,6 +12,7 @@ from springtide.engine.devices.reasons import DeviceReason
 from springtide.engine.devices.requests import effective_quantity, read_amount, with_amount
 from springtide.engine.devices.standard import StandardFamily
 from springtide.engine.devices.standard_checks import (
+    CordonCheck,
     IdCheck,
     MemoryCheck,
     ScaledCoreCheck,
@@ -30,9 +31,10 @@ from springtide.model.device import (
     Device,
     DeviceGrant,
 )
+from springtide.model.node import Node
 from springtide.model.pod import Container, Pod
 from springtide.model.rejection import Rejection
-from springtide.wire.hami import register
+from springtide.wire.hami import keys, register
 from springtide.wire.hami.codec import (
     AnnotationReader,
     HamiCodec,
@@ -78,7 +80,7 @@ class AmdRequest(ChipRequest, frozen=True):
 
 
 class AmdFit(StandardFit):
-    device_checks = (TypeCheck, IdCheck, SlotCheck, MemoryCheck, ScaledCoreCheck)
+    device_checks = (CordonCheck, TypeCheck, IdCheck, SlotCheck, MemoryCheck, ScaledCoreCheck)
 
     def select(
         self, request: ChipRequest, trial: StandardTrial, passing: Iterator[int]
@@ -124,6 +126,7 @@ class AmdGpu(StandardFamily):
     id_keys = ("amd.com/use-gpu-uuid", "amd.com/nouse-gpu-uuid")
     type_keys = ("amd.com/use-gputype", "amd.com/nouse-gputype")
     pod_keys = (NUMA_BIND, LINK_BIND)
+    node_keys = (keys.DEVICE_CORDON,)
     request_type = AmdRequest
     fit = AmdFit
 
@@ -136,6 +139,11 @@ class AmdGpu(StandardFamily):
     def default_section(cls) -> object:
         fields = msgspec.to_builtins(cls.chips[0])
         return {key: value for key, value in fields.items() if key.startswith("resource")}
+
+    def read_devices(self, node: Node, chip: ChipConfig) -> Sequence[Device]:
+        cordoned = keys.cordoned_ids(node.annotations)
+        devices = super().read_devices(node, chip)
+        return [replace(device, is_cordoned=device.id in cordoned) for device in devices]
 
     def claims(self, container: Container, chip: ChipConfig) -> bool:
         return not self.resource_names().isdisjoint(dict(container.limits))

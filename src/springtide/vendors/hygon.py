@@ -48,7 +48,7 @@ class HygonDcu(StandardFamily):
 
 
 class HygonHcu(HygonDcu):
-    """It also has a section of its own, so that a cluster can have both."""
+    """A request without cores reserves none. A section of its own lets a cluster have both kinds."""
 
     name = "HCU"
     title = "Hygon HCU"
@@ -61,6 +61,7 @@ class HygonHcu(HygonDcu):
             cores_name="hygon.com/hcucores",
         ),
     )
+    default_cores = 0
     reader = AnnotationReader("hami.io/node-hcu-register", colon.decode)
     handshake = "hami.io/node-handshake-hcu"
     codec = HamiCodec("hami.io/hcu-devices")

@@ -17,8 +17,9 @@ from springtide.state.registry import PlacementPolicies, build_families, default
 from springtide.wire import yaml
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
+from tests.support.builders import records
 from tests.support.builders.families import SAMPLES
-from tests.support.harness.device_scheduler import SchedulerCluster
+from tests.support.harness.device_scheduler import SchedulerCluster, gpu_node, stored
 
 DEFAULTS = default_device_config()
 RECORDED = json.loads((Path(__file__).parents[2] / "recorded/hami/configs.json").read_text())
@@ -100,6 +101,55 @@ def test_amd_cores_are_rounded_up_to_the_groups_of_the_card():
     (grant,) = place(node, AMD.pod("p", {"gpu": 1, "gpucores": 1}), families())
 
     assert grant.cores == 4
+
+
+def test_cordoned_amd_cards_are_not_handed_out(tmp_path, capsys):
+    node, ids = AMD.node_object("n"), [card["id"] for card in json.loads(AMD.register("n"))]
+    cordon = {"hami.io/device-cordon": ", ".join(ids[1:])}
+    node["metadata"]["annotations"] |= cordon
+    live = replace(AMD.node("n"), annotations=node["metadata"]["annotations"])
+
+    (grant,) = place(live, AMD.pod("p", {"gpu": 1}), families())
+    code, output = why(tmp_path, capsys, node, AMD.pod_object("p", {"gpu": 2}))
+
+    assert grant.device_id == ids[0]
+    assert "7 of 8 devices are cordoned" in output
+    assert code == 1
+
+
+@pytest.mark.parametrize(("name", "cores"), [("DCU", 100), ("HCU", 0)])
+def test_only_a_dcu_request_without_cores_takes_them_all(name, cores):
+    sample, word = SAMPLES[name], name.lower()
+    pod = sample.pod("p", {f"{word}num": 1, f"{word}mem": 1000})
+
+    (grant,) = place(sample.node("n"), pod, families())
+
+    assert grant.cores == cores
+
+
+@pytest.mark.parametrize("name", ["Ascend", "Biren", "HCU", "Iluvatar", "Vastai", "XPU"])
+def test_counted_devices_need_no_answer_to_the_handshake_after_a_restart(name):
+    sample, by_name = SAMPLES[name], families()
+    node = sample.node("n")
+    (kind,) = (kind for kind in by_name[name].registrations() if kind.is_on(node))
+    annotations = {**node.annotations, kind.handshake: "Requesting_2025-01-01 00:00:00"}
+
+    assert place(replace(node, annotations=annotations), sample.pod("p"), by_name)[0].device_id
+
+
+def test_chip_without_a_memory_resource_or_templates_is_allocated_whole():
+    word, size = "Ascend950DT", {"memoryAllocatable": 98304, "memoryCapacity": 98304, "aiCore": 32}
+    entry = {"chipName": word, "commonWord": word, "resourceName": f"huawei.com/{word}", **size}
+    chips = [{"id": "a", "count": 1, "devmem": 98304, "devcore": 32, "type": word, "health": True}]
+    cluster = SchedulerCluster(families=families(vnpus={"configs": [entry | {"templates": []}]}))
+    cluster.add(gpu_node("n", annotations={f"hami.io/node-register-{word}": json.dumps(chips)}))
+
+    first, second = (
+        cluster.filter(stored(records.pod(name, others={entry["resourceName"]: 1})))
+        for name in "pq"
+    )
+
+    assert (first.node, second.node) == ("n", None)
 
 
 def test_amd_numa_bind_takes_cards_of_one_numa_node():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable
 from typing import Any, Final, TypeVar
 
@@ -26,6 +27,7 @@ HAMi's device plugins, pod specs and flags work unchanged.
 Exit codes: 0 stopped by SIGTERM or SIGINT, 2 invalid usage or configuration, 3 cluster unreachable.
 """
 HAMI_EXTENDER_BIND: Final = "127.0.0.1:9444"
+LOCK_TIMEOUT_VARIABLE: Final = "HAMI_NODELOCK_EXPIRE"
 UNLIMITED: Final = (
     "Ignored; accepted for compatibility with HAMi. API Priority and Fairness limits the request "
     "rate, and limits.requests the concurrency."
@@ -135,7 +137,8 @@ HAMI_OPTIONS: Final = (
     ),
     _hidden(
         "--device-plugin-service-account",
-        "HAMi 2.11 requires it, so it selects that release's default for --extender-bind.",
+        "HAMi 2.11 requires it, so it selects that release's defaults: for --extender-bind, and "
+        f"without --config, ${LOCK_TIMEOUT_VARIABLE} for --node-lock-timeout.",
     ),
     _text(
         "--cert-file",
@@ -259,4 +262,15 @@ def extender(*, config: str, **options: Any) -> None:
     flags = {name: value for name, value in options.items() if value not in (None, ())}
     if "device_plugin_service_account" in flags:
         flags.setdefault("extender_bind", HAMI_EXTENDER_BIND)
+        if not config and "node_lock_timeout" not in flags:
+            flags |= _lock_timeout_of_the_chart()
     run.serve(config, flags)
+
+
+def _lock_timeout_of_the_chart() -> dict[str, float]:
+    """Return `scheduler.nodeLockExpire` as a flag. HAMi's chart also sets it before 2.11, to no effect."""
+    try:
+        seconds = DurationParam().convert(os.environ.get(LOCK_TIMEOUT_VARIABLE) or 0, None, None)
+    except click.BadParameter as error:
+        raise click.BadParameter(error.message, param_hint=f"${LOCK_TIMEOUT_VARIABLE}") from error
+    return {"node_lock_timeout": seconds} if seconds else {}

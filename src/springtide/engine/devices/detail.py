@@ -74,6 +74,10 @@ def unhealthy(devices: Devices) -> str:
     return format_list("unhealthy", (device.id for device in devices if not device.is_healthy))
 
 
+def cordoned(devices: Devices) -> str:
+    return format_list("cordoned", (device.id for device in devices if device.is_cordoned))
+
+
 def format_list(label: str, names: Iterable[str]) -> str:
     """Return `what: a, b`, or an empty string without names."""
     text = ", ".join(names)

@@ -290,6 +290,7 @@ class StandardFamily:
             DeviceReason.CARD_TIME_SLICING_EXHAUSTED: detail.slots(devices),
             DeviceReason.CARD_NOT_HEALTH: detail.unhealthy(devices),
             DeviceReason.CARD_UNHEALTHY: detail.unhealthy(devices),
+            DeviceReason.CARD_CORDONED: detail.cordoned(devices),
             **self.hints,
         }
 
@@ -412,7 +413,7 @@ class StandardFamily:
         pod = self._fit(ask).pod
         running = _served_by(device, long_running(pod.requests, pod.init_count, pod.sidecars))
         requests = running or _served_by(device, pod.requests[: pod.init_count])[:1]
-        if not requests or not device.is_healthy:
+        if not requests or not device.is_healthy or device.is_cordoned:
             return None
         return DevicePortion(
             count=sum(item.count for item in requests),

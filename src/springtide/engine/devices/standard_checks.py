@@ -71,6 +71,16 @@ class DeviceCheck(ABC):
         """Record the rejection codes of many nodes' devices in `codes`."""
 
 
+class CordonCheck(DeviceCheck):
+    """An administrator has not taken the device out of use."""
+
+    def scalar(self, trial: StandardTrial, position: int) -> int:
+        return checks.CORDONED if trial.devices[position].is_cordoned else 0
+
+    def vector(self, cells: DeviceCells, codes: Codes) -> None:
+        record_check(codes, cells.columns.cordoned.take(cells.rows, axis=0), checks.CORDONED)
+
+
 class TypeCheck(DeviceCheck):
     """The pod's annotations allow the device's type."""
 

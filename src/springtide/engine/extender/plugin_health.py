@@ -1,9 +1,9 @@
 """Device plugin health, from the handshake annotation and the kubelet's device count.
 
-The scheduler writes a handshake request, and a live plugin overwrites it. An expired request marks
-the plugin as down only if the kubelet also counts no devices. For plugins that never respond, the
-count decides: vanished devices stay unavailable until they are counted again or the registration
-changes. Devices that the kubelet lists as 0 are unavailable whatever the handshake says.
+The count decides, because NVIDIA's plugin never answers a handshake, and HAMi 2.11 requires it of
+none. Devices that vanish from the count stay unavailable until they are counted again or the
+registration changes. For devices that the kubelet has never counted, the scheduler writes a handshake
+request, and a live plugin overwrites it before it expires.
 
 An expired request is left in place. A restarted scheduler then reaches the same conclusion, and
 devices do not reappear with each new request.
@@ -76,12 +76,9 @@ def check_health(
         return PluginHealthResult(health=PluginHealth(is_available=is_available))
     handshake = _handshake_status(kind, node, now_s=now_s, timeout_s=timeout_s, offset_s=offset_s)
     registered = node.annotations.get(kind.annotations[0])
-    if kind.is_counted:
-        after = _health_from_count(
-            previous, handshake, count=kubelet_count(kind, node), registered=registered
-        )
-    else:
-        after = PluginHealth(registered=registered, is_available=_is_available(previous, handshake))
+    after = _health_from_count(
+        previous, handshake, count=kubelet_count(kind, node), registered=registered
+    )
     # kube-scheduler may have seen the devices return first and retried its pods too early. A
     # handshake request updates the node, which triggers another retry.
     is_back = after.is_available and not previous.is_available and previous.registered is not None

@@ -68,7 +68,8 @@ def inventory_of(node: Node) -> Inventory | Rejection | None:
         scores = links.decode(node.annotations.get(PAIR_SCORES, "null"))
     except MalformedAnnotationError as error:
         return malformed_registration(FAMILY_NAME, f"{PAIR_SCORES}: {error}")
-    return Inventory(FAMILY_NAME, _with_links_and_cordons(devices, scores, _cordoned(node)))
+    cordoned = keys.cordoned_ids(node.annotations)
+    return Inventory(FAMILY_NAME, _with_links_and_cordons(devices, scores, cordoned))
 
 
 def encode(allocation: Allocation) -> dict[str, str]:
@@ -121,11 +122,6 @@ def _requests_gpus(spec: PodSpec, config: NvidiaConfig) -> tuple[bool, ...]:
         request_of(container, config) is not None
         for container in (*spec.init_containers, *spec.containers)
     )
-
-
-def _cordoned(node: Node) -> frozenset[str]:
-    value = node.annotations.get(keys.DEVICE_CORDON, "")
-    return frozenset(item.strip() for item in value.split(",") if item.strip())
 
 
 def _with_links_and_cordons(

@@ -34,7 +34,7 @@ def _descriptions(pod_request: NvidiaPodRequest) -> Mapping[str, Describe]:
         ),
         DeviceReason.CARD_TIME_SLICING_EXHAUSTED: detail.slots,
         DeviceReason.CARD_NOT_HEALTH: detail.unhealthy,
-        DeviceReason.CARD_CORDONED: _cordoned,
+        DeviceReason.CARD_CORDONED: detail.cordoned,
         DeviceReason.CARD_MIG_TOPOLOGY_INFEASIBLE: partial(_geometries, pod_request),
     }
 
@@ -87,10 +87,6 @@ def _geometries(pod_request: NvidiaPodRequest, devices: Devices) -> str:
     cards = filter(geometries.uses_geometries, devices)
     is_known = all(geometries.profiles_of(pod_request.geometries, card.type) for card in cards)
     return "" if is_known else geometries.MISSING
-
-
-def _cordoned(devices: Devices) -> str:
-    return detail.format_list("cordoned", (device.id for device in devices if device.is_cordoned))
 
 
 def _requests(pod_request: NvidiaPodRequest) -> list[GpuRequest]:

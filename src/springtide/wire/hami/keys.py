@@ -1,5 +1,6 @@
 """HAMi annotation keys shared by all device families."""
 
+from collections.abc import Mapping
 from typing import Final
 
 from springtide.base import annotations
@@ -15,3 +16,8 @@ NUMA_BIND: Final = annotations.NUMA_BIND
 
 DEVICE_CORDON: Final = "hami.io/device-cordon"
 """On a node: comma-separated IDs of cordoned devices."""
+
+
+def cordoned_ids(node_annotations: Mapping[str, str]) -> frozenset[str]:
+    items = node_annotations.get(DEVICE_CORDON, "").split(",")
+    return frozenset(filter(None, map(str.strip, items)))

@@ -233,6 +233,35 @@ def test_default_port_of_hami_2_11_must_differ_from_that_of_the_simulation(
     assert code == 2
 
 
+@pytest.mark.parametrize(
+    ("flags", "value", "seconds"),
+    [
+        (HAMI_2_11_FLAGS, "10m", 600),
+        (HAMI_2_11_FLAGS, "0s", None),
+        (HAMI_2_11_FLAGS, "", None),
+        ((*HAMI_2_11_FLAGS, "--node-lock-timeout=1m"), "10m", 60),
+        ((*HAMI_2_11_FLAGS, "--config=extender.yaml"), "10m", None),
+        (HAMI_FLAGS, "10m", None),
+    ],
+)
+def test_lock_timeout_comes_from_the_environment_as_in_hami_2_11(
+    monkeypatch, flags, value, seconds
+):
+    served = {}
+    monkeypatch.setenv("HAMI_NODELOCK_EXPIRE", value)
+    monkeypatch.setattr("springtide.cli.extender.run.serve", lambda _, given: served.update(given))
+
+    assert run(["extender", *flags]) == 0
+    assert served.get("node_lock_timeout") == seconds
+
+
+def test_invalid_lock_timeout_names_its_variable(monkeypatch, capsys):
+    monkeypatch.setenv("HAMI_NODELOCK_EXPIRE", "soon")
+
+    assert run(["extender", *HAMI_2_11_FLAGS]) == 2
+    assert "$HAMI_NODELOCK_EXPIRE: 'soon' is not a valid duration" in capsys.readouterr().err
+
+
 def test_missing_kubeconfig_exits_with_2(tmp_path: Path, capsys: Captured) -> None:
     code = run(
         [

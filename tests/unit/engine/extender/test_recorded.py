@@ -20,7 +20,7 @@ THEMES = (
 EQUAL_STEPS = {
     "nvidia": 2_400, "ascend": 1_300, "amd": 560, "awsneuron": 470, "biren": 305, "dcu": 490,
     "enflame-drs": 570, "gcu": 300, "iluvatar": 590, "kunlun": 585, "metax-gpu": 455,
-    "metax-sgpu": 750, "mixed": 355, "mlu": 430, "mthreads": 485, "vastai": 505, "xpu": 620,
+    "metax-sgpu": 750, "mixed": 355, "mlu": 430, "mthreads": 485, "vastai": 500, "xpu": 620,
 }  # fmt: skip
 
 

@@ -44,14 +44,14 @@ def verdict(
         pytest.param("Requesting", 0, False, False, id="requested without a time"),
         pytest.param("Requesting_not-a-timestamp", 0, False, False, id="not a time"),
         pytest.param(OLD, 0, False, False, id="handshake expired"),
-        pytest.param(OLD, 8, False, False, id="handshake expired, with allocatable devices"),
+        pytest.param(OLD, 8, True, False, id="handshake expired, with allocatable devices"),
         pytest.param(None, 0, True, True, id="no handshake"),
         pytest.param("Reported_2026", 0, True, True, id="reported"),
         pytest.param("Unknown", 8, True, True, id="unknown"),
         pytest.param("Deleted", 0, True, True, id="deleted without a time"),
     ],
 )
-def test_generic_plugin_becomes_available_unless_a_handshake_is_pending(
+def test_generic_plugin_becomes_available_unless_it_is_uncounted_with_a_pending_handshake(
     handshake: str | None, count: int, *, is_available: bool, needs_handshake: bool
 ) -> None:
     result = verdict(GENERIC, handshake, count=count)
@@ -268,7 +268,7 @@ def test_counted_cards_stay_until_the_kubelet_counts_none() -> None:
     assert uncounted.refusals == {"n1": "node unregistered"}
 
 
-def test_chips_stay_out_after_a_restart_until_their_plugin_reports() -> None:
+def test_uncounted_chips_stay_out_after_a_restart_until_their_plugin_reports() -> None:
     cluster = SchedulerCluster()
     annotations = {
         "hami.io/node-register-Ascend910A": NPUS,
