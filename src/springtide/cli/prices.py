@@ -1,15 +1,12 @@
 """Reads the price file and the discounts that a command is given."""
 
 import sys
-from typing import Final
 
 from msgspec.structs import replace
 
 from springtide.cli.flags import Flags
-from springtide.edge.files import read_small_file
+from springtide.edge.files import read_file
 from springtide.model.prices import PriceSettings
-
-PRICES_MIB_MAX: Final = 4
 
 
 class PriceFlags(Flags, frozen=True):
@@ -25,6 +22,5 @@ class PriceFlags(Flags, frozen=True):
         if self.prices is not None:
             from springtide.wire.config.price_file import read_price_file  # noqa: PLC0415 - rarely needed
 
-            source = read_small_file(self.prices, sys.stdin.buffer, mib_max=PRICES_MIB_MAX)
-            settings = read_price_file(source)
+            settings = read_price_file(read_file(self.prices, sys.stdin.buffer))
         return replace(settings, discount=self.discount, spot_discount=self.spot_discount)

@@ -12,9 +12,9 @@ from springtide.edge.files.errors import (
 from springtide.edge.files.reader import (
     SOURCE_BYTES_MAX,
     read,
+    read_file,
     read_lazily,
     read_one_document,
-    read_small_file,
 )
 from springtide.edge.files.writer import check_writable, make_folder, write, write_parts
 
@@ -30,9 +30,9 @@ __all__ = [
     "check_writable",
     "make_folder",
     "read",
+    "read_file",
     "read_lazily",
     "read_one_document",
-    "read_small_file",
     "write",
     "write_parts",
 ]

@@ -64,18 +64,11 @@ def read_lazily(
     return _FileReader(paths, stdin, is_lazy=True, on_read=on_read).read_all()
 
 
-def read_small_file(path: str, stdin: BinaryIO, *, mib_max: int) -> InputSource:
-    """Read one file of at most `mib_max` MiB, also after decompression. Raises `FileError`."""
+def read_file(path: str, stdin: BinaryIO) -> InputSource:
+    """Read one file, or standard input. Raises `FileError`."""
     if path != STDIN and os.path.isdir(path):
         raise FileUnreadableError(path, "this is a directory; pass a file.")
-    name = STDIN_NAME if path == STDIN else path
-
-    def check_size(size: int) -> None:
-        if size > mib_max << 20:
-            message = f"it is larger than {mib_max} MiB; check the path, or remove unused content."
-            raise FileTooLargeError(name, message)
-
-    (source,) = _FileReader((path,), stdin, on_read=check_size).read_all()
+    (source,) = read((path,), stdin)
     return source
 
 

@@ -5,7 +5,6 @@ import io
 import re
 import unicodedata
 from collections.abc import Iterator, Sequence
-from itertools import islice
 from typing import Final
 
 from springtide.base.suggestions import closest_match
@@ -13,10 +12,6 @@ from springtide.model.prices import ON_DEMAND, RESERVED, SPOT, PriceSettings
 from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.source import InputSource, to_utf8
 
-_LINES_MAX: Final = 200_000
-_ROW_CELLS_MAX: Final = 1024
-_HEADER_ROW_MAX: Final = 100
-"""The header is one of this many first rows, not counting comments and empty rows."""
 _COLUMNS: Final = ("instance_type", "group", "price", "capacity_type", "region", "note")
 _HEADER: Final = "start the table with the header instance_type,price or group,price."
 _DELIMITERS: Final = ",;\t|"
@@ -47,10 +42,6 @@ class _PriceFileReader:
         self._has_decimal_comma = False
 
     def read(self) -> PriceSettings:
-        if self._text.removesuffix("\n").count("\n") >= _LINES_MAX:
-            self._line = _LINES_MAX + 1
-            reason = f"the file has more than {_LINES_MAX:,} lines; keep only the prices you need."
-            raise self._error("", reason)
         (self._line, header), *rows = self._table()
         columns = self._columns(header)
         if not rows:
@@ -80,9 +71,9 @@ class _PriceFileReader:
 
     def _table(self) -> list[_Row]:
         """Return the rows from the header on, with the delimiter under which there is a header."""
-        for delimiter in _DELIMITERS:
+        for delimiter in filter(self._text.__contains__, _DELIMITERS):
             rows = self._rows(delimiter)
-            for line, cells in islice(rows, _HEADER_ROW_MAX):
+            for line, cells in rows:
                 if sum(map(bool, cells)) == 1:
                     continue  # a title
                 if any(_column(cell) in _COLUMNS for cell in cells):
@@ -97,9 +88,6 @@ class _PriceFileReader:
         self._line = 1
         try:
             for row in reader:
-                if len(row) > _ROW_CELLS_MAX:
-                    reason = f"the row has more than {_ROW_CELLS_MAX:,} cells; remove the unused columns."
-                    raise self._error("", reason)
                 cells = [_clean(cell) for cell in row]
                 # An open quote would swallow the rows that follow, even in a note.
                 if any(map(swallowed_row.search, row)):

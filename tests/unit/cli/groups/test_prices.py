@@ -1,6 +1,5 @@
 """List prices, price files and discounts in `plan` and `consolidate`."""
 
-import gzip
 import json
 import subprocess
 import sys
@@ -264,16 +263,12 @@ def test_plan_without_instance_types_does_not_load_the_catalog(tmp_path):
     assert "springtide.wire.catalog" not in output
 
 
-@pytest.mark.parametrize(
-    ("name", "message"),
-    [("large.csv", "larger than 4 MiB"), ("large.gz", "larger than 4 MiB"), ("", "a directory")],
-)
-def test_what_cannot_be_a_price_file_is_a_usage_error(tmp_path, capsys, name, message):
-    cluster = tmp_path / "cluster.json"
+def test_a_price_file_may_be_large_but_no_directory(tmp_path, capsys):
+    cluster, prices = tmp_path / "cluster.json", tmp_path / "prices.csv"
     cluster.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": pool()}))
-    rows = b"group,price\n" + b"gpu,1\n" * 700_000
-    (tmp_path / "large.csv").write_bytes(rows)
-    (tmp_path / "large.gz").write_bytes(gzip.compress(rows))
+    prices.write_text("group,price,note\n" + f"gpu,1.5,{'x' * 8000}\n" * 1000)
 
-    assert run(["usage", str(cluster), "--prices", str(tmp_path / name)]) == 2
-    assert message in capsys.readouterr().err
+    assert run(["usage", str(cluster), "--prices", str(prices), "-o", "json"]) == 0
+    assert {node["price"] for node in json.loads(capsys.readouterr().out)["nodes"]} == {1.5}
+    assert run(["usage", str(cluster), "--prices", str(tmp_path)]) == 2
+    assert "a directory" in capsys.readouterr().err

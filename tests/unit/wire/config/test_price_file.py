@@ -76,17 +76,13 @@ def test_malformed_file_is_rejected_with_its_line(text, message):
 
 
 @pytest.mark.parametrize(
-    ("text", "message"),
+    "text",
     [
-        *(
-            (f"x{end}" * 200_001, "line 200001: the file has more than 200,000 lines")
-            for end in ("\n", "\r", "\r\n")
-        ),
-        (HEADER + "a,1" + "," * 1024, "line 2: the row has more than 1,024 cells"),
-        ("a,b\n" * 100 + HEADER + "a,1", "line 1: the file is not a CSV table"),
+        HEADER + "\n" * 300_000 + "a,1",
+        HEADER + "a,1" + "," * 16_384,
+        "x,y\n" * 500 + HEADER + "a,1",
     ],
-    ids=["LF", "CR", "CRLF", "wide row", "late header"],
+    ids=["many lines", "wide row", "late header"],
 )
-def test_file_beyond_a_limit_is_rejected(text, message):
-    with pytest.raises(InvalidDocumentError, match=message):
-        read(text)
+def test_the_shape_of_a_table_has_no_limit(text):
+    assert read(text).by_type == {("a", "on-demand", ""): 1}
