@@ -4,7 +4,8 @@ A pod stays pending only if the other pods block every node that it fits. If the
 them, or they request too little to do so, it always finds a node.
 """
 
-from collections.abc import Collection, Mapping
+from collections import Counter
+from collections.abc import Collection, Hashable, Mapping
 from typing import Final
 
 import numpy as np
@@ -80,6 +81,23 @@ def never_fit(counts: Mapping[PodClass, int], tables: ClassTables, allowed: Bool
         ):
             return True
     return False
+
+
+def packing_key(counts: Mapping[PodClass, int], tables: ClassTables, allowed: Bool) -> Hashable:
+    """Return a key that is equal for the same requests on the same room, whatever their names.
+
+    It is None if more than requests matter.
+    """
+    if not all(is_resource_only(pod_class, tables) for pod_class in counts):
+        return None
+    shared = Counter[PodClass]()
+    for pod_class, count in counts.items():
+        shared[tables.shared_class(pod_class)] += count
+    classes = sorted(shared, key=lambda pod_class: (pod_class.amounts, shared[pod_class]))
+    requests, feasible, free = _matrices(classes, tables, allowed)
+    nodes = np.hstack((feasible.T, free[:, requests.any(axis=0)]))[feasible.any(axis=0)]
+    pods = tuple((pod_class.amounts, shared[pod_class]) for pod_class in classes)
+    return pods, nodes[np.lexsort(nodes.T)].tobytes()
 
 
 def _matrices(

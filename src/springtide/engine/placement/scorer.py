@@ -5,7 +5,7 @@ their own, which holds only the running pods that can affect the pods being scor
 """
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from functools import cached_property
 from typing import Final
 
@@ -86,11 +86,13 @@ class PodScorer:
         scores = self.plugin_scores(workload, rows, index)
         return np.zeros(len(rows), np.int64) if scores.error else scores.totals
 
-    def plugin_scores(self, workload: Workload, rows: Rows, index: PodLabelIndex) -> NodeScores:
+    def plugin_scores(
+        self, workload: Workload, rows: Rows, index: PodLabelIndex, *, without: Container[str] = ()
+    ) -> NodeScores:
         ledger = self._tables.ledger
         filter_index, ledger.pod_index = ledger.pod_index, index
         try:
-            return self._runner(workload).score(workload.info, ledger, rows)
+            return self._runner(workload).score(workload.info, ledger, rows, without=without)
         finally:
             ledger.pod_index = filter_index
 

@@ -5,7 +5,7 @@ revises a choice. `RoomBounds` settles most cases, and the predictor replays the
 A node that fails may still go if its pods are evicted one at a time, the hardest first.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import islice
 from typing import Final
@@ -13,7 +13,8 @@ from typing import Final
 import numpy as np
 
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.prediction import SchedulerPredictor
+from springtide.engine.placement.guarantee import packing_key
+from springtide.engine.placement.prediction import Prediction, SchedulerPredictor
 from springtide.engine.placement.result import Placement
 from springtide.engine.scaledown.cordons import Cordons
 from springtide.engine.scaledown.device_memory import DeviceMemory, smaller_device
@@ -32,6 +33,9 @@ _REPLAYS_PER_POD: Final = 5
 ORDERED_NODES_MAX: Final = 8
 """An order is sought for this many nodes, each of which repeats the check of all others."""
 
+Failures = dict[Hashable, PodClass]
+"""By `packing_key`, the class that a replay left pending. Another try could pass only by luck."""
+
 
 def order_obstacles(
     cluster: ScaleDownInput,
@@ -42,6 +46,7 @@ def order_obstacles(
     replayed_max: int,
     is_gradual: bool = False,
     accepted: Sequence[str] = (),
+    failures: Failures | None = None,
 ) -> dict[str, Unremovable]:
     """Return the nodes that must stay for the others in `pods_on` to be drained together.
 
@@ -51,7 +56,9 @@ def order_obstacles(
     """
     if not any(pods_on.values()):
         return {}
-    check = _OrderCheck(cluster, overlay, options, pods_on, replayed_max=replayed_max)
+    check = _OrderCheck(
+        cluster, overlay, options, pods_on, replayed_max=replayed_max, failures=failures
+    )
     with overlay.trial():
         check.assume(accepted)
         return check.rejected(is_gradual=is_gradual)
@@ -65,6 +72,7 @@ def eviction_orders(
     ordered: Mapping[str, Sequence[Pod]],
     *,
     replayed_max: int,
+    failures: Failures | None = None,
 ) -> dict[str, tuple[Pod, ...]]:
     """Return the `ordered` nodes that can follow the `unordered` ones, with the order of their pods.
 
@@ -80,7 +88,9 @@ def eviction_orders(
     if not (ordered := dict(islice(ordered.items(), ORDERED_NODES_MAX))):
         return {}
     pods_on = {**unordered, **ordered}
-    check = _OrderCheck(cluster, overlay, options, pods_on, replayed_max=replayed_max)
+    check = _OrderCheck(
+        cluster, overlay, options, pods_on, replayed_max=replayed_max, failures=failures
+    )
     with overlay.trial():
         check.assume(list(unordered))
         return {name: order for name in ordered if (order := check.accept_in_order(name))}
@@ -103,7 +113,9 @@ class _OrderCheck:
         pods_on: Mapping[str, Sequence[Pod]],
         *,
         replayed_max: int,
+        failures: Failures | None,
     ) -> None:
+        self._failures = {} if failures is None else failures
         self._cluster = cluster
         self._tables = cluster.tables
         self._overlay = overlay
@@ -342,15 +354,27 @@ class _OrderCheck:
         # The predictor does not score plain nodes for pods that may also use HAMi nodes.
         is_mixed = (self._classes[other].allows_plain_nodes for other in indices)
         if self._counts[competitors].sum() <= self._replayed_max and not any(is_mixed):
-            pods = [as_pending(pod) for pod in self._accepted_pods(indices)]
-            self._cordons.apply()
-            failure = self._predictor.find_failure(pods, allowed=self._allowed)
+            failure = self._replay(indices)
             if failure is None:
                 replayed |= competitors
                 return None
             if failure.pending:
                 return failure.pending[0]
         return None if self._is_trusted[index] else next(self._accepted_pods([index]))
+
+    def _replay(self, indices: Sequence[int]) -> Prediction | None:
+        """Return an outcome in which the pods of these classes are not known to fit, or None."""
+        self._cordons.apply()
+        counts = {self._classes[index]: int(self._counts[index]) for index in indices}
+        key = packing_key(counts, self._tables, self._allowed)
+        if stranded := self._failures.get(key):
+            alike = [i for i in indices if self._classes[i].amounts == stranded.amounts]
+            return Prediction(pending=(next(self._accepted_pods(alike)),))
+        pods = [as_pending(pod) for pod in self._accepted_pods(indices)]
+        failure = self._predictor.find_failure(pods, allowed=self._allowed)
+        if key and failure and failure.pending:
+            self._failures[key] = self._cluster.classifier.classify(failure.pending[0])
+        return failure
 
     def _with_competitors(self, competitors: Bool) -> Bool:
         """Add the classes of evicted pods that compete with these, or with one another."""

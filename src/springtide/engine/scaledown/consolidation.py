@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from springtide.base.progress import NullProgress, ProgressReporter
 from springtide.engine.scaledown.any_order import (
     ORDERED_NODES_MAX,
+    Failures,
     eviction_orders,
     order_obstacles,
 )
@@ -126,6 +127,7 @@ class _RemovalSearch:
         self._now_s = now_s
         self._extra_check = extra_check
         self._progress = progress
+        self._failures: Failures = {}
         ledger, checker = cluster.tables.ledger, EligibilityChecker(cluster, options, now_s)
         self._overlay = Overlay(ledger)
         names = ledger.rows if among is None else among
@@ -155,7 +157,7 @@ class _RemovalSearch:
             rejected = self._partial_units(result.unremovable)
             if not rejected and result.removed != proven:
                 rejected = unsafe_nodes(
-                    simulator, result.removed, result.destinations, self._accepted
+                    simulator, result.removed, result.destinations, self._accepted, self._failures
                 )
                 proven = [name for name in result.removed if name not in rejected]
             if not rejected:
@@ -178,7 +180,9 @@ class _RemovalSearch:
             leaving = result.removed[len(before.removed) :]
             rejected = {}
             if leaving and leaving != proven:
-                rejected = unsafe_nodes(wider, result.removed, result.destinations, before.removed)
+                rejected = unsafe_nodes(
+                    wider, result.removed, result.destinations, before.removed, self._failures
+                )
             if not rejected:
                 return result, wider
             self._staying |= rejected
@@ -207,6 +211,7 @@ class _RemovalSearch:
                 moved,
                 ordered,
                 replayed_max=_REPLAYED_PODS_MAX,
+                failures=self._failures,
             )
             if len(orders) == len(names):
                 return replace(wider, orders=orders)
@@ -308,6 +313,7 @@ def unsafe_nodes(
     names: Sequence[str],
     moved: Container[str],
     accepted: Sequence[str] = (),
+    failures: Failures | None = None,
 ) -> dict[str, Unremovable]:
     """Return the nodes whose removal depends on the scheduler's order or choices.
 
@@ -322,6 +328,7 @@ def unsafe_nodes(
         pods_on,
         replayed_max=_REPLAYED_PODS_MAX,
         accepted=accepted,
+        failures=failures,
     )
 
 

@@ -11,6 +11,7 @@ from typing import Final
 import numpy as np
 import numpy.typing as npt
 
+from springtide.base.selectors import MalformedSelectorError
 from springtide.engine.placement.lockstep.counters import Counter, NotModelledError, Term
 from springtide.engine.placement.lockstep.scope import Scope
 from springtide.engine.placement.scorer import PodScorer
@@ -30,18 +31,12 @@ from springtide.model.node import HOSTNAME_LABEL
 from springtide.model.pod_label_index import PodLabelIndex, PodQuery
 
 _FAR: Final = np.float32(2**30)
-_MODELLED: Final = frozenset(
-    {
-        "DynamicResources",
-        "ImageLocality",
-        "InterPodAffinity",
-        "NodeAffinity",
-        "NodeResourcesBalancedAllocation",
-        "NodeResourcesFit",
-        "PodTopologySpread",
-        "TaintToleration",
-        "VolumeBinding",
-    }
+_RECOMPUTED: Final = frozenset(
+    {"ImageLocality", "NodeResourcesBalancedAllocation", "NodeResourcesFit", "PodTopologySpread"}
+)
+"""The other plugins give the scores at the start."""
+_MODELLED: Final = _RECOMPUTED.union(
+    ("DynamicResources", "InterPodAffinity", "NodeAffinity", "TaintToleration", "VolumeBinding")
 )
 _WEIGHTS_MAX: Final = 300
 """The weighted scores of resources must fit 16 bits."""
@@ -60,7 +55,7 @@ class Scores:
             lambda: np.zeros((len(workloads), len(rows)), np.float32)
         )
         for number, workload in enumerate(workloads):
-            scores = scorer.plugin_scores(workload, rows, running)
+            scores = scorer.plugin_scores(workload, rows, running, without=_RECOMPUTED)
             if scores.error:
                 raise NotModelledError
             for plugin in scores.plugins:
@@ -124,9 +119,12 @@ class _Spread:
         terms: dict[str, dict[int, Term]] = defaultdict(dict)
         offsets = np.zeros((len(scope.workloads), len(rows)), np.float32)
         is_scored = np.ones(offsets.shape, np.bool_)
-        for number, workload in enumerate(scope.workloads if weight else ()):
-            info = workload.info.base
-            constraints = plugin.constraints(info)
+        try:
+            soft = [plugin.constraints(workload.info.base) for workload in scope.workloads]
+        except MalformedSelectorError as error:
+            raise NotModelledError from error
+        for number, constraints in enumerate(soft if weight else ()):
+            info = scope.workloads[number].info.base
             labelled = np.ones(ledger.count, np.bool_)
             for constraint, _ in () if plugin.is_lenient(info) else constraints:
                 labelled &= topology_domains(ledger, constraint.topology_key)[0] != 0

@@ -4,7 +4,7 @@ kube-scheduler breaks ties randomly. Here the first row wins, unless a random nu
 given.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from typing import Final
 
 import msgspec
@@ -17,6 +17,7 @@ from springtide.engine.scheduler.scoring.config import ScoringConfig
 from springtide.engine.scheduler.scoring.image_locality import ImageLocality
 from springtide.engine.scheduler.scoring.inter_pod_affinity import InterPodAffinityScore
 from springtide.engine.scheduler.scoring.interface import (
+    UNSCORED,
     RowScores,
     ScorePlugin,
     ScoreResult,
@@ -94,8 +95,10 @@ class ScoreRunner:
             table[name] for name in dict.fromkeys((*(config.pre_score or ()), *self._weights))
         ]
 
-    def score(self, info: ScoringPodInfo, ledger: Ledger, rows: Rows) -> NodeScores:
-        """Score the rows, which must be feasible."""
+    def score(
+        self, info: ScoringPodInfo, ledger: Ledger, rows: Rows, *, without: Container[str] = ()
+    ) -> NodeScores:
+        """Score the rows, which must be feasible, `without` some plugins."""
         selected = select_rows(rows)
         plugins: list[PluginScores] = []
         skipped: list[str] = []
@@ -103,7 +106,7 @@ class ScoreRunner:
         for scorer in self._scorers:
             # A plugin without a weight still runs PreScore, which can fail.
             weight = self._weights.get(scorer.name)
-            match self._run_plugin(scorer, info, ledger, selected):
+            match self._run_plugin(scorer, info, ledger, selected, without):
                 case RowScores(raw=raw, normalized=normalized) if weight is not None:
                     totals += weight * normalized
                     plugins.append(
@@ -120,14 +123,19 @@ class ScoreRunner:
         return NodeScores(rows=rows, totals=totals, plugins=tuple(plugins), skipped=tuple(skipped))
 
     def _run_plugin(
-        self, scorer: ScorePlugin, info: ScoringPodInfo, ledger: Ledger, selected: RowSelection
+        self,
+        scorer: ScorePlugin,
+        info: ScoringPodInfo,
+        ledger: Ledger,
+        selected: RowSelection,
+        without: Container[str],
     ) -> ScoreResult:
         name = scorer.name
         has_pre_score = self._pre_score is None or name in self._pre_score
         if not has_pre_score and name in NEEDS_PRE_SCORE:
             reason = f'reading "PreScore{name}" from cycleState: not found'
             return PluginFailure(f'running Score plugin "{name}": {reason}')
-        result = scorer.score(info, ledger, selected)
+        result = UNSCORED if name in without else scorer.score(info, ledger, selected)
         if isinstance(result, PluginFailure):
             return PluginFailure(f'running PreScore plugin "{name}": {result.message}')
         return result
