@@ -11,6 +11,8 @@ from tests.support.builders.scale_down import budget, report_of, running_pod
 from tests.support.sampling import sampled
 
 CARDS = {"a": 4, "b": 8}
+UNREACHABLE = {"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}
+SPECS = (*({},) * 8, {"unschedulable": True}, {"taints": [UNREACHABLE]})
 
 
 def generate(seed):
@@ -26,6 +28,7 @@ def generate(seed):
         labels = rng.choice(({}, {"karpenter.sh/nodepool": pool}))
         for node in (f"{pool}-{index}" for index in range(size)):
             objects.append(plain_node(node, {GPU: cards}, labels))
+            objects[-1]["spec"] |= rng.choice(SPECS)
             for index in range(rng.choice((0, 1, 1, 1, 2, 2))):
                 name, used = f"{node}-user-{index}", rng.choice((1, 1, cards // 2))
                 owner = rng.choice(("ReplicaSet",) * 7 + ("",))

@@ -55,6 +55,7 @@ class NodeHolds:
     """The holds of one input. Creating it gives pending pods their places, through the `overlay`.
 
     `queued` are the UIDs of the pods that their queue is known to hold back. They get no place.
+    The `unplaced` pods have found none.
     """
 
     def __init__(
@@ -92,6 +93,7 @@ class NodeHolds:
         evaluated = [pod for pod in released if pod.uid not in unevaluated]
         needed = list(filterfalse(is_spare, evaluated))
         filled = fill_nodes(needed, state.tables, overlay, state.classifier)
+        self.unplaced = filled.unplaced
         self.placed = len(needed) - len(filled.unplaced)
         if spare := list(filter(is_spare, evaluated)):
             pack_spare(

@@ -199,6 +199,52 @@ def test_a_node_that_goes_only_in_order_stays_while_its_group_grows():
     assert (report["removable"], report["kept"][0]["reason"]) == ([], "PendingPodsNeedSuchNodes")
 
 
+def test_no_node_goes_while_its_group_gets_spare_nodes():
+    objects = [*fragmented(), plain_node("a-3", {GPU: 4}), WAITING]
+    small = stored("small", {GPU: 1})
+
+    plan, report = (report_of(name, [*objects, small]) for name in ("plan", "consolidate"))
+
+    assert plan["scheduling"]["spareNodes"] == 1
+    assert report["removable"] == []
+    assert "PendingPodsNeedSuchNodes" in {node["reason"] for node in report["kept"]}
+    assert removable(objects) == ["a-0", "a-1"]
+
+
+UNREACHABLE = {"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}
+RESERVED = {"key": "team", "effect": "NoSchedule"}
+
+
+@pytest.mark.parametrize(
+    ("spec", "waiting", "state"),
+    [
+        ({"unschedulable": True}, WAITING, "cordoned"),
+        ({"taints": [UNREACHABLE]}, WAITING, "unreachable"),
+        ({"taints": [UNREACHABLE, RESERVED]}, WAITING, None),
+        ({"unschedulable": True}, stored("llm", {GPU: 8}), None),
+        ({"unschedulable": True}, stored("llm", {GPU: 1}), None),
+    ],
+)
+def test_a_closed_node_that_a_waiting_pod_would_fit_is_no_saving(spec, waiting, state):
+    groups, closed, other, small, _ = fragmented(2)
+    closed["spec"] |= spec
+    busy = running_pod("busy", "a-1", {GPU: 1}, owner="")
+
+    report = report_of("consolidate", [groups, closed, other, small, busy, waiting])
+
+    assert report["saving"] == (0 if state else 10)
+    if state:
+        assert report["kept"][0]["reason"] == "NeededOnceRestored"
+        assert report["kept"][0]["message"].endswith(f"were restored (it is {state})")
+
+
+def test_a_closed_node_goes_if_moves_serve_the_waiting_pod():
+    closed = plain_node("a-9", {GPU: 4})
+    closed["spec"]["unschedulable"] = True
+
+    assert removable([*fragmented(2), closed, WAITING]) == ["a-9"]
+
+
 def test_shared_cards_are_emptied():
     objects = [node_groups(a={}), stored("llm", {GPU: 1, GPU_MEMORY: 24000})]
     for index in range(2):

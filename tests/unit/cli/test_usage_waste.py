@@ -45,7 +45,7 @@ def waste(report):
         ({"main": exited(137)}, "in Error", "`kubectl logs -n default p -c main`"),
         ({"main": waiting("ImagePullBackOff")}, "in ImagePullBackOff", "Correct the image"),
         ({"main": waiting("RunContainerError")}, "in RunContainerError", "kubectl describe pod"),
-        ({"main": waiting("ContainerCreating")}, "still starting", "If that lasts"),
+        ({"main": waiting("ContainerCreating")}, "still starting", "kubectl describe pod"),
         ({"proxy": RUNNING, "main": exited(0)}, "main has completed", "sidecars"),
         ({"logs": waiting("ErrImagePull"), "main": CRASHING}, "in CrashLoopBackOff", "-c main"),
     ],
@@ -64,6 +64,27 @@ def test_unready_pod_whose_device_container_runs_is_no_waste(states):
     report = usage(cloud_node("a", P5, 8), holder("p", "a", 8, **states))
 
     assert (report["waste"], report["summary"]) == ([], "Running pods hold all 8 devices.")
+
+
+@pytest.mark.parametrize(
+    ("reason", "started", "heartbeat", "is_waste"),
+    [
+        ("ContainerCreating", "11:50", "12:00", False),
+        ("ContainerCreating", "12:03", "12:00", False),
+        ("ContainerCreating", "11:40", "12:00", True),
+        ("ContainerCreating", "11:50", None, True),
+        ("ImagePullBackOff", "11:50", "12:00", True),
+    ],
+)
+def test_a_pod_has_time_to_start_unless_it_fails(reason, started, heartbeat, is_waste):
+    node, pod = cloud_node("a", P5, 8), holder("p", "a", 8, main=waiting(reason))
+    pod["status"] |= {"phase": "Pending", "startTime": f"2026-05-01T{started}:00Z"}
+    beat = {"lastHeartbeatTime": f"2026-05-01T{heartbeat}:00Z"} if heartbeat else {}
+    node["status"]["conditions"] = [{"type": "Ready", "status": "True", **beat}]
+
+    bill = usage(node, pod)["bill"]
+
+    assert bill["notRunning" if is_waste else "running"] == bill["total"]
 
 
 def test_crashing_init_container_is_named():

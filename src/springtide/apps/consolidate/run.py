@@ -62,17 +62,18 @@ def run(
     evaluation = evaluate(decoded, policies, scope=None, reporter=reporter)
     decoded, state = evaluation.decoded, evaluation.state
     cluster, options = scale_down_input(state, decoded, overrides), ScaleDownOptions(**overrides)
-    pending = PendingClaims(evaluation, overrides, now_s, clock)
+    pending = PendingClaims(evaluation, cluster, overrides, now_s, clock)
     cluster = replace(
         cluster,
         excluded={*cluster.excluded, *pending.cordoned},
         claimed=[node.name for node in pending.nodes],
     )
     holds = NodeHolds(evaluation, cluster, options, now_s)
+    pending.claim_closed_nodes(holds.unplaced)
     # A Job that is not in the input holds its node, so that it is reported only where it matters.
     cluster = replace(cluster, lifted=frozenset({BlockingReason.JOB_UNKNOWN}))
     left_out = () if optimize_s is None else prices.left_out(state.snapshot.groups)
-    search_notes = []
+    search_notes: list[str] = []
 
     def hold_of(name: str, lifted: Rule | None = None) -> Unremovable | None:
         return holds.of(name, lifted) or pending.hold_of(name)
@@ -92,15 +93,19 @@ def run(
             )
         return replaced
 
-    result = consolidate(
-        cluster,
-        options,
-        now_s,
-        hold_of,
-        None if optimize_s is None else optimize,
-        progress=reporter.progress,
-        reused=pending.emptied,
-    )
+    while True:
+        search_notes.clear()
+        result = consolidate(
+            cluster,
+            options,
+            now_s,
+            hold_of,
+            None if optimize_s is None else optimize,
+            progress=reporter.progress,
+            reused=pending.emptied,
+        )
+        if not pending.claim_spare_nodes(result.removed):
+            break
     moved = [pod for pod in decoded.pods if pod.uid in result.destinations]
     result = pending.without_reused(result)
     further = FurtherSavings()

@@ -13,12 +13,12 @@ from msgspec.structs import replace
 from springtide.apps.plan.moves import Moves, Planner, added_nodes, narrowed
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.scaledown.emptying import NodeDemand, NodeEmptier
+from springtide.engine.scaledown.inputs import ScaleDownInput
 from springtide.engine.scaledown.rescheduler import pod_size
 from springtide.engine.scaledown.reuse import EmptiedNodes
 from springtide.engine.scaleup.components import split_input
-from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan
+from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, SizedGroup
 from springtide.engine.templates.builder import NodeTemplate
-from springtide.model.node import Node
 from springtide.model.node_labels import INSTANCE_TYPE
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
@@ -50,15 +50,32 @@ def search_moves(
     }
     if not usable:
         return Moves()
-    parts = [inputs]
-    # Gang policies have rules between jobs that components do not know.
-    if not uses_policies(evaluation.decoded, state):
-        parts = split_input(inputs, cluster.scoring)
+    parts = components(evaluation, inputs, cluster)
     parts = [part for part in parts if any(classify(pod) in usable for pod in part.pending)]
     groups = frozenset(sized.group.name for part in parts for sized in part.groups)
     state = narrowed(state, (pod.uid for part in parts for pod in part.pending), groups)
     moves = _MoveSearch(evaluation, state, emptier, usable, planner).run()
     return replace(moves, groups=groups)
+
+
+def components(
+    evaluation: Evaluation, inputs: PlanInput, cluster: ScaleDownInput
+) -> Sequence[PlanInput]:
+    """Return the parts of the input that can be planned alone."""
+    # Gang policies have rules between jobs that components do not know.
+    if uses_policies(evaluation.decoded, evaluation.plannable):
+        return [inputs]
+    return split_input(inputs, cluster.scoring)
+
+
+def is_like(cluster: ScaleDownInput, name: str, sized: SizedGroup) -> bool:
+    """Return whether a node is of the kind that a group adds, in whatever zone."""
+    ledger, template = cluster.tables.ledger, sized.template
+    assert isinstance(template, NodeTemplate)
+    instance_type = ledger.nodes[ledger.rows[name]].labels.get(INSTANCE_TYPE)
+    return cluster.group_of.get(name) == sized.group.name or (
+        instance_type is not None and instance_type == template.node.labels.get(INSTANCE_TYPE)
+    )
 
 
 class _MoveSearch:
@@ -146,7 +163,7 @@ class _MoveSearch:
 
     def _is_worth(self, name: str, pod: Pod, group: str) -> bool:
         """Return false if a node is better removed than given to a pod, for which a `group` grows."""
-        if group and self._is_like(name, group):
+        if group and is_like(self._cluster, name, self._groups[group]):
             return True
         needs_devices = (
             pod_size(pod)[0]
@@ -156,12 +173,6 @@ class _MoveSearch:
         price = self._groups[group].group.price if group else None
         is_dearer = self._cluster.price_of(name) > (inf if price is None else price)
         return not is_dearer and bool(needs_devices or not self._emptier.has_devices(name))
-
-    def _is_like(self, name: str, group: str) -> bool:
-        """Return whether a node is of the kind that a group adds, in whatever zone."""
-        node, template = self._ledger.nodes[self._ledger.rows[name]], self._groups[group].template
-        assert isinstance(template, NodeTemplate)
-        return self._cluster.group_of[name] == group or _is_same_type(node, template.node)
 
     def _plan_after(self, emptied: EmptiedNodes, waiting: Sequence[Pod]) -> ScaleUpPlan:
         with self._overlay.trial():
@@ -213,10 +224,5 @@ class _MoveSearch:
             name: pod
             for (pod_class, group), pod in examples.items()
             for name in self._usable.get(pod_class, ())
-            if self._is_like(name, group)
+            if is_like(self._cluster, name, self._groups[group])
         }
-
-
-def _is_same_type(node: Node, other: Node) -> bool:
-    instance_type = node.labels.get(INSTANCE_TYPE)
-    return instance_type is not None and instance_type == other.labels.get(INSTANCE_TYPE)

@@ -133,7 +133,9 @@ class ClusterWatcher:
         with self._informers.cache.open(clock=MachineClock(), groups=groups) as state:
             problems = tuple(dict.fromkeys((*decoded.problems, *state.problems)))
             return decoded, builder.count(
-                decoded, replace(state, problems=problems), autoscaler_namespace=self._namespace
+                replace(decoded, read_at_s=now_s),
+                replace(state, problems=problems),
+                autoscaler_namespace=self._namespace,
             )
 
 

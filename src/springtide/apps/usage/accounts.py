@@ -2,7 +2,7 @@
 
 import re
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from datetime import datetime
 from typing import Final
 
@@ -151,10 +151,12 @@ def node_account(
     node: NodeCells,
     pool: str,
     pods: Sequence[Pod],
+    new: Container[str],
     price: float | None,
+    *,
     selection: PodFilter | None,
 ) -> NodeAccount:
-    """Return the account of a node whose hourly price is `price`."""
+    """Return the account of a node whose hourly price is `price`. `new` pods may still start."""
     by_key = {pod.key: pod for pod in pods}
     # Memory tells apart the sizes of MIG instances.
     has_sizes = all(device.memory_mib for device in node.devices)
@@ -165,7 +167,7 @@ def node_account(
     for device, weight in zip(node.devices, weights, strict=True):
         for share in device.shares:
             if share.pod not in holders:
-                holders[share.pod] = _holder(share.pod, by_key.get(share.pod))
+                holders[share.pod] = _holder(share.pod, by_key.get(share.pod), new)
         device_price = None if price is None else price * weight / total_weight
         _count_device(device, device_price, models[device.type], holders)
     totals = Totals()
@@ -239,10 +241,10 @@ def _parts(device: DeviceCell) -> list[float]:
     return [part / total for part in parts] if total > 1 else parts
 
 
-def _holder(name: str, pod: Pod | None) -> Holder:
+def _holder(name: str, pod: Pod | None, new: Container[str]) -> Holder:
     """Without a `pod`, it is a claim that no pod uses, or a pod that is not on the device's node."""
     if pod:
-        key, fault = _charge_key(pod), pod_fault(pod)
+        key, fault = _charge_key(pod), pod_fault(pod, is_new=name in new)
     elif name.startswith(CLAIM):
         key, fault = (f"ResourceClaim/{name.removeprefix(CLAIM)}", ""), UNUSED_CLAIM
     else:

@@ -1,13 +1,18 @@
 """Says why the holder of a device does not run, and what to do about it."""
 
 import shlex
+from collections.abc import Iterable
+from math import inf
 from typing import Final
 
 import msgspec
 
+from springtide.base.timestamps import parse_timestamp
 from springtide.model.pod import Pod, StatusReason
 
 _STARTING: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
+_START_S_MAX: Final = 15 * 60
+"""Pulling an image or fetching a model may take this long."""
 _IMAGE_ERRORS: Final = frozenset(
     {"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"}
 )
@@ -24,15 +29,25 @@ class Fault(msgspec.Struct, frozen=True, gc=False):
 UNUSED_CLAIM: Final = Fault("It is allocated, but no pod uses it.", "Delete it if no pod will.")
 
 
-def pod_fault(pod: Pod) -> Fault | None:
-    """Return why a bound pod cannot be using its devices, or None if it may be."""
+def new_pods(pods: Iterable[Pod], read_at_s: float) -> frozenset[str]:
+    """Return the keys of the bound pods that have not had their time to start; none without a time."""
+    return frozenset(
+        pod.key
+        for pod in pods
+        if pod.phase == "Pending"
+        and abs(read_at_s - (parse_timestamp(pod.started or pod.created) or inf)) < _START_S_MAX
+    )
+
+
+def pod_fault(pod: Pod, *, is_new: bool) -> Fault | None:
+    """Return why a bound pod cannot be using its devices, or None if it may be or soon will."""
     status = None if pod.ready == "True" else _stopped(pod)
     if status is None:
         return None
     target = shlex.join(("-n", pod.namespace, pod.name))
     if status.reason in _STARTING:
-        remedy = f"If that lasts, see `kubectl describe pod {target}`."
-        return Fault("still starting", remedy, is_starting=True)
+        remedy = f"See `kubectl describe pod {target}`."
+        return None if is_new else Fault("still starting", remedy, is_starting=True)
     if status.reason == "Completed":
         problem = f"kept alive after the container {status.container} has completed"
         return Fault(problem, "Make the other containers exit, or declare them as sidecars.")

@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 
 from msgspec.structs import asdict, replace
 
@@ -16,6 +17,7 @@ from springtide.apps.usage.accounts import (
     node_account,
 )
 from springtide.apps.usage.devices import ClusterDevices, DeviceLister, name_order
+from springtide.apps.usage.holders import new_pods
 from springtide.apps.usage.measured.compose import compose
 from springtide.apps.usage.measured.history import Measurement
 from springtide.apps.usage.report import (
@@ -128,7 +130,7 @@ class UsageCounter:
         """Return the accounts of the nodes by name, and the prices that the report shows."""
         snapshot, selection = evaluation.state.snapshot, self._selection
         groups = {group.name: group for group in evaluation.decoded.groups}
-        accounts = []
+        count, accounts = partial(node_account, selection=selection), []
         prices: dict[tuple[str, Price], None] = {}
         self._accounts.advance()
         for row, cells in enumerate(devices.nodes):
@@ -136,9 +138,8 @@ class UsageCounter:
                 continue
             node, group = snapshot.ledger.nodes[row], groups.get(cells.group)
             price, pods = price_list.node_price(node, group), snapshot.evictable.residents.on(row)
-            account = self._accounts.get(
-                node.name, node_account, cells, _pool(node, group), pods, price.hourly, selection
-            )
+            pool, new = _pool(node, group), new_pods(pods, evaluation.decoded.read_at_s)
+            account = self._accounts.get(node.name, count, cells, pool, pods, new, price.hourly)
             accounts.append(account)
             if selection is None or account.holders:
                 prices[group.name if group else node.name, price] = None

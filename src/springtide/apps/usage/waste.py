@@ -10,7 +10,7 @@ from springtide.apps.usage.report import Cost, WasteItem, WasteKind
 from springtide.model.prices import HOURS_PER_MONTH
 from springtide.state.reporting.text import pluralize_is
 
-_CONSOLIDATE: Final = "`springtide consolidate` says which can go."
+_CONSOLIDATE: Final = "Run `springtide consolidate`."
 
 
 def cost(amount: Amount) -> Cost:

@@ -25,7 +25,7 @@ def render(report: ConsolidationReport, timings: CommandTimings, style: TableSty
         for node in report.removable
     ]
     price = price_header(report.currency)
-    sources = format_sources(report.price_sources) if report.price_sources else ""
+    sources = [format_sources(report.price_sources)] if report.price_sources else []
     sections = (
         summary_lines(report.summary, report.problems, style),
         rows_table(("ADD", "GROUP", price), added, style, colour="green"),
@@ -36,7 +36,6 @@ def render(report: ConsolidationReport, timings: CommandTimings, style: TableSty
             colour="green",
             optional=_OPTIONAL,
         ),
-        paragraph(sources, width=style.width) if sources else [],
         _moves(report, style),
         reused_table(report.reused, style)
         if style.is_wide or len(report.reused) <= ALIKE_MAX
@@ -44,7 +43,7 @@ def render(report: ConsolidationReport, timings: CommandTimings, style: TableSty
         _replaceable(report, style),
         _rule_costs(report, style),
         _kept(report, style),
-        note_lines(report.input, style, report.not_evaluated),
+        [*paragraphs(sources, style), *note_lines(report.input, style, report.not_evaluated)],
         footer(report.input.objects, report.problems, timings, style, verb="Planned"),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
@@ -81,10 +80,13 @@ def _rule_costs(report: ConsolidationReport, style: TableStyle) -> list[str]:
 
 
 def _kept(report: ConsolidationReport, style: TableStyle) -> list[str]:
-    counts = Counter(node.message for node in report.kept)
+    # The summary has counted the reused nodes.
+    reused = () if style.is_wide else {node.name for node in report.reused}
+    kept = [node for node in report.kept if node.name not in reused]
+    counts = Counter(node.message for node in kept)
     common = {text: n for text, n in counts.most_common() if n > ALIKE_MAX and not style.is_wide}
     # Nodes that a single pod blocks are the easiest to act on.
-    nodes = sorted(report.kept, key=lambda node: not node.blocking_pod)
+    nodes = sorted(kept, key=lambda node: (not node.blocking_pod, -(node.price or 0)))
     rows = [(*_cells(node), node.message) for node in nodes if node.message not in common]
     style = style if style.is_wide else replace(style, limit=ALIKE_MAX)
     lines = rows_table(("KEEP", "GROUP", "UTILIZATION", "WHY"), rows, style, optional=("GROUP",))

@@ -9,7 +9,7 @@ from springtide.base.formatting import join_truncated
 from springtide.cli.output.layout import GAP, INDENT, TableStyle, paragraph, sparse_table, table
 from springtide.state.reporting.text import format_devices
 
-ITEMS_MAX: Final = 8
+ITEMS_MAX: Final = 6
 _KINDS: Final = {
     WasteKind.NOT_RUNNING: "Not running",
     WasteKind.IDLE: "Idle",

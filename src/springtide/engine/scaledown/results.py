@@ -34,6 +34,7 @@ class UnremovableReason(StrEnum):
     BACKOFF = "DrainBackoff"
     REUSED = "ReusedForPendingPods"
     WANTED = "PendingPodsNeedSuchNodes"
+    CLOSED = "NeededOnceRestored"
     HELD = "CapacityHeld"
     POOL_POLICY = "NodePoolPolicy"
     NOT_INITIALIZED = "NodeNotInitialized"
@@ -91,6 +92,7 @@ _MESSAGES: Final[dict[Rule, str]] = {
     UnremovableReason.BACKOFF: "it is in backoff after a failed drain",
     UnremovableReason.REUSED: "pending pods start on it after the moves",
     UnremovableReason.WANTED: "waits for a new node of this kind",
+    UnremovableReason.CLOSED: "waits, and would fit if the node were restored",
     UnremovableReason.HELD: "it holds capacity for pods that do not exist yet",
     UnremovableReason.POOL_POLICY: "its NodePool does not consolidate it",
     UnremovableReason.NOT_INITIALIZED: "it is starting or failed to start, so Karpenter does not consolidate it",
