@@ -372,7 +372,7 @@ class _OrderCheck:
             return Prediction(pending=(next(self._accepted_pods(alike)),))
         pods = [as_pending(pod) for pod in self._accepted_pods(indices)]
         failure = self._predictor.find_failure(pods, allowed=self._allowed)
-        if key and failure and failure.pending:
+        if key is not None and failure and failure.pending:
             self._failures[key] = self._cluster.classifier.classify(failure.pending[0])
         return failure
 
