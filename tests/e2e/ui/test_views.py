@@ -16,7 +16,7 @@ from tests.e2e.ui.mixed_cluster import write_mixed_cluster
 from tests.support.builders.device_holders import cloud_node, holder, waiting
 from tests.support.builders.gpu_clusters import GPU, node_groups, plain_node, stored
 from tests.support.builders.measured_week import DAY, week_cluster, week_series
-from tests.support.builders.scale_down import running_pod
+from tests.support.builders.scale_down import oversized_pool, running_pod
 from tests.support.harness.prometheus_history import prometheus_with
 
 pytestmark = pytest.mark.e2e
@@ -425,6 +425,24 @@ def test_empty_views_name_the_missing_input(page, tmp_path):
         page.goto(f"{(tmp_path / 'report.html').as_uri()}#view={view}")
 
         expect(page.get_by_role("main")).to_contain_text(f"The input has no {kind}")
+
+
+def test_a_cheaper_node_and_the_cost_of_a_rule_are_shown(page, serve, tmp_path):
+    protected = cloud_node("b-1", "m5.xlarge", 0)
+    protected["metadata"]["annotations"] = {"karpenter.sh/do-not-disrupt": "true"}
+    objects = [*oversized_pool(running_pod("web", "a-1", {GPU: 1})), protected]
+    (tmp_path / "cluster.json").write_text(json.dumps(objects))
+
+    open_view(page, serve("oversized", tmp_path))
+
+    item = region(page, "Needs attention").get_by_role("listitem")
+    expect(item).to_contain_text("Replace 1 node with a cheaper type")
+    expect(item).to_contain_text("saves $11,156 per month")
+    page.get_by_role("link", name="Capacity", exact=True).click()
+    assert rows(page, "Cheaper nodes") == [["a-1", "gpu-g5.xlarge", "$15.28 per hour"]]
+    ((rule, remedy),) = rows(page, "What each rule costs")
+    assert rule == "DoNotDisruptAnnotation keeps 1 node, for $140 per month"
+    assert remedy == "Remove the nodes' karpenter.sh/do-not-disrupt annotation."
 
 
 def test_a_node_that_can_be_emptied_is_reused_and_not_bought(page, serve, tmp_path):

@@ -5,9 +5,10 @@ import json
 from click.testing import CliRunner
 
 from springtide.cli.main import springtide
+from springtide.model.node_labels import INSTANCE_TYPE
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
-from tests.support.builders.gpu_clusters import GPU, GPU_MEMORY, stored
+from tests.support.builders.gpu_clusters import GPU, GPU_MEMORY, plain_node, stored
 from tests.support.builders.manifests import api_object
 
 
@@ -46,3 +47,21 @@ def invoke(command, objects, *flags):
 
 def report_of(command, objects, *flags):
     return json.loads(invoke(command, objects, "-o", "json", *flags).stdout)
+
+
+def oversized_pool(*pods, types=("g5.xlarge", "g5.12xlarge"), capacity="on-demand", **disruption):
+    """Return a NodePool of these types, and its one node, a g5.48xlarge."""
+    claim = {
+        "nodeClassRef": {"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": "default"},
+        "requirements": [
+            {"key": INSTANCE_TYPE, "operator": "In", "values": [*types, "g5.48xlarge"]}
+        ],
+    }
+    pool = api_object("NodePool", "gpu", version="karpenter.sh/v1")
+    pool["spec"] = {"template": {"spec": claim}, "disruption": disruption}
+    labels = {
+        "karpenter.sh/nodepool": "gpu",
+        INSTANCE_TYPE: "g5.48xlarge",
+        "karpenter.sh/capacity-type": capacity,
+    }
+    return [pool, plain_node("a-1", {GPU: 8}, labels), *pods]

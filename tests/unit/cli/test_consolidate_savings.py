@@ -5,13 +5,11 @@ import pytest
 from springtide.engine.scaledown import consolidation
 from springtide.engine.scaledown.drainability import DO_NOT_DISRUPT
 from tests.support.builders.gpu_clusters import GPU, node_groups, plain_node
-from tests.support.builders.manifests import api_object
-from tests.support.builders.scale_down import budget, invoke, report_of, running_pod
+from tests.support.builders.scale_down import budget, invoke, oversized_pool, report_of, running_pod
 
 EMPTY_DIR = [{"name": "cache", "emptyDir": {}}]
 PROTECTED = {"annotations": {DO_NOT_DISRUPT: "true"}}
 TYPE = "node.kubernetes.io/instance-type"
-CAPACITY_TYPE = "karpenter.sh/capacity-type"
 
 
 def web(node="a-1", gpus=1, **fields):
@@ -77,29 +75,17 @@ def test_busy_nodes_beyond_the_limit_are_named_as_not_tried(monkeypatch):
     assert report["kept"][0]["reason"] == "NotTried"
 
 
-def oversized(*pods, types=("g5.xlarge", "g5.12xlarge"), capacity="on-demand", **disruption):
-    """Return a NodePool of these types, and its one node, a g5.48xlarge."""
-    claim = {
-        "nodeClassRef": {"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": "default"},
-        "requirements": [{"key": TYPE, "operator": "In", "values": [*types, "g5.48xlarge"]}],
-    }
-    pool = api_object("NodePool", "gpu", version="karpenter.sh/v1")
-    pool["spec"] = {"template": {"spec": claim}, "disruption": disruption}
-    labels = {"karpenter.sh/nodepool": "gpu", TYPE: "g5.48xlarge", CAPACITY_TYPE: capacity}
-    return [pool, plain_node("a-1", {GPU: 8}, labels), *pods]
-
-
 @pytest.mark.parametrize(
     ("objects", "expected"),
     [
-        (oversized(web()), ["gpu-g5.xlarge"]),
-        (oversized(web(gpus=2)), ["gpu-g5.12xlarge"]),
-        (oversized(web(gpus=5)), []),
-        (oversized(web(), types=["g4dn.xlarge"]), []),
-        (oversized(web(nodeSelector={TYPE: "g5.48xlarge"})), []),
-        (oversized(web(meta=PROTECTED)), []),
-        (oversized(web(), capacity="spot"), []),
-        (oversized(web(), consolidationPolicy="WhenEmpty"), []),
+        (oversized_pool(web()), ["gpu-g5.xlarge"]),
+        (oversized_pool(web(gpus=2)), ["gpu-g5.12xlarge"]),
+        (oversized_pool(web(gpus=5)), []),
+        (oversized_pool(web(), types=["g4dn.xlarge"]), []),
+        (oversized_pool(web(nodeSelector={TYPE: "g5.48xlarge"})), []),
+        (oversized_pool(web(meta=PROTECTED)), []),
+        (oversized_pool(web(), capacity="spot"), []),
+        (oversized_pool(web(), consolidationPolicy="WhenEmpty"), []),
     ],
 )
 def test_the_cheapest_node_of_the_pool_that_holds_the_pods_is_proposed(objects, expected):
@@ -110,8 +96,8 @@ def test_the_cheapest_node_of_the_pool_that_holds_the_pods_is_proposed(objects, 
 
 
 def test_a_pool_policy_costs_the_replacement_that_it_forbids():
-    (node,) = report_of("consolidate", oversized(web()))["replaceable"]
+    (node,) = report_of("consolidate", oversized_pool(web()))["replaceable"]
 
-    kept = oversized(web(), consolidationPolicy="WhenEmpty")
+    kept = oversized_pool(web(), consolidationPolicy="WhenEmpty")
 
     assert costs(kept) == {"NodePoolPolicy": (["a-1"], round(730 * node["saving"]))}

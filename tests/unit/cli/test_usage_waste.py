@@ -216,6 +216,17 @@ def test_anonymized_snapshot_has_the_same_bill(tmp_path, capsys):
     assert usage(*json.loads(capsys.readouterr().out)["items"])["bill"] == usage(*cluster)["bill"]
 
 
+def test_the_dearest_unused_workloads_are_listed_below_dearer_waste():
+    report = usage(*(cloud_node(f"pool{n}-0", P5, 8) for n in range(12)))
+    for item in report["waste"][8:]:
+        item["kind"] = "Unused"
+
+    lines = waste_table(msgspec.convert(report, UsageReport), TableStyle(width=80))
+
+    kinds = [line.split()[0] for line in map(click.unstyle, lines[1::2])]
+    assert kinds == [*["Idle"] * 6, *["Unused"] * 3, "..."]
+
+
 def test_long_owner_stays_whole_on_a_narrow_terminal():
     name = "ip-10-140-131-113.eu-central-1.compute.internal"
     report = msgspec.convert(usage(cloud_node(name, P5, 0)), UsageReport)

@@ -138,7 +138,7 @@ def _moves(plan: PlanReport) -> Iterator[AttentionItem]:
         yield AttentionItem(
             severity="warning",
             title=f"Empty {pluralize(emptied, 'node')} for {pluralize(starting, 'pending pod')}",
-            detail=f"These can be reused: {join_truncated([node.name for node in moves.nodes])}.",
+            detail=f"Can be reused: {_first([node.name for node in moves.nodes])}.",
             remedy=f"First {describe_moves(moves.nodes)}; springtide plan -o wide lists the moves.",
             link={"view": "capacity"},
         )
@@ -154,7 +154,7 @@ def _scale_up(plan: PlanReport, autoscaler: AutoscalerState | None) -> Iterator[
     yield AttentionItem(
         severity="info" if is_running else "warning",
         title=f"Scale up by {pluralize(sum(added.values()), 'node')}",
-        detail="These are still needed after the moves." if plan.moves else plan.summary,
+        detail=f"After the moves, add {format_added(added)}." if plan.moves else plan.summary,
         remedy=_if_complete(plan, remedy),
         link={"view": "capacity"},
         price=(plan.moves or plan).monthly_price or None,
@@ -168,12 +168,25 @@ def _saving(report: ConsolidationReport) -> Iterator[AttentionItem]:
         yield AttentionItem(
             severity="info",
             title=f"Remove {pluralize(len(names), 'node')}",
-            detail=f"Not needed: {join_truncated(names)}. {pluralize(moves, 'pod')} would move.",
+            detail=f"Not needed: {_first(names)}. {pluralize(moves, 'pod')} would move.",
             remedy=_if_complete(report, "Drain the nodes that springtide consolidate lists."),
             link={"view": "capacity"},
             price=-round(saving, 2) if saving > 0 else None,
             is_at_least=report.saving is None,
         )
+    if nodes := report.replaceable:
+        yield AttentionItem(
+            severity="info",
+            title=f"Replace {pluralize(len(nodes), 'node')} with a cheaper type",
+            detail=f"The pods of {nodes[0].name} fit one node of {nodes[0].new_group}.",
+            remedy=_if_complete(report, "Replace one node at a time, after any removals."),
+            link={"view": "capacity"},
+            price=-round(sum(node.saving for node in nodes) * HOURS_PER_MONTH, 2),
+        )
+
+
+def _first(names: list[str]) -> str:
+    return join_truncated(names, limit=1)
 
 
 def _if_complete(report: PlanReport | ConsolidationReport, remedy: str) -> str:

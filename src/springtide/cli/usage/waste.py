@@ -10,6 +10,8 @@ from springtide.cli.output.layout import GAP, INDENT, TableStyle, paragraph, spa
 from springtide.state.reporting.text import format_devices
 
 ITEMS_MAX: Final = 6
+UNUSED_MIN: Final = 3
+"""Whoever measures use gets this many unused workloads, even if other waste costs more."""
 _KINDS: Final = {
     WasteKind.NOT_RUNNING: "Not running",
     WasteKind.IDLE: "Idle",
@@ -21,6 +23,9 @@ _KINDS: Final = {
 def waste_table(report: UsageReport, style: TableStyle) -> list[str]:
     """Return the most expensive items, each with its problem and its remedy below it."""
     items = report.waste[: style.limit or style.max_items(ITEMS_MAX)]
+    unused = [item for item in report.waste if item.kind is WasteKind.UNUSED][:UNUSED_MIN]
+    if not style.limit:
+        items += tuple(item for item in unused if item not in items)
     if not items:
         return []
     headers = ["WASTE", "DEVICES", _price_header(report), "OWNER"]

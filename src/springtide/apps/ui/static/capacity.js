@@ -6,6 +6,7 @@ import { nodeCards, planReport } from "ui/plan.js";
 import { quotaBar } from "ui/waiting.js";
 import { whatIf } from "ui/what_if.js";
 import {
+  atLeast,
   badge,
   bar,
   emptyView,
@@ -112,9 +113,22 @@ function consolidation(report) {
     Staying: (nodes) => (nodes.length > 1 ? plural(nodes.length, "node") : nodes[0].name),
     "Why, for example": ([first]) => first.message || first.reason,
   };
+  const cheaper = {
+    Replace: (node) => node.name,
+    With: (node) => node.newGroup,
+    Saves: (node) => hourly(node.saving),
+  };
+  const rules = {
+    Rule: ({ reason, nodes, monthlyCost, unpricedNodes }) =>
+      `${reason} keeps ${plural(nodes.length, "node")}` +
+      (monthlyCost ? `, for ${atLeast(monthlyCost, unpricedNodes > 0, 0)} per month` : ""),
+    "To lift it": (rule) => rule.remedy,
+  };
   return [
     h("p", { class: "lead" }, report.summary),
     nodeCards("Removable nodes", report.removable, card),
+    table("Cheaper nodes", report.replaceable, cheaper, { size: 4 }),
+    table("What each rule costs", report.ruleCosts, rules, { size: 4 }),
     table("Nodes that stay", reasons, columns, { size: 4 }),
   ];
 }

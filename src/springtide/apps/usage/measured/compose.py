@@ -248,7 +248,8 @@ def _waste(name: str, row: _Workload, period: str) -> WasteItem:
     others = format_devices(row.devices - row.unused.devices)
     mean = hours.used / hours.allocated
     work = f"{max(mean, 0.001):.1%} utilization" if mean else "No work"
-    problem = f"{work} in {pluralize(round(hours.allocated), 'device-hour')} of {period}"
+    count = round(hours.allocated)
+    problem = f"{work} in {count:,} device-hour{'' if count == 1 else 's'} of {period}"
     if others != "0":
         problem += f"; the workload holds {others} more"
         remedy = "Request fewer devices, or run fewer pods."
