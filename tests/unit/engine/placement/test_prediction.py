@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from springtide.engine.placement.guarantee import always_fit
+from springtide.engine.placement.guarantee import always_fit, packing_key
 from springtide.engine.placement.prediction import CYCLES_MAX, Prediction, SchedulerPredictor
 from springtide.model.overlay import Overlay
 from springtide.state.cluster_state import build_cluster_state
@@ -164,3 +164,17 @@ def test_the_guarantee_is_sound_and_exact_for_equal_pods(free: list[int], pods: 
 
     if is_guaranteed or len(counts) == 1:
         assert is_guaranteed is not can_strand(tuple(free), tuple(pods))
+
+
+def test_a_packing_is_known_by_its_requests_and_room_and_not_by_names() -> None:
+    def key(*documents: Json) -> object:
+        state = build_cluster_state(decoded(*documents))
+        counts = Counter(map(state.classifier.classify, state.snapshot.pending))
+        return packing_key(counts, state.tables, np.ones(state.snapshot.ledger.count, np.bool_))
+
+    nodes = gpu_node("a", 4), gpu_node("b", 8)
+    renamed = deployment("z", 1, 4), deployment("x", 1, 1), deployment("y", 1, 1)
+
+    assert key(*nodes, *MIXED) == key(gpu_node("c", 8), gpu_node("d", 4), *renamed) is not None
+    assert key(*nodes, *MIXED) != key(*TWO_NODES, *MIXED)
+    assert key(*nodes, *MIXED) != key(*nodes, *renamed[:2])
