@@ -29,7 +29,7 @@ def test_a_pod_waits_on_a_real_cluster_and_then_counts_as_usage(planes, page, se
         expect(running).to_have_text("3")
 
         plane.create(PODS, a_pod("train", limits=({GPU: "2"},)))
-        page.get_by_role("link", name="Waiting", exact=True).click()
+        page.get_by_role("link", name="Waiting 1", exact=True).click()
         expect(page.get_by_role("main")).to_contain_text("default/train")
 
         plane.request("DELETE", f"{PODS}/holder", {"gracePeriodSeconds": 0})
