@@ -41,6 +41,11 @@ class InputProblem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         return self.object.partition("/")[2].rpartition("/")[2]
 
     @property
+    def finding(self) -> str:
+        """Return the message without its remedy, as a clause."""
+        return self.message.partition(". ")[0].rstrip(".")
+
+    @property
     def text(self) -> str:
         """Return the problem as one line."""
         where = f"{self.object}, {self.field}" if self.field else self.object

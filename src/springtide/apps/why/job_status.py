@@ -3,13 +3,18 @@
 from contextlib import suppress
 from typing import Final
 
-from msgspec.structs import replace
-
-from springtide.apps.why.cause import Cause, CauseKind
+from springtide.apps.why.causes.base import Cause
+from springtide.apps.why.causes.starting import Scheduled
+from springtide.apps.why.causes.workload import (
+    Failed,
+    NotEnqueued,
+    NotEvaluated,
+    NotResumed,
+    Rejected,
+)
 from springtide.apps.why.job_selection import SelectedJob
 from springtide.apps.why.pod_status import has_only_begun, kubelet_reason
 from springtide.apps.why.report import Verdict
-from springtide.model.capacity_request import Condition
 from springtide.state.checks.events import PodEvents
 from springtide.state.pod_owners import PodOwners
 from springtide.wire.documents import DecodedInput
@@ -38,31 +43,30 @@ class JobStatuses:
         new = next(filter(self._owners.is_manifest, job.pods), None)
         labels = (job.label, *(submitted_labels(new) if new and rejections else ()))
         if rejection := next(filter(None, map(rejections.get, labels)), ""):
-            return Cause(verdict=Verdict.NEVER, kind=CauseKind.REJECTED, rejection=rejection)
+            return Rejected(rejection=rejection)
         if job.is_left_out:
-            return Cause(verdict=Verdict.UNKNOWN, kind=CauseKind.NOT_EVALUATED)
+            return NotEvaluated()
         entry = self._owners.named(job.kind, job.namespace, job.name)
         if entry is None or entry.is_manifest:
             return None
         if failure := _failure(entry):
-            return Cause(verdict=Verdict.NEVER, kind=CauseKind.FAILED, condition=failure)
+            return failure
         is_suspended = new is not None and new.key in self._decoded.suspended_pods
         workloads = self._decoded.kueue.workloads if self._decoded.kueue and is_suspended else ()
         if any(item.is_admitted and entry.uid in item.owner_uids for item in workloads):
-            return Cause(verdict=Verdict.UNKNOWN, kind=CauseKind.NOT_RESUMED)
+            return NotResumed()
         return None
 
     def scheduled(self, job: SelectedJob) -> Cause:
         """Return the cause for a job without unscheduled pods, with a pod that does not run."""
-        cause = Cause(verdict=Verdict.SCHEDULED, kind=CauseKind.SCHEDULED)
         bound = (p for p in job.pods if p.node_name and not (p.is_finished or p.is_terminating))
         waiting = [pod for pod in bound if pod.is_starting or pod.status_reason]
         if not waiting:
-            return cause
+            return Scheduled()
         pod = min(waiting, key=lambda pod: has_only_begun(pod, self._events.of(pod)))
         state = "has not started" if pod.is_starting else "is not running"
         reason = f"{state} on node {pod.node_name}{kubelet_reason(pod, self._events.of(pod))}"
-        return replace(cause, pod=pod.name, pod_reason=reason)
+        return Scheduled(pod=pod.name, status=reason)
 
     def contradiction(self, job: SelectedJob, cause: Cause) -> Cause | None:
         """Return the word of a job's scheduler, if it holds back a job that seems to start now."""
@@ -71,25 +75,20 @@ class JobStatuses:
         entry = self._owners.named(job.kind, job.namespace, job.name)
         for group in self._decoded.pod_groups if entry and entry.uid else ():
             if entry and group.pending_reason and group.owner and group.owner.uid == entry.uid:
-                status = Condition(
-                    type="Unschedulable", status="True", message=group.pending_reason
-                )
-                return Cause(verdict=Verdict.UNKNOWN, kind=CauseKind.NOT_ENQUEUED, condition=status)
+                return NotEnqueued(message=group.pending_reason)
         return None
 
 
-def _failure(entry: WorkloadEntry) -> Condition | None:
+def _failure(entry: WorkloadEntry) -> Failed | None:
     workload = entry.workload
     for item in conditions_of(workload):
         if item.type in _FAILED and item.status == "True":
-            return Condition(
-                type=item.type, status="True", reason=item.reason, message=item.message
-            )
+            return Failed(state=item.reason or item.type, message=item.message)
     if isinstance(workload, schema.CustomResource):
         with suppress(MalformedObjectError):
             root = to_field(workload)
             for path, field in _STATES:
                 if (state := root[path][field].text()) in _FAILED_STATES:
                     reason, message = root[path]["reason"].text(), root[path]["message"].text()
-                    return Condition(type=state, status="True", reason=reason, message=message)
+                    return Failed(state=reason or state, message=message)
     return None

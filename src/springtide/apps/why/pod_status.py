@@ -68,9 +68,10 @@ def with_blocker(entry: PodWhy, gap: Gap | None) -> PodWhy:
     return replace(entry, answer=text, chain=f"{text} {gap.remedy}")
 
 
-def with_failure(entry: PodWhy, failure: str) -> PodWhy:
+def with_failure(entry: PodWhy, event: WarningEvent) -> PodWhy:
     """Return the entry of a pod that needs a new node, which its autoscaler has failed to add."""
     assert entry.obstacle is not None
+    failure = f"the autoscaler reports {quote(event.reason, event.message)}"
     text = f"It waits for nodes: {describe_obstacle(entry.obstacle)}, and its scale-up failed; {failure}."
     changes = tuple(change for change in entry.changes if change.kind is not ChangeKind.ADD_NODE)
     return replace(entry, answer=text, chain=text, changes=changes)

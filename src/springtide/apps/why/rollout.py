@@ -4,7 +4,8 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from springtide.apps.why.cause import Cause, CauseKind, Remedy, RemedyKind
+from springtide.apps.why.causes import workload
+from springtide.apps.why.causes.base import Cause
 from springtide.apps.why.job_selection import SelectedJob
 from springtide.apps.why.report import GETTING_ROOM, Verdict
 from springtide.model.pod import Pod
@@ -65,11 +66,9 @@ def _earlier_revisions(job: SelectedJob) -> tuple[Pod, ...]:
 
 
 def _blocked(cause: Cause, job: SelectedJob, old_pods: int) -> Cause:
-    remedies = (Remedy(kind=RemedyKind.STRATEGY),) if job.kind == "Deployment" else ()
-    return Cause(
+    return workload.Rollout(
         verdict=cause.verdict,
-        kind=CauseKind.ROLLOUT,
-        pod_reason=cause.pod_reason if cause.kind is CauseKind.POD_BLOCKED else "",
+        obstacle=cause.obstacle if isinstance(cause, workload.PodBlocked) else "",
         old_pods=old_pods,
-        remedies=remedies,
+        has_strategy=job.kind == "Deployment",
     )

@@ -13,7 +13,6 @@ from springtide.apps.why.competition import find_competition
 from springtide.apps.why.compose import beside_others
 from springtide.apps.why.demand import format_devices
 from springtide.apps.why.explainer import PodExplainer
-from springtide.apps.why.failed_scale_up import failed_for_pod
 from springtide.apps.why.job_names import job_label
 from springtide.apps.why.job_selection import (
     SelectedJob,
@@ -280,7 +279,7 @@ def _explain_pods(
             and events.latest(pod, FAILED_SCALE_UP)
             and (failed := unexplained_failure(decoded, [pod]))
         ):
-            entries[pod.key] = with_failure(entry, failed_for_pod(*failed).failure)
+            entries[pod.key] = with_failure(entry, failed[1])
         else:
             entries[pod.key] = with_events(entry, events.of(pod))
     return entries

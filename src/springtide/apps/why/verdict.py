@@ -7,12 +7,37 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from springtide.apps.why.advice import sentence
 from springtide.apps.why.answer import job_report
 from springtide.apps.why.capacity import capacity_objects
-from springtide.apps.why.cause import FOR_ROOM, Cause, CauseKind, Diagnosis, Remedy, RemedyKind
+from springtide.apps.why.causes.base import Cause, Diagnosis, Victims
+from springtide.apps.why.causes.never import (
+    AssignedNodes,
+    Constraint,
+    Never,
+    NotLaunched,
+    PodDenied,
+    PodFitsNowhere,
+    TooLarge,
+)
+from springtide.apps.why.causes.quota import NamespaceQuota, Queue
+from springtide.apps.why.causes.room import (
+    ChipHoldersUnknown,
+    LacksRoom,
+    LeftOut,
+    NodesInUse,
+    ScaleUp,
+    ScaleUpFailed,
+)
+from springtide.apps.why.causes.starting import HasRoom, NodesStarting, Preemption
+from springtide.apps.why.causes.workload import (
+    BufferNotReady,
+    Deleted,
+    PodBlocked,
+    PodNotEvaluated,
+    RequestEnded,
+    Rollout,
+)
 from springtide.apps.why.explainer import PodExplainer
-from springtide.apps.why.failed_scale_up import failed_for_pod, failed_group
 from springtide.apps.why.idle_cluster import IdleClusters
 from springtide.apps.why.job_plan import JobPlan, JobPlanner
 from springtide.apps.why.job_selection import SelectedJob
@@ -30,23 +55,25 @@ from springtide.apps.why.rollout import with_rollout
 from springtide.base.clock import Clock
 from springtide.engine.explain import ChangeKind
 from springtide.engine.gang_planning.target import ExistingNodes
-from springtide.engine.scaleup.plan_types import ConstraintKind, GangResult, ScaleUpPlan
-from springtide.engine.scaleup.unschedulable import LIMIT, UnschedulablePods
-from springtide.engine.templates import launch
-from springtide.model.admission import Admission, AdmissionState
+from springtide.engine.scaleup.plan_types import ScaleUpPlan
+from springtide.engine.scaleup.unschedulable import UnschedulablePods
+from springtide.model.admission import Admission, AdmissionState, Wait
 from springtide.model.capacity_request import (
     READY_FOR_PROVISIONING,
     CapacityBuffer,
+    Condition,
     ProvisioningRequest,
 )
+from springtide.model.event import WarningEvent
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
-from springtide.model.rejection import Rejection
 from springtide.state.checks.events import present_s
+from springtide.state.checks.evidence import quote
 from springtide.state.checks.pools import pool_problems
 from springtide.state.checks.scale_ups import (
     enqueue_problems,
+    failed_groups,
     failed_scale_up,
     scale_up_problems,
     unexplained_failure,
@@ -68,7 +95,6 @@ _HELD: Final = {
     AdmissionState.UNKNOWN: Verdict.UNKNOWN,
 }
 _WAITING: Final = frozenset({Verdict.WAITS_FOR_QUOTA, Verdict.WAITS_FOR_NODES})
-_NOT_CHANGES: Final = frozenset({ChangeKind.ADD_NODE, ChangeKind.FREE_PODS, ChangeKind.MOVE_PODS})
 
 
 class JobEvaluator:
@@ -125,21 +151,24 @@ class JobEvaluator:
         planned = self._planner.plan_for(pending) if pending and not stopped else None
         cause, problems = self._decide(planned, replace(job, pods=kept), pending)
         cause = self._with_pod(cause, planned, pending) if planned else cause
-        # A job that has room only in some orders of arrival comes with a problem.
-        is_at_risk = cause.kind is CauseKind.HAS_ROOM and bool(problems)
-        if self._reused and (is_at_risk or cause.kind in {*FOR_ROOM, CauseKind.TOO_LARGE}):
-            cause = replace(cause, reused=self._reused.nodes_for(pending))
-        cause = self._with_kueue(cause, pending)
+        cause = self._with_assigned_nodes(cause, pending)
         stopped = stopped or self._statuses.contradiction(job, cause)
         cause = stopped or with_rollout(self._evaluation, job, cause, self._decide_in)
+        # A job that has room only in some orders of arrival comes with a problem.
+        is_at_risk = isinstance(cause, HasRoom) and bool(problems)
+        may_move = is_at_risk or isinstance(cause, LacksRoom | TooLarge)
         # Nothing that is unknown lets a rejected or failed job start.
         known = () if stopped and stopped.verdict is Verdict.NEVER else known
         capacity_object = self._capacity_objects.get(job.label)
         if cause.verdict is Verdict.NEVER:
             known = [problem for problem in known if not problem.hides_more_pods]
+        cause, status = _with_status(cause, capacity_object) if capacity_object else (cause, None)
         diagnosis = Diagnosis(
             job=job.label,
-            cause=_with_status(cause, capacity_object) if capacity_object else cause,
+            cause=cause,
+            status=status,
+            wait=self._wait(cause, pending),
+            reused=self._reused.nodes_for(pending) if self._reused and may_move else (),
             size=len(kept),
             surplus=len(job.pods) - len(kept),
             pending=pending,
@@ -177,22 +206,28 @@ class JobEvaluator:
 
     def _with_pod(self, cause: Cause, planned: JobPlan, pending: Sequence[Pod]) -> Cause:
         """Add the explanation of a pod that the existing nodes have no room for."""
-        if cause.kind not in FOR_ROOM or cause.alone:
+        if not isinstance(cause, LacksRoom) or cause.alone:
             return cause
         left_out = planned.unplaced(pending) or [p for p in pending if p.key not in planned.now]
         # A gang is left out as a whole, also its small pods.
         pod = max(left_out, key=lambda pod: bool(accelerator_request(pod.spec)[1]))
-        # A job that is not submitted yet, and gets its nodes by itself, needs no advice.
-        cause = replace(cause, is_submitted=bool(pod.created) or not self._owners.is_manifest(pod))
-        searches = self._advises and (cause.kind is CauseKind.NODES_IN_USE or cause.is_submitted)
-        if searches and cause.added:
-            prices = self._explainer.prices
-            hourly = [prices.group_price(name).hourly for name in Counter(cause.added).elements()]
-            if None not in hourly:
-                total = sum(filter(None, hourly))
-                cause = replace(cause, hourly_price=total, currency=prices.currency)
+        searches = self._advises
+        if isinstance(cause, ScaleUp):
+            # A job that is not submitted yet, and gets its nodes by itself, needs no advice.
+            is_submitted = bool(pod.created) or not self._owners.is_manifest(pod)
+            searches &= is_submitted
+            cause = replace(
+                self._with_price(cause) if searches else cause, is_submitted=is_submitted
+            )
         selected = SelectedPod(pod=pod, state=State.WAITING)
         return replace(cause, alone=self._explainer.explain(selected, searches=searches))
+
+    def _with_price(self, cause: ScaleUp) -> ScaleUp:
+        prices = self._explainer.prices
+        hourly = [prices.group_price(name).hourly for name in Counter(cause.added).elements()]
+        if not hourly or None in hourly:
+            return cause
+        return replace(cause, hourly_price=sum(filter(None, hourly)), currency=prices.currency)
 
     def _admissions(self, pods: Sequence[Pod]) -> list[Admission]:
         by_uid = self._state.admissions
@@ -211,22 +246,19 @@ class JobEvaluator:
         needs_room &= not any(item.lacks_room for item in self._admissions(pending))
         if needs_room and (preemption := self._preemptions.of(pending)):
             if preemption.suffices:
-                cause = Cause(verdict=Verdict.AFTER_PREEMPTION, kind=CauseKind.PREEMPTION)
-                problems = []
-            cause = replace(cause, preempted_by="kube-scheduler", victims=preemption.victims)
+                cause, problems = Preemption(), []
+            cause = replace(cause, victims=Victims(by="kube-scheduler", jobs=preemption.victims))
         return cause, problems
 
     def _blocked(self, cause: Cause, pending: Sequence[Pod]) -> Cause | None:
         """Return the cause for a job whose pod would not start on its node, if that decides."""
         starts = cause.verdict in GETTING_ROOM
-        for pod in () if cause.kind is CauseKind.POD_DENIED else pending:
+        for pod in () if isinstance(cause, PodDenied) else pending:
             if (gap := self._evaluation.blocker(pod)) and (starts or not gap.passes):
-                return Cause(
+                return PodBlocked(
                     verdict=Verdict.WAITS_FOR_NODES if gap.passes else Verdict.NEVER,
-                    kind=CauseKind.POD_BLOCKED,
-                    pod=pod.name,
-                    pod_reason=gap.message.removesuffix("."),
-                    remedies=_advice(gap.remedy),
+                    obstacle=gap.message.removesuffix("."),
+                    remedy=gap.remedy,
                 )
         return None
 
@@ -239,12 +271,11 @@ class JobEvaluator:
         if all(pod.key in planned.now for pod in pending):
             # The planner may find a packing that Kueue does not try.
             if any(item.lacks_room for item in self._admissions(pending)):
-                return Cause(verdict=Verdict.WAITS_FOR_NODES, kind=CauseKind.NODES_IN_USE), problems
-            has_room = Cause(verdict=Verdict.STARTS_NOW, kind=CauseKind.HAS_ROOM)
-            return self._nominated(pending) or has_room, problems
+                return NodesInUse(), problems
+            return self._nominated(pending) or HasRoom(), problems
         decoded, needing = self._decoded, planned.needing_scale_up(pending)
         if failed := unexplained_failure(decoded, needing):
-            return failed_for_pod(*failed), problems
+            return _reported_failure(failed[1]), problems
         added, awaited = planned.added(pending), planned.awaited(pending)
         problems += pool_problems(
             decoded, self._state.snapshot, unplaced=(), scaled_up={*added, *awaited}
@@ -252,10 +283,10 @@ class JobEvaluator:
         problems += scale_up_problems(decoded, needing, awaited)
         if added:
             problems += enqueue_problems(decoded, job.label, self._admissions(pending))
-        kind = CauseKind.NODES_STARTING if awaited and not added else CauseKind.SCALE_UP
-        cause = Cause(verdict=Verdict.AFTER_SCALE_UP, kind=kind, added=added, awaited=awaited)
+        if added or not awaited:
+            return ScaleUp(added=added), problems
         stalled = tuple(item for name in awaited for item in decoded.scale_ups[name].stalled)
-        return replace(cause, stalled=stalled), problems
+        return NodesStarting(awaited=awaited, stalled=stalled), problems
 
     def _nominated(self, pending: Sequence[Pod]) -> Cause | None:
         """Return the cause for a job whose pods are promised room that is not free yet."""
@@ -266,9 +297,8 @@ class JobEvaluator:
             if alone.obstacle is None:
                 continue
             if victims := leaving_victims(nominated, self._decoded.pods):
-                cause = Cause(verdict=Verdict.AFTER_PREEMPTION, kind=CauseKind.PREEMPTION)
-                return replace(cause, preempted_by=scheduler_of(pod), victims=victims)
-            return Cause(verdict=Verdict.WAITS_FOR_NODES, kind=CauseKind.NODES_IN_USE, alone=alone)
+                return Preemption(victims=Victims(by=scheduler_of(pod), jobs=victims))
+            return NodesInUse(alone=alone)
         return None
 
     def _not_starting(
@@ -280,13 +310,13 @@ class JobEvaluator:
             if hold.state is not AdmissionState.WAITING:
                 return _held(hold), []
         if pod := next((pod for pod in unplaced if pod.key in blocked), None):
-            cause = Cause(verdict=Verdict.UNKNOWN, kind=CauseKind.POD_NOT_EVALUATED)
-            return replace(cause, pod=pod.name, pod_reason=blocked[pod.key]), []
+            return PodNotEvaluated(pod=pod.name, obstacle=blocked[pod.key]), []
         never = self._never(planned, job)
-        if never and never.kind is CauseKind.POD_DENIED:
+        if isinstance(never, PodDenied):
             return never, []
         if not holds and (failed := self._failed_scale_up(planned, unplaced, never)):
             return failed, []
+        cause: Cause
         if holds and not never:
             # A pool that was not read matters only if the job has its quota.
             cause, unplaced = _held(holds[0]), unplaced if holds[0].lacks_room else ()
@@ -298,12 +328,14 @@ class JobEvaluator:
     def _failed_scale_up(
         self, planned: JobPlan, unplaced: Sequence[Pod], never: Cause | None
     ) -> Cause | None:
-        if never is None and (cause := failed_group(self._decoded, planned.obstacle(unplaced[0]))):
-            return cause
+        statuses, obstacle = self._decoded.scale_ups, planned.obstacle(unplaced[0])
+        for name in failed_groups(statuses, obstacle) if obstacle and never is None else ():
+            status = statuses[name]
+            return ScaleUpFailed(group=name, failure=status.failure, retry_s=status.retry_s)
         # The autoscaler has found a group for the pod, even if the input shows none.
-        is_open = never is None or never.kind is CauseKind.POD_FITS_NOWHERE
+        is_open = never is None or isinstance(never, PodFitsNowhere)
         failed = failed_scale_up(self._decoded, unplaced) if is_open else None
-        return failed_for_pod(*failed) if failed else None
+        return _reported_failure(failed[1]) if failed else None
 
     def _after_preemption(
         self, job: SelectedJob, known: Sequence[InputProblem], holds: Sequence[Admission]
@@ -320,13 +352,10 @@ class JobEvaluator:
                 InputProblem(source="", object=job.label, message=message, is_blocking=True)
             )
         diagnosis, problems = after.diagnose(job, (*known, *unchecked))
-        cause = diagnosis.cause
-        if cause.kind is CauseKind.HAS_ROOM:
-            cause = Cause(verdict=Verdict.AFTER_PREEMPTION, kind=CauseKind.PREEMPTION)
-        victims = cluster.describe(dict.fromkeys(name for hold in holds for name in hold.victims))
-        cause = replace(
-            cause, preempted_by=holds[0].system, victims=(*victims, *cause.victims), race=race
-        )
+        cause = Preemption() if isinstance(diagnosis.cause, HasRoom) else diagnosis.cause
+        jobs = cluster.describe(dict.fromkeys(name for hold in holds for name in hold.victims))
+        jobs += cause.victims.jobs if cause.victims else ()
+        cause = replace(cause, victims=Victims(by=holds[0].system, jobs=jobs, race=race))
         return replace(diagnosis, cause=cause, starting=0), [*unchecked, *problems]
 
     @cached_property
@@ -348,42 +377,36 @@ class JobEvaluator:
     def _now_s(self) -> float:
         return present_s(self._decoded)
 
-    def _with_kueue(self, cause: Cause, pending: Sequence[Pod]) -> Cause:
-        """Add when a job that waits in Kueue's queue starts, or the nodes that Kueue has chosen."""
-        kueue, admissions = self._state.kueue, self._admissions(pending)
-        if kueue is None or not admissions:
+    def _with_assigned_nodes(self, cause: Cause, pending: Sequence[Pod]) -> Cause:
+        """Blame the nodes that Kueue has chosen, if it has, for pods that do not fit together."""
+        if not isinstance(cause, TooLarge | Constraint):
             return cause
-        updates = (update for item in admissions for update in item.updates if update.topology)
+        updates = (u for item in self._admissions(pending) for u in item.updates if u.topology)
         chosen = [update.node_requirements[-1] for update in updates if update.node_requirements]
-        if chosen and cause.kind in {CauseKind.TOO_LARGE, CauseKind.CONSTRAINT}:
-            assigned = tuple(sorted({name for item in chosen for name in item.values}))
-            remedy = Remedy(kind=RemedyKind.FILL_NODES)
-            return replace(
-                cause, kind=CauseKind.ASSIGNED_NODES, assigned=assigned, remedies=(remedy,)
-            )
-        if cause.verdict in _WAITING and len(admissions) == 1:
-            return replace(cause, wait=kueue.wait_of(admissions[0], self._now_s))
-        return cause
+        nodes = tuple(sorted({name for item in chosen for name in item.values}))
+        return AssignedNodes(unplaced=cause.unplaced, nodes=nodes) if chosen else cause
+
+    def _wait(self, cause: Cause, pending: Sequence[Pod]) -> Wait | None:
+        """Return when a job that waits in Kueue's queue starts."""
+        kueue, admissions = self._state.kueue, self._admissions(pending)
+        waits = cause.verdict in _WAITING and not isinstance(cause, Rollout)
+        if kueue is None or not waits or len(admissions) != 1:
+            return None
+        return kueue.wait_of(admissions[0], self._now_s)
 
     def _waiting(self, planned: JobPlan, unplaced: Sequence[Pod]) -> Cause:
         """Return the cause for a job that its queue admits, and that would fit if others ended."""
-        quota = Cause(verdict=Verdict.WAITS_FOR_QUOTA, kind=CauseKind.NAMESPACE_QUOTA)
         if pod := next((pod for pod in unplaced if pod.key in planned.denied), None):
-            denial = planned.denied[pod.key]
-            remedy = Remedy(kind=RemedyKind.NAMESPACE_QUOTA, subject=pod.name, text=denial)
-            return replace(quota, remedies=(remedy,))
+            return NamespaceQuota(pod=pod.name, denial=planned.denied[pod.key])
         pod = unplaced[0]
         if (obstacle := planned.obstacle(pod)) and obstacle.shortages:
-            return replace(quota, obstacle=obstacle)
+            return NamespaceQuota(obstacle=obstacle)
         is_unmodelled = pod.spec.may_preempt and not is_predictable(pod, self._state)
         may_preempt = is_unmodelled and any(
             other.node_name and not other.is_finished and other.spec.priority < pod.spec.priority
             for other in self._decoded.pods
         )
-        cause = _left_out(planned, pod, Verdict.WAITS_FOR_NODES, CauseKind.NODES_IN_USE)
-        if refusal := _launch_refusal(cause.obstacle):
-            return replace(cause, pod_reason=refusal.text, remedies=_launch_remedy(refusal))
-        return replace(cause, remedies=(Remedy(kind=RemedyKind.PREEMPT),)) if may_preempt else cause
+        return NodesInUse(left_out=_left_out(planned, pod), may_preempt=may_preempt)
 
     def _never(self, planned: JobPlan, job: SelectedJob) -> Cause | None:
         """Return the cause for a job that would not fit even if nothing else ran."""
@@ -399,29 +422,25 @@ class JobEvaluator:
             return None
         pod = unplaced[0]
         if idle.decoded.config_maps and NPU_RESOURCE.fullmatch(accelerator_request(pod.spec)[0]):
-            return _left_out(planned, pod, Verdict.UNKNOWN, CauseKind.CHIP_HOLDERS_UNKNOWN)
-        return replace(self._explain_never(idle, len(pending), unplaced), unplaced=len(unplaced))
+            return ChipHoldersUnknown(left_out=_left_out(planned, pod))
+        return self._explain_never(idle, len(pending), unplaced)
 
-    def _explain_never(self, idle: JobPlan, pending: int, unplaced: Sequence[Pod]) -> Cause:
+    def _explain_never(self, idle: JobPlan, pending: int, unplaced: Sequence[Pod]) -> Never:
+        count = len(unplaced)
         if pod := next((pod for pod in unplaced if pod.key in idle.denied), None):
-            cause = Cause(verdict=Verdict.NEVER, kind=CauseKind.POD_DENIED)
-            return replace(cause, pod=pod.name, pod_reason=idle.denied[pod.key])
-        cause = _left_out(idle, unplaced[0], Verdict.NEVER, CauseKind.CONSTRAINT)
-        obstacle = cause.obstacle
+            return PodDenied(unplaced=count, pod=pod.name, denial=idle.denied[pod.key])
+        left_out = _left_out(idle, unplaced[0])
+        gang, obstacle = left_out.gang, left_out.obstacle
         if obstacle is None or not (obstacle.on_nodes or obstacle.on_groups):
-            return replace(cause, remedies=_constraint_remedies(cause.gang))
-        if refusal := _launch_refusal(obstacle):
-            cause = replace(cause, kind=CauseKind.NOT_LAUNCHED, pod_reason=refusal.text)
-            return replace(cause, remedies=_launch_remedy(refusal))
+            return Constraint(unplaced=count, left_out=left_out)
+        if refusal := left_out.launch_refusal:
+            return NotLaunched(unplaced=count, refusal=refusal)
         pod, explainer = obstacle.pods[0], self._explainer_in(idle.decoded, idle.state)
         alone = explainer.explain(SelectedPod(pod=pod, state=State.WAITING), searches=self._advises)
         if alone.fits or any(change.kind is ChangeKind.ADD_NODE for change in alone.changes):
-            return _too_large(cause, obstacle, placed=pending - len(unplaced))
-        changes = (change.text for change in alone.changes if change.kind not in _NOT_CHANGES)
-        remedies = _advice(alone.remedy) or _advice(next(changes, ""), RemedyKind.POD_CHANGE)
-        return replace(
-            cause, kind=CauseKind.POD_FITS_NOWHERE, pod=pod.name, alone=alone, remedies=remedies
-        )
+            fitting = gang.tally.running - gang.gang.scheduled_count if gang else pending - count
+            return TooLarge(unplaced=count, left_out=left_out, fitting=fitting)
+        return PodFitsNowhere(unplaced=count, alone=alone)
 
 
 def _starting(planned: JobPlan, pending: Sequence[Pod], cause: Cause) -> int:
@@ -430,77 +449,31 @@ def _starting(planned: JobPlan, pending: Sequence[Pod], cause: Cause) -> int:
     return sum(pod.key in planned.now and (has_room or not pod.nominated_node) for pod in pending)
 
 
-def _left_out(plan: JobPlan, pod: Pod, verdict: Verdict, kind: CauseKind) -> Cause:
-    """Return a cause with the plan's evidence on a pod that it has not placed."""
-    gang, obstacle = plan.short_gang(pod), plan.obstacle(pod)
-    return Cause(verdict=verdict, kind=kind, pod=pod.name, gang=gang, obstacle=obstacle)
+def _left_out(plan: JobPlan, pod: Pod) -> LeftOut:
+    return LeftOut(plan.short_gang(pod), plan.obstacle(pod))
 
 
-def _launch_refusal(obstacle: UnschedulablePods | None) -> Rejection | None:
-    """Return why the nearest group launches no node for a pod that would fit it."""
-    rejection = dict(obstacle.on_groups).get(obstacle.closest) if obstacle else None
-    return rejection if rejection and rejection.rule == launch.RULE else None
+def _held(hold: Admission) -> Queue:
+    return Queue(
+        verdict=Verdict.WAITS_FOR_NODES if hold.lacks_room else _HELD[hold.state], hold=hold
+    )
 
 
-def _launch_remedy(refusal: Rejection) -> tuple[Remedy, ...]:
-    return _advice(sentence(refusal.detail))
+def _reported_failure(event: WarningEvent) -> ScaleUpFailed:
+    return ScaleUpFailed(failure=f"the autoscaler reports {quote(event.reason, event.message)}")
 
 
-def _held(hold: Admission) -> Cause:
-    verdict = Verdict.WAITS_FOR_NODES if hold.lacks_room else _HELD[hold.state]
-    remedies = _advice(hold.remedy)
-    return Cause(verdict=verdict, kind=CauseKind.QUEUE, hold=hold, remedies=remedies)
-
-
-def _advice(text: str, kind: RemedyKind = RemedyKind.ADVICE) -> tuple[Remedy, ...]:
-    return (Remedy(kind=kind, text=text),) if text else ()
-
-
-def _constraint_remedies(result: GangResult | None) -> tuple[Remedy, ...]:
-    """Return the changes for a gang whose pods fit, but not as its PodGroup demands."""
-    if result is None:
-        return ()
-    if result.constraint_kind is ConstraintKind.MIN_RESOURCES:
-        return (Remedy(kind=RemedyKind.LOWER_MIN_RESOURCES),)
-    block = result.gang.topology
-    if block is None or result.constraint_kind is ConstraintKind.OTHER:
-        return ()
-    while len(block.blocks) == 1 and not block.pods:
-        block = block.blocks[0]
-    fewer = Remedy(kind=RemedyKind.FEWER_PODS_PER_DOMAIN)
-    if result.tally.running and not block.blocks:
-        fewer = Remedy(kind=RemedyKind.FEWER_PODS, count=result.tally.running)
-    return fewer, Remedy(kind=RemedyKind.WIDER_DOMAIN), Remedy(kind=RemedyKind.LARGER_DOMAIN)
-
-
-def _too_large(cause: Cause, obstacle: UnschedulablePods, *, placed: int) -> Cause:
-    """Return the cause for a job whose pods fit one by one, but not together."""
-    result = cause.gang
-    fitting = result.tally.running - result.gang.scheduled_count if result else placed
-    remedies = [Remedy(kind=RemedyKind.FEWER_PODS, count=fitting)] if fitting > 0 else []
-    rejection = dict(obstacle.on_groups).get(obstacle.closest)
-    more = result.nodes_needed - result.nodes_allowed if result else 0
-    if more or (rejection and rejection.rule == LIMIT):
-        remedies.append(Remedy(kind=RemedyKind.LARGER_GROUP, subject=obstacle.closest, count=more))
-    else:
-        remedies.append(Remedy(kind=RemedyKind.ADD_NODES))
-    return replace(cause, kind=CauseKind.TOO_LARGE, fitting=fitting, remedies=tuple(remedies))
-
-
-def _with_status(cause: Cause, item: ProvisioningRequest | CapacityBuffer) -> Cause:
-    """Return the cause for a request or a buffer, given that for its pods."""
-    never = replace(cause, verdict=Verdict.NEVER)
+def _with_status(
+    cause: Cause, item: ProvisioningRequest | CapacityBuffer
+) -> tuple[Cause, Condition | None]:
+    """Return the cause for a request or a buffer, given that for its pods, and the status to quote."""
     if item.is_terminating:
-        return replace(never, kind=CauseKind.DELETED)
+        return Deleted(), None
     if isinstance(item, CapacityBuffer):
         if (ready := item.condition(READY_FOR_PROVISIONING)) and ready.status == "False":
-            return replace(never, kind=CauseKind.BUFFER_NOT_READY, condition=ready)
+            return BufferNotReady(), ready
         status = item.condition("Provisioning")
-        return replace(cause, condition=status) if status and status.status == "False" else cause
+        return cause, status if status and status.status == "False" else None
     if ended := next(filter(item.has_condition, _ENDED), ""):
-        never = replace(never, kind=CauseKind.REQUEST_ENDED, condition=item.condition(ended))
-        return replace(never, remedies=(Remedy(kind=RemedyKind.NEW_REQUEST),))
-    if item.uid and not item.conditions and not cause.remedies:
-        remedy = Remedy(kind=RemedyKind.CHECK_AUTOSCALER, subject=item.class_name)
-        return replace(cause, remedies=(remedy,))
-    return replace(cause, condition=item.condition("Provisioned"))
+        return RequestEnded(), item.condition(ended)
+    return cause, item.condition("Provisioned")

@@ -1,0 +1,144 @@
+"""What all causes have in common, and the job that they are about."""
+
+from abc import abstractmethod
+from collections.abc import Iterator, Sequence
+from typing import ClassVar, Final
+
+import msgspec
+
+from springtide.apps.plan.report import ReusedNode
+from springtide.apps.why.advice import sentence
+from springtide.apps.why.report import Advice, PodDemand, PodWhy, Verdict, Victim
+from springtide.base.formatting import pluralize
+from springtide.model.admission import Admission, AdmissionState, Race, Wait
+from springtide.model.capacity_request import CapacityBuffer, Condition, ProvisioningRequest
+from springtide.model.pod import Pod
+from springtide.model.problem import InputProblem
+from springtide.state.reporting.text import join_words
+
+VICTIMS_NAMED_MAX: Final = 3
+
+
+class Remedy(msgspec.Struct, frozen=True):
+    """A way to start a job. One that `is_clause` follows "Smallest change:"; others are sentences.
+
+    One that `changes_job` is offered last.
+    """
+
+    kind: str
+    text: str
+    is_clause: bool = False
+    changes_job: bool = False
+
+
+def quoted_remedy(text: str) -> tuple[Remedy, ...]:
+    """Pass on the sentence of a queue or of a pod's explanation, if there is one."""
+    return (Remedy("Advice", text),) if text else ()
+
+
+class Victims(msgspec.Struct, frozen=True, kw_only=True):
+    """The `jobs` that are preempted `by` Kueue or a scheduler, and the `race` for what they free."""
+
+    by: str
+    jobs: tuple[Victim, ...]
+    race: Race | None = None
+
+    def describe(self) -> str:
+        names = []
+        for victim in self.jobs[:VICTIMS_NAMED_MAX]:
+            devices = f", {pluralize(victim.devices, 'device')}" if victim.devices else ""
+            names.append(
+                f"{victim.job.replace('/', ' ', 1)} ({pluralize(victim.pods, 'pod')}{devices})"
+            )
+        if others := len(self.jobs) - len(names):
+            names.append(f"{others} more")
+        return f"{self.by} preempts {join_words(names)}"
+
+
+class Cause(msgspec.Struct, frozen=True, kw_only=True):
+    """Why a job starts, waits or never starts. The name of the class is its `kind` in the report.
+
+    Whatever decides, the job may also have `victims`.
+    """
+
+    verdict: Verdict
+    victims: Victims | None = None
+    is_prediction: ClassVar[bool] = False
+    """It is worded as certain, and has no wording of its own for a doubt."""
+
+    @abstractmethod
+    def describe(self, job: "Diagnosis", /) -> str:
+        """Return the verdict with its cause, as what follows "It"."""
+
+    def describe_doubted(self, job: "Diagnosis", _doubt: InputProblem, /) -> str:
+        """Like `describe`, but it must read neither as yes nor as never."""
+        is_certain = self.is_prediction and self.verdict is not Verdict.UNKNOWN
+        return f"apparently {self.describe(job)}" if is_certain else self.describe(job)
+
+    def describe_capacity(self, _job: "Diagnosis", /) -> str:
+        """Like `describe`, for a request or a buffer, which starts no pod; or '' for the same words."""
+        return ""
+
+    def reason(self, _job: "Diagnosis", /) -> str:
+        """Return the cause without the verdict, or '' if the two are worded as one."""
+        return ""
+
+    def counts_starting(self) -> bool:
+        """Return whether the answer should add how many of the pods start now."""
+        return False
+
+    def explained_pod(self) -> PodWhy | None:
+        """Return the explanation of the pod that decides, on its own."""
+        return None
+
+    def remedies(self, _job: "Diagnosis", /) -> Sequence[Remedy]:
+        return ()
+
+    def advice(self, job: "Diagnosis", /) -> Iterator[Advice]:
+        """Yield what would help, in the order to try it."""
+        for remedy in sorted(self.remedies(job), key=lambda remedy: remedy.changes_job):
+            yield Advice(kind=remedy.kind, text=sentence(remedy.text))
+
+
+class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
+    """A job and its cause.
+
+    - Its queue leaves it `size` pods, and drops `surplus` more. Of the `pending` ones, `starting`
+      start now.
+    - `capacity_object` is the request or buffer that the job is, and `status` its condition to quote.
+    - `doubt` is the first problem that makes the result incomplete.
+    - `wait` is its place in Kueue's queue, and `reused` are the nodes that moves would give it.
+    """
+
+    job: str
+    cause: Cause
+    size: int
+    surplus: int
+    pending: tuple[Pod, ...]
+    starting: int
+    admissions: tuple[Admission, ...]
+    doubt: InputProblem | None
+    capacity_object: ProvisioningRequest | CapacityBuffer | None = None
+    status: Condition | None = None
+    wants: tuple[PodDemand, ...] = ()
+    wait: Wait | None = None
+    reused: tuple[ReusedNode, ...] = ()
+
+    @property
+    def flavors(self) -> tuple[str, ...]:
+        return tuple(sorted({name for item in self.admissions for name in item.flavors}))
+
+    @property
+    def with_flavors(self) -> str:
+        return f" with flavor {join_words(self.flavors)}" if self.flavors else ""
+
+    @property
+    def admitting_queue(self) -> str:
+        first = next(iter(self.admissions), None)
+        if first is None or first.state is not AdmissionState.ADMITTED:
+            return ""
+        return f"{first.system}'s queue {first.queue}"
+
+    @property
+    def can(self) -> str:
+        return "may" if self.doubt else "can"

@@ -1,0 +1,160 @@
+"""The causes of a job that would not start even if nothing else ran."""
+
+from abc import abstractmethod
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from springtide.apps.why.advice import pod_advice, sentence
+from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, quoted_remedy
+from springtide.apps.why.causes.room import LeftOut
+from springtide.apps.why.obstacle import describe_obstacle
+from springtide.apps.why.report import Advice, PodWhy, Verdict
+from springtide.base.formatting import join_truncated, pluralize
+from springtide.engine.explain.changes import ChangeKind, ObstacleKind
+from springtide.engine.scaleup.plan_types import ConstraintKind
+from springtide.engine.scaleup.unschedulable import LIMIT
+from springtide.model.rejection import Rejection
+
+_NOT_CHANGES: Final = frozenset({ChangeKind.ADD_NODE, ChangeKind.FREE_PODS, ChangeKind.MOVE_PODS})
+
+
+class Never(Cause, frozen=True, kw_only=True):
+    """Even then, `unplaced` of its pods would be left out."""
+
+    verdict: Verdict = Verdict.NEVER
+    unplaced: int
+
+    @abstractmethod
+    def reason(self, job: Diagnosis, /) -> str: ...
+
+    def describe(self, job: Diagnosis) -> str:
+        goal = "get its capacity" if job.capacity_object else "start"
+        pending = len(job.pending)
+        if self.unplaced < pending:
+            goal = "run all its pods at once"
+        elif pending < job.size:
+            goal = f"place its pending pod{'s' if pending > 1 else ''}"
+        return f"{job.can} never {goal}{job.with_flavors}: {self.reason(job)}"
+
+
+class PodDenied(Never, frozen=True, kw_only=True):
+    pod: str
+    denial: str
+
+    def reason(self, _job: Diagnosis) -> str:
+        return f"its pod {self.pod} {self.denial}"
+
+
+class PodFitsNowhere(Never, frozen=True, kw_only=True):
+    """`alone` explains the pod on idle nodes."""
+
+    alone: PodWhy
+
+    def explained_pod(self) -> PodWhy:
+        return self.alone
+
+    def reason(self, job: Diagnosis) -> str:
+        nearest = self.alone.obstacle
+        if nearest is None:
+            return "no node takes its pods"
+        text = describe_obstacle(nearest)
+        if nearest.kind is not ObstacleKind.IN_USE:
+            return text
+        if scheduled := job.size - len(job.pending):
+            return f"beside its own scheduled pod{'s' if scheduled > 1 else ''}, {text}"
+        return f"even without other jobs, {text}"
+
+    def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
+        changes = [item for item in self.alone.changes if item.kind not in _NOT_CHANGES]
+        return quoted_remedy(self.alone.remedy) or [
+            Remedy("PodChange", change.text, is_clause=True) for change in changes[:1]
+        ]
+
+    def advice(self, _job: Diagnosis) -> Iterator[Advice]:
+        return pod_advice(self.alone)
+
+
+class NotLaunched(Never, frozen=True, kw_only=True):
+    """A new node would fit the pod, but is not launched for it."""
+
+    refusal: Rejection
+
+    def reason(self, _job: Diagnosis) -> str:
+        return self.refusal.text
+
+    def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
+        return quoted_remedy(sentence(self.refusal.detail))
+
+
+class Constraint(Never, frozen=True, kw_only=True):
+    """The pods of a gang fit, but not as its PodGroup demands."""
+
+    left_out: LeftOut
+
+    def reason(self, _job: Diagnosis) -> str:
+        return self.left_out.describe() or "no node takes its pods"
+
+    def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
+        if (result := self.left_out.gang) is None:
+            return ()
+        if result.constraint_kind is ConstraintKind.MIN_RESOURCES:
+            text = (
+                "Lower the minResources, or add nodes: none is planned for pods that do not exist."
+            )
+            return (Remedy("LowerMinResources", text),)
+        block = result.gang.topology
+        if block is None or result.constraint_kind is ConstraintKind.OTHER:
+            return ()
+        while len(block.blocks) == 1 and not block.pods:
+            block = block.blocks[0]
+        fewer = _job_change("FewerPodsPerDomain", "put fewer pods in one domain")
+        if result.tally.running and not block.blocks:
+            fewer = _fewer_pods(result.tally.running)
+        larger = Remedy("LargerDomain", "add nodes to one domain", is_clause=True)
+        return fewer, _job_change("WiderDomain", "allow a wider domain"), larger
+
+
+class AssignedNodes(Never, frozen=True, kw_only=True):
+    """Kueue has chosen `nodes`, or domains, that do not take the pods."""
+
+    nodes: tuple[str, ...]
+
+    def reason(self, _job: Diagnosis) -> str:
+        return (
+            f"Kueue assigns its pods to {join_truncated([*self.nodes])}, "
+            "where host ports, pod affinity or volumes, which it ignores, keep some from binding"
+        )
+
+    def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
+        text = "Let each pod request more than half of a node, or remove what keeps the pods apart."
+        return (Remedy("FillNodes", text),)
+
+
+class TooLarge(Never, frozen=True, kw_only=True):
+    """The pods fit one by one, but only `fitting` of them together."""
+
+    left_out: LeftOut
+    fitting: int
+
+    def reason(self, job: Diagnosis) -> str:
+        pods, gang = pluralize(len(job.pending), "pod"), self.left_out.gang
+        text = f"{self.fitting} of its {pods} would fit if nothing else ran"
+        return f"{text} ({gang.constraint})" if gang and gang.constraint else text
+
+    def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
+        gang, rejection = self.left_out.gang, self.left_out.rejection
+        larger = Remedy("AddNodes", "add nodes that fit its pods", is_clause=True)
+        more = gang.nodes_needed - gang.nodes_allowed if gang else 0
+        if more or (rejection and rejection.rule == LIMIT):
+            nodes = pluralize(more, "more node") if more else "more nodes"
+            text = f"allow {nodes} in group {self.left_out.closest}"
+            larger = Remedy("LargerGroup", text, is_clause=True)
+        return (_fewer_pods(self.fitting), larger) if self.fitting > 0 else (larger,)
+
+
+def _fewer_pods(count: int) -> Remedy:
+    return _job_change("FewerPods", f"run at most {pluralize(count, 'pod')}")
+
+
+def _job_change(kind: str, clause: str) -> Remedy:
+    return Remedy(kind, clause, is_clause=True, changes_job=True)

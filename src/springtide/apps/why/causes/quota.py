@@ -1,0 +1,77 @@
+"""The causes of a job that its queue, or the quota of its namespace, holds back."""
+
+from collections.abc import Iterator, Sequence
+from math import ceil
+from typing import ClassVar
+
+from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, quoted_remedy
+from springtide.apps.why.demand import format_quantity
+from springtide.apps.why.report import Advice, Verdict
+from springtide.engine.explain.changes import ChangeKind
+from springtide.engine.scaleup.unschedulable import UnschedulablePods
+from springtide.model.admission import Admission, AdmissionState
+from springtide.state.queues.admission import describe_hold
+from springtide.state.reporting.text import join_words
+
+
+class Queue(Cause, frozen=True, kw_only=True):
+    hold: Admission
+    is_prediction: ClassVar[bool] = True
+
+    def describe(self, _job: Diagnosis) -> str:
+        return describe_hold(self.hold)
+
+    def reason(self, _job: Diagnosis) -> str:
+        hold = self.hold
+        if hold.state is not AdmissionState.WAITING or not hold.shortfalls:
+            return hold.cause
+        first = min(hold.shortfalls, key=lambda item: "/" not in item.resource)
+        missing = format_quantity(first.resource, first.missing, "more", rounding=ceil)
+        text = f"the queue {hold.queue} lacks quota for {missing}"
+        if hold.limit:
+            text = f"it needs {missing} of {hold.limit}"
+        return f"{text}; {len(first.holders)} jobs hold it" if first.holders[1:] else text
+
+    def counts_starting(self) -> bool:
+        return self.verdict is not Verdict.NEVER
+
+    def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
+        return quoted_remedy(self.hold.remedy)
+
+    def advice(self, job: Diagnosis) -> Iterator[Advice]:
+        # An incomplete result prints the queue's remedy itself.
+        if not (job.doubt and self.verdict is Verdict.UNKNOWN):
+            yield from super().advice(job)
+
+
+class NamespaceQuota(Cause, frozen=True, kw_only=True):
+    """The API server would answer a pod with a `denial`, or HAMi's quota is the `obstacle`."""
+
+    verdict: Verdict = Verdict.WAITS_FOR_QUOTA
+    pod: str = ""
+    denial: str = ""
+    obstacle: UnschedulablePods | None = None
+
+    def describe(self, job: Diagnosis) -> str:
+        return f"waits for the quota of its namespace: {self.reason(job)}"
+
+    def reason(self, _job: Diagnosis) -> str:
+        if self.obstacle is None:
+            return f"its pod {self.pod} {self.denial}"
+        return join_words(
+            [
+                f"a pod needs {item.requested} {item.resource}, and {item.used} of {item.limit} are used"
+                for item in self.obstacle.shortages
+            ]
+        )
+
+    def counts_starting(self) -> bool:
+        return True
+
+    def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
+        denied = Remedy("NamespaceQuota", f"Its pod {self.pod} {self.denial}.")
+        return (denied,) if self.denial else ()
+
+    def advice(self, _job: Diagnosis) -> Iterator[Advice]:
+        text = "Wait for other pods of the namespace to end, or raise its quota."
+        yield Advice(kind=ChangeKind.RAISE_QUOTA.value, text=text)

@@ -1,0 +1,202 @@
+"""The causes of a job for which the existing nodes have no room while other jobs run."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.apps.plan.compose import format_added
+from springtide.apps.plan.gang_report import gang_report
+from springtide.apps.why.advice import pod_advice, sentence
+from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, quoted_remedy
+from springtide.apps.why.obstacle import describe_obstacle
+from springtide.apps.why.report import Advice, ChangeReport, ObstacleReport, PodWhy, Verdict
+from springtide.base.formatting import pluralize
+from springtide.engine.explain.changes import ChangeKind
+from springtide.engine.scaleup.plan_types import ConstraintKind, GangResult
+from springtide.engine.scaleup.unschedulable import LIMIT, UnschedulablePods
+from springtide.engine.templates import launch
+from springtide.model.problem import InputProblem
+from springtide.model.rejection import Rejection
+from springtide.state.reporting.text import format_price, join_words, with_detail
+
+_WITHOUT_NEW_NODES: Final = {ChangeKind.RESTORE_NODE, ChangeKind.MOVE_PODS}
+
+
+class LeftOut(msgspec.Struct, frozen=True):
+    """A plan's evidence on a pod that it has not placed, and on the pod's gang."""
+
+    gang: GangResult | None = None
+    obstacle: UnschedulablePods | None = None
+
+    @property
+    def closest(self) -> str:
+        return self.obstacle.closest if self.obstacle else ""
+
+    @property
+    def rejection(self) -> Rejection | None:
+        """Return why the `closest` group adds no node for it."""
+        return dict(self.obstacle.on_groups).get(self.closest) if self.obstacle else None
+
+    @property
+    def launch_refusal(self) -> Rejection | None:
+        """Return the `rejection`, if a new node would fit the pod but is not launched for it."""
+        rejection = self.rejection
+        return rejection if rejection and rejection.rule == launch.RULE else None
+
+    def describe(self) -> str:
+        """Return a clause, or ''."""
+        gang, obstacle = self.gang, self.obstacle
+        if gang and gang.constraint_kind is ConstraintKind.DOMAIN:
+            return f"it {gang.constraint.rstrip('.')}"
+        if gang:
+            return f"its gang is {gang_report(gang).why.rstrip('.')}"
+        if rejection := self.rejection:
+            return f"a new node of {self.closest} does not help: {with_detail(rejection)}"
+        return obstacle.message.rstrip(".") if obstacle and not obstacle.on_nodes else ""
+
+
+class LacksRoom(Cause, frozen=True, kw_only=True):
+    """`alone` explains one of the pods on the nodes as they are."""
+
+    alone: PodWhy | None = None
+
+    @property
+    def nearest(self) -> ObstacleReport | None:
+        return self.alone.obstacle if self.alone else None
+
+    def explained_pod(self) -> PodWhy | None:
+        return self.alone
+
+    def counts_starting(self) -> bool:
+        return self.nearest is not None
+
+    def shortage(self, job: Diagnosis, gang: GangResult | None = None) -> str:
+        """Return what the existing nodes lack."""
+        if self.nearest:
+            return self.nearest.text
+        pending = len(job.pending)
+        fitting = gang.tally.running - gang.gang.scheduled_count if gang else job.starting
+        if fitting > 0:
+            return f"there is room for only {fitting} of its {pluralize(pending, 'pod')}"
+        if pending > 1:
+            return f"the free room does not hold its {pending} pods beside the other pending ones"
+        return "other pending pods take the free room first"
+
+    def changes(self, job: Diagnosis) -> list[ChangeReport]:
+        """Return the changes that make room for a pod. Which nodes to add is the plan's decision."""
+        decided = {ChangeKind.ADD_NODE, *([ChangeKind.MOVE_PODS] if job.reused else ())}
+        return (
+            [item for item in self.alone.changes if item.kind not in decided] if self.alone else []
+        )
+
+    def advice(self, job: Diagnosis) -> Iterator[Advice]:
+        yield from super().advice(job)
+        if self.alone:
+            alone = replace(self.alone, changes=tuple(self.changes(job)))
+            yield from pod_advice(alone, is_partial=len(job.pending) - job.starting > 1)
+
+
+class ScaleUp(LacksRoom, frozen=True, kw_only=True):
+    """It needs the `added` nodes, by group. Only a job that `is_submitted` gets advice and a price."""
+
+    verdict: Verdict = Verdict.AFTER_SCALE_UP
+    added: Mapping[str, int]
+    is_submitted: bool = False
+    hourly_price: float | None = None
+    currency: str = ""
+
+    def describe(self, job: Diagnosis) -> str:
+        return f"starts after adding {format_added(self.added)}: {self.reason(job)}"
+
+    def describe_doubted(self, _job: Diagnosis, doubt: InputProblem) -> str:
+        parts = [f"{pluralize(count, 'new node')} of {name}" for name, count in self.added.items()]
+        nodes = join_words(parts) if parts else "new nodes"
+        return f"needs {nodes}, but may not start even then: {doubt.finding}"
+
+    def describe_capacity(self, job: Diagnosis) -> str:
+        pods = pluralize(len(job.pending), "pod")
+        return f"has room for its {pods} after adding {format_added(self.added)}"
+
+    def reason(self, job: Diagnosis) -> str:
+        return self.shortage(job)
+
+    def changes(self, job: Diagnosis) -> list[ChangeReport]:
+        return [item for item in super().changes(job) if item.kind in _WITHOUT_NEW_NODES]
+
+    def advice(self, job: Diagnosis) -> Iterator[Advice]:
+        if not self.is_submitted:
+            return
+        text = "wait for the autoscaler, or scale up yourself"
+        if self.hourly_price is not None:
+            amount = f"{format_price(self.hourly_price)} {self.currency}".rstrip()
+            text += f", for {amount} per hour"
+        yield Advice(kind=ChangeKind.ADD_NODE.value, text=sentence(text))
+        yield from super().advice(job)
+
+
+class ScaleUpFailed(Cause, frozen=True, kw_only=True):
+    """The last scale-up has failed, and is retried in `retry_s` seconds. An event names no `group`."""
+
+    verdict: Verdict = Verdict.WAITS_FOR_NODES
+    failure: str
+    group: str = ""
+    retry_s: float | None = None
+
+    def describe(self, job: Diagnosis) -> str:
+        return f"waits for nodes: {self.reason(job)}"
+
+    def reason(self, _job: Diagnosis) -> str:
+        subject = f"the scale-up of {self.group}" if self.group else "its scale-up"
+        text = f"{subject} failed; {self.failure}"
+        if self.retry_s is None:
+            return text
+        return f"{text}. The next try is in {pluralize(max(1, round(self.retry_s / 60)), 'minute')}"
+
+    def counts_starting(self) -> bool:
+        return True
+
+
+class NodesInUse(LacksRoom, frozen=True, kw_only=True):
+    """Neither the nodes nor new ones take the job, which they would if others ended."""
+
+    verdict: Verdict = Verdict.WAITS_FOR_NODES
+    left_out: LeftOut = LeftOut()
+    may_preempt: bool = False
+    """Its scheduler's preemption is not predicted, and there are pods of lower priority."""
+
+    def describe(self, job: Diagnosis) -> str:
+        return f"waits for nodes: {self.reason(job)}"
+
+    def reason(self, job: Diagnosis) -> str:
+        left_out = self.left_out
+        gang, closest, rejection = left_out.gang, left_out.closest, left_out.rejection
+        if gang and (gang.constraint or not left_out.obstacle):
+            return left_out.describe()
+        text = self.shortage(job, gang)
+        if refusal := left_out.launch_refusal:
+            return f"{text}, and {refusal.text}"
+        if gang and gang.nodes_needed:
+            needed = pluralize(gang.nodes_needed, "new node")
+            return f"{text}, and {closest} may add {gang.nodes_allowed} of the {needed} needed"
+        if rejection and rejection.rule == LIMIT:
+            return f"{text}, and {closest} cannot grow: {with_detail(rejection)}"
+        return describe_obstacle(self.nearest) if self.nearest else text
+
+    def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
+        if refusal := self.left_out.launch_refusal:
+            return quoted_remedy(sentence(refusal.detail))
+        preempt = Remedy("Preempt", "It may start sooner by preempting pods of lower priority.")
+        return (preempt,) if self.may_preempt else ()
+
+
+class ChipHoldersUnknown(Cause, frozen=True, kw_only=True):
+    verdict: Verdict = Verdict.UNKNOWN
+    left_out: LeftOut
+
+    def describe(self, _job: Diagnosis) -> str:
+        return (
+            f"does not fit now: {self.left_out.describe() or 'no node has room'}. "
+            "MindCluster's reports do not show which chips other jobs would free"
+        )

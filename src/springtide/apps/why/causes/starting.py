@@ -1,0 +1,71 @@
+"""The causes of a job that has its nodes, or gets them without waiting for other jobs."""
+
+from collections.abc import Mapping, Sequence
+from typing import ClassVar
+
+from springtide.apps.why.causes.base import Cause, Diagnosis
+from springtide.apps.why.report import Verdict
+from springtide.base.formatting import pluralize
+from springtide.model.problem import InputProblem
+from springtide.state.reporting.upcoming import describe_awaited
+
+
+class Scheduled(Cause, frozen=True, kw_only=True):
+    """The job has no unscheduled pod."""
+
+    verdict: Verdict = Verdict.SCHEDULED
+    pod: str = ""
+    """The name of a pod that does not run, with its `status`."""
+    status: str = ""
+
+    def describe(self, job: Diagnosis) -> str:
+        if self.pod:
+            return f"has been scheduled, but its pod {self.pod} {self.status}"
+        if job.size:
+            return f"has been scheduled, with {pluralize(job.size, 'pod')}"
+        return "has no pod to start"
+
+    def describe_capacity(self, _job: Diagnosis) -> str:
+        return "has no pod left to find room for"
+
+
+class HasRoom(Cause, frozen=True, kw_only=True):
+    verdict: Verdict = Verdict.STARTS_NOW
+
+    def describe(self, job: Diagnosis) -> str:
+        queue = job.admitting_queue
+        return f"starts now, admitted by {queue}{job.with_flavors}" if queue else "starts now"
+
+    def describe_doubted(self, _job: Diagnosis, doubt: InputProblem) -> str:
+        return f"has room now, but may not start: {doubt.finding}"
+
+    def describe_capacity(self, job: Diagnosis) -> str:
+        return f"has room for its {pluralize(len(job.pending), 'pod')}"
+
+
+class NodesStarting(Cause, frozen=True, kw_only=True):
+    """The nodes that it needs are on their way: `awaited` by group, with '' for one without a name."""
+
+    verdict: Verdict = Verdict.AFTER_SCALE_UP
+    awaited: Mapping[str, Sequence[str]]
+    stalled: tuple[tuple[str, str], ...] = ()
+
+    def describe(self, _job: Diagnosis) -> str:
+        return f"waits for {describe_awaited(self.awaited, self.stalled)}"
+
+    def counts_starting(self) -> bool:
+        return True
+
+
+class Preemption(Cause, frozen=True, kw_only=True):
+    """Its `victims` free all the room that it needs."""
+
+    verdict: Verdict = Verdict.AFTER_PREEMPTION
+    is_prediction: ClassVar[bool] = True
+
+    def describe(self, _job: Diagnosis) -> str:
+        assert self.victims is not None
+        return f"starts after {self.victims.describe()}"
+
+    def counts_starting(self) -> bool:
+        return True
