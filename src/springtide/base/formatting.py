@@ -10,3 +10,11 @@ def join_truncated(parts: list[str], *, limit: int = 3) -> str:
     """Join the first `limit` parts and append the number of remaining ones."""
     omitted = len(parts) - limit
     return ", ".join(parts if omitted <= 0 else [*parts[:limit], f"and {omitted} more"])
+
+
+def format_age(seconds: float) -> str:
+    """Return a time in the largest unit of which it has two, such as `90 minutes` or `2 hours`."""
+    for unit, size in (("day", 86_400), ("hour", 3_600), ("minute", 60)):
+        if seconds >= 2 * size:
+            return pluralize(round(seconds / size), unit)
+    return pluralize(int(seconds), "second")

@@ -19,7 +19,7 @@ from springtide.state.checks.events import event_subjects
 from springtide.state.reporting.reporter import Reporter
 from springtide.wire.documents import DecodedInput, InputDecoder, admit, decode
 from springtide.wire.k8s.api_resources import QUEUED_WORKLOADS, ApiResource, planning_resources
-from springtide.wire.k8s.warning_events import ALL_WARNINGS, STOCK_OUTS, event_queries
+from springtide.wire.k8s.input_events import ALL_EVENTS, STOCK_OUTS, event_queries
 from springtide.wire.published_groups import KEY
 from springtide.wire.source import InputSource
 
@@ -41,12 +41,12 @@ def read(
     resources: Sequence[ApiResource],
     *,
     reporter: Reporter,
-    with_warnings: bool = False,
+    with_events: bool = False,
 ) -> kube.ClusterDump:
-    """List these resources, and a bounded number of warnings if requested. Raises `CommandError`."""
+    """List these resources, and a bounded number of events if requested. Raises `CommandError`."""
     with open_session(cluster, reporter) as session, translate_errors():
         dump = list_resources(session, resources, reporter)
-        pages, _ = kube.list_events(session, [ALL_WARNINGS] if with_warnings else [], _backoff())
+        pages, _ = kube.list_events(session, ALL_EVENTS if with_events else (), _backoff())
     events = (InputSource(f"cluster {dump.name}, events", page) for page in pages)
     return msgspec.structs.replace(dump, sources=(*dump.sources, *events))
 
@@ -138,7 +138,7 @@ def as_live(
 def add_events(
     decoded: DecodedInput, session: kube.ClusterSession, namespaces: Collection[str]
 ) -> DecodedInput:
-    """Add the warnings about the pods that have not started, in these namespaces or else in all."""
+    """Add the events of the pods that have not started, in these namespaces or else in all."""
     queries = list(event_queries(event_subjects(decoded, namespaces)))
     has_demand = queries or decoded.manifests
     if has_demand and any(kind == "NodePool" for kind, _, _ in decoded.pool_objects):

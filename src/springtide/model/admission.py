@@ -118,10 +118,12 @@ class Wait(msgspec.Struct, frozen=True, kw_only=True):
     """The jobs, as `namespace/name`, that are `ahead` of a waiting one in its queue.
 
     It starts once the running jobs `must_end` have ended. By the time limits of all jobs, it is
-    admitted at `latest_start_s`, which is `within_s` from now, if no job overtakes it.
+    admitted at `latest_start_s`, which is `within_s` from now, if no job overtakes it. That
+    `is_bound` unless other jobs wait, which may take the quota of one that ends early.
     """
 
     ahead: tuple[str, ...] = ()
+    is_bound: bool = True
     must_end: tuple[str, ...] = ()
     latest_start_s: float | None = None
     within_s: float = 0

@@ -41,11 +41,12 @@ class RecordEvent(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     api_version: str = "v1"
 
 
-class WarningEvent(msgspec.Struct, frozen=True, kw_only=True):
-    """A Warning event of the input. `uid` is that of its object, and `seen_s` is in Unix seconds."""
+class InputEvent(msgspec.Struct, frozen=True, kw_only=True):
+    """An event of the input. `uid` is that of its object, and `seen_s` is in Unix seconds."""
 
     reason: str
     message: str
     component: str = ""
     uid: str = ""
     seen_s: float = 0.0
+    is_warning: bool = True

@@ -48,7 +48,7 @@ class PodGroup(msgspec.Struct, frozen=True, kw_only=True):
 
     Without `minimum` the pods are scheduled independently. `task_minimums` are additional minimums
     by task name. `unevaluated_fields` lists only those that are set. `pending_reason` is what
-    the scheduler reports of a group that it has left in the phase Pending.
+    the scheduler reports of a group that it has not started.
     """
 
     api: str

@@ -134,6 +134,7 @@ class Pod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     - `started`: the start time in UTC with second precision, so it sorts as a string; empty until a
       kubelet accepts the pod.
     - `scheduled_reason`, `scheduled_message`, `scheduled_since`: a false PodScheduled condition.
+      For a bound pod that no kubelet has accepted, `scheduled_since` is the time of its binding.
     - `ready`: the status of the Ready condition; empty without one.
     - `status_reason`: set only if the pod is not ready.
     - `stopped_containers`: the containers, but for init containers, that wait or have exited

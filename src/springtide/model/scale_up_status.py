@@ -20,6 +20,8 @@ class NodeClaim(msgspec.Struct, frozen=True, kw_only=True):
     error: str = ""
     awaited: str = ""
     is_given_up: bool = False
+    instance_types: tuple[str, ...] = ()
+    """Those that it allows, if it names any."""
 
 
 class ScaleUpStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -27,6 +29,7 @@ class ScaleUpStatus(msgspec.Struct, frozen=True, kw_only=True):
 
     - `young`: its nodes that have registered so recently that they may still be starting.
     - `requested`: how many have not registered yet. `claims` names them, if they have names.
+    - `is_growing`: its scaling group is being scaled up, perhaps for other node groups.
     - `stalled`: the nodes that their provisioner still waits for after that time, with the cause.
     - `failure`: why its last scale-up failed. It is retried, in `retry_s` seconds if that is known.
     """
@@ -34,6 +37,7 @@ class ScaleUpStatus(msgspec.Struct, frozen=True, kw_only=True):
     young: tuple[str, ...] = ()
     requested: int = 0
     claims: tuple[str, ...] = ()
+    is_growing: bool = False
     stalled: tuple[tuple[str, str], ...] = ()
     failure: str = ""
     retry_s: float | None = None

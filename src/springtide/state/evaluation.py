@@ -21,11 +21,12 @@ from springtide.state.capacity.bookings import (
     with_virtual_pods,
 )
 from springtide.state.checks.completeness import is_complete, pending_problems, queued_problems
-from springtide.state.checks.events import FAILED_SCALE_UP, PodEvents
+from springtide.state.checks.events import FAILED_SCALE_UP
 from springtide.state.checks.evidence import with_quoted_denials
 from springtide.state.checks.gap import Gap
 from springtide.state.checks.pods import PodChecks, has_hidden_request
 from springtide.state.checks.pools import pool_problems
+from springtide.state.checks.steps.pods import PodSteps
 from springtide.state.cluster_state import ClusterState, ConnectExtenders, build_cluster_state
 from springtide.state.extenders.clients import assume_extenders_agree
 from springtide.state.inputs import input_report
@@ -200,6 +201,11 @@ class Evaluation:
         return self._pod_checks.blocker(pod)
 
     @cached_property
+    def steps(self) -> PodSteps:
+        """Return who has not done their part for which pod."""
+        return PodSteps(self.decoded, self.state, self.blocker)
+
+    @cached_property
     def _pod_checks(self) -> PodChecks:
         return PodChecks(self.decoded, self.state)
 
@@ -225,7 +231,7 @@ class Evaluation:
         )
         yield from queued_problems(decoded, state, filter(state.holds, pods))
         # Where a scale-up has failed, it does not matter which other pools there are.
-        events = PodEvents(decoded)
+        events = self.steps.events
         unplaced = [pod for pod in unplaced if not events.latest(pod, FAILED_SCALE_UP)]
         yield from pool_problems(decoded, state.snapshot, unplaced=unplaced, scaled_up=scaled_up)
 

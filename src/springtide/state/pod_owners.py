@@ -8,8 +8,10 @@ from springtide.model.pod import Pod
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.ownership import implied_owners
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
+from springtide.wire.k8s.custom_objects import conditions_of
 from springtide.wire.k8s.workloads import WorkloadEntry
 
+_ENDED: Final = frozenset({"Complete", "Completed", "Succeeded", "Failed"})
 _CHILD_KINDS: Final = frozenset({"Job", "StatefulSet", "ReplicaSet"})
 _PARENT_LABELS: Final = {
     row.name_labels[0]: row.kind
@@ -53,13 +55,26 @@ class PodOwners:
     def named(self, kind: str, namespace: str, name: str) -> WorkloadEntry | None:
         return self._by_name.get((kind, namespace, name))
 
-    def has_pods(self, workload: WorkloadEntry) -> bool:
-        """Return whether the input has a stored pod of this controller."""
-        return workload.uid in self._owner_uids
+    def has_ended(self, pod: Pod) -> bool:
+        """Return whether a pod's controller reports that it has finished."""
+        entry = self.workload(pod)
+        conditions = conditions_of(entry.workload) if entry else ()
+        return any(item.type in _ENDED and item.status == "True" for item in conditions)
+
+    def family(self, workload: WorkloadEntry) -> list[WorkloadEntry]:
+        """Return a stored workload, and then those that it owns at any depth."""
+        members = [workload]
+        for member in members:
+            members += (item for item in self._children.get(member.uid, ()) if item not in members)
+        return members
 
     @cached_property
-    def _owner_uids(self) -> frozenset[str]:
-        return frozenset(pod.owner.uid for pod in self._decoded.pods if pod.owner)
+    def _children(self) -> dict[str, list[WorkloadEntry]]:
+        children: dict[str, list[WorkloadEntry]] = {}
+        for entry in self._decoded.workloads.values():
+            for owner in entry.workload.metadata.owner_references:
+                children.setdefault(owner.uid, []).append(entry)
+        return children
 
     @cached_property
     def _stored_unbound(self) -> frozenset[str]:

@@ -21,7 +21,7 @@ from springtide.model.capacity_request import CapacityBuffer, PodTemplate, Provi
 from springtide.model.config_map import ConfigMap
 from springtide.model.device_profile import DeviceProfile
 from springtide.model.disruption import DisruptionBudget, ScaleDownSettings
-from springtide.model.event import WarningEvent
+from springtide.model.event import InputEvent
 from springtide.model.gang import PodGroup
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup, PriorityRules
@@ -134,8 +134,8 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     """The updates that replace pods. Both the old and the new ones are in this input."""
     is_live: bool = False
     """A cluster was read, perhaps besides files."""
-    events: Mapping[str, tuple[WarningEvent, ...]] = {}
-    """The latest Warning event of each reason, newest first, by the name of its object."""
+    events: Mapping[str, tuple[InputEvent, ...]] = {}
+    """The latest event of each reason and component, newest first, by the name of its object."""
     node_claims: tuple[NodeClaim, ...] = ()
     scale_ups: Mapping[str, ScaleUpStatus] = {}
     """By node group, once the groups are resolved."""
@@ -244,7 +244,7 @@ class InputDecoder:
         self._kueue_config: KueueConfig | None = None
         self._priorities: PriorityRules | None = None
         self._listed_kinds: set[str] = set()
-        self._events: dict[str, tuple[WarningEvent, ...]] = {}
+        self._events: dict[str, tuple[InputEvent, ...]] = {}
 
     @property
     def has_objects(self) -> bool:
@@ -392,10 +392,10 @@ class InputDecoder:
                 self._objects.read_counts[kind] += 1
                 self._add_kueue_config(bytes(data), origin)
             case "" | "events.k8s.io", "Event":
-                from springtide.wire.k8s.warning_events import add_warning  # noqa: PLC0415 - rarely needed
+                from springtide.wire.k8s.input_events import add_event  # noqa: PLC0415 - rarely needed
 
                 self._objects.read_counts[kind] += 1
-                add_warning(self._events, data)
+                add_event(self._events, data)
             case _ if pool_kinds.is_pool_kind(group, kind):
                 self._objects.read_counts[kind] += 1
                 self._pool_objects.append((kind, decode_untyped(data), origin.with_json_lines()))

@@ -107,9 +107,11 @@ pods:
     allocatable: 0
     group: ''
     limit: ''
+    fault: ''
     evidence:
     - On gpu-a100-1, the devices are held by team-c/pretrain.
     - 'Other nodes: 1 with other devices, 2 without its devices.'
+  overdue: null
 - pods:
   - team-b/big-0
   state: Waiting
@@ -195,8 +197,10 @@ pods:
     allocatable: 0
     group: ''
     limit: ''
+    fault: ''
     evidence:
     - 'Other nodes: 2 without its devices.'
+  overdue: null
 - pods:
   - team-b/svc-0
   state: Waiting
@@ -301,9 +305,11 @@ pods:
     allocatable: 0
     group: ''
     limit: ''
+    fault: ''
     evidence:
     - On gpu-a100-1, the devices are held by team-c/pretrain.
     - 'Other nodes: 1 with other devices, 2 without its devices.'
+  overdue: null
 notEvaluated: []
 extenders: []
 problems: []
@@ -363,6 +369,7 @@ waiting:
         allocatable: 0
         group: ''
         limit: ''
+        fault: ''
         evidence:
         - On gpu-a100-1, the devices are held by team-c/pretrain.
         - 'Other nodes: 1 with other devices, 2 without its devices.'
@@ -371,7 +378,7 @@ waiting:
     - 'Other nodes: 1 with other devices, 2 without its devices.'
     advice:
     - kind: AddNode
-      text: Wait for the autoscaler, or scale up yourself, for 32.77 per hour.
+      text: Scale up yourself (the input shows no autoscaler), for 32.77 per hour.
       command: ''
     possibleVictims: []
     place: null
@@ -379,6 +386,7 @@ waiting:
     mustEnd: []
     latestStart: ''
     reused: []
+    overdue: null
   - job: StatefulSet/team-b/big
     verdict: Never
     answer: 'It can never start: on 3 nodes, all 8 devices lack memory: largest free is 80 GiB, 90000 MiB requested.'
@@ -417,6 +425,7 @@ waiting:
         allocatable: 0
         group: ''
         limit: ''
+        fault: ''
         evidence:
         - 'Other nodes: 2 without its devices.'
     evidence:
@@ -431,6 +440,7 @@ waiting:
     mustEnd: []
     latestStart: ''
     reused: []
+    overdue: null
   - job: StatefulSet/team-b/svc
     verdict: StartsAfterScaleUp
     answer: 'It starts after adding 1 node to a100-80g: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested.'
@@ -471,6 +481,7 @@ waiting:
         allocatable: 0
         group: ''
         limit: ''
+        fault: ''
         evidence:
         - On gpu-a100-1, the devices are held by team-c/pretrain.
         - 'Other nodes: 1 with other devices, 2 without its devices.'
@@ -479,7 +490,7 @@ waiting:
     - 'Other nodes: 1 with other devices, 2 without its devices.'
     advice:
     - kind: AddNode
-      text: Wait for the autoscaler, or scale up yourself, for 32.77 per hour.
+      text: Scale up yourself (the input shows no autoscaler), for 32.77 per hour.
       command: ''
     possibleVictims: []
     place: null
@@ -487,3 +498,4 @@ waiting:
     mustEnd: []
     latestStart: ''
     reused: []
+    overdue: null

@@ -67,6 +67,9 @@ def test_live_cluster_and_its_dump_give_the_same_report(
     command: str, tmp_path: Path, capsys: Captured
 ) -> None:
     objects = recorded_objects()
+    # Both must have the same present, by which a step is overdue.
+    node = next(item for item in objects if item["kind"] == "Node")
+    node["metadata"]["creationTimestamp"] = "2100-01-01T00:00:00Z"
     with api_server(objects, page_size=50) as server:
         path = kubeconfig(tmp_path / "c", server.url)
         live_code = run([command, "--kubeconfig", path, "-o", "json"])

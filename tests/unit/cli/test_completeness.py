@@ -433,23 +433,8 @@ def failing_replica_set():
     [
         ([pod(patch=rejected())], FULL),
         ([pod(patch=rejected()), node("gpu-1", creationTimestamp=LATE)], FULL),
-        ([failing_replica_set()], "denied by a webhook"),
-        (
-            [
-                job(uid="uid-train", creationTimestamp=EARLY),
-                pod("old", node_name="gpu-2", patch=READY),
-            ],
-            "Job/ml/train has created no pod",
-        ),
         ([pod(), pod("train-old", node_name="gpu-1", patch=KUBELET_REJECTION)], "no NUMA node"),
-        ([pod(patch=created(EARLY, schedulerName="hami-scheduler"))], "has never reported"),
-        (
-            [
-                pod(patch=created(EARLY)),
-                pod("new", node_name="gpu-2", patch=READY | created(LATE, schedulerName="volcano")),
-            ],
-            '"default-scheduler" has never reported',
-        ),
+        ([pod(patch=created(LATE, schedulerName="hami-scheduler"))], "has never reported"),
         (
             [
                 merge(job(), {"spec": {"template": {"spec": {"schedulerName": "volcano"}}}}),
@@ -464,6 +449,26 @@ def test_status_that_contradicts_the_prediction_is_quoted(cli, report, objects, 
     code, result = cli(report, [*objects, *CLUSTER])
 
     assert (code, expected in blocking(result)) == (1, True), result["problems"]
+
+
+LATER_POD = pod("new", node_name="gpu-2", patch=READY | created(LATE, schedulerName="volcano"))
+
+
+@pytest.mark.parametrize(
+    ("objects", "expected"),
+    [
+        ([failing_replica_set()], "denied by a webhook"),
+        ([job(uid="uid-train", creationTimestamp=EARLY), LATER_POD], "has not created its pods"),
+        ([pod(patch=created(EARLY)), LATER_POD], '"default-scheduler" has not scheduled it'),
+    ],
+)
+def test_a_missing_step_fails_why_and_is_repeated_by_plan(cli, objects, expected):
+    why_code, why = cli("why", [*objects, *CLUSTER], "--allow-incomplete")
+    plan_code, plan = cli("plan", [*objects, *CLUSTER])
+
+    assert (why_code, plan_code) == (1, 0)
+    assert expected in why["pods"][0]["answer"]
+    assert expected in " ".join(plan["input"]["notes"])
 
 
 @pytest.mark.parametrize(

@@ -106,8 +106,7 @@ def test_gpus_of_a_stock_plugin_are_extended_resources(cli, case, fitting, scale
     plan, why = cli("plan", case), cli("why", case)
 
     assert (fit_now(plan), added(plan), plan["problems"]) == (fitting, scale_up, [])
-    # Stored pods are explained one by one, but the replicas of a manifest must fit together.
-    assert why["exit"] == (0 if fitting and case != "plain-gpu-time-sliced" else 1)
+    assert why["exit"] == (1 if scale_up else 0)
     assert fitting or why["pods"][0]["verdicts"][0]["reason"] == f"Insufficient {GPU}"
     assert cli("headroom", case, "--ask", "gpu=1")["asks"][0]["more"] == headroom
 

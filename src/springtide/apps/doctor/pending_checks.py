@@ -67,7 +67,7 @@ def check_pending(
         )
         label, others = f"Pod/{entry.pods[0]}", _also(entry.pods[1:])
         problem = next(filter(None, (problems.get(f"Pod/{key}") for key in entry.pods)), "")
-        if not rejected.isdisjoint(entry.pods) or (is_wanted and is_blocked):
+        if entry.overdue or not rejected.isdisjoint(entry.pods) or (is_wanted and is_blocked):
             yield Finding(CHECK, label, entry.answer + others, _remedy(entry))
         elif problem:
             message = problem[0].upper() + problem[1:]

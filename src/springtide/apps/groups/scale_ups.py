@@ -1,7 +1,7 @@
 """Finds, for each node group, the nodes that are on their way and the scale-up that has failed."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence, Set
 from contextlib import suppress
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
@@ -10,13 +10,17 @@ from msgspec.structs import replace
 
 from springtide.apps.groups.assumptions import BLOCKED, Assumptions
 from springtide.base import quantity
+from springtide.base.formatting import format_age
+from springtide.base.patterns import lazy_pattern
 from springtide.base.timestamps import format_timestamp, parse_timestamp
 from springtide.engine.templates.builder import group_nodes
 from springtide.model.accelerators import accelerator_family, has_accelerators
+from springtide.model.event import InputEvent
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.node_labels import INSTANCE_TYPE, KARPENTER_POOL
 from springtide.model.scale_up_status import NodeClaim, ScaleUpStatus
+from springtide.model.step import Step
 from springtide.state.checks.events import present_s
 from springtide.state.checks.scale_ups import autoscaler_statuses
 from springtide.wire.documents import DecodedInput
@@ -25,8 +29,10 @@ if TYPE_CHECKING:
     from springtide.wire.autoscaler_status import AutoscalerStatus
     from springtide.wire.pools.autoscaler_status import GroupStatus
 
-STARTUP_S: Final = 15 * 60
-"""Karpenter and Cluster Autoscaler both give a new node this long."""
+STARTUP_S: Final = Step.JOIN.normal_s
+_INSTANCE_TYPE: Final = lazy_pattern(
+    r"\b[a-z][a-z0-9-]*\.(?:[0-9]*x?large|medium|metal[-a-z0-9]*)\b"
+)
 STOCK_OUT_S: Final = 3 * 60
 """Karpenter avoids an offering for this long after the cloud had none."""
 _UNASSIGNED: Final = "Nodes that the autoscaler has already requested count as new nodes"
@@ -123,7 +129,6 @@ class _Karpenter:
             for claim in awaited
             if claim.is_given_up or now_s - claim.created_s >= STARTUP_S
         }
-        self._failures: dict[str, tuple[str, float | None]] = {}
 
     def status(self, group: NodeGroup, pool: str, nodes: Sequence[Node]) -> ScaleUpStatus:
         """Return the status of a group. A claim counts for the first group that selects it."""
@@ -131,9 +136,13 @@ class _Karpenter:
             c for c in self._unregistered if group.selector and group.selector.matches(c.labels)
         ]
         self._unregistered = [claim for claim in self._unregistered if claim not in claims]
-        if pool not in self._failures:
-            self._failures[pool] = self._failure(pool)
-        failure, retry_s = self._failures[pool]
+        types = {group.instance_type, *(node.labels.get(INSTANCE_TYPE, "") for node in nodes)} - {
+            ""
+        }
+        failure, retry_s = self._launch_failure(pool, types)
+        if not failure and (failure := self._registration_failure(pool)):
+            # Karpenter replaces a claim that does not register, so there is always a young one.
+            claims = []
         # What else blocks the group remains after a retry.
         return ScaleUpStatus(
             requested=len(claims),
@@ -145,25 +154,42 @@ class _Karpenter:
             retry_s=None if group.scale_up_blocked_by else retry_s,
         )
 
-    def _failure(self, pool: str) -> tuple[str, float | None]:
-        """Return the pool's failure, unless a node has been launched since, and the time to a retry."""
+    def _launch_failure(self, pool: str, types: Set[str]) -> tuple[str, float | None]:
+        """Return the failure of these instance types, and the time to a retry.
+
+        One that names only other types does not count, nor one before a launch that succeeded.
+        """
+
+        def concerns(named: Collection[str]) -> bool:
+            return not (named and types and types.isdisjoint(named))
+
         claims = self._claims.get(pool, ())
         launched_s = max((claim.created_s for claim in claims if claim.is_launched), default=-1.0)
-        failed = [claim for claim in claims if claim.error and claim.created_s >= launched_s]
+        failed = [
+            claim
+            for claim in claims
+            if claim.error and claim.created_s >= launched_s and concerns(claim.instance_types)
+        ]
         if failed:
             claim = max(failed, key=lambda claim: (claim.created_s, claim.name))
             return f"NodeClaim {claim.name} was not launched ({claim.error})", None
         # After a stock-out Karpenter deletes the claim, so that only its event is left.
+        for event in self._stock_outs.get(f"NodeClaim/{pool}", ()):
+            left_s = event.seen_s + STOCK_OUT_S - self._now_s
+            error = event.message.partition(" event: ")[2] or event.message
+            if left_s > 0 and event.seen_s > launched_s and concerns(_INSTANCE_TYPE.findall(error)):
+                return f"the cloud has no capacity for NodePool {pool} ({error})", left_s
+        return "", None
+
+    @cached_property
+    def _stock_outs(self) -> dict[str, list[InputEvent]]:
+        """Return the events by the name of their claim, without its random suffix."""
+        by_pool: dict[str, list[InputEvent]] = {}
         for label, events in sorted(self._decoded.events.items()):
-            if label.rpartition("-")[0] != f"NodeClaim/{pool}":
-                continue
             for event in events:
-                left_s = event.seen_s + STOCK_OUT_S - self._now_s
-                is_current = left_s > 0 and event.seen_s > launched_s
-                if event.reason == "InsufficientCapacityError" and is_current:
-                    error = event.message.partition(" event: ")[2] or event.message
-                    return f"the cloud has no capacity for NodePool {pool} ({error})", left_s
-        return self._registration_failure(pool), None
+                if event.reason == "InsufficientCapacityError":
+                    by_pool.setdefault(label.rpartition("-")[0], []).append(event)
+        return by_pool
 
     def _registration_failure(self, pool: str) -> str:
         """Karpenter sets this condition after several failures, and keeps it until a node joins."""
@@ -199,7 +225,7 @@ class _Autoscaler:
         statuses = self._statuses.get(group.name, ())
         is_own = all(self._sharing[status] == 1 for status in statuses)
         requested = self._requested(statuses, len(self._members[group.name])) if is_own else 0
-        for document in self._documents if group.scale_up_blocked_by else ():
+        for document in self._documents if group.scale_up_blocked_by and not self._is_stale else ():
             if backoff := document.backoffs.get(group.name):
                 error = ": ".join(filter(None, (backoff.error_code, backoff.error_message)))
                 return ScaleUpStatus(
@@ -211,7 +237,10 @@ class _Autoscaler:
         failure = min(reasons, default="") if group.scale_up_blocked_by else ""
         if group.is_in_backoff:
             failure = failure or group.scale_up_blocked_by
-        return ScaleUpStatus(requested=requested, failure=failure)
+        if failure and self._is_stale:
+            failure = f"the autoscaler's status is {self._age} old, and still has it blocked"
+        is_growing = not self._is_stale and any(s.scale_up.status == "InProgress" for s in statuses)
+        return ScaleUpStatus(requested=requested, is_growing=is_growing, failure=failure)
 
     def unassigned(self) -> Iterator[str]:
         """Yield the scaling groups that are growing, but whose nodes may be of several groups."""
@@ -230,7 +259,14 @@ class _Autoscaler:
         return max(self._now_s, parse_timestamp(document.cluster_wide.health.last_probe_time))
 
     @cached_property
+    def _age(self) -> str:
+        times = (item.cluster_wide.health.last_probe_time for item in self._documents)
+        return format_age(self._now_s - max(map(parse_timestamp, times)))
+
+    @cached_property
     def _is_stale(self) -> bool:
+        if not self._documents:
+            return False
         from springtide.wire.autoscaler_status import is_stale  # noqa: PLC0415 - rarely needed
 
         dated = [item for item in self._documents if item.cluster_wide.health.last_probe_time]

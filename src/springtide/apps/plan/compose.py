@@ -2,7 +2,7 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
-from itertools import repeat
+from itertools import islice, repeat
 from types import MappingProxyType
 from typing import Final
 
@@ -162,7 +162,8 @@ def _failures(plan: ScaleUpPlan, statuses: Mapping[str, ScaleUpStatus]) -> list[
 
 
 def _with_events(entry: StuckReport, item: UnschedulablePods, events: PodEvents) -> StuckReport:
-    latest = next(filter(None, map(events.of, item.pods)), [])[:1]
+    warnings = (item for pod in item.pods for item in events.of(pod) if item[1].is_warning)
+    latest = list(islice(warnings, 1))
     reported = (f"The cluster reports {quote(e.reason, e.message)}." for _, e in latest)
     return replace(entry, causes=(*entry.causes, *reported))
 

@@ -8,6 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.plan.compose import compose
+from springtide.apps.plan.held_up import held_up
 from springtide.apps.plan.moves_report import moves_report
 from springtide.apps.plan.prices import with_prices
 from springtide.apps.plan.report import PlanReport
@@ -33,7 +34,6 @@ from springtide.policies.expanders import PriceExpander, PriceModel, build_expan
 from springtide.state.checks.completeness import backlog_problems
 from springtide.state.checks.devices import webhook_remedies
 from springtide.state.checks.remedies import remedies
-from springtide.state.checks.scale_ups import scale_up_problems
 from springtide.state.cluster_state import ClusterState, extender_connections
 from springtide.state.devices.namespace_quotas import exceeded_quota_notes
 from springtide.state.evaluation import Evaluation, evaluate
@@ -43,7 +43,6 @@ from springtide.state.inputs import InvalidInputError
 from springtide.state.registry import PlacementPolicies
 from springtide.state.reporting.prices import PriceList
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
-from springtide.state.reporting.upcoming import upcoming_names
 from springtide.state.scope import Scope
 from springtide.state.snapshot import ClusterSnapshot
 from springtide.wire.documents import DecodedInput
@@ -198,10 +197,11 @@ def report_and_plan(
         solved = solve(decoded, state, request, clock=clock, rng=rng, reporter=reporter)
     plan, solver, snapshot = solved.plan, solved.solver, state.snapshot
     log_plan(plan, snapshot, reporter.tell)
+    failures, findings = held_up(evaluation, plan)
     outcome = evaluation.conclude(
         problems=(
             *_check(evaluation, plan),
-            *_check_scale_ups(decoded, plan, snapshot),
+            *failures,
             *backlog_problems(decoded, state, request.namespace),
             *(solved.jobs.problems if solved.jobs else ()),
             *solved.problems_of(snapshot.pending),
@@ -210,6 +210,7 @@ def report_and_plan(
             *unused_limit_notes(request.bounds.quotas, snapshot),
             *exceeded_quota_notes(snapshot.ledger.quotas),
             *solver.notes,
+            *findings,
         ),
         scheduled=snapshot.pending,
         started=[pod for pod, _ in plan.on_existing],
@@ -254,19 +255,6 @@ def _check(evaluation: Evaluation, plan: ScaleUpPlan) -> Iterator[InputProblem]:
         unplaced=(*(pod for obstacle in plan.obstacles for pod in obstacle.pods), *unevaluated),
         scaled_up={step.group.name for step in plan.steps},
     )
-
-
-def _check_scale_ups(
-    decoded: DecodedInput, plan: ScaleUpPlan, snapshot: ClusterSnapshot
-) -> Iterator[InputProblem]:
-    upcoming, needing, awaited = upcoming_names(snapshot.groups), list[Pod](), set[str]()
-    for step in plan.steps:
-        for node in step.nodes:
-            if node.name in upcoming:
-                awaited.add(step.group.name)
-            else:
-                needing += node.pods
-    return scale_up_problems(decoded, needing, sorted(awaited))
 
 
 def plan_input(state: ClusterState, request: PlanRequest, clock: Clock) -> PlanInput:

@@ -13,6 +13,7 @@ from springtide.model.resource_claims import DraObjects, ExactRequest
 from springtide.state.checks.completeness import unevaluated_pods
 from springtide.state.checks.evidence import contradictions, scheduler_rejections, stalled_binds
 from springtide.state.checks.snapshot_losses import read_markers, snapshot_problems, workload_key
+from springtide.state.checks.steps.pods import Prediction
 from springtide.state.evaluation import Demand, evaluate
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import decode
@@ -59,8 +60,8 @@ class _Evaluation:
 
     def __init__(self, sources: Sequence[InputSource]) -> None:
         decoded = decode(sources)
-        state = evaluate(decoded, PlacementPolicies(), scope=None, demand=Demand.NONE).state
-        snapshot = state.snapshot
+        evaluation = evaluate(decoded, PlacementPolicies(), scope=None, demand=Demand.NONE)
+        state, snapshot = evaluation.state, evaluation.state.snapshot
         self.pods = [pod for pod in (*decoded.pods, *decoded.manifests) if not pod.is_finished]
         self.devices = decoded.device_objects
         self.marked = {key for _, losses in read_markers(decoded) for key in losses.pods}
@@ -70,6 +71,7 @@ class _Evaluation:
             *(pod for entry in unevaluated_pods(decoded, state, self.pods) for pod in entry.pods),
             *(pod for pod, _ in (*snapshot.blocked, *snapshot.denied)),
             *(pod for pod, _ in contradictions(decoded, state, snapshot.pending)),
+            *(pod for pod in snapshot.pending if evaluation.steps.stall(pod, Prediction())),
             *(pod for pod, _ in scheduler_rejections(state, snapshot.pending)),
             *(pod for pod, _ in stalled_binds(decoded, state)),
             *state.held_pods(),

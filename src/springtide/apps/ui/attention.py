@@ -74,15 +74,13 @@ def _jobs(jobs: Sequence[WaitingJob]) -> Iterator[AttentionItem]:
         yield AttentionItem(
             severity="error" if oldest.verdict is Verdict.NEVER else "warning",
             title=f"{cause}: {pluralize(len(members), 'job')}",
-            detail=_about(name, oldest.answer, len(members) - 1),
+            detail=_example(f"{name} {without_subject(oldest.answer)}", len(members) - 1),
             remedy=oldest.remedy or _default_remedy(oldest),
             link={"view": "waiting", "cause": cause},
         )
 
 
-def _about(name: str, sentence: str, others: int) -> str:
-    rest = without_subject(sentence)
-    text = f"{name}: {sentence}" if rest == sentence else f"{name} {rest}"
+def _example(text: str, others: int) -> str:
     return f"For example, {text}" if others else text
 
 
@@ -107,7 +105,7 @@ def _nodes(nodes: Sequence[NodeUsage]) -> Iterator[AttentionItem]:
         yield AttentionItem(
             severity=severity,
             title=f"{title}: {pluralize(len(members), 'node')}{lost}",
-            detail=_about(first.name, first.problem, others),
+            detail=_example(f"{first.name}: {first.problem}", others),
             remedy=first.remedy,
             link={"view": "usage", "rows": "nodes", "q": status},
         )

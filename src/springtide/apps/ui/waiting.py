@@ -12,7 +12,7 @@ from springtide.apps.headroom.display_names import format_requests, requests_of
 from springtide.apps.headroom.report import QueueRoom
 from springtide.apps.why.advice import ADVICE_MAX, pod_advice
 from springtide.apps.why.job_selection import SelectedJob
-from springtide.apps.why.report import STARTING, Advice, JobWhy, PodWhy, State, Verdict, WhyReport
+from springtide.apps.why.report import HELD_UP, Advice, JobWhy, PodWhy, State, Verdict, WhyReport
 from springtide.apps.why.waiting import created, unscheduled_jobs, with_scheduled
 from springtide.wire.documents import DecodedInput
 
@@ -22,6 +22,7 @@ _NO_NODE: Final = "Fits no node"
 _QUEUED: Final = "Held by its queue"
 _OTHER: Final = "Not evaluated"
 CAUSES: Final = {
+    HELD_UP: HELD_UP,
     Verdict.NEVER: "Can never start",
     Verdict.WAITS_FOR_NODES: "Waits for nodes",
     _NO_NODE: _NO_NODE,
@@ -110,10 +111,10 @@ def waiting_jobs(
 def _with_verdict(row: WaitingJob, job: JobWhy) -> WaitingJob:
     return replace(
         row,
-        cause=CAUSES[job.verdict],
+        cause=CAUSES[HELD_UP if job.overdue else job.verdict],
         verdict=job.verdict,
         answer=job.answer,
-        summary=job.cause.text if job.cause and job.verdict not in STARTING else "",
+        summary=job.cause.text if job.cause and not job.starts_now else "",
         evidence=job.evidence,
         advice=job.advice,
         remedy=job.advice[0].text if job.advice else job.remedy,
@@ -127,7 +128,7 @@ def _without_verdict(row: WaitingJob, pod: PodWhy) -> WaitingJob:
     cause = _QUEUED if pod.state is State.QUEUED else _OTHER
     if pod.state is State.WAITING and not any(verdict.fits for verdict in pod.verdicts):
         cause = _OTHER if pod.fits else _NO_NODE
-    answer = "Too many jobs wait to evaluate all." if pod.fits else pod.answer
+    answer = "It is not evaluated, because too many jobs wait." if pod.fits else pod.answer
     advice = tuple(islice(pod_advice(pod), ADVICE_MAX))
     remedy = advice[0].text if advice else ""
     return replace(row, cause=cause, answer=answer, advice=advice, remedy=remedy)

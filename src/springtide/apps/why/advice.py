@@ -1,6 +1,6 @@
 """Chooses and words the few changes that are worth offering for a pod."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from springtide.apps.why.report import Advice, ChangeReport, PodWhy
@@ -11,7 +11,9 @@ ADVICE_MAX: Final = 3
 OTHER: Final = "Other"
 ADD_NODES: Final = "AddNodes"
 _OF_POOLS: Final = {ChangeKind.ADD_NODE, ChangeKind.RAISE_MAX_SIZE}
-_ON_ONE_NODE: Final = {
+TO_OTHER_POOLS: Final = frozenset({ChangeKind.DROP_NODE_SELECTOR, ChangeKind.DROP_AFFINITY})
+_FOR_ONE_POD: Final = {
+    ChangeKind.RAISE_MAX_SIZE,
     ChangeKind.RESTORE_NODE,
     ChangeKind.MOVE_PODS,
     ChangeKind.FREE_PODS,
@@ -19,36 +21,52 @@ _ON_ONE_NODE: Final = {
 }
 
 
-def pod_advice(entry: PodWhy, *, is_partial: bool = False) -> Iterator[Advice]:
-    """Yield the first change of each kind. A `remedy` is needed whatever else changes.
+def pod_advice(
+    entry: PodWhy,
+    changes: Sequence[ChangeReport] | None = None,
+    *,
+    is_partial: bool = False,
+    is_contested: bool = False,
+) -> Iterator[Advice]:
+    """Yield the first of each kind of its `changes`, by default of all. A `remedy` is needed whatever else changes.
 
-    A change to one node `is_partial` help for a job with more pods to place.
+    A change to one node, or one more node, `is_partial` help for a job with more pods to place.
+    Its room `is_contested` if other pending pods may want it.
     """
     if entry.remedy:
         yield Advice(kind=OTHER, text=entry.remedy)
         return
-    if (obstacle := entry.obstacle) and _OF_POOLS.isdisjoint(item.kind for item in entry.changes):
-        if obstacle.limit and not entry.changes:
-            yield Advice(kind=OTHER, text=f"Remove what keeps {obstacle.group} from growing.")
-        elif obstacle.kind is ObstacleKind.TOO_SMALL:
-            yield Advice(
-                kind=ADD_NODES, text=f"Add a pool whose nodes have more {obstacle.resource}."
-            )
-        elif obstacle.kind is ObstacleKind.NOT_OFFERED and obstacle.resource and not entry.changes:
-            text = f"Make the nodes advertise {obstacle.resource}, or remove that request."
-            yield Advice(kind=OTHER, text=text)
-        elif obstacle.kind is ObstacleKind.SELECTOR:
-            yield Advice(
-                kind=ADD_NODES, text="Correct the selector, or add a pool that matches it."
-            )
+    if pool := _pool_advice(entry):
+        yield pool
     seen = set()
-    for change in entry.changes:
+    for change in entry.changes if changes is None else changes:
         if change.kind not in seen:
             seen.add(change.kind)
             text = _describe(change)
-            if is_partial and change.kind in _ON_ONE_NODE:
+            if is_partial and change.kind in _FOR_ONE_POD:
                 text = f"for one pod, {text}"
+            elif is_contested and change.kind in _FOR_ONE_POD:
+                text += "; another pending pod may take that room first"
+                is_contested = False
             yield Advice(kind=change.kind.value, text=sentence(text), command=change.command)
+
+
+def _pool_advice(entry: PodWhy) -> Advice | None:
+    """Return what to do about the pools, if no known one can add a node for the pod."""
+    obstacle, kinds = entry.obstacle, {item.kind for item in entry.changes}
+    if obstacle is None or kinds & _OF_POOLS:
+        return None
+    if obstacle.limit and not kinds:
+        return Advice(kind=OTHER, text=f"Remove what keeps {obstacle.group} from growing.")
+    # A pod that selects its pool would not select a new one.
+    if obstacle.kind is ObstacleKind.TOO_SMALL and not kinds & TO_OTHER_POOLS:
+        return Advice(kind=ADD_NODES, text=f"Add a pool whose nodes have more {obstacle.resource}.")
+    if obstacle.kind is ObstacleKind.NOT_OFFERED and obstacle.resource and not kinds:
+        text = f"Make the nodes advertise {obstacle.resource}, or remove that request."
+        return Advice(kind=OTHER, text=text)
+    if obstacle.kind is ObstacleKind.SELECTOR:
+        return Advice(kind=ADD_NODES, text="Correct the selector, or add a pool that matches it.")
+    return None
 
 
 def _describe(change: ChangeReport) -> str:

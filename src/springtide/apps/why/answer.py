@@ -11,6 +11,7 @@ from springtide.apps.why.causes.quota import Queue
 from springtide.apps.why.causes.room import ScaleUp
 from springtide.apps.why.causes.starting import Preemption, Scheduled
 from springtide.apps.why.causes.workload import Deleted
+from springtide.apps.why.pod_status import describe_stall, explains_all, overdue_step
 from springtide.apps.why.report import (
     GETTING_ROOM,
     AddedNodes,
@@ -31,6 +32,7 @@ from springtide.model.capacity_request import Condition, ProvisioningRequest, Re
 from springtide.state.reporting.text import conjugate_fit
 
 HOLDERS_MAX: Final = 100
+_PROMISES: Final = frozenset({*GETTING_ROOM, Verdict.AFTER_PREEMPTION})
 
 
 def job_report(job: Diagnosis) -> JobWhy:
@@ -41,6 +43,9 @@ def job_report(job: Diagnosis) -> JobWhy:
     if doubt and verdict is not Verdict.UNKNOWN:
         remedy = ": ".join(filter(None, (doubt.object, doubt.field, doubt.message)))
         verdict, provisional = Verdict.UNKNOWN, verdict
+    if job.stall:
+        remedy, provisional = job.stall.remedy, None
+        verdict = Verdict.UNKNOWN if verdict in _PROMISES else verdict
     hold = cause.hold if isinstance(cause, Queue) else None
     added = cause.added if isinstance(cause, ScaleUp) else {}
     admission, deciding = hold or next(iter(job.admissions), None), _cause_report(job)
@@ -63,14 +68,15 @@ def job_report(job: Diagnosis) -> JobWhy:
         wants=job.wants,
         scheduled=job.size - len(job.pending),
         cause=deciding,
-        evidence=deciding.obstacle.evidence if deciding.obstacle else (),
-        advice=tuple(islice(_advice(job), ADVICE_MAX)),
+        evidence=(*cause.evidence(job), *filter(None, [job.news])),
+        advice=tuple(islice({item.text: item for item in _advice(job)}.values(), ADVICE_MAX)),
         possible_victims=victims.race.victims if victims and victims.race else (),
         place=len(wait.ahead) + 1 if wait else None,
         ahead=wait.ahead[:HOLDERS_MAX] if wait else (),
         must_end=wait.must_end if wait else (),
         latest_start=format_timestamp(wait.latest_start_s) if wait and wait.latest_start_s else "",
         reused=job.reused,
+        overdue=overdue_step(job.stall, with_time=True) if job.stall else None,
     )
 
 
@@ -84,8 +90,8 @@ def _cause_report(job: Diagnosis) -> CauseReport:
     if isinstance(cause, Scheduled) and cause.pod:
         pod = f"{job.job.split('/')[1]}/{cause.pod}"
     return CauseReport(
-        kind=type(cause).__name__,
-        text=sentence(reason),
+        kind="Overdue" if job.stall else type(cause).__name__,
+        text=sentence(job.stall.describe() if job.stall else reason),
         pod=pod,
         obstacle=alone.obstacle if alone else None,
     )
@@ -93,6 +99,9 @@ def _cause_report(job: Diagnosis) -> CauseReport:
 
 def _describe_job(job: Diagnosis) -> str:
     cause, victims = job.cause, job.cause.victims
+    if job.stall:
+        later = "" if explains_all(job.stall) else cause.describe_later(job)
+        return f"{describe_stall(job.stall)} {later}".rstrip()
     finding = cause.describe_doubted(job, job.doubt) if job.doubt else cause.describe(job)
     sentences = [f"{finding}{_unless_evicting(job)}."]
     if job.starting and cause.counts_starting():
@@ -130,6 +139,10 @@ def _describe_capacity(job: Diagnosis) -> str:
 
 
 def _advice(job: Diagnosis) -> Iterator[Advice]:
+    if job.stall:
+        yield Advice(kind="Overdue", text=job.stall.remedy)
+        if explains_all(job.stall):
+            return
     if job.reused:
         own = {pod.key for pod in job.pending}
         starting = sum(pod in own for node in job.reused for pod in node.starting)

@@ -60,6 +60,8 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
     obstacle: ObstacleReport | None = None
     victim_jobs: Mapping[str, str] = {}
     """The workload of each pod that a change would end."""
+    changed_pods: Mapping[str, Pod] = {}
+    """The pod after each change to it, by the text of the change."""
     awaited: str = ""
     """The node on its way that would take the pod, described."""
 
@@ -230,6 +232,7 @@ def compose_explanation(
         message=message,
         remedy=remedy,
         obstacle=obstacle,
+        changed_pods={change.text: change.pod for change in explanation.changes if change.pod},
         victim_jobs={
             victim.key: workload_name(victim)
             for change in explanation.changes

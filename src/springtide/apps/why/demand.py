@@ -26,6 +26,8 @@ from springtide.state.snapshot import ClusterSnapshot
 _MODEL: Final = re.compile(r"(?:^|[-_ ])((?:[ABHLPTV]|G[BH]|MI)\d{1,3}[GSX]?)(?=$|[-_ ])")
 _NOUNS: Final = {"nvidia.com/gpu": "GPU", "amd.com/gpu": "GPU", "google.com/tpu": "TPU", CPU: "CPU"}
 _CLAIMS: Final = "resourceClaims"
+_MIG: Final = re.compile(r"MIG[-_ ](\d+g\.\d+gb)", re.IGNORECASE)
+_GKE_PARTITION: Final = "cloud.google.com/gke-gpu-partition-size"
 _GIB: Final = 2**30
 
 
@@ -49,7 +51,7 @@ class Demands:
         return tuple(sorted(demands, key=lambda item: (item.resource == CPU, -item.pods)))
 
     def _of_one(self, spec: PodSpec) -> PodDemand:
-        (resource, amount), requests = _main_request(spec), pod_requests(spec)
+        (resource, amount), requests = main_request(spec), pod_requests(spec)
         model = self._model(spec, resource)
         text = f"{amount} {model}" if model else format_quantity(resource, amount)
         if memory_mib := requests.get(f"{resource}mem") or requests.get(f"{resource}-memory"):
@@ -64,11 +66,12 @@ class Demands:
             return ""
         key = resource, spec.node_selector, spec.required_node_terms
         if key not in self._models:
-            models = set(map(_short_model, set(self._products(spec, resource))))
+            models = {_short_model(*item) for item in set(self._products(spec, resource))}
             self._models[key] = models.pop() if len(models) == 1 else ""
         return self._models[key]
 
-    def _products(self, spec: PodSpec, resource: str) -> Iterator[str]:
+    def _products(self, spec: PodSpec, resource: str) -> Iterator[tuple[str, str]]:
+        """Yield the product of each node, and the size of its MIG instances if a label has that."""
         ledger = self._snapshot.ledger
         rows = np.arange(ledger.count)
         matches = self._affinity.matching_rows(spec, ledger, RowSelection(rows, rows))
@@ -85,10 +88,10 @@ class Demands:
             )
         for node in nodes:
             if lookup(node.capacity or node.allocatable, resource):
-                yield labelled_product(node.labels, resource)
+                yield labelled_product(node.labels, resource), node.labels.get(_GKE_PARTITION, "")
 
 
-def _main_request(spec: PodSpec) -> tuple[str, int]:
+def main_request(spec: PodSpec) -> tuple[str, int]:
     """Return the devices that a pod requests, or else its claims, or else its CPU."""
     requests = pod_requests(spec)
     for resource, amount in requests.items():
@@ -97,10 +100,13 @@ def _main_request(spec: PodSpec) -> tuple[str, int]:
     return (_CLAIMS, len(spec.device_claims)) if spec.device_claims else (CPU, requests.get(CPU, 0))
 
 
-def _short_model(product: str) -> str:
-    """Return `H100` for `NVIDIA-H100-80GB-HBM3`, or '' for a MIG instance or an unknown name."""
-    match = _MODEL.search(product.upper())
-    return match[1] if match and "MIG" not in product.upper() else ""
+def _short_model(product: str, partition: str) -> str:
+    """Return `H100` for `NVIDIA-H100-80GB-HBM3`, `A100 MIG 1g.5gb` for a slice, or '' if unknown."""
+    model, mig = _MODEL.search(product.upper()), _MIG.search(product)
+    partition = mig[1] if mig else partition
+    if model is None or ("MIG" in product.upper() and not partition):
+        return ""
+    return f"{model[1]} MIG {partition}" if partition else model[1]
 
 
 def round_amount(resource: str, amount: int, rounding: Callable[[float], int] = floor) -> str:
@@ -136,7 +142,7 @@ def format_devices(pods: Iterable[Pod]) -> str:
     """Return the devices of all these pods, such as `56 GPUs and 8 NPUs`; or ''."""
     totals = Counter[str]()
     for spec, count in Counter(pod.spec for pod in pods).items():
-        resource, amount = _main_request(spec)
+        resource, amount = main_request(spec)
         if resource != CPU:
             totals[resource] += count * amount
     parts = [format_quantity(resource, amount) for resource, amount in totals.most_common()]

@@ -5,11 +5,12 @@ from functools import cache, cached_property
 
 from msgspec.structs import replace
 
+from springtide.apps.why.advice import TO_OTHER_POOLS
 from springtide.apps.why.compose import ClassExplanation, compose_explanation
 from springtide.apps.why.demand import Demands
 from springtide.apps.why.obstacle import find_obstacle
 from springtide.apps.why.pod_selection import SelectedPod
-from springtide.apps.why.report import PodWhy, State
+from springtide.apps.why.report import ChangeReport, PodWhy, State
 from springtide.engine.explain import ExplainInput, PodExplanation, explain
 from springtide.engine.explain.changes import ChangeKind
 from springtide.engine.explain.device_results import confirmed_rows
@@ -17,13 +18,14 @@ from springtide.engine.explain.explanation import with_templates
 from springtide.engine.explain.moves import MoveSearch, device_resource
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.scaleup.failed_scheduling import ExistingRows, failed_scheduling_message
-from springtide.engine.scaleup.volume_causes import volume_advice
+from springtide.engine.scaleup.volume_causes import VOLUME_PLUGINS, volume_advice
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.state.checks.completeness import is_complete, unevaluated_test
 from springtide.state.checks.devices import webhook_remedy
 from springtide.state.checks.remedies import accelerator_remedy, config_remedy
 from springtide.state.gang_policies.gang_fit import GangFitCache
+from springtide.state.pod_owners import PodOwners
 from springtide.state.queues.admission import AdmittedState
 from springtide.state.reporting.prices import PriceList
 from springtide.state.reporting.upcoming import describe_awaited
@@ -44,6 +46,7 @@ class PodExplainer:
     ) -> None:
         self._state = state
         self._decoded = decoded
+        self._owners = PodOwners(decoded)
         self._shows_all_nodes = shows_all_nodes
         self._overlay = Overlay(state.snapshot.ledger)
         self.demands = Demands(state.snapshot)
@@ -54,6 +57,7 @@ class PodExplainer:
             overlay=self._overlay,
             evictable=state.snapshot.evictable,
             groups=state.snapshot.groups,
+            daemon_sets=decoded.daemon_sets,
             move_search=cache(self._move_search),
             price_of=lambda group: prices.group_price(group.name).hourly,
         )
@@ -84,6 +88,11 @@ class PodExplainer:
         return PodWhy(
             pods=entry.pods, state=entry.state, fits=True, answer=text, chain=text, gang=gang
         )
+
+    def changed_pod(self, pod: Pod, change: ChangeReport) -> Pod | None:
+        """Return a waiting pod as one of its changes leaves it, or None if that changes no pod."""
+        selected = SelectedPod(pod=pod, state=State.WAITING)
+        return self._explain_selected(selected, searches=True).changed_pods.get(change.text)
 
     def _explain_selected(self, selected: SelectedPod, *, searches: bool) -> ClassExplanation:
         if selected.pod.uid in self._overlay.ledger.holdings:
@@ -122,7 +131,7 @@ class PodExplainer:
         state = self._state
         obstacle, message = None, ""
         if not explanation.fits:
-            obstacle = find_obstacle(selected.pod, explanation, inputs)
+            obstacle = find_obstacle(selected.pod, explanation, inputs, self._owners)
             # The dry runs have discarded the rejections that only exact placement finds.
             confirmed_rows(state.tables, explanation.pod_class)
             message = self._message(selected.pod, explanation) if inputs.searches else ""
@@ -146,19 +155,12 @@ class PodExplainer:
         """Name the node on its way, if the first change is to wait for it."""
         if not composed.changes or composed.changes[0].kind is not ChangeKind.ADD_NODE:
             return composed
-        first, *others = composed.changes
+        first = composed.changes[0]
         sized = next(g for g in self._state.snapshot.groups if g.group.name == first.subject)
         if not sized.upcoming:
             return composed
         names = (*sized.upcoming_names, *[""] * sized.upcoming)[: sized.upcoming]
-        stalled = [
-            item for item in self._decoded.scale_ups[first.subject].stalled if item[0] in names
-        ]
-        if len(stalled) < sized.upcoming:
-            return replace(composed, awaited=describe_awaited({first.subject: names}))
-        text = f"repair or delete node {stalled[0][0]}; Karpenter launches no other in its place"
-        changes = (replace(first, text=text), *others)
-        return replace(composed, awaited=describe_awaited({}, stalled), changes=changes)
+        return replace(composed, awaited=describe_awaited({first.subject: names}))
 
     def _move_search(self) -> MoveSearch:
         cluster = scale_down_input(self._state, self._decoded)
@@ -171,15 +173,24 @@ class PodExplainer:
         return unevaluated_test(self._decoded, self._state)
 
     def _missing_node_remedy(self, explanation: PodExplanation) -> str:
-        """Name the kind of node that is missing, if no change to the known ones helps."""
-        if explanation.fits or explanation.changes:
+        """Name the kind of node that is missing, if no change to those that the pod selects helps."""
+        if explanation.fits or any(item.kind not in TO_OTHER_POOLS for item in explanation.changes):
             return ""
         snapshot, pod_class = self._state.snapshot, explanation.pod_class
         storage = self._state.tables.framework.storage
-        return volume_advice(pod_class.info, storage, snapshot.ledger) or accelerator_remedy(
-            (verdict.rejection for verdict in explanation.verdicts if verdict.rejection),
-            snapshot,
-            self._explain_input.device_causes,
+        rejections = [verdict.rejection for verdict in explanation.verdicts if verdict.rejection]
+        # With other changes, only the nodes that the pod selects count.
+        rows = [
+            row
+            for verdict in explanation.verdicts
+            if verdict.rejection and verdict.rejection.rule in VOLUME_PLUGINS
+            for row in verdict.rows
+        ]
+        nodes = [snapshot.ledger.nodes[row] for row in rows]
+        if explanation.changes:
+            return volume_advice(pod_class.info, storage, nodes) if nodes else ""
+        return volume_advice(pod_class.info, storage, snapshot.ledger.nodes) or accelerator_remedy(
+            rejections, snapshot, self._explain_input.device_causes
         )
 
     def _message(self, pod: Pod, explanation: PodExplanation) -> str:

@@ -15,6 +15,7 @@ from springtide.engine.scaleup.trimming import node_names
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
+from springtide.state.checks.steps.pods import Prediction
 from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_fit import uses_policies
 from springtide.state.prediction import scoring_input
@@ -134,6 +135,11 @@ class JobPlan:
             if node in self._upcoming:
                 awaited.setdefault(group, []).append(self._upcoming[node])
         return awaited
+
+    def prediction(self, pod: Pod) -> Prediction:
+        group, node = self.new_nodes.get(pod.key, ("", ""))
+        is_upcoming = node in self._upcoming
+        return Prediction(fits=pod.key in self.now, group=group or None, is_upcoming=is_upcoming)
 
     def needing_scale_up(self, pods: Sequence[Pod]) -> list[Pod]:
         """Return the pods on nodes that are still to be requested."""

@@ -8,6 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.why.capacity import capacity_objects, pods_of
+from springtide.apps.why.custom_jobs import custom_entry, descendant_pods
 from springtide.apps.why.job_names import POD_GROUP, parse_kind
 from springtide.base import kueue_keys
 from springtide.base.errors import SpringtideError
@@ -20,6 +21,7 @@ from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.admission_input import ManifestObject, submitted_labels
 from springtide.wire.k8s.controllers.ownership import Ownership, implied_owners
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
+from springtide.wire.k8s.workloads import WorkloadEntry
 
 PLAIN_JOBS_MAX: Final = 20
 """More plain pods than this are a backlog: equal ones are explained together, without verdicts."""
@@ -32,7 +34,7 @@ class UnknownJobError(SpringtideError):
 class SelectedJob(msgspec.Struct, frozen=True, kw_only=True):
     """A workload, or a PodGroup, with its unfinished pods and those that it would create.
 
-    One that `is_left_out` is a manifest whose pods are not known.
+    One that `is_left_out` is a manifest, or of an unknown kind, and its pods are not known.
     """
 
     kind: str
@@ -65,9 +67,19 @@ def find_job(decoded: DecodedInput, name: str, namespace: str) -> SelectedJob | 
             f"Both Kubernetes and Volcano have a Job {namespace}/{rest[-1]}. "
             f"Use job.batch/{rest[-1]} or vcjob/{rest[-1]}."
         )
+    if not matches and (entry := custom_entry(decoded, kind, namespace, rest[-1])):
+        return custom_job(decoded, entry)
     if not matches:
         raise UnknownJobError(_not_found(decoded, kind, namespace, rest[-1]))
     return SelectedJob(kind=kind, namespace=namespace, name=rest[-1], pods=_active(matches[0]))
+
+
+def custom_job(decoded: DecodedInput, entry: WorkloadEntry) -> SelectedJob:
+    """Return a stored object of a kind that is not modelled."""
+    pods, (_, kind, namespace, name) = descendant_pods(decoded, entry), entry.key
+    return SelectedJob(
+        kind=kind, namespace=namespace, name=name, pods=_active(pods), is_left_out=not pods
+    )
 
 
 def new_pods(decoded: DecodedInput) -> list[Pod]:
@@ -159,9 +171,11 @@ def _active(pods: Sequence[Pod]) -> tuple[Pod, ...]:
 
 
 def _owner_kind(decoded: DecodedInput, prefix: str) -> str:
-    """Return the kind of this name that is known only as the owner of pods, or ''."""
+    """Return the kind of this name that is not modelled, but is in the input; or ''."""
     kinds = {pod.owner.kind for pod in (*decoded.pods, *decoded.manifests) if pod.owner}
-    return next((kind for kind in kinds if kind.lower() == prefix.partition(".")[0].lower()), "")
+    kinds.update(item.resource.kind for item in decoded.custom_objects)
+    name = prefix.partition(".")[0].lower()
+    return next((kind for kind in kinds if name in {kind.lower(), f"{kind.lower()}s"}), "")
 
 
 def _matches(

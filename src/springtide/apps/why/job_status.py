@@ -7,21 +7,20 @@ from springtide.apps.why.causes.base import Cause
 from springtide.apps.why.causes.starting import Scheduled
 from springtide.apps.why.causes.workload import (
     Failed,
-    NotEnqueued,
     NotEvaluated,
-    NotResumed,
     Rejected,
 )
 from springtide.apps.why.job_selection import SelectedJob
-from springtide.apps.why.pod_status import has_only_begun, kubelet_reason
-from springtide.apps.why.report import Verdict
+from springtide.apps.why.pod_status import kubelet_reason
 from springtide.state.checks.events import PodEvents
+from springtide.state.checks.evidence import has_only_begun
 from springtide.state.pod_owners import PodOwners
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.admission_input import submitted_labels
 from springtide.wire.k8s.controllers.fields import to_field
+from springtide.wire.k8s.controllers.missing import desired_state
 from springtide.wire.k8s.custom_objects import conditions_of
 from springtide.wire.k8s.workloads import WorkloadEntry
 
@@ -49,34 +48,27 @@ class JobStatuses:
         entry = self._owners.named(job.kind, job.namespace, job.name)
         if entry is None or entry.is_manifest:
             return None
-        if failure := _failure(entry):
-            return failure
-        is_suspended = new is not None and new.key in self._decoded.suspended_pods
-        workloads = self._decoded.kueue.workloads if self._decoded.kueue and is_suspended else ()
-        if any(item.is_admitted and entry.uid in item.owner_uids for item in workloads):
-            return NotResumed()
-        return None
+        return _failure(entry)
 
     def scheduled(self, job: SelectedJob) -> Cause:
         """Return the cause for a job without unscheduled pods, with a pod that does not run."""
         bound = (p for p in job.pods if p.node_name and not (p.is_finished or p.is_terminating))
         waiting = [pod for pod in bound if pod.is_starting or pod.status_reason]
         if not waiting:
-            return Scheduled()
-        pod = min(waiting, key=lambda pod: has_only_begun(pod, self._events.of(pod)))
+            return Scheduled(empty_roles=self._empty_roles(job))
+        pod = min(waiting, key=lambda pod: (has_only_begun(pod, self._events.of(pod)), pod.started))
         state = "has not started" if pod.is_starting else "is not running"
         reason = f"{state} on node {pod.node_name}{kubelet_reason(pod, self._events.of(pod))}"
         return Scheduled(pod=pod.name, status=reason)
 
-    def contradiction(self, job: SelectedJob, cause: Cause) -> Cause | None:
-        """Return the word of a job's scheduler, if it holds back a job that seems to start now."""
-        if cause.verdict is not Verdict.STARTS_NOW:
-            return None
+    def _empty_roles(self, job: SelectedJob) -> tuple[str, ...]:
         entry = self._owners.named(job.kind, job.namespace, job.name)
-        for group in self._decoded.pod_groups if entry and entry.uid else ():
-            if entry and group.pending_reason and group.owner and group.owner.uid == entry.uid:
-                return NotEnqueued(message=group.pending_reason)
-        return None
+        if entry and isinstance(entry.workload, schema.CustomResource):
+            with suppress(MalformedObjectError):
+                return tuple(
+                    r.name for r in desired_state(entry, ()).roles if r.name and not r.count
+                )
+        return ()
 
 
 def _failure(entry: WorkloadEntry) -> Failed | None:

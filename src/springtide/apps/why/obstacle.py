@@ -14,6 +14,7 @@ from springtide.base.formatting import join_truncated, pluralize
 from springtide.base.resource_names import PODS
 from springtide.engine.explain import ExplainInput, PodExplanation
 from springtide.engine.explain.changes import ObstacleKind
+from springtide.engine.explain.device_changes import suggest_repairs
 from springtide.engine.explain.explanation import describe_rejection
 from springtide.engine.explain.nearest import (
     UNSUITABLE,
@@ -29,8 +30,9 @@ from springtide.engine.explain.trial import PodTrial
 from springtide.engine.scaleup.causes import device_holders, format_taint, format_terms
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.engine.scaleup.volume_causes import VOLUME_PLUGINS
+from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.pod import Pod
-from springtide.state.pod_owners import workload_name
+from springtide.state.pod_owners import PodOwners, workload_name
 from springtide.state.reporting.text import join_words, with_detail
 
 HOLDERS_MAX: Final = 2
@@ -49,12 +51,14 @@ _SET_ASIDE: Final = {
 }
 
 
-def find_obstacle(pod: Pod, explanation: PodExplanation, inputs: ExplainInput) -> ObstacleReport:
+def find_obstacle(
+    pod: Pod, explanation: PodExplanation, inputs: ExplainInput, owners: PodOwners
+) -> ObstacleReport:
     """Return why a pod fits no node. If no node is of the right kind, new nodes count too."""
     if rejection := explanation.pod_class.rejection:
         text = f"its request is invalid: {with_detail(rejection)}"
         return ObstacleReport(kind=ObstacleKind.INVALID, text=text)
-    existing = _Obstacles(pod, inputs, explanation.trial)
+    existing = _Obstacles(pod, inputs, explanation.trial, owners)
     if any(result.rejection is None for result in explanation.groups):
         return existing.report(is_final=False)
     limited = [
@@ -65,18 +69,21 @@ def find_obstacle(pod: Pod, explanation: PodExplanation, inputs: ExplainInput) -
     ]
     if limited:
         name, rejection = limited[0]
-        return replace(existing.report(is_final=False), group=name, limit=with_detail(rejection))
-    report = existing.report(is_final=True)
+        report = existing.with_fault(existing.report(is_final=False))
+        return replace(report, group=name, limit=with_detail(rejection))
+    report = existing.with_fault(existing.report(is_final=True))
     if report.kind in UNSUITABLE or report.kind is ObstacleKind.NO_NODES:
         with inputs.overlay.trial():
             if new := add_template_nodes(explanation.groups):
                 trial = PodTrial(inputs.tables, inputs.classifier, new)
-                return _Obstacles(pod, inputs, trial).report(is_final=True)
+                return _Obstacles(pod, inputs, trial, owners).report(is_final=True)
     return report
 
 
 def describe_obstacle(obstacle: ObstacleReport) -> str:
     """Return the obstacle as a clause, with the limit that keeps a new node from helping."""
+    if obstacle.fault:
+        return obstacle.fault
     limit = f", and {obstacle.group} cannot grow: {obstacle.limit}" if obstacle.limit else ""
     return f"{obstacle.text}{limit}"
 
@@ -84,7 +91,8 @@ def describe_obstacle(obstacle: ObstacleReport) -> str:
 class _Obstacles:
     """The nodes that reject one pod."""
 
-    def __init__(self, pod: Pod, inputs: ExplainInput, trial: PodTrial) -> None:
+    def __init__(self, pod: Pod, inputs: ExplainInput, trial: PodTrial, owners: PodOwners) -> None:
+        self._owners = owners
         self._pod, self._inputs, self._ledger = pod, inputs, inputs.tables.ledger
         self._trial = trial
         self._class = self._trial.class_of(pod)
@@ -112,6 +120,18 @@ class _Obstacles:
                 report = self._rejected(largest)
         evidence = (*report.evidence, *self._set_aside(kind))
         return replace(report, nodes=self._count(_rows(items)), evidence=evidence)
+
+    def with_fault(self, report: ObstacleReport) -> ObstacleReport:
+        """Add the fault of a farther node, if its repair lets the pod fit."""
+        causes, kind = self._inputs.device_causes, ObstacleKind.DEVICE_FAULT
+        if kind is report.kind or kind not in self._by_kind:
+            return report
+        for change in suggest_repairs(self._pod, self._trial, causes, self._inputs.overlay):
+            row = self._ledger.rows[change.node]
+            for item in self._by_kind[kind]:
+                if item.resources and row in item.rows:
+                    return replace(report, fault=causes.faults(item.resources[0])[row].cause)
+        return report
 
     def _device_memory_mib(self, item: RejectedRows) -> int:
         """Return the size of the largest shared device that rejects the pod, or 0."""
@@ -144,6 +164,7 @@ class _Obstacles:
             f"{round_amount(resource, amount)} of {format_quantity(resource, report.allocatable)}"
         )
         holders = self._holders(next(item for item in nearest if row in item.rows), row)
+        holders = holders or self._largest_holders(resource, row)
         where = report.node if len(rows) == 1 else f"The nearest, {report.node},"
         evidence = f"{where} has {state} free{f'; in use by {holders}' if holders else ''}."
         return replace(report, text=text, evidence=(evidence,))
@@ -169,8 +190,25 @@ class _Obstacles:
     def _holders(self, item: RejectedRows, row: int) -> str:
         residents = self._inputs.evictable.residents
         held = device_holders(item.rejection, self._ledger, [row], residents)
-        counts = Counter(workload_name(pod).partition("/")[2] for _, pods in held for pod in pods)
-        names = [name for name, _ in counts.most_common(HOLDERS_MAX)]
+        return self._names([pod for _, pods in held for pod in pods])
+
+    def _largest_holders(self, resource: str, row: int) -> str:
+        """Name the pods that each hold enough of what is no device to make the difference."""
+        missing = self._requested(resource) - free(self._ledger, resource, [row])[0]
+        pods = self._inputs.evictable.residents.on(row)
+        return self._names(
+            [pod for pod in pods if pod_requests(pod.spec).get(resource, 0) >= missing]
+        )
+
+    def _names(self, pods: Sequence[Pod]) -> str:
+        counts = Counter(workload_name(pod).partition("/")[2] for pod in pods)
+        ended = {
+            workload_name(pod).partition("/")[2] for pod in pods if self._owners.has_ended(pod)
+        }
+        names = [
+            f"{name} (a job that has finished)" if name in ended else name
+            for name, _ in counts.most_common(HOLDERS_MAX)
+        ]
         if others := len(counts) - len(names):
             names.append(pluralize(others, "other job"))
         return join_words(names) if names else ""

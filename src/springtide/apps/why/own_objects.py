@@ -12,7 +12,7 @@ from springtide.apps.why.advice import sentence
 from springtide.apps.why.demand import Demands, format_devices
 from springtide.apps.why.job_selection import SelectedJob, new_pods
 from springtide.apps.why.pod_selection import SelectedPod, select_jobs, select_pods
-from springtide.apps.why.pod_status import describe_status
+from springtide.apps.why.pod_status import describe_status, with_stall
 from springtide.apps.why.report import (
     CauseReport,
     JobWhy,
@@ -26,8 +26,8 @@ from springtide.apps.why.run import WhyRequest
 from springtide.apps.why.waiting import created, unscheduled_jobs
 from springtide.model.kueue import Workload
 from springtide.model.pod import Pod
-from springtide.state.checks.events import PodEvents
-from springtide.state.checks.evidence import creation_failure, quote
+from springtide.state.checks.evidence import quote
+from springtide.state.checks.steps.pods import Prediction
 from springtide.state.evaluation import Demand, Evaluation, evaluate
 from springtide.state.kueue.jobs import workload_finder
 from springtide.state.pod_owners import PodOwners
@@ -90,7 +90,8 @@ class _Explainer:
         decoded = self._decoded = evaluation.decoded
         self._state = evaluation.state
         self._selected = {item.pod.key: item for item in pods}
-        self._owners, self._events = PodOwners(decoded), PodEvents(decoded)
+        self._owners, self._events = PodOwners(decoded), evaluation.steps.events
+        self._steps = evaluation.steps
         self._workload_of: Callable[[Pod], Workload | None] = workload_finder(decoded)
         self._demands = Demands(self._state.snapshot)
 
@@ -118,7 +119,9 @@ class _Explainer:
     def pod(self, selected: SelectedPod) -> PodWhy:
         pod = selected.pod
         if pod.node_name or pod.is_finished or pod.is_terminating:
-            return describe_status(selected, self._state, self._events.of(pod))
+            entry = describe_status(selected, self._state, self._events.of(pod))
+            stall = self._steps.stall(pod, Prediction())
+            return with_stall(entry, stall) if stall else entry
         text = _answer(self._finding(pod))
         return PodWhy(
             pods=(pod.key,),
@@ -136,9 +139,9 @@ class _Explainer:
             return _Finding("Queue", _describe_workload(workload))
         if selected and (kind := _KINDS.get(selected.state)):
             return _Finding(kind, f"a pod {selected.reason}")
+        if stall := self._steps.stall(pod, Prediction()):
+            return _Finding("Overdue", stall.describe())
         if self._owners.is_manifest(pod):
-            if failure := creation_failure(pod, self._owners, self._events):
-                return _Finding("PodDenied", failure)
             entry = self._owners.workload(pod)
             if entry and not entry.is_manifest and pod.key in self._decoded.suspended_pods:
                 return _Finding("PodBlocked", "it is suspended, by its owner or a queue")

@@ -1,21 +1,30 @@
 """Describes the pods that `why` does not evaluate against nodes."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Final
 
 from msgspec.structs import replace
 
 from springtide.apps.why.obstacle import describe_obstacle
 from springtide.apps.why.pod_selection import SelectedPod
-from springtide.apps.why.report import PodWhy, State
+from springtide.apps.why.report import OverdueStep, PodWhy, State
 from springtide.base.annotations import NODE
+from springtide.base.timestamps import format_timestamp
 from springtide.engine.explain import ChangeKind
 from springtide.engine.explain.units import format_memory, join_truncated
 from springtide.model.admission import Admission
 from springtide.model.device import Allocation
-from springtide.model.event import WarningEvent
+from springtide.model.event import InputEvent
 from springtide.model.pod import Pod
-from springtide.state.checks.evidence import describe_reservation, quote
+from springtide.model.step import Stall, Step
+from springtide.state.checks.evidence import (
+    SCHEDULER_ERROR,
+    Events,
+    describe_reservation,
+    kubelet_word,
+    quote,
+    quote_events,
+)
 from springtide.state.checks.gap import Gap
 from springtide.state.checks.pods import has_hidden_request
 from springtide.state.checks.scheduler_activity import is_untried
@@ -23,11 +32,7 @@ from springtide.state.cluster_state import ClusterState
 from springtide.state.pod_owners import PodOwners
 from springtide.state.queues.admission import describe_hold
 
-EVENTS_MAX: Final = 2
-_BEFORE_BINDING: Final = frozenset({"FailedScheduling", "FailedScaleUp"})
-_PREPARING: Final = frozenset({"ContainerCreating", "PodInitializing"})
-"""The reasons of a waiting container that say nothing about the cause."""
-Events = Sequence[tuple[str, WarningEvent]]
+_OBSTACLES: Final = frozenset({Step.LEAVE, Step.CREATE_VOLUME, Step.JOIN})
 
 
 def describe_status(selected: SelectedPod, state: ClusterState, events: Events = ()) -> PodWhy:
@@ -68,7 +73,7 @@ def with_blocker(entry: PodWhy, gap: Gap | None) -> PodWhy:
     return replace(entry, answer=text, chain=f"{text} {gap.remedy}")
 
 
-def with_failure(entry: PodWhy, event: WarningEvent) -> PodWhy:
+def with_failure(entry: PodWhy, event: InputEvent) -> PodWhy:
     """Return the entry of a pod that needs a new node, which its autoscaler has failed to add."""
     assert entry.obstacle is not None
     failure = f"the autoscaler reports {quote(event.reason, event.message)}"
@@ -79,18 +84,55 @@ def with_failure(entry: PodWhy, event: WarningEvent) -> PodWhy:
 
 def with_events(entry: PodWhy, events: Events) -> PodWhy:
     """Return the entry of an unscheduled pod with what the cluster has reported about it."""
-    if entry.fits or not events:
+    is_known = _awaits_node(entry) or bool(entry.obstacle and entry.obstacle.limit)
+    if entry.fits or not (text := describe_news(events, knows_scale_up=is_known)):
         return entry
-    text = f"The cluster reports {_quote_events(events)}."
     return replace(entry, answer=f"{entry.answer} {text}", chain=f"{entry.chain} {text}")
 
 
-def _quote_events(events: Events) -> str:
-    quotes = []
-    for label, event in events[:EVENTS_MAX]:
-        subject = "" if label.startswith("Pod/") else f" on {label}"
-        quotes.append(quote(event.reason + subject, event.message))
-    return ", and ".join(quotes)
+def _awaits_node(entry: PodWhy) -> bool:
+    return any(item.kind is ChangeKind.ADD_NODE and not item.after for item in entry.changes[:1])
+
+
+def describe_news(events: Events, *, knows_scale_up: bool) -> str:
+    """Return a sentence with the latest event of each actor, unless the answer says the same."""
+    latest: dict[tuple[str, str], tuple[str, InputEvent]] = {}
+    for label, event in events:
+        if event.is_warning or (label.startswith("Pod/") and not knows_scale_up):
+            latest.setdefault((label, event.component), (label, event))
+    return f"The cluster reports {quote_events(list(latest.values()))}." if latest else ""
+
+
+def with_stall(entry: PodWhy, stall: Stall) -> PodWhy:
+    """Return the entry of a pod whose next step is overdue. The prediction follows."""
+    text = f"It {describe_stall(stall)}"
+    later = "" if explains_all(stall) or stall.step is Step.START else entry.answer
+    later = "There is room for it." if entry.fits else later
+    return replace(
+        entry,
+        fits=False,
+        answer=f"{text} {later}".rstrip(),
+        chain=" ".join(filter(None, (text, later, stall.remedy))),
+        remedy=stall.remedy,
+        last_message="" if stall.step is Step.RETRY else entry.last_message,
+        overdue=overdue_step(stall, with_time=False),
+    )
+
+
+def describe_stall(stall: Stall) -> str:
+    """Return what follows "It"."""
+    return f"is held up: {stall.describe()}."
+
+
+def explains_all(stall: Stall) -> bool:
+    """Return whether a prediction would only describe the effect of the missing step."""
+    return stall.step in _OBSTACLES
+
+
+def overdue_step(stall: Stall, *, with_time: bool) -> OverdueStep:
+    """Without the time, the pods of a job can still share their entry."""
+    since = format_timestamp(stall.since_s) if with_time and stall.since_s else ""
+    return OverdueStep(role=stall.step.role, actor=stall.actor, since=since, message=stall.word)
 
 
 def fit_caveat(pod: Pod, owners: PodOwners) -> str:
@@ -104,23 +146,8 @@ def fit_caveat(pod: Pod, owners: PodOwners) -> str:
 
 def kubelet_reason(pod: Pod, events: Events) -> str:
     """Return why a bound pod does not run, as the rest of a sentence that says so."""
-    events, status = (
-        [item for item in events if item[1].reason not in _BEFORE_BINDING],
-        pod.status_reason,
-    )
-    if events and (status is None or status.reason in _PREPARING):
-        return f": {_quote_events(events)}"
-    if status:
-        container = f"container {status.container} is waiting: " if status.container else ""
-        return f": {container}{quote(status.reason, status.message)}"
-    return ". The kubelet gives no reason; `kubectl describe pod` shows its events"
-
-
-def has_only_begun(pod: Pod, events: Events) -> bool:
-    """Return whether the kubelet reports nothing wrong with a pod that it has not started."""
-    status = pod.status_reason
-    is_preparing = status is None or status.reason in _PREPARING
-    return is_preparing and all(event.reason in _BEFORE_BINDING for _, event in events)
+    word = kubelet_word(pod, events)
+    return f": {word}" if word else ". The kubelet gives no reason yet"
 
 
 def _sentences(selected: SelectedPod, state: ClusterState, events: Events) -> str:
@@ -137,7 +164,13 @@ def _sentences(selected: SelectedPod, state: ClusterState, events: Events) -> st
         case State.RESERVED:
             ledger = state.snapshot.ledger
             row = ledger.rows.get(node)
-            details = describe_reservation(pod, None if row is None else ledger.nodes[row])
+            # An error of the scheduler is an overdue step, which is quoted first.
+            waiting = (
+                replace(pod, scheduled_reason="")
+                if pod.scheduled_reason == SCHEDULER_ERROR
+                else pod
+            )
+            details = describe_reservation(waiting, None if row is None else ledger.nodes[row])
             devices = _describe_devices(pod, state)
             return f"It is pending, and reserved on node {node}{devices}. {details}".rstrip()
         case State.REJECTED:

@@ -13,6 +13,7 @@ from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.scheduler.attempt.post_filter import run_post_filters
 from springtide.engine.scheduler.framework.nominated import FilterRunner
 from springtide.engine.scheduler.preemption import NodeVictims
+from springtide.model.admission import Admission
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.overlay import Overlay
@@ -20,6 +21,7 @@ from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.gang_jobs import accelerator_request
 from springtide.state.pod_owners import workload_name
+from springtide.wire.documents import DecodedInput
 
 SEARCHES_MAX: Final = 128
 """Each tries up to a hundred nodes. Further pods are taken not to preempt."""
@@ -75,6 +77,23 @@ def is_predictable(pod: Pod, state: ClusterState) -> bool:
         or pod.spec.scheduler_name in _OWN_PREEMPTION
         or state.classifier.classify(pod).device_requests
     )
+
+
+def describe_outlook(pod: Pod, decoded: DecodedInput, admission: Admission | None) -> str:
+    """Return what a pod's higher priority does with a scheduler that is not predicted."""
+    text = "It may start sooner by preempting pods of lower priority"
+    if pod.spec.scheduler_name != "volcano":
+        return f"{text}."
+    from springtide.wire.volcano_rules import volcano_rules  # noqa: PLC0415 - rarely needed
+
+    if not volcano_rules(decoded.config_maps).preempts:
+        return "Its priority evicts nothing: Volcano's configuration has no action preempt."
+    if admission and not admission.eviction:
+        return (
+            "Its priority evicts nothing: Volcano preempts only within a queue, and only for a job "
+            "that it has found room to enqueue."
+        )
+    return f"{text}, but the plugin gang protects those that a job needs for its minimum."
 
 
 def leaving_victims(nominated: Sequence[Pod], pods: Iterable[Pod]) -> tuple[Victim, ...]:

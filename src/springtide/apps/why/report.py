@@ -66,6 +66,8 @@ VERDICT_TITLES: Final = {
     Verdict.SCHEDULED: "Scheduled",
 }
 """The most urgent comes first."""
+HELD_UP: Final = "Held up"
+"""The title of a job with an overdue step, whatever its verdict."""
 
 
 def without_subject(answer: str) -> str:
@@ -155,7 +157,8 @@ class ObstacleReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """What keeps a pod off the `nodes` that come nearest to taking it; `text` is a clause.
 
     For a shortage, the nearest `node` has `free` of its `allocatable` `resource`, of which the pod
-    `requested` more. A new node of `group` would help, but for its `limit`.
+    `requested` more. A new node of `group` would help, but for its `limit`. `fault` is set if no
+    new node helps, and the repair of another node's devices would.
     """
 
     kind: ObstacleKind
@@ -168,6 +171,7 @@ class ObstacleReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     allocatable: int = 0
     group: str = ""
     limit: str = ""
+    fault: str = ""
     evidence: tuple[str, ...] = ()
 
 
@@ -191,6 +195,19 @@ class CauseReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     obstacle: ObstacleReport | None = None
 
 
+class OverdueStep(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """A step that is overdue or was refused. More roles may be added.
+
+    The `actor` is an `Operator`, `Queue`, `Scheduler`, `Provisioner`, `Kubelet` or `Holder`.
+    `since` is given for a job, if it is known. `message` is the actor's latest word.
+    """
+
+    role: str
+    actor: str
+    since: str = ""
+    message: str = ""
+
+
 class PodWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """One pod, or several with the same explanation.
 
@@ -198,7 +215,7 @@ class PodWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     predicted kube-scheduler message, and `last_message` the pod's actual PodScheduled condition.
     `changes` are in the order to try them. `remedy` is set if a configuration blocks the pod or a kind
     of node is missing. `fits` is false while the pod's gang is below its minimum. `obstacle`
-    is set if no node takes the pod.
+    is set if no node takes the pod. A pod with an `overdue` step never `fits`.
     """
 
     pods: tuple[str, ...]
@@ -216,6 +233,7 @@ class PodWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     gang: GangPlaces | None = None
     wants: PodDemand | None = None
     obstacle: ObstacleReport | None = None
+    overdue: OverdueStep | None = None
 
 
 class AddedNodes(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -269,6 +287,7 @@ class JobWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     `ahead` of it. It starts once the running jobs `mustEnd` have ended. By the jobs' time limits,
     Kueue admits it at `latestStart`, if no job overtakes it.
     `reused` are the nodes to empty for it, as in the `moves` of a plan. The verdict is without them.
+    A job with an `overdue` step is no success, and is `Unknown` if it would otherwise get its nodes.
     """
 
     job: str
@@ -297,6 +316,11 @@ class JobWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     must_end: tuple[str, ...] = ()
     latest_start: str = ""
     reused: tuple[ReusedNode, ...] = ()
+    overdue: OverdueStep | None = None
+
+    @property
+    def starts_now(self) -> bool:
+        return self.verdict in STARTING and self.overdue is None
 
 
 class WaitingJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -311,7 +335,7 @@ class WhyReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The result of `springtide why`. If `fits`, every pod runs, has finished or fits.
 
     `jobs` are those that were named or given as manifests. If `fits`, they all start now.
-    Without any, `waiting` has the verdicts on the cluster's own jobs, which `fits` does not cover.
+    Without any, `waiting` has the verdicts on the cluster's own jobs, which count likewise.
     """
 
     api_version: Literal["springtide.io/v1alpha1"] = "springtide.io/v1alpha1"

@@ -8,9 +8,10 @@ from msgspec.structs import replace
 
 from springtide.apps.plan.report import ReusedNode
 from springtide.apps.why import job_selection
-from springtide.apps.why.autoscaler import autoscaler_notes
+from springtide.apps.why.autoscaler import with_autoscaler_notes
 from springtide.apps.why.competition import find_competition
 from springtide.apps.why.compose import beside_others
+from springtide.apps.why.custom_jobs import custom_entries, custom_stall
 from springtide.apps.why.demand import format_devices
 from springtide.apps.why.explainer import PodExplainer
 from springtide.apps.why.job_names import job_label
@@ -29,9 +30,9 @@ from springtide.apps.why.pod_status import (
     with_events,
     with_failure,
     with_hold,
+    with_stall,
 )
 from springtide.apps.why.report import (
-    STARTING,
     JobWhy,
     PodWhy,
     State,
@@ -48,12 +49,14 @@ from springtide.engine.scaleup.plan_types import ScaleUpPlan
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
+from springtide.model.scale_up_status import ScaleUpStatus
 from springtide.state.checks.completeness import (
     is_complete,
 )
-from springtide.state.checks.events import FAILED_SCALE_UP, PodEvents
+from springtide.state.checks.events import FAILED_SCALE_UP
 from springtide.state.checks.pods import has_hidden_request
 from springtide.state.checks.scale_ups import unexplained_failure
+from springtide.state.checks.steps.pods import Prediction
 from springtide.state.evaluation import Demand, Evaluation, evaluate
 from springtide.state.gang_policies.gang_fit import GangFitCache, find_policy_jobs
 from springtide.state.pod_owners import PodOwners
@@ -132,7 +135,7 @@ def explain(
     # 2. Explain each pod on its own.
     policy_jobs = find_policy_jobs(decoded, state)
     explainer = _explainer(evaluation, policy_jobs, request)
-    queue = [] if jobs else _waiting_jobs(decoded, pods, request)
+    queue = [] if jobs else _waiting_jobs(evaluation, pods, request)
     covered = {pod.key for job in (*jobs, *queue) for pod in job.pods} if request.is_brief else ()
     entries = _explain_pods(evaluation, pods, explainer, covered, reporter)
     if len(pods) == 1 and request.knows_jobs and not (jobs or queue):
@@ -167,9 +170,9 @@ def explain(
         advises=not request.is_brief or len(queue) <= 1,
         clock=clock,
     )
-    waiting_jobs = None
+    entries |= _stalled_pods(evaluation, pods, entries, verdicts)
+    all_start, waiting_jobs = all(job.starts_now for job in verdicts), None
     if queue:
-        # The list only informs: the result is still whether each pod fits.
         devices = format_devices(pod for job in queue for pod in job.pods)
         waiting_jobs = WaitingJobs(total=len(queue), devices=devices, jobs=tuple(verdicts))
         verdicts, plan_problems = [], []
@@ -184,14 +187,10 @@ def explain(
     )
     outcome = evaluation.conclude(
         problems=(*shared, *pod_problems, *plan_problems),
-        notes=(
-            *(autoscaler_notes(decoded) if evaluated else ()),
-            *_contention_notes(merged, others=others),
-        ),
+        notes=_contention_notes(merged, others=others),
         scheduled=evaluated,
         scaled_up={added.group for job in verdicts for added in job.scale_up},
-        is_met=all(entry.fits for entry in merged)
-        and all(job.verdict in STARTING for job in verdicts),
+        is_met=all_start and all(entry.fits for entry in merged),
         asked={item.pod.uid for item in pods},
         never={job.job for job in verdicts if job.verdict is Verdict.NEVER},
     )
@@ -203,7 +202,7 @@ def explain(
         not_evaluated=not_evaluated(evaluated),
         extenders=outcome.extenders,
         problems=outcome.problems,
-        input=outcome.input,
+        input=with_autoscaler_notes(outcome.input, decoded, merged) if evaluated else outcome.input,
     )
 
 
@@ -232,14 +231,24 @@ def _select(
 
 
 def _waiting_jobs(
-    decoded: DecodedInput, pods: Sequence[SelectedPod], request: WhyRequest
+    evaluation: Evaluation, pods: Sequence[SelectedPod], request: WhyRequest
 ) -> list[SelectedJob]:
     """Return the jobs of the cluster's unscheduled pods, unless something was selected."""
-    selection = request.names
+    decoded, selection = evaluation.decoded, request.names
     if not request.waiting_max or selection.pods or selection.selector:
         return []
     unreserved = (item.pod for item in pods if item.state is not State.RESERVED)
-    return [] if job_selection.new_pods(decoded) else unscheduled_jobs(unreserved)
+    if job_selection.new_pods(decoded):
+        return []
+    # A stored object of an unknown kind that should have pods is reported as a problem.
+    blocked = [item for item in evaluation.problems if item.is_blocking]
+    labels = {item.object for item in blocked}
+    without_pods = [
+        job_selection.custom_job(decoded, entry)
+        for entry in custom_entries(decoded, {item.kind for item in blocked})
+        if entry.key.label in labels and custom_stall(evaluation, *entry.key[1:])
+    ]
+    return [*without_pods, *unscheduled_jobs(unreserved)]
 
 
 def _explainer(
@@ -261,7 +270,7 @@ def _explain_pods(
     """Return each pod's entry by its name. Those that a verdict has `covered` get no search."""
     decoded, state = evaluation.decoded, evaluation.state
     explainer.prepare(selected.pod for selected in pods if selected.state in _EVALUATED_STATES)
-    owners, events, entries = PodOwners(decoded), PodEvents(decoded), {}
+    owners, events, entries = PodOwners(decoded), evaluation.steps.events, {}
     for number, selected in enumerate(pods, start=1):
         reporter.progress.begin(f"Explaining pod {number:,} of {len(pods):,}")
         pod = selected.pod
@@ -283,6 +292,34 @@ def _explain_pods(
         else:
             entries[pod.key] = with_events(entry, events.of(pod))
     return entries
+
+
+def _stalled_pods(
+    evaluation: Evaluation,
+    pods: Sequence[SelectedPod],
+    entries: Mapping[str, PodWhy],
+    verdicts: Sequence[JobWhy],
+) -> dict[str, PodWhy]:
+    """Return the entries of the pods whose next step is overdue, by their job's verdict if it has one."""
+    on_time = {pod for job in verdicts if not job.overdue for pod in job.pending}
+    stalled = {}
+    for pod in (item.pod for item in pods if item.pod.key not in on_time):
+        entry, steps = entries[pod.key], evaluation.steps
+        stall = steps.stall(pod, _prediction(entry, evaluation.decoded.scale_ups))
+        if stall is None and entry.obstacle and not _needs_node(entry):
+            stall = steps.leaving([pod])
+        if stall:
+            stalled[pod.key] = with_stall(entry, stall)
+    return stalled
+
+
+def _prediction(entry: PodWhy, scale_ups: Mapping[str, ScaleUpStatus]) -> Prediction:
+    first = next((item for item in entry.changes if item.kind is ChangeKind.ADD_NODE), None)
+    if first:
+        return Prediction(group=first.subject, is_upcoming=not first.after)
+    limited = entry.obstacle.group if entry.obstacle else ""
+    has_failed = limited in scale_ups and scale_ups[limited].failure
+    return Prediction(fits=entry.fits, group=limited if has_failed else None)
 
 
 def _with_plans_moves(

@@ -37,14 +37,18 @@ from springtide.apps.why.causes.workload import (
     RequestEnded,
     Rollout,
 )
+from springtide.apps.why.checked_advice import AdviceChecker
 from springtide.apps.why.explainer import PodExplainer
+from springtide.apps.why.holders import Holders
 from springtide.apps.why.idle_cluster import IdleClusters
 from springtide.apps.why.job_plan import JobPlan, JobPlanner
 from springtide.apps.why.job_selection import SelectedJob
 from springtide.apps.why.job_status import JobStatuses
+from springtide.apps.why.job_steps import job_news, job_stall
 from springtide.apps.why.pod_selection import SelectedPod
 from springtide.apps.why.preemption import (
     Preemptions,
+    describe_outlook,
     is_predictable,
     leaving_victims,
     scheduler_of,
@@ -54,6 +58,7 @@ from springtide.apps.why.reused_nodes import ReusedNodes
 from springtide.apps.why.rollout import with_rollout
 from springtide.base.clock import Clock
 from springtide.engine.explain import ChangeKind
+from springtide.engine.explain.changes import ObstacleKind
 from springtide.engine.gang_planning.target import ExistingNodes
 from springtide.engine.scaleup.plan_types import ScaleUpPlan
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
@@ -64,18 +69,17 @@ from springtide.model.capacity_request import (
     Condition,
     ProvisioningRequest,
 )
-from springtide.model.event import WarningEvent
+from springtide.model.event import InputEvent
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
-from springtide.state.checks.events import present_s
+from springtide.model.step import Step
 from springtide.state.checks.evidence import quote
 from springtide.state.checks.pools import pool_problems
 from springtide.state.checks.scale_ups import (
     enqueue_problems,
     failed_groups,
     failed_scale_up,
-    scale_up_problems,
     unexplained_failure,
 )
 from springtide.state.evaluation import Demand, Evaluation, evaluate
@@ -88,6 +92,8 @@ from springtide.wire.documents import DecodedInput
 if TYPE_CHECKING:
     from springtide.apps.why.preempted_cluster import PreemptedCluster
 
+CHECKED_JOBS_MAX: Final = 3
+"""Up to this many jobs get advice that is checked by planning again."""
 _ENDED: Final = ("Failed", "CapacityRevoked", "BookingExpired")
 _HELD: Final = {
     AdmissionState.WAITING: Verdict.WAITS_FOR_QUOTA,
@@ -117,6 +123,7 @@ class JobEvaluator:
         self._reused = reused
         self._explainer = explainer
         self._advises = advises
+        self._is_alone = len(jobs) <= CHECKED_JOBS_MAX
         self._owners = PodOwners(evaluation.decoded)
         self._evaluation = evaluation
         self._decoded = decoded = evaluation.decoded
@@ -126,6 +133,7 @@ class JobEvaluator:
         self._planner = JobPlanner(evaluation, clock, plan)
         self._preemptions = Preemptions(evaluation.plannable)
         self._statuses = JobStatuses(decoded)
+        self._holders = Holders(evaluation, explainer)
         self._capacity_objects = capacity_objects(decoded)
         snapshot = state.snapshot
         others = (pod for pod, _ in (*snapshot.blocked, *snapshot.denied))
@@ -152,7 +160,7 @@ class JobEvaluator:
         cause, problems = self._decide(planned, replace(job, pods=kept), pending)
         cause = self._with_pod(cause, planned, pending) if planned else cause
         cause = self._with_assigned_nodes(cause, pending)
-        stopped = stopped or self._statuses.contradiction(job, cause)
+        cause = self._with_checked_advice(cause, planned, pending) if planned else cause
         cause = stopped or with_rollout(self._evaluation, job, cause, self._decide_in)
         # A job that has room only in some orders of arrival comes with a problem.
         is_at_risk = isinstance(cause, HasRoom) and bool(problems)
@@ -163,11 +171,15 @@ class JobEvaluator:
         if cause.verdict is Verdict.NEVER:
             known = [problem for problem in known if not problem.hides_more_pods]
         cause, status = _with_status(cause, capacity_object) if capacity_object else (cause, None)
+        cause, wait = self._with_wait(cause, pending)
+        stall = job_stall(self._evaluation, job, cause, planned, pending)
         diagnosis = Diagnosis(
+            stall=stall,
+            news="" if stall else job_news(self._evaluation, cause, pending),
             job=job.label,
             cause=cause,
             status=status,
-            wait=self._wait(cause, pending),
+            wait=wait,
             reused=self._reused.nodes_for(pending) if self._reused and may_move else (),
             size=len(kept),
             surplus=len(job.pods) - len(kept),
@@ -220,7 +232,9 @@ class JobEvaluator:
                 self._with_price(cause) if searches else cause, is_submitted=is_submitted
             )
         selected = SelectedPod(pod=pod, state=State.WAITING)
-        return replace(cause, alone=self._explainer.explain(selected, searches=searches))
+        is_contested = searches and not isinstance(cause, ScaleUp) and self._holders.has_rival(pod)
+        alone = self._explainer.explain(selected, searches=searches)
+        return replace(cause, alone=alone, is_contested=is_contested)
 
     def _with_price(self, cause: ScaleUp) -> ScaleUp:
         prices = self._explainer.prices
@@ -280,13 +294,12 @@ class JobEvaluator:
         problems += pool_problems(
             decoded, self._state.snapshot, unplaced=(), scaled_up={*added, *awaited}
         )
-        problems += scale_up_problems(decoded, needing, awaited)
         if added:
             problems += enqueue_problems(decoded, job.label, self._admissions(pending))
         if added or not awaited:
-            return ScaleUp(added=added), problems
-        stalled = tuple(item for name in awaited for item in decoded.scale_ups[name].stalled)
-        return NodesStarting(awaited=awaited, stalled=stalled), problems
+            has_autoscaler = all(map(self._evaluation.steps.autoscalers.actor, added))
+            return ScaleUp(added=added, has_autoscaler=has_autoscaler), problems
+        return NodesStarting(awaited=awaited), problems
 
     def _nominated(self, pending: Sequence[Pod]) -> Cause | None:
         """Return the cause for a job whose pods are promised room that is not free yet."""
@@ -356,7 +369,12 @@ class JobEvaluator:
         jobs = cluster.describe(dict.fromkeys(name for hold in holds for name in hold.victims))
         jobs += cause.victims.jobs if cause.victims else ()
         cause = replace(cause, victims=Victims(by=holds[0].system, jobs=jobs, race=race))
-        return replace(diagnosis, cause=cause, starting=0), [*unchecked, *problems]
+        # Until the victims have left, only they and Kueue can be late.
+        later = (
+            diagnosis.stall if diagnosis.stall and diagnosis.stall.step is Step.ADD_NODE else None
+        )
+        stall = job_stall(self._evaluation, job, cause, None, pods) or later
+        return replace(diagnosis, cause=cause, starting=0, stall=stall), [*unchecked, *problems]
 
     @cached_property
     def _preempted(self) -> "tuple[PreemptedCluster, JobEvaluator]":
@@ -373,10 +391,6 @@ class JobEvaluator:
         gangs = GangFitCache((), existing)
         return PodExplainer(decoded, state, gangs, shows_all_nodes=False)
 
-    @cached_property
-    def _now_s(self) -> float:
-        return present_s(self._decoded)
-
     def _with_assigned_nodes(self, cause: Cause, pending: Sequence[Pod]) -> Cause:
         """Blame the nodes that Kueue has chosen, if it has, for pods that do not fit together."""
         if not isinstance(cause, TooLarge | Constraint):
@@ -386,27 +400,62 @@ class JobEvaluator:
         nodes = tuple(sorted({name for item in chosen for name in item.values}))
         return AssignedNodes(unplaced=cause.unplaced, nodes=nodes) if chosen else cause
 
-    def _wait(self, cause: Cause, pending: Sequence[Pod]) -> Wait | None:
-        """Return when a job that waits in Kueue's queue starts."""
-        kueue, admissions = self._state.kueue, self._admissions(pending)
-        waits = cause.verdict in _WAITING and not isinstance(cause, Rollout)
-        if kueue is None or not waits or len(admissions) != 1:
-            return None
-        return kueue.wait_of(admissions[0], self._now_s)
+    def _with_wait(self, cause: Cause, pending: Sequence[Pod]) -> tuple[Cause, Wait | None]:
+        """Add who holds a job's quota, and return when it starts if it waits in Kueue's queue."""
+        kueue, admissions, wait = self._state.kueue, self._admissions(pending), None
+        if cause.verdict not in _WAITING or isinstance(cause, Rollout):
+            return cause, None
+        if kueue and len(admissions) == 1:
+            wait = kueue.wait_of(admissions[0], self._evaluation.steps.events.now_s)
+        if not isinstance(cause, Queue):
+            return cause, wait
+        cause = replace(cause, idle=self._holders.idle(cause.hold))
+        # A long list gives no time without this check, and can do without the evidence.
+        is_checked = wait and not cause.idle and (self._is_alone or wait.latest_start_s)
+        if (
+            wait
+            and wait.must_end
+            and is_checked
+            and self._holders.leaves_no_room(wait.must_end, pending)
+        ):
+            return replace(cause, lacks_room_then=True), replace(wait, latest_start_s=None)
+        return cause, wait
+
+    def _with_checked_advice(self, cause: Cause, planned: JobPlan, pending: Sequence[Pod]) -> Cause:
+        """Size the advice for the whole job. That takes a plan, which a long list goes without."""
+        if not (self._is_alone and self._advises):
+            return cause
+        checker = AdviceChecker(self._evaluation, planned, pending, self._clock)
+        if isinstance(cause, NodesInUse | TooLarge):
+            cause = replace(cause, growth=checker.growth(cause.left_out))
+        if isinstance(cause, NodesInUse) and cause.alone and cause.alone.changes:
+            pod = self._unscheduled[cause.alone.pods[0]]
+            changed = self._explainer.changed_pod(pod, cause.alone.changes[0])
+            return replace(cause, alone=checker.checked(cause.alone, changed))
+        if isinstance(cause, PodFitsNowhere) and cause.alone.changes:
+            return replace(cause, alone=checker.checked(cause.alone, cause.changed_pod))
+        return cause
 
     def _waiting(self, planned: JobPlan, unplaced: Sequence[Pod]) -> Cause:
         """Return the cause for a job that its queue admits, and that would fit if others ended."""
         if pod := next((pod for pod in unplaced if pod.key in planned.denied), None):
-            return NamespaceQuota(pod=pod.name, denial=planned.denied[pod.key])
+            holders = self._holders.of_namespace(pod) if self._advises else ()
+            return NamespaceQuota(pod=pod.name, denial=planned.denied[pod.key], holders=holders)
         pod = unplaced[0]
         if (obstacle := planned.obstacle(pod)) and obstacle.shortages:
-            return NamespaceQuota(obstacle=obstacle)
+            holders = self._holders.of_namespace(pod) if self._advises else ()
+            return NamespaceQuota(obstacle=obstacle, holders=holders)
+        return NodesInUse(left_out=_left_out(planned, pod), preemption=self._outlook(pod))
+
+    def _outlook(self, pod: Pod) -> str:
+        """Return what a pod's priority does, if its scheduler's preemption is not predicted."""
         is_unmodelled = pod.spec.may_preempt and not is_predictable(pod, self._state)
-        may_preempt = is_unmodelled and any(
+        if not is_unmodelled or not any(
             other.node_name and not other.is_finished and other.spec.priority < pod.spec.priority
             for other in self._decoded.pods
-        )
-        return NodesInUse(left_out=_left_out(planned, pod), may_preempt=may_preempt)
+        ):
+            return ""
+        return describe_outlook(pod, self._decoded, self._state.admissions.get(pod.uid))
 
     def _never(self, planned: JobPlan, job: SelectedJob) -> Cause | None:
         """Return the cause for a job that would not fit even if nothing else ran."""
@@ -439,8 +488,18 @@ class JobEvaluator:
         alone = explainer.explain(SelectedPod(pod=pod, state=State.WAITING), searches=self._advises)
         if alone.fits or any(change.kind is ChangeKind.ADD_NODE for change in alone.changes):
             fitting = gang.tally.running - gang.gang.scheduled_count if gang else pending - count
-            return TooLarge(unplaced=count, left_out=left_out, fitting=fitting)
-        return PodFitsNowhere(unplaced=count, alone=alone)
+            busy = self._explainer.explain(
+                SelectedPod(pod=pod, state=State.WAITING), searches=False
+            )
+            is_busy = alone.fits and busy.obstacle and busy.obstacle.kind is ObstacleKind.IN_USE
+            nearest = busy.obstacle if is_busy else None
+            return TooLarge(unplaced=count, left_out=left_out, fitting=fitting, busy=nearest)
+        changed = (
+            explainer.changed_pod(pod, alone.changes[0])
+            if alone.changes and self._advises
+            else None
+        )
+        return PodFitsNowhere(unplaced=count, alone=alone, changed_pod=changed)
 
 
 def _starting(planned: JobPlan, pending: Sequence[Pod], cause: Cause) -> int:
@@ -459,7 +518,7 @@ def _held(hold: Admission) -> Queue:
     )
 
 
-def _reported_failure(event: WarningEvent) -> ScaleUpFailed:
+def _reported_failure(event: InputEvent) -> ScaleUpFailed:
     return ScaleUpFailed(failure=f"the autoscaler reports {quote(event.reason, event.message)}")
 
 

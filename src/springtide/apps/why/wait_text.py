@@ -17,14 +17,16 @@ def describe_wait(wait: Wait | None, behind: str) -> list[str]:
     sentences = []
     if wait.ahead not in {(), (behind,)}:
         sentences.append(f"It is number {len(wait.ahead) + 1} in line, after {_jobs(wait.ahead)}.")
+    clauses = []
     if wait.must_end:
-        verb = "have" if wait.must_end[1:] else "has"
-        sentences.append(f"It is admitted once {_jobs(wait.must_end)} {verb} ended.")
-    if wait.latest_start_s is not None:
-        sentences.append(
-            f"By the jobs' time limits, it is admitted within {_duration(wait.within_s)}, "
-            "if no job overtakes it."
+        clauses.append(
+            f"once {_jobs(wait.must_end)} {'have' if wait.must_end[1:] else 'has'} ended"
         )
+    if wait.latest_start_s is not None:
+        limits = "by the jobs' time limits" if wait.is_bound else "if every job runs to its limit"
+        clauses.append(f"within {_duration(wait.within_s)} {limits}")
+    if clauses:
+        sentences.append(f"If no job overtakes it, it is admitted {', and '.join(clauses)}.")
     return sentences
 
 

@@ -79,7 +79,7 @@ def _sources(flags: SnapshotFlags) -> tuple[list[InputSource], bool]:
     from springtide.cli import cluster_input  # noqa: PLC0415
 
     with open_reporter(flags.verbosity) as reporter:
-        dump = cluster_input.read(cluster, RESOURCES, reporter=reporter, with_warnings=True)
+        dump = cluster_input.read(cluster, RESOURCES, reporter=reporter, with_events=True)
     sources, warnings = cluster_input.published_sources(files, dump, cluster)
     for note in (*cluster_input.notes(dump), *warnings):
         write_error(f"Warning: {note}")

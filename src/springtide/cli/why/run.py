@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from springtide.apps.groups import resolve_groups
 from springtide.apps.why.job_names import is_job_name
 from springtide.apps.why.pod_names import PodSelection
-from springtide.apps.why.report import STARTING, Verdict, WhyReport
+from springtide.apps.why.report import STARTING, State, Verdict, WhyReport
 from springtide.base.escaping import escape_controls
 from springtide.cli.access_error import ClusterWideError
 from springtide.cli.flags import Flags, PolicyFlags
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 _ENGINE: Final = "springtide.apps.why.run"
 """Takes about as long to import as a small cluster to list, and is unused if an extender answers."""
-_WAITING_MAX: Final = {"table": ROWS_MAX, "name": 0}
+_WAITING_MAX: Final = {"table": ROWS_MAX, "name": ROWS_MAX}
 _LISTED_MAX: Final = 100
 
 
@@ -154,7 +154,7 @@ def _request(flags: WhyFlags) -> "WhyRequest":
         policies=flags.policy.to_policies(),
         tells_all_nodes=flags.all_nodes,
         waiting_max=_WAITING_MAX.get(flags.display.output, _LISTED_MAX),
-        is_brief=flags.display.output == "table" and not flags.all_nodes,
+        is_brief=flags.display.output in {"table", "name"} and not flags.all_nodes,
         now_s=MachineWallClock().unix_s(),
     )
 
@@ -164,6 +164,10 @@ def passes(
 ) -> bool:
     """Return whether the report is a success, given what else the user allows."""
     if not incomplete and any(problem.is_blocking for problem in report.problems):
+        return False
+    listed = report.waiting.jobs if report.waiting else ()
+    is_late = any(job.overdue for job in (*report.jobs, *listed))
+    if is_late or any((job.provisional or job.verdict) not in STARTING for job in listed):
         return False
     allowed = set(STARTING)
     if scale_up or waiting:
@@ -178,7 +182,7 @@ def passes(
     # If the jobs do not all fit now, any of their pods may be the one that is left over.
     excused = set() if verdicts <= STARTING else {pod for job in report.jobs for pod in job.pending}
     return verdicts <= allowed and all(
-        item.fits or excused.issuperset(item.pods) for item in report.pods
+        item.fits or (excused.issuperset(item.pods) and not item.overdue) for item in report.pods
     )
 
 
@@ -194,8 +198,10 @@ def _query_extender(
 ) -> WhyReport | None:
     """Return a running extender's report, or None to evaluate locally."""
     report = remote.query_cluster(session, flags.remote_query, reporter=reporter)
-    # The extender caches only a few kinds; the cluster has the others.
-    return None if report and any(problem.is_blocking for problem in report.problems) else report
+    # The extender caches only a few kinds, and no events; the cluster has the others.
+    if report is None or any(problem.is_blocking for problem in report.problems):
+        return None
+    return None if any(p.overdue or p.state is State.STARTING for p in report.pods) else report
 
 
 def _names(report: WhyReport) -> str:

@@ -11,6 +11,7 @@ import click
 
 from springtide.apps.why.advice import ADVICE_MAX, pod_advice
 from springtide.apps.why.report import (
+    HELD_UP,
     VERDICT_TITLES,
     Advice,
     JobWhy,
@@ -86,7 +87,7 @@ def job_answer(job: JobWhy, style: TableStyle) -> list[str]:
     if job.scheduled and wants:
         wants += f"; {job.scheduled} more scheduled"
     subject = job.job.replace("/", " ", 1) + (f" ({wants})" if wants else "")
-    headline = _headline(subject, job.answer, _COLOURS.get(job.verdict, _WAITS), style)
+    headline = _headline(subject, job.answer, _colour(job), style)
     return [*headline, *_evidence(job.evidence, style), *_advice(job.advice, style)]
 
 
@@ -154,7 +155,7 @@ def waiting_table(waiting: WaitingJobs, style: TableStyle, now_s: float) -> Iter
     lines = [click.style(_line(_HEADERS, widths, None), bold=True)] if style.has_headers else []
     for job, row in zip(jobs, rows, strict=True):
         text = _line((*row[:-1], ""), widths, style.width and style.width - len(row[-1]))
-        lines.append(text + click.style(row[-1], fg=_COLOURS.get(job.verdict, _WAITS)))
+        lines.append(text + click.style(row[-1], fg=_colour(job)))
         if job.cause and job.verdict is not Verdict.STARTS_NOW:
             lines.append(INDENT + _shortened(job.cause.text, style))
     if omitted := waiting.total - len(jobs):
@@ -164,7 +165,11 @@ def waiting_table(waiting: WaitingJobs, style: TableStyle, now_s: float) -> Iter
 
 
 def _urgency(job: JobWhy) -> int:
-    return list(VERDICT_TITLES).index(job.verdict)
+    return -1 if job.overdue else list(VERDICT_TITLES).index(job.verdict)
+
+
+def _colour(job: JobWhy) -> str:
+    return "red" if job.overdue else _COLOURS.get(job.verdict, _WAITS)
 
 
 def _next_command(waiting: WaitingJobs, input_arguments: Sequence[str]) -> list[str]:
@@ -181,8 +186,11 @@ def _row(job: JobWhy, now_s: float) -> tuple[str, str, str, str]:
         first, each = job.wants[0], job.wants[0].text
         wants = f"{first.pods} × {each}" if each else pluralize(first.pods, "pod")
         wants += " +" if len(job.wants) > 1 else ""
-    name, verdict = job.job.partition("/")[2], VERDICT_TITLES[job.verdict].lower()
-    return escape_controls(name), escape_controls(wants), _age(job.created, now_s), verdict
+    name, verdict = (
+        job.job.partition("/")[2],
+        HELD_UP if job.overdue else VERDICT_TITLES[job.verdict],
+    )
+    return escape_controls(name), escape_controls(wants), _age(job.created, now_s), verdict.lower()
 
 
 def _line(cells: Sequence[str], widths: Sequence[int], width: int | None) -> str:

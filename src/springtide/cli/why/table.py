@@ -23,6 +23,7 @@ from springtide.cli.output.progress import CommandTimings
 from springtide.cli.why.summary import answers, job_answer, waiting_table
 from springtide.edge.machine import MachineWallClock
 from springtide.engine.explain.changes import ChangeKind
+from springtide.state.reporting.sections import ProblemReport
 
 FITS: Final = "fits"
 COLLAPSED_GROUPS_MIN: Final = 3
@@ -48,9 +49,19 @@ def render(
             else answers(report, style, now_s, input_arguments)
         ),
         note_lines(report.input, style, report.not_evaluated),
-        footer(report.input.objects, report.problems, timings, style, verb="Explained"),
+        footer(
+            report.input.objects, _own_problems(report, style), timings, style, verb="Explained"
+        ),
     ]
     return "\n\n".join("\n".join(lines) for lines in sections if any(lines))
+
+
+def _own_problems(report: WhyReport, style: TableStyle) -> Sequence[ProblemReport]:
+    """Leave out the warnings about other namespaces, if particular jobs were asked about."""
+    if style.is_wide or not report.jobs:
+        return report.problems
+    own = {"", *(job.job.split("/")[1] for job in report.jobs)}
+    return [item for item in report.problems if "".join(item.object.split("/")[1:-1]) in own]
 
 
 def _listing(report: WhyReport, style: TableStyle, now_s: float) -> Iterator[list[str]]:

@@ -12,8 +12,7 @@ from springtide.base.quantity import from_int
 from springtide.engine.devices.reducible_requests import edit_containers, with_quantity
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange
 from springtide.engine.explain.trial import PodTrial
-from springtide.engine.scaleup.device_causes import DeviceCauses, DeviceFault, short_accelerators
-from springtide.model.accelerators import labelled_count
+from springtide.engine.scaleup.device_causes import DeviceCauses, short_accelerators
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Container, Pod
 from springtide.model.rejection import Rejection
@@ -30,14 +29,8 @@ def suggest_device_changes(
     pod: Pod, trial: PodTrial, causes: DeviceCauses, overlay: Overlay
 ) -> Iterator[SuggestedChange]:
     """Yield one repair and the substitute resources that make the pod fit."""
+    yield from suggest_repairs(pod, trial, causes, overlay)
     for resource, rows in _rows_short_of_one_resource(trial.rejections(pod)).items():
-        faults = causes.faults(resource)
-        faulty = (row for row in rows if row in faults and faults[row].repair)
-        repairs = (
-            _repair(pod, resource, row, faults[row], trial=trial, overlay=overlay)
-            for row in islice(faulty, REPAIRED_NODES_MAX)
-        )
-        yield from islice(filter(None, repairs), 1)
         switches = (
             _switch(pod, resource, name, trial) for name in causes.substitutes(resource, rows)
         )
@@ -45,6 +38,20 @@ def suggest_device_changes(
     for names in _misspellings(pod, trial):
         if change := _switch(pod, *names, trial):
             yield replace(change, is_intended=True)
+
+
+def suggest_repairs(
+    pod: Pod, trial: PodTrial, causes: DeviceCauses, overlay: Overlay
+) -> Iterator[SuggestedChange]:
+    """Yield, for each resource, one repair that makes the pod fit."""
+    for resource, rows in _rows_short_of_one_resource(trial.rejections(pod)).items():
+        faults = causes.faults(resource)
+        faulty = (row for row in rows if row in faults and faults[row].repair)
+        repairs = (
+            _repair(pod, resource, row, causes, trial=trial, overlay=overlay)
+            for row in islice(faulty, REPAIRED_NODES_MAX)
+        )
+        yield from islice(filter(None, repairs), 1)
 
 
 def _misspellings(pod: Pod, trial: PodTrial) -> Iterator[tuple[str, str]]:
@@ -72,14 +79,14 @@ def _rows_short_of_one_resource(
 
 
 def _repair(
-    pod: Pod, resource: str, row: int, fault: DeviceFault, *, trial: PodTrial, overlay: Overlay
+    pod: Pod, resource: str, row: int, causes: DeviceCauses, *, trial: PodTrial, overlay: Overlay
 ) -> SuggestedChange | None:
     ledger = overlay.ledger
     node, resources = ledger.nodes[row], ledger.resources
     index = resources.find(resource)
     used = 0 if index is None else int(resources.used[index, row])
     needed = used + dict(trial.class_of(pod).amounts)[resource]
-    capacity = fault.capacity or labelled_count(node, resource)
+    fault, capacity = causes.faults(resource)[row], causes.repaired_size(row, resource)
     if 0 < capacity < needed:
         return None
     allocatable = with_quantity(node.allocatable, resource, from_int(needed))

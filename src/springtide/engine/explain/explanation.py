@@ -51,6 +51,7 @@ from springtide.model.node_group import NodeGroup
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
+from springtide.model.workload import DaemonSet
 
 _QUEUE_GATE_PREFIXES: Final = ("kueue.x-k8s.io/", "scheduling.volcano.sh/")
 """A queueing system lifts these gates itself. Removing one would bypass its quota."""
@@ -73,11 +74,13 @@ class ExplainInput(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     templates: Sequence[EstimationContext] = ()
     price_of: Callable[[NodeGroup], float | None] = attrgetter("price")
     searches: bool = True
+    daemon_sets: Sequence[DaemonSet] = ()
 
     @cached_property
     def device_causes(self) -> DeviceCauses:
         tables = self.tables
-        return DeviceCauses(tables.ledger, self.evictable.residents, tables.framework.devices)
+        residents, devices = self.evictable.residents, tables.framework.devices
+        return DeviceCauses(tables.ledger, residents, devices, self.daemon_sets)
 
     @cached_property
     def allowances(self) -> dict[str, QuotaAllowance]:

@@ -130,7 +130,7 @@ def _shortages(
         faults = causes.faults(name) if accelerator_family(name) else {}
         by_kind = defaultdict(list)
         for row, size in zip(remaining[is_short].tolist(), sizes[is_short].tolist(), strict=True):
-            if row in faults and not 0 < faults[row].capacity < needed:
+            if row in faults and not 0 < causes.repaired_size(row, name) < needed:
                 by_kind[ObstacleKind.DEVICE_FAULT].append(row)
             else:
                 by_kind[ObstacleKind.TOO_SMALL if size else ObstacleKind.NOT_OFFERED].append(row)

@@ -100,11 +100,12 @@ def suggest_scale_ups(
     groups = helpful or [item.group for item in results if item.rejection == LIMIT]
     if len(groups) > 1:
         groups.sort(key=lambda sized: ((price := price_of(sized.group)) is None, price or 0))
-    return map(_add_node if helpful else _higher_limit, groups)
+    return map(_add_node if helpful else higher_limit, groups)
 
 
-def _higher_limit(sized: SizedGroup) -> SuggestedChange:
-    group, after = sized.group, sized.size + 1
+def higher_limit(sized: SizedGroup, nodes: int = 1) -> SuggestedChange:
+    """Return the change that lets a group add so many nodes."""
+    group, after = sized.group, sized.size + nodes
     field = "the maximum size" if group.is_discovered else "maxSize"
     if isinstance(sized.template, NodeTemplate) and KARPENTER_POOL in sized.template.node.labels:
         # A NodePool has a maximum size only if it is static.

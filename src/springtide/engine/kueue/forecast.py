@@ -39,6 +39,11 @@ class Forecast:
         """Return the Workloads before an entry in its ClusterQueue."""
         return [other.workload for other in self._before(entry) if other.queue is entry.queue]
 
+    def rivals(self, entry: Entry) -> list[Entry]:
+        """Return those that may be served first. Another queue's is if it need not borrow."""
+        later = self._waiting[self._positions[entry] + 1 :]
+        return [*self._before(entry), *(item for item in later if item.queue is not entry.queue)]
+
     def latest_start_s(self, entry: Entry, now_s: float, end_of: EndOf) -> float | None:
         """Return when it is admitted if every Workload runs up to its limit, and no other comes."""
         if not self._is_replayed and id(entry.workload) not in self._starts:
@@ -49,11 +54,11 @@ class Forecast:
         return self._starts.get(id(entry.workload))
 
     def must_end(self, entry: Entry) -> list[Workload]:
-        """Return few running Workloads whose end lets it start, beside those that are ahead of it.
+        """Return few running Workloads whose end lets it start, beside its `rivals`.
 
         None of them could be left out. There are none if one that is ahead has to end too.
         """
-        rivals = [*self._before(entry), entry]
+        rivals = [*self.rivals(entry), entry]
 
         def starts(ended: Collection[Holder]) -> bool:
             if self._work > WORK_MAX:

@@ -6,10 +6,13 @@ from typing import Final
 
 import msgspec
 import numpy as np
+from msgspec.structs import replace
 
 from springtide.base.formatting import join_truncated
+from springtide.base.selectors import any_term_matches
 from springtide.base.taints import first_untolerated
 from springtide.engine.devices.reasons import NODE_UNREGISTERED
+from springtide.engine.scaleup.causes import format_terms
 from springtide.engine.scheduler.dra.cards import Card, cards_by_node
 from springtide.engine.scheduler.preemption.pods_by_node import PodsByNode
 from springtide.model.accelerators import (
@@ -18,14 +21,18 @@ from springtide.model.accelerators import (
     accelerator_family,
     device_capacity,
     is_device_plugin,
+    is_plugin_name,
     is_substitute,
+    labelled_count,
 )
 from springtide.model.ledger import Ledger
 from springtide.model.node import Node
-from springtide.model.pod import Pod
+from springtide.model.node_labels import INSTANCE_TYPE, POOL_LABELS
+from springtide.model.pod import Pod, PodSpec
 from springtide.model.rejection import Rejection
 from springtide.model.resource_claims import DraObjects
 from springtide.model.resources import amount_list
+from springtide.model.workload import DaemonSet
 
 NAMED_NODES_MAX: Final = 2
 _OPERATOR_SELECTOR: Final = "nvidia.com/gpu.deploy.device-plugin"
@@ -51,15 +58,21 @@ class DeviceCauses:
     """Finds the device faults of the ledger's present nodes, once per resource."""
 
     def __init__(
-        self, ledger: Ledger, running_pods: PodsByNode, devices: DraObjects | None = None
+        self,
+        ledger: Ledger,
+        running_pods: PodsByNode,
+        devices: DraObjects | None = None,
+        daemon_sets: Sequence[DaemonSet] = (),
     ) -> None:
         self._ledger = ledger
         self._nodes = tuple(ledger.nodes)
         self._running_pods = running_pods
         self._devices = devices or DraObjects()
+        self._daemon_sets = daemon_sets
+        self._sizes: dict[str, dict[tuple[str, str], int]] = {}
         self._faults: dict[str, Mapping[int, DeviceFault]] = {}
         self._failing: dict[str, Mapping[int, Sequence[Pod]]] = {}
-        self._peers: dict[str, Pod | None] = {}
+        self._plugin_specs: dict[str, tuple[str, PodSpec] | None] = {}
         self._unready: dict[int, Sequence[Pod]] = {}
 
     @cached_property
@@ -99,6 +112,32 @@ class DeviceCauses:
         if resource not in self._faults:
             self._faults[resource] = dict(self._find_faults(resource))
         return self._faults[resource]
+
+    def fault_on(self, row: int, resource: str, evidence: str) -> DeviceFault | None:
+        """Return the fault of a node that has the devices by this `evidence`, whatever its labels."""
+        fault, node = self.faults(resource).get(row), self._nodes[row]
+        if (fault and fault.repair) or dict(amount_list(node.allocatable)).get(resource):
+            return fault
+        return self._not_advertised(row, accelerator_family(resource), evidence, 0)
+
+    def repaired_size(self, row: int, resource: str) -> int:
+        """Return how many units a faulty node would offer once repaired, or 0 if that is unknown."""
+        capacity = self.faults(resource)[row].capacity or labelled_count(self._nodes[row], resource)
+        return capacity or self.peer_size(row, resource)
+
+    def peer_size(self, row: int, resource: str) -> int:
+        """Return the most that a node of the same pool and instance type offers."""
+        if resource not in self._sizes:
+            sizes = self._sizes[resource] = {}
+            for node in self._nodes:
+                if any(key := _pool_and_type(node)):
+                    size = dict(amount_list(node.allocatable)).get(resource, 0)
+                    sizes[key] = max(size, sizes.get(key, 0))
+        return self._sizes[resource].get(_pool_and_type(self._nodes[row]), 0)
+
+    def running_plugin(self, family: str) -> Pod | None:
+        pods = (pod for row in range(len(self._nodes)) for pod in self._plugins(row, family))
+        return next((pod for pod in pods if "plugin" in pod.name), None)
 
     def substitutes(self, resource: str, rows: Sequence[int]) -> dict[str, int]:
         """Return the family's other resources on these rows, with their free units."""
@@ -168,25 +207,31 @@ class DeviceCauses:
         )
 
     def _plugin_obstacle(self, node: Node, family: str) -> str:
-        """Return what keeps the plugin's DaemonSet off a node, as far as its other pods show."""
+        """Return what keeps the plugin's DaemonSet off a node, as far as the input shows."""
         labels = node.labels
         for key, value in _PLUGIN_OFF_LABELS:
             if labels.get(key) == value:
                 return f"the label {key}={value} turns the plugin off"
         if (value := labels.get(_OPERATOR_SELECTOR, "true")) != "true":
             return f"its DaemonSet selects {_OPERATOR_SELECTOR}=true, which is {value} there"
-        if family not in self._peers:
-            pods = (pod for row in range(len(self._nodes)) for pod in self._plugins(row, family))
-            self._peers[family] = next((pod for pod in pods if "plugin" in pod.name), None)
-        peer = self._peers[family]
-        if peer is None or peer.owner is None:
-            return ""
-        for key, value in peer.spec.node_selector:
-            if labels.get(key) != value:
-                return f"DaemonSet {peer.owner.name} selects {key}={value}, which the node lacks"
-        if (index := first_untolerated(node.taints, peer.spec.tolerations)) is None:
-            return ""
-        return f"DaemonSet {peer.owner.name} does not tolerate {node.taints[index].key}"
+        if family not in self._plugin_specs:
+            self._plugin_specs[family] = self._plugin_spec(family)
+        if (plugin := self._plugin_specs[family]) is None:
+            has_all = any(daemon.namespace == "kube-system" for daemon in self._daemon_sets)
+            return "no DaemonSet is one" if has_all else ""
+        name, spec = plugin
+        return f"DaemonSet {name} {rule}" if (rule := _excluding_rule(spec, node)) else ""
+
+    def _plugin_spec(self, family: str) -> tuple[str, PodSpec] | None:
+        """Return the name and template of the plugin's DaemonSet, or else as one of its pods shows."""
+        pod = self.running_plugin(family)
+        name = pod.owner.name if pod and pod.owner else ""
+        for daemon in self._daemon_sets:
+            is_plugin = "plugin" in daemon.name and is_plugin_name(daemon.key, family)
+            if is_plugin and name in {"", daemon.name}:
+                return daemon.name, daemon.spec
+        # A pod's own affinity names its node.
+        return (name, replace(pod.spec, required_node_terms=None)) if pod and name else None
 
     def _plugins(self, row: int, family: str) -> list[Pod]:
         return [pod for pod in self._running_pods.on(row) if is_device_plugin(pod, family)]
@@ -201,6 +246,22 @@ class DeviceCauses:
             ]
         failing = (pod for pod in self._unready[row] if is_device_plugin(pod, family))
         return sorted(failing, key=lambda pod: ("driver" not in pod.name, "plugin" in pod.name))
+
+
+def _excluding_rule(spec: PodSpec, node: Node) -> str:
+    for key, value in spec.node_selector:
+        if node.labels.get(key) != value:
+            return f"selects {key}={value}, which the node lacks"
+    terms = spec.required_node_terms
+    if terms and not any_term_matches(terms, node.labels, name=node.name):
+        return f"requires {format_terms(terms)}, which the node lacks"
+    index = first_untolerated(node.taints, spec.tolerations)
+    return "" if index is None else f"does not tolerate {node.taints[index].key}"
+
+
+def _pool_and_type(node: Node) -> tuple[str, str]:
+    pool = next(filter(None, map(node.labels.get, POOL_LABELS)), "")
+    return pool, node.labels.get(INSTANCE_TYPE, "")
 
 
 def short_accelerators(rejection: Rejection) -> list[str]:

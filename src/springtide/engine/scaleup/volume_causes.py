@@ -5,6 +5,7 @@ from typing import Final
 
 from springtide.base.formatting import join_truncated
 from springtide.base.selectors import NodeSelectorRequirement, NodeSelectorTerm, any_term_matches
+from springtide.base.suggestions import closest_match
 from springtide.engine.scaleup.causes import format_terms
 from springtide.engine.scheduler.framework import (
     node_volume_limits,
@@ -73,13 +74,15 @@ def volume_cause(
     return "; ".join(causes)
 
 
-def volume_advice(pod: PodInfo, storage: StorageObjects | None, ledger: Ledger) -> str:
+def volume_advice(pod: PodInfo, storage: StorageObjects | None, nodes: Sequence[Node]) -> str:
     """Advise a class for a claim without one, or a node that can reach the pod's bound volumes."""
     storage = storage or StorageObjects()
     devices = [name for name, n in pod_requests(pod.spec).items() if n and accelerator_family(name)]
-    nodes = [node for node in ledger.nodes if _offers(node, devices)] or ledger.nodes
+    nodes = [node for node in nodes if _offers(node, devices)] or nodes
     for reference in requested_claims(pod):
         claim = storage.claims.get(reference.key)
+        if claim is None and (nearest := _nearest_claim(reference.key, storage)):
+            return f"Correct the name of claim {reference.key}, or create it. The nearest is {nearest}."
         if claim and not (claim.volume or claim.class_name):
             return f"Set storageClassName in claim {reference.key}, or make a StorageClass the default."
         if (
@@ -100,6 +103,12 @@ def volume_advice(pod: PodInfo, storage: StorageObjects | None, ledger: Ledger) 
                     f"{reference.key} is, or copy its data to a new claim."
                 )
     return ""
+
+
+def _nearest_claim(key: str, storage: StorageObjects) -> str:
+    namespace, _, name = key.partition("/")
+    names = [claim.name for claim in storage.claims.values() if claim.namespace == namespace]
+    return f"{namespace}/{match}" if (match := closest_match(name, names)) else ""
 
 
 def _offers(node: Node, resources: Sequence[str]) -> bool:

@@ -1,26 +1,33 @@
-"""Finds the Warning events that concern a pod that has not started."""
+"""Finds the events that concern a pod that has not started."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from functools import cached_property
 from typing import Final
 
 from springtide.base.timestamps import parse_timestamp
-from springtide.model.event import WarningEvent
+from springtide.model.event import InputEvent
 from springtide.model.pod import Pod
+from springtide.model.storage import VolumeClaim
 from springtide.model.volumes import ClaimVolume, DiskVolume
 from springtide.state.pod_owners import PodOwners
 from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s.workloads import WorkloadEntry
 
 FAILED_SCALE_UP: Final = "FailedScaleUp"
+NO_SCALE_UP: Final = "NotTriggerScaleUp"
+"""Cluster Autoscaler's refusal, which has the type Normal."""
 RECENT_S: Final = 35 * 60
 """Controllers repeat a lasting error sooner. The longest backoff, Cluster Autoscaler's, is 30 minutes."""
 
 
 def present_s(decoded: DecodedInput) -> float:
     """Return when the cluster was read. For files, that is the latest time that they show."""
+    workloads = decoded.kueue.workloads if decoded.kueue else ()
     created = (
         *(node.created for node in decoded.nodes),
-        *(pod.created for pod in decoded.pods if pod.phase == "Pending"),
+        *(pod.created for pod in decoded.pods),
+        *(item.workload.metadata.creation_timestamp or "" for item in decoded.workloads.values()),
+        *(max(w.queued, w.admitted_at, w.evicted_at) for w in workloads),
     )
     seen = (events[0].seen_s for events in decoded.events.values())
     claimed = (claim.created_s for claim in decoded.node_claims)
@@ -50,19 +57,34 @@ class PodEvents:
     def now_s(self) -> float:
         return present_s(self._decoded)
 
-    def of(self, pod: Pod) -> list[tuple[str, WarningEvent]]:
+    def of(self, pod: Pod) -> list[tuple[str, InputEvent]]:
         """Return the events of a pod and of what it waits for, with their objects, newest first."""
         if not self._decoded.events or pod.phase != "Pending":
             return []
-        found = []
-        for kind, name, uid in self.subjects(pod):
-            label = f"{kind}/{pod.namespace}/{name}"
+        events = self._of_subjects(pod.namespace, self.subjects(pod))
+        return [item for item in events if not _repeats_condition(item[1], pod)]
+
+    def of_workload(self, workload: WorkloadEntry) -> list[tuple[str, InputEvent]]:
+        """Like `of`, for a stored workload and its children."""
+        return self._of_subjects(workload.key.namespace, self._family(workload))
+
+    def _of_subjects(
+        self, namespace: str, subjects: Iterable[tuple[str, str, str]]
+    ) -> list[tuple[str, InputEvent]]:
+        events = []
+        for kind, name, uid in subjects:
+            label = f"{kind}/{namespace}/{name}"
             # An earlier object of the same name has another UID.
             own = (item for item in self._decoded.events.get(label, ()) if item.uid in {"", uid})
-            found += [(label, item) for item in own if self.now_s - item.seen_s <= RECENT_S]
-        return sorted(found, key=lambda item: -item[1].seen_s)
+            # An error is repeated while it lasts, but a step that has begun is reported once.
+            events += [
+                (label, item)
+                for item in own
+                if not item.is_warning or self.now_s - item.seen_s <= RECENT_S
+            ]
+        return sorted(events, key=lambda item: -item[1].seen_s)
 
-    def latest(self, pod: Pod, reason: str) -> tuple[str, WarningEvent] | None:
+    def latest(self, pod: Pod, reason: str) -> tuple[str, InputEvent] | None:
         return next((item for item in self.of(pod) if item[1].reason == reason), None)
 
     def subjects(self, pod: Pod) -> Iterator[tuple[str, str, str]]:
@@ -72,7 +94,14 @@ class PodEvents:
         elif pod.key not in self._decoded.suspended_pods:
             workload = self._owners.workload(pod)
             if workload and not workload.is_manifest:
-                yield workload.key.kind, workload.key.name, workload.uid
+                yield from self._family(workload)
+        for claim in self.unbound_claims(pod):
+            yield "PersistentVolumeClaim", claim.name, claim.uid
+
+    def _family(self, workload: WorkloadEntry) -> Iterator[tuple[str, str, str]]:
+        return ((item.key.kind, item.key.name, item.uid) for item in self._owners.family(workload))
+
+    def unbound_claims(self, pod: Pod) -> Iterator[VolumeClaim]:
         for volume in pod.spec.volumes:
             if not isinstance(volume, DiskVolume):
                 name = (
@@ -82,4 +111,11 @@ class PodEvents:
                 )
                 claim = self._decoded.storage.claims.get(f"{pod.namespace}/{name}")
                 if claim and not claim.is_manifest and not claim.is_bound:
-                    yield "PersistentVolumeClaim", name, claim.uid
+                    yield claim
+
+
+def _repeats_condition(event: InputEvent, pod: Pod) -> bool:
+    """Return whether a scheduler's event says what the pod's status does, or is out of date."""
+    is_schedulers = event.component == pod.spec.scheduler_name or "scheduler" in event.component
+    is_settled = bool(pod.scheduled_reason or pod.node_name)
+    return event.reason == "FailedScheduling" and is_schedulers and is_settled

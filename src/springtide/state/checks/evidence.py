@@ -1,23 +1,36 @@
 """Finds what the cluster reports against a prediction. The cluster is believed first."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from functools import cache, partial
 from typing import Final
 
 from msgspec.structs import replace
 
 from springtide.base.annotations import NODE_LOCK
 from springtide.base.patterns import lazy_pattern
+from springtide.base.timestamps import parse_timestamp
+from springtide.engine.placement.classes import PodClass
+from springtide.model.event import InputEvent
 from springtide.model.node import Node
 from springtide.model.pod import Pod
-from springtide.state.checks.events import PodEvents
-from springtide.state.checks.scheduler_activity import SchedulerActivity
+from springtide.model.step import Step
+from springtide.state.checks.events import FAILED_SCALE_UP, NO_SCALE_UP, PodEvents
+from springtide.state.checks.scheduler_activity import SchedulerActivity, is_untried
 from springtide.state.cluster_state import ClusterState
 from springtide.state.pod_owners import PodOwners
 from springtide.state.snapshot import ClusterSnapshot
 from springtide.wire.documents import DecodedInput
-from springtide.wire.k8s import schema
 from springtide.wire.k8s.custom_objects import conditions_of
+from springtide.wire.k8s.workloads import WorkloadEntry
 
+EVENTS_MAX: Final = 2
+Events = Sequence[tuple[str, InputEvent]]
+_BEFORE_BINDING: Final = frozenset(
+    {"FailedScheduling", "Nominated", "TriggeredScaleUp", FAILED_SCALE_UP, NO_SCALE_UP}
+)
+_PREPARING: Final = frozenset({"ContainerCreating", "PodInitializing"})
+"""The reasons of a waiting container that say nothing about the cause."""
+SCHEDULER_ERROR: Final = "SchedulerError"
 _GATED: Final = "SchedulingGated"
 _NODE_COUNT: Final = lazy_pattern(r"0/([0-9]{1,9}) nodes are available")
 _KUBELET_REJECTION: Final = lazy_pattern(
@@ -75,57 +88,38 @@ def contradictions(
     owners, schedulers = PodOwners(decoded), SchedulerActivity(decoded, state)
     events = PodEvents(decoded)
     by_owner = dict(_rejected_siblings(decoded.pods))
-    failures: dict[object, str] = {}
     for pod in pods:
         if pod.owner is not None and pod.owner.uid in by_owner:
             yield pod, by_owner[pod.owner.uid]
-        if failed := events.latest(pod, "ProvisioningFailed"):
-            claim, event = failed
-            yield (
-                pod,
-                f"its volume is not created: {claim} reports {quote(event.reason, event.message)}.",
-            )
-        if not owners.is_manifest(pod):
-            if schedulers.is_ignored(pod):
-                name = pod.spec.scheduler_name
-                yield (
-                    pod,
-                    f'its scheduler "{name}" has never reported on it, and may not be running.',
-                )
-        elif pod.owner is not None:
-            if pod.owner not in failures:
-                failures[pod.owner] = creation_failure(pod, owners, events) or _stalled_workload(
-                    pod, owners, schedulers
-                )
-            if failures[pod.owner]:
-                yield pod, failures[pod.owner]
+        name = pod.spec.scheduler_name
+        is_absent = (
+            is_untried(pod) and not owners.is_manifest(pod) and not schedulers.has_trace(name)
+        )
+        # Later on, this is no longer a doubt but an overdue step.
+        if is_absent and events.now_s - parse_timestamp(pod.created) < Step.SCHEDULE.normal_s:
+            yield pod, f'its scheduler "{name}" has never reported on it, and may not be running.'
 
 
 def with_quoted_denials(decoded: DecodedInput, snapshot: ClusterSnapshot) -> ClusterSnapshot:
     """Add to each denial what the pod's workload reports, which confirms it."""
     owners, events = PodOwners(decoded), PodEvents(decoded)
-    denied = tuple(
-        (pod, f"{reason}. {failure.removesuffix('.')}" if failure else reason)
-        for pod, reason in snapshot.denied
-        for failure in (creation_failure(pod, owners, events),)
-    )
-    return replace(snapshot, denied=denied)
+    denied = []
+    for pod, reason in snapshot.denied:
+        entry = owners.workload(pod)
+        failure = workload_failure(entry, owners, events) if entry else ""
+        denied.append((pod, f"{reason}. {failure}" if failure else reason))
+    return replace(snapshot, denied=tuple(denied))
 
 
 def scheduler_rejections(state: ClusterState, fitting: Iterable[Pod]) -> Iterator[tuple[Pod, str]]:
     """Yield those pods that fit an existing node although their scheduler has rejected them."""
-    ledger = state.snapshot.ledger
-    verdicts: dict[object, bool] = {}
+    is_in_error = cache(partial(is_rejected_in_error, state))
     for pod in fitting:
         # Schedulers always give a message. Without one, the condition only says "pending".
-        if not pod.scheduled_message or pod.scheduled_reason == _GATED or pod.nominated_node:
+        if not pod.scheduled_message or pod.nominated_node:
             continue
         pod_class = state.classifier.classify(pod)
-        key = pod_class, pod.scheduled_message, pod.scheduled_since
-        if key not in verdicts:
-            nodes = [ledger.nodes[row] for row in state.tables.candidates(pod_class).tolist()]
-            verdicts[key] = bool(nodes) and not _is_outdated(pod, nodes, ledger.count)
-        if verdicts[key]:
+        if is_in_error(pod_class, pod.scheduled_reason, pod.scheduled_message, pod.scheduled_since):
             yield (
                 pod,
                 (
@@ -136,56 +130,76 @@ def scheduler_rejections(state: ClusterState, fitting: Iterable[Pod]) -> Iterato
             )
 
 
-def _is_outdated(pod: Pod, fitting: Iterable[Node], node_count: int) -> bool:
+def is_rejected_in_error(
+    state: ClusterState, pod_class: PodClass, reason: str, message: str, since: str
+) -> bool:
+    """Return whether a scheduler has given this rejection for nodes of which one has room."""
+    ledger = state.snapshot.ledger
+    nodes = [ledger.nodes[row] for row in state.tables.candidates(pod_class).tolist()]
+    return (
+        bool(nodes) and reason != _GATED and not _is_outdated(message, since, nodes, ledger.count)
+    )
+
+
+def _is_outdated(message: str, since: str, fitting: Iterable[Node], node_count: int) -> bool:
     """Return whether the input shows a change that the scheduler had not seen.
 
     The condition keeps the time of the first rejection through all retries, so a younger node
     proves nothing if the message already counts it, unless it was still tainted as not ready.
     """
-    counted = _NODE_COUNT.search(pod.scheduled_message)
+    counted = _NODE_COUNT.search(message)
     if counted and int(counted[1]) < node_count:
         return True
-    since = pod.scheduled_since
     return (
         bool(since)
-        and (not counted or "taint" in pod.scheduled_message)
+        and (not counted or "taint" in message)
         and any(max(node.created, node.ready_since) > since for node in fitting)
     )
 
 
-def creation_failure(pod: Pod, owners: PodOwners, events: PodEvents) -> str:
-    workload = owners.workload(pod)
-    for condition in conditions_of(workload.workload) if workload else ():
-        if workload and (condition.type, condition.status) == ("ReplicaFailure", "True"):
-            status = quote(condition.reason, condition.message)
-            return f"{workload.key.label} cannot create its pods; it reports {status}."
-    if failed := events.latest(pod, "FailedCreate"):
-        label, event = failed
-        return f"{label} cannot create its pods; it reports {quote(event.reason, event.message)}."
+def workload_failure(
+    workload: WorkloadEntry, owners: PodOwners, events: PodEvents, since_s: float = 0
+) -> str:
+    """Return the error of a workload that lacks pods, or of a child, as a clause; or ''."""
+    for member in owners.family(workload):
+        for item in conditions_of(member.workload):
+            if item.type.endswith("Failure") and item.status == "True":
+                return f"{member.key.label} reports {quote(item.reason, item.message)}"
+    for label, event in events.of_workload(workload):
+        if event.is_warning and event.seen_s >= since_s:
+            return f"{label} reports {quote(event.reason, event.message)}"
     return ""
 
 
-def _stalled_workload(pod: Pod, owners: PodOwners, schedulers: SchedulerActivity) -> str:
-    """Describe a stored Job or StatefulSet without any pod. These kinds have no condition for it."""
-    workload = owners.workload(pod)
-    if (
-        workload is None
-        or workload.is_manifest
-        or not workload.workload.metadata.creation_timestamp
-    ):
+def quote_events(events: Events) -> str:
+    quotes = []
+    for label, event in events[:EVENTS_MAX]:
+        subject = "" if label.startswith("Pod/") else f" on {label}"
+        quotes.append(quote(event.reason + subject, event.message))
+    return ", and ".join(quotes)
+
+
+def kubelet_events(events: Events) -> Events:
+    """Return the warnings on a bound pod, or else its latest step."""
+    events = [item for item in events if item[1].reason not in _BEFORE_BINDING]
+    return [item for item in events if item[1].is_warning] or events[:1]
+
+
+def kubelet_word(pod: Pod, events: Events) -> str:
+    """Return why a bound pod does not run, or '' if the kubelet gives no reason."""
+    events, status = kubelet_events(events), pod.status_reason
+    if events and (status is None or status.reason in _PREPARING):
+        return quote_events(events)
+    if status is None:
         return ""
-    match workload.workload:
-        case schema.Job(spec=spec, status=status):
-            is_due = not (spec.suspend or status.active or status.succeeded or status.failed)
-        case other:
-            is_due = isinstance(other, schema.StatefulSet)
-    if not is_due or not schedulers.has_conditions or owners.has_pods(workload):
-        return ""
-    kind, namespace, name = workload.key[1:]
-    return (
-        f"{workload.key.label} has created no pod, so something may reject them. "
-        f"`kubectl describe {kind.lower()} {name} -n {namespace}` shows its events."
-    )
+    container = f"container {status.container} is waiting: " if status.container else ""
+    return f"{container}{quote(status.reason, status.message)}"
+
+
+def has_only_begun(pod: Pod, events: Events) -> bool:
+    """Return whether the kubelet reports nothing wrong with a pod that it has not started."""
+    is_preparing = pod.status_reason is None or pod.status_reason.reason in _PREPARING
+    return is_preparing and not any(event.is_warning for _, event in kubelet_events(events))
 
 
 def _rejected_siblings(pods: Iterable[Pod]) -> Iterator[tuple[str, str]]:

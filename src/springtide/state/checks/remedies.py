@@ -12,6 +12,7 @@ from springtide.engine.placement.quota import QuotaShortage
 from springtide.engine.scaleup.device_causes import DeviceCauses, short_accelerators
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.engine.templates.builder import NodeTemplate
+from springtide.model.accelerators import accelerator_family
 from springtide.model.rejection import Rejection
 from springtide.state.schedulers import SchedulerFrameworks
 from springtide.state.snapshot import ClusterSnapshot
@@ -90,6 +91,12 @@ def accelerator_remedy(
     ]
     if not absent:
         return ""
+    if pod := causes.running_plugin(accelerator_family(absent[0])):
+        return (
+            f"The device plugin {pod.key} runs, but finds no device. If node {pod.node_name} has "
+            "any, read that pod's log, and check the driver and the container runtime. Otherwise "
+            "create a pool that has them, or add its definition to the input."
+        )
     return (
         f"No node or node group in the input offers {' or '.join(absent)}. If a node has such "
         "devices, check its driver and that its device plugin runs and finds them. Otherwise create "

@@ -1,27 +1,26 @@
 """Finds what the cluster reports against the new nodes on which a result relies."""
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from springtide.engine.scaleup.unschedulable import LIMIT, UnschedulablePods
 from springtide.model.admission import Admission
-from springtide.model.event import WarningEvent
+from springtide.model.event import InputEvent
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.scale_up_status import ScaleUpStatus
 from springtide.state.checks.events import FAILED_SCALE_UP, PodEvents
-from springtide.state.checks.evidence import quote
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import DocumentError
 from springtide.wire.k8s.pool_kinds import is_own_status
-from springtide.wire.k8s.warning_events import NO_SCALE_UP
 
 if TYPE_CHECKING:
     from springtide.wire.autoscaler_status import AutoscalerStatus
 
-REFUSAL_S: Final = 10 * 60
-"""Karpenter repeats its event on a pod every five minutes."""
+
+def has_status(decoded: DecodedInput) -> bool:
+    return any(kind == "ConfigMap" for kind, _, _ in decoded.pool_objects)
 
 
 def autoscaler_statuses(decoded: DecodedInput) -> list["AutoscalerStatus"]:
@@ -44,7 +43,7 @@ def failed_groups(statuses: Mapping[str, ScaleUpStatus], obstacle: Unschedulable
     return sorted(failed, key=lambda name: (statuses[name].retry_s is None, statuses[name].retry_s))
 
 
-def failed_scale_up(decoded: DecodedInput, pods: Iterable[Pod]) -> tuple[Pod, WarningEvent] | None:
+def failed_scale_up(decoded: DecodedInput, pods: Iterable[Pod]) -> tuple[Pod, InputEvent] | None:
     """Return one of the pods for which Cluster Autoscaler has reported a failure, with the event."""
     events = PodEvents(decoded)
     for pod in pods if decoded.events else ():
@@ -55,27 +54,9 @@ def failed_scale_up(decoded: DecodedInput, pods: Iterable[Pod]) -> tuple[Pod, Wa
 
 def unexplained_failure(
     decoded: DecodedInput, pods: Iterable[Pod]
-) -> tuple[Pod, WarningEvent] | None:
+) -> tuple[Pod, InputEvent] | None:
     """Like `failed_scale_up`, unless the autoscaler's status says which groups still work."""
-    has_status = any(kind == "ConfigMap" for kind, _, _ in decoded.pool_objects)
-    return None if has_status else failed_scale_up(decoded, pods)
-
-
-def scale_up_problems(
-    decoded: DecodedInput, pods: Collection[Pod], awaited: Iterable[str]
-) -> Iterator[InputProblem]:
-    """Yield what speaks against new nodes for `pods`, and against the `awaited` groups' upcoming ones."""
-    for name in awaited:
-        for node, cause in decoded.scale_ups[name].stalled[:1]:
-            message = (
-                f"it has not become usable ({cause}), and Karpenter launches no other node in its "
-                "place. Repair or delete it."
-            )
-            yield InputProblem(source="", object=f"Node/{node}", message=message, is_blocking=True)
-    if failed := unexplained_failure(decoded, pods) or _refusal(decoded, pods):
-        pod, event = failed
-        message = f"a new node would fit it, but the cluster reports {quote(event.reason, event.message)}."
-        yield InputProblem(source="", object=f"Pod/{pod.key}", message=message, is_blocking=True)
+    return None if has_status(decoded) else failed_scale_up(decoded, pods)
 
 
 def enqueue_problems(
@@ -90,14 +71,3 @@ def enqueue_problems(
             "from Volcano's configuration."
         )
         yield InputProblem(source="", object=job, message=message, is_blocking=True)
-
-
-def _refusal(decoded: DecodedInput, pods: Iterable[Pod]) -> tuple[Pod, WarningEvent] | None:
-    events = PodEvents(decoded)
-    for pod in pods if decoded.events else ():
-        for _, event in events.of(pod):
-            is_current = events.now_s - event.seen_s <= REFUSAL_S
-            is_karpenter = event.reason == "FailedScheduling" and "karpenter" in event.component
-            if is_current and (is_karpenter or event.reason == NO_SCALE_UP):
-                return pod, event
-    return None

@@ -30,6 +30,7 @@ class SchedulerActivity:
     def __init__(self, decoded: DecodedInput, state: ClusterState) -> None:
         self._decoded = decoded
         self._profiles = state.frameworks.by_name.keys()
+        self._traces: dict[str, bool] = {}
 
     def is_modelled(self, name: str) -> bool:
         """Return whether the scheduler's rules are known. HAMi's is recognized under any name."""
@@ -45,27 +46,61 @@ class SchedulerActivity:
 
     def is_absent(self, name: str) -> bool:
         """Return whether a dump has no trace of a scheduler that users install themselves."""
-        if name in _BUILT_IN or name in self._profiles or not self.has_conditions:
-            return False
-        decoded = self._decoded
-        if self._is_user_scheduler(name):
-            return False
-        if {"volcano": decoded.queues, HAMI_SCHEDULER: decoded.profiles}.get(name):
-            return False
-        return name not in self._newest_handled and not any(
-            name in pod.name for pod in self._decoded.pods if pod.node_name
-        )
+        return self.has_conditions and not self.has_trace(name)
 
-    def is_ignored(self, pod: Pod) -> bool:
-        """Return whether a stored pod's scheduler has handled neither it nor any later pod."""
-        name = pod.spec.scheduler_name
-        if not is_untried(pod) or self._newest_handled.get(name, "") >= pod.created:
-            return False
-        # kube-scheduler reacts within moments, so only a pod from an earlier minute is evidence.
-        minute = len("2000-01-01T00:00")
-        return name not in _BUILT_IN or (
-            self.has_conditions and pod.created[:minute] < self._newest[:minute]
-        )
+    def has_trace(self, name: str) -> bool:
+        """Return whether a scheduler is built in, or the input has its pods, objects or work."""
+        if name not in self._traces:
+            decoded = self._decoded
+            self._traces[name] = bool(
+                name in _BUILT_IN
+                or name in self._profiles
+                or self._is_user_scheduler(name)
+                or {"volcano": decoded.queues, HAMI_SCHEDULER: decoded.profiles}.get(name)
+                or name in self._newest_handled
+                or any(name in pod.name for pod in decoded.pods if pod.node_name)
+            )
+        return self._traces[name]
+
+    def shows_attempts(self, pod: Pod, *, fits: bool) -> bool:
+        """Return False if the input may be written by hand, so that a missing condition says nothing."""
+        if pod.spec.scheduler_name not in _BUILT_IN or self._is_dump:
+            return True
+        if self.has_conditions:
+            return pod.created < self._newest
+        # Where no pod has ever been bound, nothing tells the two apart.
+        return fits and bool(self._decoded.read_at_s) and not self._has_bound_pods
+
+    @cached_property
+    def _is_dump(self) -> bool:
+        pods = self._decoded.pods
+        statuses = (pod.started or pod.scheduled_reason or pod.scheduled_since for pod in pods)
+        return self._decoded.is_live or any(statuses)
+
+    @cached_property
+    def _has_bound_pods(self) -> bool:
+        return any(pod.node_name for pod in self._decoded.pods)
+
+    @cached_property
+    def _newest(self) -> str:
+        return max(pod.created for pod in self._decoded.pods)
+
+    def has_passed(self, pod: Pod) -> bool:
+        """Return whether a pod's scheduler has handled one that is as young, or younger."""
+        return self._newest_handled.get(pod.spec.scheduler_name, "") >= pod.created
+
+    def last_active(self, name: str) -> str:
+        """Return when a scheduler last bound a pod or began to reject one, or ''."""
+        return self._last_active.get(name, "")
+
+    @cached_property
+    def _last_active(self) -> dict[str, str]:
+        times: dict[str, str] = {}
+        for pod in self._decoded.pods:
+            name = pod.spec.scheduler_name
+            since = "" if pod.spec.scheduling_gates else pod.started or pod.scheduled_since
+            times[name] = max(since, times.get(name, ""))
+        return times
 
     @cached_property
     def _newest_handled(self) -> dict[str, str]:
@@ -76,10 +111,6 @@ class SchedulerActivity:
                 name = pod.spec.scheduler_name
                 newest[name] = max(pod.created, newest.get(name, ""))
         return newest
-
-    @cached_property
-    def _newest(self) -> str:
-        return max(pod.created for pod in self._decoded.pods)
 
     @cached_property
     def _device_schedulers(self) -> frozenset[str]:

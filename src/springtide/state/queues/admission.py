@@ -146,14 +146,15 @@ class HoldExplainer:
         return entry[0]
 
 
-def describe_hold(admission: Admission) -> str:
-    """Return why a queue holds pods back, as a clause that follows "it"."""
+def describe_hold(admission: Admission, root: str = "") -> str:
+    """Return why a queue holds pods back, as a clause that follows "it", with the `root` cause."""
     is_short = admission.state is AdmissionState.WAITING and admission.shortfalls
     text = _describe_shortfalls(admission) if is_short else admission.reason
     if admission.lacks_room and admission.cause:
         text = f"waits for nodes in {_queue_name(admission)}: {admission.cause}"
     if admission.state is AdmissionState.NEVER and admission.cause:
         text = f"can never start in {_queue_name(admission)}: {admission.cause}"
+    text += root
     return f'{text}. {admission.system} reports: "{admission.quote}"' if admission.quote else text
 
 

@@ -18,13 +18,8 @@ def upcoming_names(groups: Iterable[SizedGroup]) -> dict[str, str]:
     return names
 
 
-def describe_awaited(
-    awaited: Mapping[str, Sequence[str]], stalled: Sequence[tuple[str, str]] = ()
-) -> str:
-    """Describe upcoming nodes, given their names by group, or else the first that is `stalled`."""
-    if stalled:
-        node, cause = stalled[0]
-        return f"node {node}, which has not become usable ({cause})"
+def describe_awaited(awaited: Mapping[str, Sequence[str]]) -> str:
+    """Describe upcoming nodes, given their names by group."""
     names = [name for group_names in awaited.values() for name in group_names]
     if len(names) == 1 and names[0]:
         return f"node {names[0]}, which is starting"

@@ -97,7 +97,7 @@ CAPACITY_BUFFERS: Final = _BY_KIND["CapacityBuffer"]
 TEMPLATE_RESOURCES: Final = (_BY_KIND["PodTemplate"], _BY_KIND["LimitRange"])
 """What the pods of requests and buffers are made from."""
 EVENTS: Final = ApiResource(kind="Event", plural="events")
-"""Never listed in full: a report asks for the warnings about pods that have not started."""
+"""Never listed in full: a report asks for those of pods that have not started."""
 FILE_ONLY_KINDS: Final = frozenset(kind.key for kind in API_KINDS if kind.listing == "never")
 
 

@@ -46,6 +46,10 @@ class CustomObject(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         return {item.type: item for item in conditions_of(self.resource) if item.status == status}
 
 
+_SPARK: Final = "sparkoperator.k8s.io"
+"""The one operator of workloads that has a name in the domain of the built-in groups."""
+
+
 class _Status(schema.ApiStruct, frozen=True):
     conditions: tuple[schema.Condition, ...] = ()
 
@@ -67,7 +71,7 @@ def to_custom_object(
     raw: bytes | msgspec.Raw, *, group: str, kind: str, source: str
 ) -> CustomObject | None:
     """Return the object, or None if it is of a built-in kind or has malformed metadata."""
-    if "." not in group or group.endswith(".k8s.io"):
+    if "." not in group or (group.endswith(".k8s.io") and group != _SPARK):
         return None
     try:
         resource = replace(decode_typed(raw, CUSTOM_DECODER), kind=kind)

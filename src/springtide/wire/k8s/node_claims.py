@@ -6,10 +6,21 @@ from msgspec import field
 
 from springtide.base.timestamps import parse_timestamp
 from springtide.model import scale_up_status
+from springtide.model.node_labels import INSTANCE_TYPE
 from springtide.wire.k8s.schema import ApiStruct, Condition, Metadata
 
 UNTRIED: Final = "AwaitingReconciliation"
 """The reason with which each condition starts."""
+
+
+class Requirement(ApiStruct, frozen=True):
+    key: str = ""
+    operator: str = ""
+    values: tuple[str, ...] = ()
+
+
+class NodeClaimSpec(ApiStruct, frozen=True):
+    requirements: tuple[Requirement, ...] = ()
 
 
 class NodeClaimStatus(ApiStruct, frozen=True):
@@ -21,6 +32,7 @@ class NodeClaimStatus(ApiStruct, frozen=True):
 class NodeClaim(ApiStruct, frozen=True, tag="NodeClaim", tag_field="kind"):
     api_version: str = ""
     metadata: Metadata = Metadata()
+    spec: NodeClaimSpec = NodeClaimSpec()
     status: NodeClaimStatus = NodeClaimStatus()
 
 
@@ -45,6 +57,12 @@ def to_node_claim(claim: NodeClaim) -> scale_up_status.NodeClaim:
         error=_cause(launched) if has_failed else "",
         awaited=_cause(unmet[0]) if unmet else "",
         is_given_up=conditions.get("Registered", Condition()).status == "False",
+        instance_types=tuple(
+            name
+            for item in claim.spec.requirements
+            if (item.key, item.operator) == (INSTANCE_TYPE, "In")
+            for name in item.values
+        ),
     )
 
 

@@ -225,8 +225,9 @@ def _unevaluated_fields(spec: PodGroupSpec, api: GangApi) -> Iterator[str]:
 
 def _pending_reason(status: PodGroupStatus) -> str:
     for item in status.conditions or ():
-        if (status.phase, item.type, item.status) == ("Pending", "Unschedulable", "True"):
-            return item.message or item.reason
+        is_waiting = status.phase in {"Pending", "Inqueue"}
+        if is_waiting and (item.type, item.status) == ("Unschedulable", "True"):
+            return ": ".join(filter(None, (item.reason, item.message)))
     return ""
 
 

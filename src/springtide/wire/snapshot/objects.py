@@ -1,7 +1,7 @@
 """Selects the objects that affect scheduling, as plain data with lists flattened.
 
 Other kinds, including Secrets, are counted and dropped. ConfigMaps keep only the entries that
-planning reads, and ServiceAccounts only their identity. Of the Events, the warnings stay.
+planning reads, and ServiceAccounts only their identity. Of the Events, those that explain a wait stay.
 """
 
 from collections import Counter
@@ -17,8 +17,8 @@ from springtide.wire.configurations import embedded_configs, is_device_config
 from springtide.wire.custom_resources import GROUP, KINDS
 from springtide.wire.k8s import pool_kinds
 from springtide.wire.k8s.api_resources import RESOURCES
+from springtide.wire.k8s.input_events import read_event
 from springtide.wire.k8s.kinds import API_KINDS, group_of
-from springtide.wire.k8s.warning_events import read_warning
 from springtide.wire.origin import Origin
 from springtide.wire.snapshot.workloads import placeholder
 from springtide.wire.source import InputSource
@@ -120,7 +120,11 @@ def _select(value: object) -> Object | None:
     if (group, kind) == ("", "ConfigMap"):
         return _configuration(value)
     if kind == "Event" and group in {"", "events.k8s.io"}:
-        return value if read_warning(msgspec.json.encode(value)) else None
+        label, event = read_event(msgspec.json.encode(value)) or ("", None)
+        # The kubelet's Normal events name the images of all pods.
+        is_step = label.startswith(("Pod/", "PersistentVolumeClaim/"))
+        is_kept = event and (event.is_warning or (is_step and event.component != "kubelet"))
+        return value if is_kept else None
     if (group, kind) == ("", "ServiceAccount"):
         metadata = value["metadata"] if isinstance(value.get("metadata"), dict) else {}
         identity = {key: metadata[key] for key in ("name", "namespace", "uid") if key in metadata}

@@ -32,7 +32,7 @@ def why(tmp_path, capsys):
     return execute
 
 
-def test_one_pod_gets_its_warnings_by_name(why):
+def test_one_pod_gets_its_events_of_any_type_by_name(why):
     event = warning(STARTING, "FailedAttachVolume", "Multi-Attach error")
     event["lastTimestamp"] = format_timestamp(MachineWallClock().unix_s())
 
@@ -40,19 +40,20 @@ def test_one_pod_gets_its_warnings_by_name(why):
 
     assert "Multi-Attach error" in report["pods"][0]["answer"]
     terms = request.query["fieldSelector"].split(",")
-    assert {"type=Warning", "involvedObject.name=train"} < set(terms)
+    assert "involvedObject.name=train" in terms
+    assert not any(term.startswith("type") for term in terms)
 
 
 def test_no_event_is_requested_if_all_pods_have_started(why):
     assert why([stored_pod("train", node="a")])[1] == []
 
 
-def test_many_namespaces_take_one_request(why):
+def test_many_namespaces_take_one_request_for_each_type(why):
     pods = [stored_pod(f"p{index}") for index in range(20)]
     for index, pod in enumerate(pods):
         pod["metadata"]["namespace"] = f"team-{index}"
 
-    assert [request.path for request in why(pods)[1]] == ["/api/v1/events"]
+    assert [request.path for request in why(pods)[1]] == ["/api/v1/events"] * 2
 
 
 def test_a_long_list_of_events_is_cut_off(why):

@@ -262,6 +262,7 @@ def test_a_waiting_job_gets_its_place_and_the_latest_start(ask):
 
     assert (job["place"], job["ahead"], job["mustEnd"]) == (2, ["ml/first"], ["ml/x", "ml/y"])
     assert (job["latestStart"], "1 h 30 min" in job["answer"]) == ("2026-03-01T11:30:00Z", True)
+    assert "if every job runs to its limit" in job["answer"]
 
 
 @pytest.mark.parametrize(("limit", "expected"), [(600, "2026-03-01T10:40:00Z"), (None, "")])

@@ -288,8 +288,8 @@ def test_without_a_name_the_waiting_jobs_are_listed_most_urgent_first(reports):
 
 
 @pytest.mark.parametrize("output", ["table", "wide", "json", "name"])
-def test_the_list_leaves_the_exit_code_to_whether_each_pod_fits(reports, output):
-    assert reports.text("why", [node("a"), pod("x", 8), pod("y", 8)], "-o", output)[0] == 0
+def test_a_row_that_waits_is_no_success_although_each_pod_fits(reports, output):
+    assert reports.text("why", [node("a"), pod("x", 8), pod("y", 8)], "-o", output)[0] == 1
 
 
 def test_the_list_searches_for_no_change(reports, monkeypatch):

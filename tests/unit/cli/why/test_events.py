@@ -1,4 +1,4 @@
-"""The reports quote the recent Warning events of what has not started."""
+"""The reports quote the recent events of what has not started."""
 
 import pytest
 
@@ -52,7 +52,7 @@ def test_only_the_latest_event_of_a_reason_is_quoted(reports):
 @pytest.mark.parametrize(
     "change",
     [
-        {"type": "Normal"},
+        {"type": "Normal", "reason": "Scheduled"},
         {"lastTimestamp": at(-60)},
         {"involvedObject": MOUNT["involvedObject"] | {"uid": "an-earlier-pod"}},
         {"involvedObject": "train"},
@@ -64,6 +64,12 @@ def test_an_old_foreign_or_malformed_event_is_ignored(reports, change):
 
     assert "hub-token" not in report["pods"][0]["answer"]
     assert report["problems"] == []
+
+
+def test_a_pod_that_is_being_prepared_gets_its_last_step(reports):
+    pulling = warning(STARTING, "Pulling", "Pulling image app", minutes=-50) | {"type": "Normal"}
+
+    assert "Pulling image app" in answer(reports, STARTING, pulling)
 
 
 def test_the_heartbeat_of_a_node_shows_that_an_event_is_old(reports):
@@ -82,7 +88,7 @@ def test_a_job_that_cannot_create_its_pods_does_not_start(reports):
     verdict = reports.job([NODE, job, event], "job/default/train")
 
     assert verdict["verdict"] == "Unknown"
-    assert "denied the request" in verdict["remedy"]
+    assert "denied the request" in verdict["answer"]
 
 
 def test_a_claim_that_cannot_be_provisioned_keeps_a_plan_from_succeeding(reports):

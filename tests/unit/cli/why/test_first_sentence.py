@@ -1,4 +1,4 @@
-"""The first sentence of an answer names the cause on its own."""
+"""The first sentence of an answer names the cause on its own, and the rest follows it to its root."""
 
 import re
 from pathlib import Path
@@ -11,6 +11,15 @@ CASES = Path(__file__).parent / "cases"
 CAUSES = {
     "admitted-but-suspended": ("-n ml job/j", ["still suspended", "Kueue has admitted it"]),
     "bound-but-not-started": ("ml/chat-0", ["has not started", "ContainerCreating"]),
+    "broken-node": ("-n ml job/train", ["a100-2", "advertises none", "CrashLoopBackOff"]),
+    "mig-slice": ("", ["A100 MIG 1g.5gb"]),
+    "notebook-by-name": ("-n team notebook/nb", ["team/workspace-nb"]),
+    "ray-without-workers": ("-n ml raycluster/demo", ["gpu has 0 replicas"]),
+    "repair-too-small": ("-n ml job/train", ["needs 8 GPUs", "has 4"]),
+    "stalled-without-label": ("-n ml deploy/infer", ["Karpenter", "gke-accelerator"]),
+    "stuck-holder": ("job/ml/j", ["ml/whole does not run", "8 free GPUs"]),
+    "volcano-inqueue-group": ("vcjob/ml/j", ["held up", "NotEnoughPodsOfTask"]),
+    "volcano-lost-group": ("vcjob/ml/j", ["4 hours", "no PodGroup"]),
     "cause-in-event": ("", ["FailedScaleUp", "quota exceeded"]),
     "claim-with-selector": ("", ["no volume matches", "a claim with a selector"]),
     "denied-and-incomplete": ("", ["can never start", "denied at admission"]),
@@ -65,17 +74,47 @@ CAUSES = {
 """For each case, what `why` is asked about, and the facts of the cause."""
 
 
+def answer(case, names, capsys):
+    files = (f"--filename={path}" for path in sorted((CASES / case).iterdir()))
+    run(["why", *files, *names.split()])
+    return capsys.readouterr().out
+
+
 @pytest.mark.parametrize("case", CAUSES)
 def test_the_first_sentence_names_the_cause(case, capsys):
     names, facts = CAUSES[case]
 
-    run(
-        [
-            "why",
-            *(f"--filename={path}" for path in sorted((CASES / case).iterdir())),
-            *names.split(),
-        ]
-    )
+    first = re.split(r"\.\s", answer(case, names, capsys))[0]
 
-    first = re.split(r"\.\s", capsys.readouterr().out)[0]
     assert [fact for fact in facts if fact not in first] == [], first
+
+
+@pytest.mark.parametrize(
+    ("case", "names", "said", "unsaid"),
+    [
+        ("drop-selector", "-n ml job/caption", "to run on l4-large", "Add a pool"),
+        ("drop-selector", "-n ml job/notebook", "where the volume of claim", "Drop"),
+        (
+            "leftover-holds-gpus",
+            "-n ml pytorchjob/phase-2",
+            "phase-1 (a job that has finished)",
+            "held up",
+        ),
+        ("misspelt-claim", "-n ml job/train", "nearest is ml/home", "held up"),
+        ("must-end-lender", "job/ml/j", "once ml/x1 and ml/x2 have ended", "within"),
+        ("namespace-quota", "-n ml job/train", "Wait for ml/other", "held up"),
+        ("plugin-finds-nothing", "-n default gpu-pod", "daemonset-0 runs", "such a pool"),
+        ("stock-out", "-n ml job/train", "in use by ml/other", "https://"),
+        ("stock-out", "-n ml job/small", "starts now", "warning"),
+        ("time-backoff", "", "number 2 in line", "within"),
+        ("time-dead-node", "job/ml/j", "once ml/x has ended", "within"),
+        ("time-early-end", "job/ml/j", "after ml/big", "within"),
+        ("time-grace-period", "job/ml/j", "within 1 h 10 min", "if every job"),
+        ("time-no-node", "job/ml/j", "no node has 8 free GPUs", "within"),
+    ],
+)
+def test_the_answer_has_what_decides_and_nothing_else(case, names, said, unsaid, capsys):
+    text = answer(case, names, capsys)
+
+    assert said in text
+    assert unsaid not in text

@@ -149,8 +149,14 @@ def test_a_job_stays_in_the_node_groups_of_its_queue(verdict):
     [
         ([queue("team", 8), volcano_job("train", 2)], "Raise the capability of queue team to 16"),
         ([queue("other"), volcano_job("train", 1)], "Submit the job to an open queue"),
-        ([queue("team"), gpu_pool(3), volcano_job("train", 5)], "at most 3 pods, or allow 2 more"),
-        ([gpu_pool(3), batch_job("train", 5)], "at most 3 pods, or allow more nodes in group gpu"),
+        (
+            [queue("team"), gpu_pool(3), volcano_job("train", 5)],
+            "at most 3 pods, or raise maxSize of group gpu from 3 to 5",
+        ),
+        (
+            [gpu_pool(3), batch_job("train", 5)],
+            "at most 3 pods, or raise maxSize of group gpu from 3 to 5",
+        ),
         ([gpu_pool(3), batch_job("train", 1, 10)], "8 instead of 10"),
         ([batch_job("train", 1, nodeSelector={"zone": "x"})], "zone"),
     ],
@@ -549,13 +555,22 @@ def test_a_job_that_lacks_the_queue_that_kueue_demands_is_told_so(verdict):
     assert job["answer"].startswith("It can never start in Kueue: it names no queue")
 
 
-def test_a_gang_that_waits_for_pods_of_lower_priority_may_preempt_them(verdict):
-    job = verdict(*ETL, queue("team", 32), volcano_job("train", 2, priority=10))
+@pytest.mark.parametrize(
+    ("actions", "expected"),
+    [
+        ("enqueue, allocate", "has no action preempt"),
+        ("enqueue, allocate, preempt", "only for a job that it has found room to enqueue"),
+    ],
+)
+def test_a_gang_is_told_what_keeps_volcano_from_preempting(verdict, actions, expected):
+    config = json.dumps({"actions": actions, "tiers": [{"plugins": [{"name": "overcommit"}]}]})
+    config_map = api_object("v1", "ConfigMap", "volcano-scheduler-configmap")
+    config_map["data"] = {"volcano-scheduler.conf": config}
 
-    assert (job["verdict"], job["remedy"]) == (
-        "WaitsForNodes",
-        "It may start sooner by preempting pods of lower priority.",
-    )
+    job = verdict(*ETL, config_map, queue("team", 32), volcano_job("train", 2, priority=10))
+
+    assert job["verdict"] == "WaitsForNodes"
+    assert expected in job["remedy"]
 
 
 def test_a_pod_that_fits_is_told_that_its_scheduler_has_not_tried_it(command):

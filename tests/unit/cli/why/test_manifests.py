@@ -251,7 +251,7 @@ def test_a_job_that_stays_suspended_after_its_admission_is_no_success(reports):
         [*KUEUE, admitted, suspended], (), "job/w", "-n", admitted["metadata"]["namespace"]
     )
 
-    assert verdict["verdict"] == "Unknown"
+    assert verdict["overdue"]["actor"] == "Kueue"
     assert "still suspended" in verdict["answer"]
 
 

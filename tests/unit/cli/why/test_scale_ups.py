@@ -5,7 +5,14 @@ import json
 import pytest
 
 from springtide.base.timestamps import parse_timestamp
-from tests.support.builders.queued_jobs import GPU, api_object, batch_job, gpu_node, gpu_pool
+from tests.support.builders.queued_jobs import (
+    GPU,
+    api_object,
+    batch_job,
+    gpu_node,
+    gpu_pool,
+    pod_spec,
+)
 from tests.support.builders.statuses import at, stored_pod, warning
 from tests.support.harness.reports import Reports
 
@@ -234,16 +241,97 @@ def test_the_answer_tells_a_starting_node_from_a_stuck_one(reports, minutes, fac
     )
 
     for answer in (entry["answer"], job["answer"]):
-        assert answer.startswith("It waits for node b")
+        assert answer.startswith("It is held up: Karpenter" if minutes else "It waits for node b")
         assert fact in answer
-    assert ("repair" in entry["changes"][0]["text"]) == (minutes < 0)
+    assert ("Repair or delete node b" in entry["remedy"]) == (minutes < 0)
 
 
-@pytest.mark.parametrize(("cause", "code"), [("in backoff", 1), ("max node group size reached", 0)])
-def test_a_backoff_that_only_a_normal_event_shows_contradicts_a_scale_up(reports, cause, code):
-    event = warning(PENDING, "NotTriggerScaleUp", f"1 {cause}") | {"type": "Normal"}
+@pytest.mark.parametrize(("minutes", "code"), [(1, 1), (-20, 0)])
+def test_a_recent_refusal_that_is_a_normal_event_contradicts_a_scale_up(reports, minutes, code):
+    event = warning(PENDING, "NotTriggerScaleUp", "max total nodes reached", minutes=minutes)
 
-    assert reports.json("plan", [*CLUSTER, PENDING, event])[0] == code
+    assert reports.json("plan", [*CLUSTER, PENDING, event | {"type": "Normal"}])[0] == code
+
+
+@pytest.mark.parametrize("component", ["karpenter", "eks-auto-mode/compute"])
+def test_a_second_schedulers_event_does_not_replace_karpenters(reports, component):
+    refusal = warning(PENDING, "FailedScheduling", "exceeds limits", component=component)
+    later = warning(PENDING, "FailedScheduling", "0/1 nodes", minutes=2, component="my-scheduler")
+
+    code, plan = reports.json("plan", [*CLUSTER, PENDING, refusal, later])
+
+    assert (code, "exceeds limits" in plan["problems"][0]["message"]) == (1, True)
+
+
+def unlabelled(value):
+    del value["metadata"]["labels"][POOL]
+    return value
+
+
+UNHEALTHY_CLUSTER = {"health": {"status": "Unhealthy", "lastProbeTime": at(1)}}
+
+
+@pytest.mark.parametrize(
+    ("status", "priority", "fact"),
+    [
+        (autoscaler({}, minutes=-180), 0, "its status is 3 hours old"),
+        (autoscaler({}, clusterWide=UNHEALTHY_CLUSTER), 0, "Unhealthy"),
+        (autoscaler({}), -11, "priority below -10"),
+    ],
+)
+def test_an_autoscaler_that_will_not_act_fails_a_manifest_too(reports, status, priority, fact):
+    job = batch_job("train", 1, priority=priority, preemptionPolicy="Never")
+    objects = [unlabelled(node("a")), BUSY, gpu_pool(4), status, job]
+
+    code, why = reports.json("why", objects, "--allow-waiting", "--allow-incomplete")
+
+    assert (code, reports.json("plan", objects)[0]) == (1, 1)
+    assert fact in why["jobs"][0]["answer"]
+
+
+def test_a_young_claim_does_not_hide_that_the_nodes_of_its_pool_never_join(reports):
+    objects = [*CLUSTER, FAILURES["registration"][0], LAUNCHED, batch_job("train", 1)]
+
+    assert "did not join" in reports.job(objects)["answer"]
+
+
+@pytest.mark.parametrize(("failed", "code"), [("p4d.24xlarge", 1), ("p5.48xlarge", 0)])
+def test_a_failed_launch_blocks_only_its_instance_types(reports, failed, code):
+    requirements = [{"key": TYPE, "operator": "In", "values": [failed]}]
+    refused = REFUSED | {"spec": {"requirements": requirements}}
+    stock_out = warning(REFUSED, "InsufficientCapacityError", f"no {failed} in us-east-1a")
+    cluster = [node("a", **{TYPE: "p4d.24xlarge"}), BUSY, gpu_pool(4), PENDING]
+
+    assert [reports.json("plan", [*cluster, item])[0] for item in (refused, stock_out)] == [
+        code
+    ] * 2
+
+
+@pytest.mark.parametrize(("selector", "fact"), [(None, "no DaemonSet"), ("gpu", "selects has=gpu")])
+def test_a_stuck_node_is_followed_to_its_missing_plugin(reports, selector, fact):
+    name = "nvidia-device-plugin" if selector else "kube-proxy"
+    template = {"spec": pod_spec(0, nodeSelector={"has": selector} if selector else {})}
+    daemon = api_object(
+        "apps/v1", "DaemonSet", name, {"template": template}, namespace="kube-system", uid="d"
+    )
+    stuck = claim(
+        "gpu-x7k2p", -60, node_name="b", Launched=True, Initialized="ResourceNotRegistered"
+    )
+    first = node("b", -59, gpus=False, **{TYPE: "p4d.24xlarge"})
+    system = api_object("v1", "Node", "system", creationTimestamp=at(-600))
+
+    (entry,) = reports.json("why", [system, first, stuck, daemon, PENDING], "default/train")[1][
+        "pods"
+    ]
+
+    assert fact in entry["answer"]
+    assert "delete" not in entry["remedy"]
+
+
+def test_the_backoff_of_another_pool_stays_out_of_the_answer(reports):
+    objects = [unlabelled(node("a")), gpu_pool(4), autoscaler(BACKOFF), batch_job("small", 1, 1)]
+
+    assert "backoff" not in reports.text("why", objects)[1]
 
 
 def test_a_node_that_cannot_register_is_stuck_at_once(reports):

@@ -14,6 +14,7 @@ from springtide.model.admission import Admission, AdmissionState, Race, Wait
 from springtide.model.capacity_request import CapacityBuffer, Condition, ProvisioningRequest
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
+from springtide.model.step import Stall
 from springtide.state.reporting.text import join_words
 
 VICTIMS_NAMED_MAX: Final = 3
@@ -75,6 +76,10 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
         is_certain = self.is_prediction and self.verdict is not Verdict.UNKNOWN
         return f"apparently {self.describe(job)}" if is_certain else self.describe(job)
 
+    def describe_later(self, job: "Diagnosis", /) -> str:
+        """Return the sentence that follows an overdue step."""
+        return f"After that, it {self.describe(job)}."
+
     def describe_capacity(self, _job: "Diagnosis", /) -> str:
         """Like `describe`, for a request or a buffer, which starts no pod; or '' for the same words."""
         return ""
@@ -90,6 +95,10 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
     def explained_pod(self) -> PodWhy | None:
         """Return the explanation of the pod that decides, on its own."""
         return None
+
+    def evidence(self, _job: "Diagnosis", /) -> tuple[str, ...]:
+        alone = self.explained_pod()
+        return alone.obstacle.evidence if alone and alone.obstacle else ()
 
     def remedies(self, _job: "Diagnosis", /) -> Sequence[Remedy]:
         return ()
@@ -107,6 +116,8 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
       start now.
     - `capacity_object` is the request or buffer that the job is, and `status` its condition to quote.
     - `doubt` is the first problem that makes the result incomplete.
+    - `stall` is the step that is overdue. It comes before the cause, which is a prediction.
+    - `news` is a sentence with the events that add to the answer.
     - `wait` is its place in Kueue's queue, and `reused` are the nodes that moves would give it.
     """
 
@@ -121,6 +132,8 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     capacity_object: ProvisioningRequest | CapacityBuffer | None = None
     status: Condition | None = None
     wants: tuple[PodDemand, ...] = ()
+    stall: Stall | None = None
+    news: str = ""
     wait: Wait | None = None
     reused: tuple[ReusedNode, ...] = ()
 
@@ -138,6 +151,10 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
         if first is None or first.state is not AdmissionState.ADMITTED:
             return ""
         return f"{first.system}'s queue {first.queue}"
+
+    @property
+    def has_several_waiting(self) -> bool:
+        return len(self.pending) - self.starting > 1
 
     @property
     def can(self) -> str:

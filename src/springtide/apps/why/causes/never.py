@@ -6,13 +6,14 @@ from typing import Final
 
 from springtide.apps.why.advice import pod_advice, sentence
 from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, quoted_remedy
-from springtide.apps.why.causes.room import LeftOut
+from springtide.apps.why.causes.room import Growth, LeftOut
 from springtide.apps.why.obstacle import describe_obstacle
-from springtide.apps.why.report import Advice, PodWhy, Verdict
+from springtide.apps.why.report import Advice, ObstacleReport, PodWhy, Verdict
 from springtide.base.formatting import join_truncated, pluralize
 from springtide.engine.explain.changes import ChangeKind, ObstacleKind
 from springtide.engine.scaleup.plan_types import ConstraintKind
 from springtide.engine.scaleup.unschedulable import LIMIT
+from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 
 _NOT_CHANGES: Final = frozenset({ChangeKind.ADD_NODE, ChangeKind.FREE_PODS, ChangeKind.MOVE_PODS})
@@ -46,9 +47,10 @@ class PodDenied(Never, frozen=True, kw_only=True):
 
 
 class PodFitsNowhere(Never, frozen=True, kw_only=True):
-    """`alone` explains the pod on idle nodes."""
+    """`alone` explains the pod on idle nodes. Its first change may make it the `changed_pod`."""
 
     alone: PodWhy
+    changed_pod: Pod | None = None
 
     def explained_pod(self) -> PodWhy:
         return self.alone
@@ -131,10 +133,18 @@ class AssignedNodes(Never, frozen=True, kw_only=True):
 
 
 class TooLarge(Never, frozen=True, kw_only=True):
-    """The pods fit one by one, but only `fitting` of them together."""
+    """The pods fit one by one, but only `fitting` of them together.
+
+    `busy` is what keeps even a single one off the nodes now.
+    """
 
     left_out: LeftOut
     fitting: int
+    growth: Growth | None = None
+    busy: ObstacleReport | None = None
+
+    def evidence(self, _job: Diagnosis) -> tuple[str, ...]:
+        return ("For now, not even one fits.", *self.busy.evidence[:1]) if self.busy else ()
 
     def reason(self, job: Diagnosis) -> str:
         pods, gang = pluralize(len(job.pending), "pod"), self.left_out.gang
@@ -145,7 +155,9 @@ class TooLarge(Never, frozen=True, kw_only=True):
         gang, rejection = self.left_out.gang, self.left_out.rejection
         larger = Remedy("AddNodes", "add nodes that fit its pods", is_clause=True)
         more = gang.nodes_needed - gang.nodes_allowed if gang else 0
-        if more or (rejection and rejection.rule == LIMIT):
+        if self.growth:
+            larger = Remedy("LargerGroup", self.growth.remedy, is_clause=True)
+        elif more or (rejection and rejection.rule == LIMIT):
             nodes = pluralize(more, "more node") if more else "more nodes"
             text = f"allow {nodes} in group {self.left_out.closest}"
             larger = Remedy("LargerGroup", text, is_clause=True)

@@ -4,6 +4,8 @@ from collections.abc import Iterator, Sequence
 from math import ceil
 from typing import ClassVar
 
+import msgspec
+
 from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, quoted_remedy
 from springtide.apps.why.demand import format_quantity
 from springtide.apps.why.report import Advice, Verdict
@@ -14,17 +16,38 @@ from springtide.state.queues.admission import describe_hold
 from springtide.state.reporting.text import join_words
 
 
+class IdleHolder(msgspec.Struct, frozen=True, kw_only=True):
+    """A `job` that holds quota, and the `reason` why it has no nodes."""
+
+    job: str
+    reason: str
+
+
 class Queue(Cause, frozen=True, kw_only=True):
+    """If it `lacks_room_then`, the jobs that must end free its quota, but no nodes for it."""
+
     hold: Admission
+    idle: IdleHolder | None = None
+    lacks_room_then: bool = False
     is_prediction: ClassVar[bool] = True
 
     def describe(self, _job: Diagnosis) -> str:
-        return describe_hold(self.hold)
+        idle = self.idle and f"; {self.idle.job} does not run, because {self.idle.reason}"
+        return describe_hold(self.hold, idle or "")
+
+    def evidence(self, job: Diagnosis) -> tuple[str, ...]:
+        if not self.lacks_room_then:
+            return ()
+        first = job.wants[0]
+        room = format_quantity(first.resource, first.amount, "free")
+        return (f"Even then, {'too few nodes have' if job.pending[1:] else 'no node has'} {room}.",)
 
     def reason(self, _job: Diagnosis) -> str:
         hold = self.hold
         if hold.state is not AdmissionState.WAITING or not hold.shortfalls:
             return hold.cause
+        if self.idle:
+            return f"{self.idle.job} holds the quota of the queue {hold.queue}, but does not run"
         first = min(hold.shortfalls, key=lambda item: "/" not in item.resource)
         missing = format_quantity(first.resource, first.missing, "more", rounding=ceil)
         text = f"the queue {hold.queue} lacks quota for {missing}"
@@ -36,12 +59,18 @@ class Queue(Cause, frozen=True, kw_only=True):
         return self.verdict is not Verdict.NEVER
 
     def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
+        if self.idle:
+            timeout = "; Kueue's waitForPodsReady evicts such jobs" * (self.hold.system == "Kueue")
+            return quoted_remedy(f"Correct or delete {self.idle.job}{timeout}.")
         return quoted_remedy(self.hold.remedy)
 
     def advice(self, job: Diagnosis) -> Iterator[Advice]:
         # An incomplete result prints the queue's remedy itself.
         if not (job.doubt and self.verdict is Verdict.UNKNOWN):
             yield from super().advice(job)
+        if self.hold.shortfalls and not (self.remedies(job) or (job.wait and job.wait.must_end)):
+            text = "Wait for its turn, or raise that limit."
+            yield Advice(kind=ChangeKind.RAISE_QUOTA.value, text=text)
 
 
 class NamespaceQuota(Cause, frozen=True, kw_only=True):
@@ -51,6 +80,7 @@ class NamespaceQuota(Cause, frozen=True, kw_only=True):
     pod: str = ""
     denial: str = ""
     obstacle: UnschedulablePods | None = None
+    holders: tuple[str, ...] = ()
 
     def describe(self, job: Diagnosis) -> str:
         return f"waits for the quota of its namespace: {self.reason(job)}"
@@ -73,5 +103,6 @@ class NamespaceQuota(Cause, frozen=True, kw_only=True):
         return (denied,) if self.denial else ()
 
     def advice(self, _job: Diagnosis) -> Iterator[Advice]:
-        text = "Wait for other pods of the namespace to end, or raise its quota."
+        holders = " or ".join(self.holders) or "other pods"
+        text = f"Wait for {holders} to end, or raise the quota of the namespace."
         yield Advice(kind=ChangeKind.RAISE_QUOTA.value, text=text)

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from springtide.apps.plan.compose import format_added
 from springtide.apps.plan.gang_report import gang_report
-from springtide.apps.why.advice import pod_advice, sentence
+from springtide.apps.why.advice import ADD_NODES, pod_advice, sentence
 from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, quoted_remedy
 from springtide.apps.why.obstacle import describe_obstacle
 from springtide.apps.why.report import Advice, ChangeReport, ObstacleReport, PodWhy, Verdict
@@ -19,6 +19,8 @@ from springtide.engine.scaleup.unschedulable import LIMIT, UnschedulablePods
 from springtide.engine.templates import launch
 from springtide.model.problem import InputProblem
 from springtide.model.rejection import Rejection
+from springtide.model.step import Step
+from springtide.state.checks.steps.autoscalers import AFTER_FAILURE
 from springtide.state.reporting.text import format_price, join_words, with_detail
 
 _WITHOUT_NEW_NODES: Final = {ChangeKind.RESTORE_NODE, ChangeKind.MOVE_PODS}
@@ -57,10 +59,22 @@ class LeftOut(msgspec.Struct, frozen=True):
         return obstacle.message.rstrip(".") if obstacle and not obstacle.on_nodes else ""
 
 
+class Growth(msgspec.Struct, frozen=True, kw_only=True):
+    """A group's maximum has `allowed` of the new nodes that are `needed`; `remedy` is a clause."""
+
+    allowed: int
+    needed: int
+    remedy: str
+
+
 class LacksRoom(Cause, frozen=True, kw_only=True):
-    """`alone` explains one of the pods on the nodes as they are."""
+    """`alone` explains one of the pods on the nodes as they are.
+
+    Room that becomes free `is_contested` if the pending pods of another job may want it.
+    """
 
     alone: PodWhy | None = None
+    is_contested: bool = False
 
     @property
     def nearest(self) -> ObstacleReport | None:
@@ -94,8 +108,12 @@ class LacksRoom(Cause, frozen=True, kw_only=True):
     def advice(self, job: Diagnosis) -> Iterator[Advice]:
         yield from super().advice(job)
         if self.alone:
-            alone = replace(self.alone, changes=tuple(self.changes(job)))
-            yield from pod_advice(alone, is_partial=len(job.pending) - job.starting > 1)
+            yield from pod_advice(
+                self.alone,
+                self.changes(job),
+                is_partial=job.has_several_waiting,
+                is_contested=self.is_contested,
+            )
 
 
 class ScaleUp(LacksRoom, frozen=True, kw_only=True):
@@ -104,6 +122,7 @@ class ScaleUp(LacksRoom, frozen=True, kw_only=True):
     verdict: Verdict = Verdict.AFTER_SCALE_UP
     added: Mapping[str, int]
     is_submitted: bool = False
+    has_autoscaler: bool = False
     hourly_price: float | None = None
     currency: str = ""
 
@@ -111,9 +130,14 @@ class ScaleUp(LacksRoom, frozen=True, kw_only=True):
         return f"starts after adding {format_added(self.added)}: {self.reason(job)}"
 
     def describe_doubted(self, _job: Diagnosis, doubt: InputProblem) -> str:
+        return f"needs {self._nodes()}, but may not start even then: {doubt.finding}"
+
+    def describe_later(self, job: Diagnosis) -> str:
+        return f"It needs {self._nodes()}: {self.reason(job)}."
+
+    def _nodes(self) -> str:
         parts = [f"{pluralize(count, 'new node')} of {name}" for name, count in self.added.items()]
-        nodes = join_words(parts) if parts else "new nodes"
-        return f"needs {nodes}, but may not start even then: {doubt.finding}"
+        return join_words(parts) if parts else "new nodes"
 
     def describe_capacity(self, job: Diagnosis) -> str:
         pods = pluralize(len(job.pending), "pod")
@@ -128,7 +152,9 @@ class ScaleUp(LacksRoom, frozen=True, kw_only=True):
     def advice(self, job: Diagnosis) -> Iterator[Advice]:
         if not self.is_submitted:
             return
-        text = "wait for the autoscaler, or scale up yourself"
+        text = "scale up yourself (the input shows no autoscaler)"
+        if self.has_autoscaler:
+            text = f"{'' if job.stall else 'wait for the autoscaler, or '}scale up yourself"
         if self.hourly_price is not None:
             amount = f"{format_price(self.hourly_price)} {self.currency}".rstrip()
             text += f", for {amount} per hour"
@@ -136,7 +162,7 @@ class ScaleUp(LacksRoom, frozen=True, kw_only=True):
         yield from super().advice(job)
 
 
-class ScaleUpFailed(Cause, frozen=True, kw_only=True):
+class ScaleUpFailed(LacksRoom, frozen=True, kw_only=True):
     """The last scale-up has failed, and is retried in `retry_s` seconds. An event names no `group`."""
 
     verdict: Verdict = Verdict.WAITS_FOR_NODES
@@ -149,13 +175,27 @@ class ScaleUpFailed(Cause, frozen=True, kw_only=True):
 
     def reason(self, _job: Diagnosis) -> str:
         subject = f"the scale-up of {self.group}" if self.group else "its scale-up"
-        text = f"{subject} failed; {self.failure}"
+        return ". ".join(filter(None, (f"{subject} failed; {self.failure}", self._retry())))
+
+    def describe_later(self, job: Diagnosis) -> str:
+        if job.stall and job.stall.step is not Step.ADD_NODE:
+            return super().describe_later(job)
+        return " ".join(map(sentence, filter(None, (self._retry(), self.shortage(job)))))
+
+    def _retry(self) -> str:
         if self.retry_s is None:
-            return text
-        return f"{text}. The next try is in {pluralize(max(1, round(self.retry_s / 60)), 'minute')}"
+            return ""
+        return f"The next try is in {pluralize(max(1, round(self.retry_s / 60)), 'minute')}"
 
     def counts_starting(self) -> bool:
         return True
+
+    def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
+        return quoted_remedy(AFTER_FAILURE)
+
+    def advice(self, job: Diagnosis) -> Iterator[Advice]:
+        # Without a change, a pod's advice is about what blocks its group.
+        return super().advice(job) if self.changes(job) else Cause.advice(self, job)
 
 
 class NodesInUse(LacksRoom, frozen=True, kw_only=True):
@@ -163,8 +203,9 @@ class NodesInUse(LacksRoom, frozen=True, kw_only=True):
 
     verdict: Verdict = Verdict.WAITS_FOR_NODES
     left_out: LeftOut = LeftOut()
-    may_preempt: bool = False
-    """Its scheduler's preemption is not predicted, and there are pods of lower priority."""
+    growth: Growth | None = None
+    preemption: str = ""
+    """What its priority does, if its scheduler's preemption is not predicted."""
 
     def describe(self, job: Diagnosis) -> str:
         return f"waits for nodes: {self.reason(job)}"
@@ -174,21 +215,40 @@ class NodesInUse(LacksRoom, frozen=True, kw_only=True):
         gang, closest, rejection = left_out.gang, left_out.closest, left_out.rejection
         if gang and (gang.constraint or not left_out.obstacle):
             return left_out.describe()
+        if self.nearest and self.nearest.fault and not job.has_several_waiting:
+            return self.nearest.fault
         text = self.shortage(job, gang)
         if refusal := left_out.launch_refusal:
             return f"{text}, and {refusal.text}"
-        if gang and gang.nodes_needed:
-            needed = pluralize(gang.nodes_needed, "new node")
-            return f"{text}, and {closest} may add {gang.nodes_allowed} of the {needed} needed"
+        allowed, needed = (gang.nodes_allowed, gang.nodes_needed) if gang else (0, 0)
+        if self.growth and self.growth.allowed and not needed:
+            allowed, needed = self.growth.allowed, self.growth.needed
+        if needed:
+            nodes = pluralize(needed, "new node")
+            return f"{text}, and {closest} may add {allowed} of the {nodes} needed"
         if rejection and rejection.rule == LIMIT:
             return f"{text}, and {closest} cannot grow: {with_detail(rejection)}"
-        return describe_obstacle(self.nearest) if self.nearest else text
+        return describe_obstacle(replace(self.nearest, fault="")) if self.nearest else text
 
     def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
         if refusal := self.left_out.launch_refusal:
             return quoted_remedy(sentence(refusal.detail))
-        preempt = Remedy("Preempt", "It may start sooner by preempting pods of lower priority.")
-        return (preempt,) if self.may_preempt else ()
+        return (Remedy("Preempt", self.preemption),) if self.preemption else ()
+
+    def changes(self, job: Diagnosis) -> list[ChangeReport]:
+        changes = super().changes(job)
+        return [c for c in changes if not (self.growth and c.kind is ChangeKind.RAISE_MAX_SIZE)]
+
+    def advice(self, job: Diagnosis) -> Iterator[Advice]:
+        advice = list(super().advice(job))
+        if self.growth:
+            # What is cheaper comes first, if it is enough for the whole job.
+            cheaper = () if job.has_several_waiting or self.is_contested else _WITHOUT_NEW_NODES
+            place = sum(item.kind in cheaper for item in advice)
+            raised = Advice(kind=ChangeKind.RAISE_MAX_SIZE.value, text=sentence(self.growth.remedy))
+            advice.insert(place, raised)
+        wait = Advice(kind=ADD_NODES, text="Wait for other jobs to end, or add nodes that fit it.")
+        return iter(advice or [wait])
 
 
 class ChipHoldersUnknown(Cause, frozen=True, kw_only=True):

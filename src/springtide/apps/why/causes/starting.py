@@ -17,13 +17,19 @@ class Scheduled(Cause, frozen=True, kw_only=True):
     pod: str = ""
     """The name of a pod that does not run, with its `status`."""
     status: str = ""
+    empty_roles: tuple[str, ...] = ()
+    """Its groups of pods that have no replicas."""
 
     def describe(self, job: Diagnosis) -> str:
         if self.pod:
             return f"has been scheduled, but its pod {self.pod} {self.status}"
         if job.size:
-            return f"has been scheduled, with {pluralize(job.size, 'pod')}"
+            empty = (f"; its group {name} has 0 replicas" for name in self.empty_roles[:1])
+            return f"has been scheduled, with {pluralize(job.size, 'pod')}{''.join(empty)}"
         return "has no pod to start"
+
+    def describe_later(self, _job: Diagnosis) -> str:
+        return f"That is its pod {self.pod}."
 
     def describe_capacity(self, _job: Diagnosis) -> str:
         return "has no pod left to find room for"
@@ -35,6 +41,9 @@ class HasRoom(Cause, frozen=True, kw_only=True):
     def describe(self, job: Diagnosis) -> str:
         queue = job.admitting_queue
         return f"starts now, admitted by {queue}{job.with_flavors}" if queue else "starts now"
+
+    def describe_later(self, _job: Diagnosis) -> str:
+        return "There is room for it."
 
     def describe_doubted(self, _job: Diagnosis, doubt: InputProblem) -> str:
         return f"has room now, but may not start: {doubt.finding}"
@@ -48,10 +57,9 @@ class NodesStarting(Cause, frozen=True, kw_only=True):
 
     verdict: Verdict = Verdict.AFTER_SCALE_UP
     awaited: Mapping[str, Sequence[str]]
-    stalled: tuple[tuple[str, str], ...] = ()
 
     def describe(self, _job: Diagnosis) -> str:
-        return f"waits for {describe_awaited(self.awaited, self.stalled)}"
+        return f"waits for {describe_awaited(self.awaited)}"
 
     def counts_starting(self) -> bool:
         return True

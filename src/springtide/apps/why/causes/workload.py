@@ -28,6 +28,9 @@ class NotEvaluated(Cause, frozen=True, kw_only=True):
         details = (doubt.field, doubt.finding) if doubt.object == job.job else ()
         return ": ".join(filter(None, (self.describe(job), *details)))
 
+    def describe_later(self, _job: Diagnosis) -> str:
+        return ""
+
 
 class Failed(Cause, frozen=True, kw_only=True):
     verdict: Verdict = Verdict.NEVER
@@ -36,21 +39,6 @@ class Failed(Cause, frozen=True, kw_only=True):
 
     def describe(self, _job: Diagnosis) -> str:
         return f"has failed, and starts no more pods: {quote(self.state, self.message)}"
-
-
-class NotResumed(Cause, frozen=True, kw_only=True):
-    verdict: Verdict = Verdict.UNKNOWN
-
-    def describe(self, _job: Diagnosis) -> str:
-        return "is still suspended, although Kueue has admitted it; Kueue's log may say why"
-
-
-class NotEnqueued(Cause, frozen=True, kw_only=True):
-    verdict: Verdict = Verdict.UNKNOWN
-    message: str
-
-    def describe(self, _job: Diagnosis) -> str:
-        return f"seems to fit, but its PodGroup is Pending: {quote('Unschedulable', self.message)}"
 
 
 class PodNotEvaluated(Cause, frozen=True, kw_only=True):

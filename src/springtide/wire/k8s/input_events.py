@@ -1,4 +1,4 @@
-"""Reads Warning events, of either API, and chooses those to request from a cluster.
+"""Reads events, of either API, and chooses those to request from a cluster.
 
 Events are optional input, so one that is malformed is skipped without a report.
 """
@@ -11,32 +11,38 @@ import msgspec
 
 from springtide.base.patterns import lazy_pattern
 from springtide.base.timestamps import parse_timestamp
-from springtide.model.event import WarningEvent
+from springtide.model.event import InputEvent
 from springtide.wire.k8s.schema import ApiStruct, Metadata
 
 MESSAGE_CHARS_MAX: Final = 1024
-REASONS_MAX: Final = 8
-"""The most reasons to keep for one object."""
+EVENTS_MAX: Final = 8
+"""The most to keep for one object."""
 NAMESPACES_MAX: Final = 5
 """With more namespaces, one request for all of them is cheaper."""
 NAMES_MAX: Final = 2
 """Up to this many objects of a namespace are requested by name."""
-NO_SCALE_UP: Final = "NotTriggerScaleUp"
-"""Cluster Autoscaler's refusal has the type Normal. One that tells of a backoff is read if given."""
 
 # The status of a pod says the same as these.
 _REPEATED_REASONS: Final = ("BackOff", "Unhealthy")
 _SCHEDULER: Final = "default-scheduler"
+# Most events of a cluster are these, and none explains a wait.
+_ROUTINE_REASONS: Final = (
+    "AddedInterface", "Completed", "Created", "Killing", "ScalingReplicaSet", "Scheduled", "Started",
+    "SuccessfulCreate", "SuccessfulDelete", "WaitForFirstConsumer", "WaitForPodScheduled",
+)  # fmt: skip
+_SKIPPED_REASONS: Final = (*_REPEATED_REASONS, *_ROUTINE_REASONS)
 _SELECTOR: Final = ",".join(
-    ("type=Warning", f"source!={_SCHEDULER}", *(f"reason!={item}" for item in _REPEATED_REASONS))
+    (f"source!={_SCHEDULER}", *(f"reason!={item}" for item in _SKIPPED_REASONS))
 )
-ALL_WARNINGS: Final = ("", _SELECTOR)
+# A list is cut off, and the many Normal events must not displace the warnings.
+_SELECTORS: Final = (f"type=Warning,{_SELECTOR}", f"type!=Warning,{_SELECTOR}")
+ALL_EVENTS: Final = tuple(("", selector) for selector in _SELECTORS)
 STOCK_OUTS: Final = ("default", "reason=InsufficientCapacityError,involvedObject.kind=NodeClaim")
 """The query for Karpenter's failed launches. Events on objects without a namespace are in this one."""
 _NAME: Final = lazy_pattern(r"[a-z0-9][a-z0-9.-]*")
 
-Events = dict[str, tuple[WarningEvent, ...]]
-"""The latest event of each reason, newest first, by `Kind/namespace/name` or `Kind/name`."""
+Events = dict[str, tuple[InputEvent, ...]]
+"""The latest event of each reason and component, newest first, by `Kind/namespace/name` or `Kind/name`."""
 
 
 class _Reference(ApiStruct, frozen=True):
@@ -76,7 +82,7 @@ class _Event(ApiStruct, frozen=True):
 _DECODER: Final = msgspec.json.Decoder(_Event)
 
 
-def read_warning(data: bytes | msgspec.Raw) -> tuple[str, WarningEvent] | None:
+def read_event(data: bytes | msgspec.Raw) -> tuple[str, InputEvent] | None:
     """Return an event and the name of its object, or None if it is of no use."""
     try:
         event = _DECODER.decode(data)
@@ -84,10 +90,7 @@ def read_warning(data: bytes | msgspec.Raw) -> tuple[str, WarningEvent] | None:
         return None
     about = event.involved_object or event.regarding
     component = event.source.component or event.reporting_component or event.reporting_controller
-    is_repeated = event.reason in _REPEATED_REASONS or component == _SCHEDULER
-    is_backoff = event.reason == NO_SCALE_UP and "backoff" in (event.message or event.note)
-    is_warning = event.type == "Warning" or is_backoff
-    if about is None or not is_warning or is_repeated:
+    if about is None or event.reason in _SKIPPED_REASONS or component == _SCHEDULER:
         return None
     times = (
         event.series.last_observed_time if event.series else None,
@@ -95,29 +98,30 @@ def read_warning(data: bytes | msgspec.Raw) -> tuple[str, WarningEvent] | None:
         event.deprecated_last_timestamp,
         event.event_time,
     )
-    return "/".join(filter(None, (about.kind, about.namespace, about.name))), WarningEvent(
+    return "/".join(filter(None, (about.kind, about.namespace, about.name))), InputEvent(
         reason=event.reason,
         message=" ".join((event.message or event.note)[:MESSAGE_CHARS_MAX].split()).removesuffix(
             "."
         ),
         component=component,
         uid=about.uid,
+        is_warning=event.type == "Warning",
         seen_s=max(map(parse_timestamp, times))
         or parse_timestamp(event.metadata.creation_timestamp),
     )
 
 
-def add_warning(events: Events, data: bytes | msgspec.Raw) -> None:
-    """Add an event, if it is the latest of its object and reason."""
-    if (warning := read_warning(data)) is None:
+def add_event(events: Events, data: bytes | msgspec.Raw) -> None:
+    """Add an event, if it is the latest of its object, reason and component."""
+    if (labelled := read_event(data)) is None:
         return
-    label, new = warning
-    latest: dict[str, WarningEvent] = {}
+    label, new = labelled
+    latest: dict[tuple[str, str], InputEvent] = {}
     for event in sorted(
         (*events.get(label, ()), new), key=lambda e: (-e.seen_s, e.reason, e.message)
     ):
-        latest.setdefault(event.reason, event)
-    events[label] = tuple(latest.values())[:REASONS_MAX]
+        latest.setdefault((event.reason, event.component), event)
+    events[label] = tuple(latest.values())[:EVENTS_MAX]
 
 
 def event_queries(objects: Iterable[tuple[str, str]]) -> Iterator[tuple[str, str]]:
@@ -128,10 +132,10 @@ def event_queries(objects: Iterable[tuple[str, str]]) -> Iterator[tuple[str, str
         if _NAME.fullmatch(namespace) and _NAME.fullmatch(name):
             by_namespace[namespace].add(name)
     if len(by_namespace) > NAMESPACES_MAX:
-        yield ALL_WARNINGS
+        yield from ALL_EVENTS
         return
     for namespace, names in sorted(by_namespace.items()):
         if len(names) > NAMES_MAX:
-            yield namespace, _SELECTOR
+            yield from ((namespace, selector) for selector in _SELECTORS)
         else:
             yield from ((namespace, f"{_SELECTOR},involvedObject.name={n}") for n in sorted(names))

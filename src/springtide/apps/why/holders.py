@@ -1,0 +1,112 @@
+"""Finds who holds the quota or the room that a job waits for."""
+
+from collections import Counter, defaultdict
+from collections.abc import Sequence
+from functools import cached_property
+from typing import Final
+
+from springtide.apps.why.causes.quota import IdleHolder
+from springtide.apps.why.demand import main_request
+from springtide.apps.why.explainer import PodExplainer
+from springtide.apps.why.pod_selection import SelectedPod
+from springtide.apps.why.report import State
+from springtide.base.timestamps import parse_timestamp
+from springtide.engine.explain import ChangeKind
+from springtide.engine.explain.tolerations import tolerating_all
+from springtide.engine.placement.schedulable import fill_nodes
+from springtide.engine.scheduler.framework.requests import pod_requests
+from springtide.model.admission import Admission
+from springtide.model.overlay import Overlay
+from springtide.model.pod import Pod
+from springtide.model.step import Step
+from springtide.state.evaluation import Evaluation
+from springtide.state.pod_owners import workload_name
+
+NAMES_MAX: Final = 2
+
+
+class Holders:
+    def __init__(self, evaluation: Evaluation, explainer: PodExplainer) -> None:
+        self._evaluation = evaluation
+        self._explainer = explainer
+
+    def idle(self, hold: Admission) -> IdleHolder | None:
+        """Return a job that has long held enough of the missing quota without getting its nodes."""
+        if not hold.shortfalls or not self._unscheduled:
+            return None
+        first = min(hold.shortfalls, key=lambda item: "/" not in item.resource)
+        for job, amount in first.holders:
+            if amount < first.missing:
+                break
+            if pod := self._unscheduled.get(job):
+                selected = SelectedPod(pod=pod, state=State.WAITING)
+                if obstacle := self._explainer.explain(selected, searches=False).obstacle:
+                    return IdleHolder(job=job, reason=obstacle.text)
+        return None
+
+    def leaves_no_room(self, ending: Sequence[str], pods: Sequence[Pod]) -> bool:
+        """Return whether no flavor's nodes take a queued job even after these jobs have ended."""
+        state = self._evaluation.state
+        pods = [tolerating_all(pod) for pod in pods]
+        overlay = Overlay(state.snapshot.ledger)
+        with overlay.trial():
+            overlay.release_all([uid for job in ending for uid in self._running.get(job, ())])
+            unplaced = fill_nodes(pods, state.tables, overlay, state.classifier).unplaced
+        if not unplaced or not all(job in self._running for job in ending):
+            return False
+        selected = SelectedPod(pod=unplaced[0], state=State.WAITING)
+        changes = self._explainer.explain(selected, searches=False).changes
+        return all(change.kind is not ChangeKind.ADD_NODE for change in changes)
+
+    def has_rival(self, pod: Pod) -> bool:
+        """Return whether another job's pending pod may want the room that is freed for this one."""
+        own, selector = workload_name(pod), dict(pod.spec.node_selector)
+        return any(
+            jobs - {own} and all(selector.get(key, value) == value for key, value in others)
+            for (resource, others), jobs in self._pending.items()
+            if resource == main_request(pod.spec)[0]
+        )
+
+    @cached_property
+    def _pending(self) -> dict[tuple[str, tuple[tuple[str, str], ...]], set[str]]:
+        """Return the jobs with pending pods, by the main resource and the node selector of those."""
+        jobs = defaultdict(set)
+        by_job = {(workload_name(p), p.spec) for p in self._evaluation.released.snapshot.pending}
+        for job, spec in by_job:
+            jobs[main_request(spec)[0], spec.node_selector].add(job)
+        return jobs
+
+    def of_namespace(self, pod: Pod) -> tuple[str, ...]:
+        """Return the other jobs of a pod's namespace that have the most of what it requests."""
+        (resource, _), own, amounts = main_request(pod.spec), workload_name(pod), Counter[str]()
+        for other in self._evaluation.decoded.pods:
+            if other.namespace == pod.namespace and not other.is_finished:
+                amounts[workload_name(other)] += pod_requests(other.spec).get(resource, 0)
+        del amounts[own]
+        return tuple(
+            job.partition("/")[2] for job, _ in (+amounts or amounts).most_common(NAMES_MAX)
+        )
+
+    @cached_property
+    def _unscheduled(self) -> dict[str, Pod]:
+        """Return a pod of each job that its queue has admitted, and that is overdue for a node."""
+        evaluation, pods = self._evaluation, dict[str, Pod]()
+        for pod in evaluation.released.snapshot.pending:
+            since_s = parse_timestamp(pod.scheduled_since or pod.created)
+            if pod.scheduled_reason and evaluation.steps.actors.is_overdue(Step.JOIN, since_s):
+                pods |= dict.fromkeys(self._names(pod), pod)
+        return pods
+
+    @cached_property
+    def _running(self) -> dict[str, list[str]]:
+        holdings, uids = self._evaluation.state.snapshot.ledger.holdings, defaultdict(list)
+        for pod in self._evaluation.decoded.pods:
+            if pod.uid in holdings and (workload := self._evaluation.steps.queues.workload(pod)):
+                uids[workload.label].append(pod.uid)
+        return dict(uids)
+
+    def _names(self, pod: Pod) -> list[str]:
+        """Return the names by which the queues may know a pod's job."""
+        workload = self._evaluation.steps.queues.workload(pod)
+        groups = (f"{pod.namespace}/{link.name}" for link in pod.gang_links)
+        return [workload.label] if workload else [workload_name(pod).partition("/")[2], *groups]
