@@ -11,7 +11,6 @@ from springtide.apps.why.causes.room import Growth, LeftOut
 from springtide.apps.why.job_plan import JobPlan
 from springtide.apps.why.report import ChangeReport, PodWhy
 from springtide.base.clock import Clock
-from springtide.base.formatting import join_truncated
 from springtide.edge.machine import SeededRng
 from springtide.engine.explain.changes import ChangeKind
 from springtide.engine.explain.scale_up import higher_limit, new_node_name
@@ -90,7 +89,8 @@ class AdviceChecker:
         if change.kind not in TO_OTHER_POOLS:
             return change.text if is_enough else f"{change.text}; that alone does not start the job"
         places = {nodes[key] for key in self._keys} if is_enough else {change.node}
-        pools = join_truncated(sorted(set(map(self._pool, places))))
+        first, *others = sorted(set(map(self._pool, places)))
+        pools = f"{first} and others" if others else first
         if not is_enough:
             return f"{change.text}; it then still waits, for {pools}"
         is_selector = change.kind is ChangeKind.DROP_NODE_SELECTOR

@@ -2,7 +2,7 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Sequence
-from functools import cached_property
+from functools import cache, cached_property
 from typing import Final
 
 from springtide.apps.why.causes.quota import IdleHolder
@@ -29,6 +29,7 @@ class Holders:
     def __init__(self, evaluation: Evaluation, explainer: PodExplainer) -> None:
         self._evaluation = evaluation
         self._explainer = explainer
+        self._running = cache(self._running_in)
 
     def idle(self, hold: Admission) -> IdleHolder | None:
         """Return a job that has long held enough of the missing quota without getting its nodes."""
@@ -48,11 +49,12 @@ class Holders:
         """Return whether no flavor's nodes take a queued job even after these jobs have ended."""
         state = self._evaluation.state
         pods = [tolerating_all(pod) for pod in pods]
+        freed = [self._running(job.partition("/")[0]).get(job, ()) for job in ending]
         overlay = Overlay(state.snapshot.ledger)
         with overlay.trial():
-            overlay.release_all([uid for job in ending for uid in self._running.get(job, ())])
+            overlay.release_all([uid for uids in freed for uid in uids])
             unplaced = fill_nodes(pods, state.tables, overlay, state.classifier).unplaced
-        if not unplaced or not all(job in self._running for job in ending):
+        if not unplaced or not all(freed):
             return False
         selected = SelectedPod(pod=unplaced[0], state=State.WAITING)
         changes = self._explainer.explain(selected, searches=False).changes
@@ -97,13 +99,14 @@ class Holders:
                 pods |= dict.fromkeys(self._names(pod), pod)
         return pods
 
-    @cached_property
-    def _running(self) -> dict[str, list[str]]:
+    def _running_in(self, namespace: str) -> dict[str, list[str]]:
+        """Return the UIDs of the pods that hold room, by their Workload."""
         holdings, uids = self._evaluation.state.snapshot.ledger.holdings, defaultdict(list)
         for pod in self._evaluation.decoded.pods:
-            if pod.uid in holdings and (workload := self._evaluation.steps.queues.workload(pod)):
+            is_held = pod.namespace == namespace and pod.uid in holdings
+            if is_held and (workload := self._evaluation.steps.queues.workload(pod)):
                 uids[workload.label].append(pod.uid)
-        return dict(uids)
+        return uids
 
     def _names(self, pod: Pod) -> list[str]:
         """Return the names by which the queues may know a pod's job."""

@@ -31,10 +31,10 @@ _FAILED_STATES: Final = ("Failed", "ValidationFailed", "Aborted", "Terminated")
 
 
 class JobStatuses:
-    def __init__(self, decoded: DecodedInput) -> None:
+    def __init__(self, decoded: DecodedInput, events: PodEvents) -> None:
         self._decoded = decoded
         self._owners = PodOwners(decoded)
-        self._events = PodEvents(decoded)
+        self._events = events
 
     def cause(self, job: SelectedJob) -> Cause | None:
         """Return what stops a job wherever its pods would fit, if anything does."""

@@ -164,7 +164,8 @@ class _Obstacles:
             f"{round_amount(resource, amount)} of {format_quantity(resource, report.allocatable)}"
         )
         holders = self._holders(next(item for item in nearest if row in item.rows), row)
-        holders = holders or self._largest_holders(resource, row)
+        if not holders and self._inputs.searches:
+            holders = self._largest_holders(resource, row)
         where = report.node if len(rows) == 1 else f"The nearest, {report.node},"
         evidence = f"{where} has {state} free{f'; in use by {holders}' if holders else ''}."
         return replace(report, text=text, evidence=(evidence,))

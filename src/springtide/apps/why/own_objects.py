@@ -12,7 +12,7 @@ from springtide.apps.why.advice import sentence
 from springtide.apps.why.demand import Demands, format_devices
 from springtide.apps.why.job_selection import SelectedJob, new_pods
 from springtide.apps.why.pod_selection import SelectedPod, select_jobs, select_pods
-from springtide.apps.why.pod_status import describe_status, with_stall
+from springtide.apps.why.pod_status import describe_news, describe_status, with_stall
 from springtide.apps.why.report import (
     CauseReport,
     JobWhy,
@@ -35,7 +35,6 @@ from springtide.state.queues.admission import Queues
 from springtide.state.scope import Scope
 from springtide.wire.documents import DecodedInput
 
-EVENTS_MAX: Final = 2
 _KINDS: Final = {
     State.DENIED: "PodDenied",
     State.GATED: "PodBlocked",
@@ -103,6 +102,7 @@ class _Explainer:
         findings = ((pod, self._finding(pod)) for pod in pending)
         pod, finding = next(((p, f) for p, f in findings if f != _NOTHING), (pending[0], _NOTHING))
         workload = self._workload_of(pod)
+        news = describe_news(self._events.of(pod), knows_scale_up=False)
         return JobWhy(
             job=job.label,
             verdict=Verdict.UNKNOWN,
@@ -113,7 +113,7 @@ class _Explainer:
             wants=self._demands.of(pending),
             scheduled=len(job.pods) - len(pending),
             cause=CauseReport(kind=finding.kind, text=sentence(finding.clause), pod=pod.key),
-            evidence=() if self._owners.is_manifest(pod) else self._quoted_events(pod),
+            evidence=(news,) if news and not self._owners.is_manifest(pod) else (),
         )
 
     def pod(self, selected: SelectedPod) -> PodWhy:
@@ -148,12 +148,6 @@ class _Explainer:
         if pod.scheduled_message:
             return _Finding("SchedulerReport", f'its scheduler reports "{pod.scheduled_message}"')
         return _NOTHING
-
-    def _quoted_events(self, pod: Pod) -> tuple[str, ...]:
-        return tuple(
-            f"{label} reports {quote(event.reason, event.message)}."
-            for label, event in self._events.of(pod)[:EVENTS_MAX]
-        )
 
 
 def _answer(finding: _Finding) -> str:

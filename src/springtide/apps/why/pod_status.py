@@ -5,7 +5,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.apps.why.obstacle import describe_obstacle
 from springtide.apps.why.pod_selection import SelectedPod
 from springtide.apps.why.report import OverdueStep, PodWhy, State
 from springtide.base.annotations import NODE
@@ -73,15 +72,6 @@ def with_blocker(entry: PodWhy, gap: Gap | None) -> PodWhy:
     return replace(entry, answer=text, chain=f"{text} {gap.remedy}")
 
 
-def with_failure(entry: PodWhy, event: InputEvent) -> PodWhy:
-    """Return the entry of a pod that needs a new node, which its autoscaler has failed to add."""
-    assert entry.obstacle is not None
-    failure = f"the autoscaler reports {quote(event.reason, event.message)}"
-    text = f"It waits for nodes: {describe_obstacle(entry.obstacle)}, and its scale-up failed; {failure}."
-    changes = tuple(change for change in entry.changes if change.kind is not ChangeKind.ADD_NODE)
-    return replace(entry, answer=text, chain=text, changes=changes)
-
-
 def with_events(entry: PodWhy, events: Events) -> PodWhy:
     """Return the entry of an unscheduled pod with what the cluster has reported about it."""
     is_known = _awaits_node(entry) or bool(entry.obstacle and entry.obstacle.limit)
@@ -108,12 +98,16 @@ def with_stall(entry: PodWhy, stall: Stall) -> PodWhy:
     text = f"It {describe_stall(stall)}"
     later = "" if explains_all(stall) or stall.step is Step.START else entry.answer
     later = "There is room for it." if entry.fits else later
+    is_refused = stall.has_failed and stall.step in {Step.ADD_NODE, Step.JOIN}
     return replace(
         entry,
         fits=False,
         answer=f"{text} {later}".rstrip(),
         chain=" ".join(filter(None, (text, later, stall.remedy))),
         remedy=stall.remedy,
+        changes=tuple(
+            item for item in entry.changes if not (is_refused and item.kind is ChangeKind.ADD_NODE)
+        ),
         last_message="" if stall.step is Step.RETRY else entry.last_message,
         overdue=overdue_step(stall, with_time=False),
     )

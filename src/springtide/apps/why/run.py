@@ -28,7 +28,6 @@ from springtide.apps.why.pod_status import (
     fit_caveat,
     with_blocker,
     with_events,
-    with_failure,
     with_hold,
     with_stall,
 )
@@ -53,9 +52,7 @@ from springtide.model.scale_up_status import ScaleUpStatus
 from springtide.state.checks.completeness import (
     is_complete,
 )
-from springtide.state.checks.events import FAILED_SCALE_UP
 from springtide.state.checks.pods import has_hidden_request
-from springtide.state.checks.scale_ups import unexplained_failure
 from springtide.state.checks.steps.pods import Prediction
 from springtide.state.evaluation import Demand, Evaluation, evaluate
 from springtide.state.gang_policies.gang_fit import GangFitCache, find_policy_jobs
@@ -170,7 +167,10 @@ def explain(
         advises=not request.is_brief or len(queue) <= 1,
         clock=clock,
     )
-    entries |= _stalled_pods(evaluation, pods, entries, verdicts)
+    # A brief list shows nothing of a pod that its queue holds, and has failed with it anyway.
+    is_listed = request.is_brief and bool(queue)
+    shown = [item for item in pods if not (is_listed and state.holds(item.pod))]
+    entries |= _stalled_pods(evaluation, shown, entries, verdicts)
     all_start, waiting_jobs = all(job.starts_now for job in verdicts), None
     if queue:
         devices = format_devices(pod for job in queue for pod in job.pods)
@@ -283,12 +283,6 @@ def _explain_pods(
         entry = with_blocker(entry, evaluation.blocker(pod))
         if state.holds(pod):
             entries[pod.key] = with_hold(entry, state.admissions[pod.uid])
-        elif (
-            _needs_node(entry)
-            and events.latest(pod, FAILED_SCALE_UP)
-            and (failed := unexplained_failure(decoded, [pod]))
-        ):
-            entries[pod.key] = with_failure(entry, failed[1])
         else:
             entries[pod.key] = with_events(entry, events.of(pod))
     return entries

@@ -69,18 +69,17 @@ from springtide.model.capacity_request import (
     Condition,
     ProvisioningRequest,
 )
-from springtide.model.event import InputEvent
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.step import Step
+from springtide.state.checks.events import FAILED_SCALE_UP
 from springtide.state.checks.evidence import quote
 from springtide.state.checks.pools import pool_problems
 from springtide.state.checks.scale_ups import (
     enqueue_problems,
     failed_groups,
-    failed_scale_up,
-    unexplained_failure,
+    has_status,
 )
 from springtide.state.evaluation import Demand, Evaluation, evaluate
 from springtide.state.gang_policies.gang_fit import GangFitCache
@@ -132,7 +131,7 @@ class JobEvaluator:
         self._clock = clock
         self._planner = JobPlanner(evaluation, clock, plan)
         self._preemptions = Preemptions(evaluation.plannable)
-        self._statuses = JobStatuses(decoded)
+        self._statuses = JobStatuses(decoded, evaluation.steps.events)
         self._holders = Holders(evaluation, explainer)
         self._capacity_objects = capacity_objects(decoded)
         snapshot = state.snapshot
@@ -288,8 +287,9 @@ class JobEvaluator:
                 return NodesInUse(), problems
             return self._nominated(pending) or HasRoom(), problems
         decoded, needing = self._decoded, planned.needing_scale_up(pending)
-        if failed := unexplained_failure(decoded, needing):
-            return _reported_failure(failed[1]), problems
+        # A status would say which groups still work.
+        if failed := None if has_status(decoded) else self._reported_failure(needing):
+            return failed, problems
         added, awaited = planned.added(pending), planned.awaited(pending)
         problems += pool_problems(
             decoded, self._state.snapshot, unplaced=(), scaled_up={*added, *awaited}
@@ -347,8 +347,15 @@ class JobEvaluator:
             return ScaleUpFailed(group=name, failure=status.failure, retry_s=status.retry_s)
         # The autoscaler has found a group for the pod, even if the input shows none.
         is_open = never is None or isinstance(never, PodFitsNowhere)
-        failed = failed_scale_up(self._decoded, unplaced) if is_open else None
-        return _reported_failure(failed[1]) if failed else None
+        return self._reported_failure(unplaced) if is_open else None
+
+    def _reported_failure(self, pods: Sequence[Pod]) -> ScaleUpFailed | None:
+        events = self._evaluation.steps.events
+        for _, event in filter(None, (events.latest(pod, FAILED_SCALE_UP) for pod in pods)):
+            return ScaleUpFailed(
+                failure=f"the autoscaler reports {quote(event.reason, event.message)}"
+            )
+        return None
 
     def _after_preemption(
         self, job: SelectedJob, known: Sequence[InputProblem], holds: Sequence[Admission]
@@ -516,10 +523,6 @@ def _held(hold: Admission) -> Queue:
     return Queue(
         verdict=Verdict.WAITS_FOR_NODES if hold.lacks_room else _HELD[hold.state], hold=hold
     )
-
-
-def _reported_failure(event: InputEvent) -> ScaleUpFailed:
-    return ScaleUpFailed(failure=f"the autoscaler reports {quote(event.reason, event.message)}")
 
 
 def _with_status(

@@ -2,6 +2,8 @@
 
 from collections.abc import Collection, Iterable, Iterator
 from functools import cached_property
+from itertools import chain
+from operator import attrgetter
 from typing import Final
 
 from springtide.base.timestamps import parse_timestamp
@@ -13,6 +15,7 @@ from springtide.state.pod_owners import PodOwners
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.workloads import WorkloadEntry
 
+_WORKLOAD_CREATED: Final = attrgetter("workload.metadata.creation_timestamp")
 FAILED_SCALE_UP: Final = "FailedScaleUp"
 NO_SCALE_UP: Final = "NotTriggerScaleUp"
 """Cluster Autoscaler's refusal, which has the type Normal."""
@@ -24,10 +27,9 @@ def present_s(decoded: DecodedInput) -> float:
     """Return when the cluster was read. For files, that is the latest time that they show."""
     workloads = decoded.kueue.workloads if decoded.kueue else ()
     created = (
-        *(node.created for node in decoded.nodes),
-        *(pod.created for pod in decoded.pods),
-        *(item.workload.metadata.creation_timestamp or "" for item in decoded.workloads.values()),
-        *(max(w.queued, w.admitted_at, w.evicted_at) for w in workloads),
+        *map(attrgetter("created"), chain(decoded.nodes, decoded.pods)),
+        *filter(None, map(_WORKLOAD_CREATED, decoded.workloads.values())),
+        *chain.from_iterable(map(attrgetter("queued", "admitted_at", "evicted_at"), workloads)),
     )
     seen = (events[0].seen_s for events in decoded.events.values())
     claimed = (claim.created_s for claim in decoded.node_claims)

@@ -6,11 +6,8 @@ from typing import TYPE_CHECKING
 
 from springtide.engine.scaleup.unschedulable import LIMIT, UnschedulablePods
 from springtide.model.admission import Admission
-from springtide.model.event import InputEvent
-from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.scale_up_status import ScaleUpStatus
-from springtide.state.checks.events import FAILED_SCALE_UP, PodEvents
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import DocumentError
 from springtide.wire.k8s.pool_kinds import is_own_status
@@ -41,22 +38,6 @@ def failed_groups(statuses: Mapping[str, ScaleUpStatus], obstacle: Unschedulable
     limited = (name for name, rejection in obstacle.on_groups if rejection.rule == LIMIT)
     failed = [name for name in limited if name in statuses and statuses[name].failure]
     return sorted(failed, key=lambda name: (statuses[name].retry_s is None, statuses[name].retry_s))
-
-
-def failed_scale_up(decoded: DecodedInput, pods: Iterable[Pod]) -> tuple[Pod, InputEvent] | None:
-    """Return one of the pods for which Cluster Autoscaler has reported a failure, with the event."""
-    events = PodEvents(decoded)
-    for pod in pods if decoded.events else ():
-        if failed := events.latest(pod, FAILED_SCALE_UP):
-            return pod, failed[1]
-    return None
-
-
-def unexplained_failure(
-    decoded: DecodedInput, pods: Iterable[Pod]
-) -> tuple[Pod, InputEvent] | None:
-    """Like `failed_scale_up`, unless the autoscaler's status says which groups still work."""
-    return None if has_status(decoded) else failed_scale_up(decoded, pods)
 
 
 def enqueue_problems(

@@ -66,16 +66,16 @@ class SchedulerActivity:
         """Return False if the input may be written by hand, so that a missing condition says nothing."""
         if pod.spec.scheduler_name not in _BUILT_IN or self._is_dump:
             return True
-        if self.has_conditions:
-            return pod.created < self._newest
-        # Where no pod has ever been bound, nothing tells the two apart.
-        return fits and bool(self._decoded.read_at_s) and not self._has_bound_pods
+        if self.has_conditions and pod.created < self._newest:
+            return True
+        # If no pod has ever been bound, nothing tells the two apart.
+        is_plausible = self.has_conditions or not self._has_bound_pods
+        return fits and is_plausible and bool(self._decoded.read_at_s)
 
     @cached_property
     def _is_dump(self) -> bool:
         pods = self._decoded.pods
-        statuses = (pod.started or pod.scheduled_reason or pod.scheduled_since for pod in pods)
-        return self._decoded.is_live or any(statuses)
+        return self._decoded.is_live or any(pod.started or pod.scheduled_reason for pod in pods)
 
     @cached_property
     def _has_bound_pods(self) -> bool:

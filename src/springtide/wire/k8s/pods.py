@@ -57,7 +57,7 @@ def to_pod(pod: schema.Pod, cache: DecodeCache, *, is_manifest: bool = False) ->
     if is_manifest:
         spec = merge_label_keys(spec, metadata.labels)
     unscheduled, ready = _read_conditions(status.conditions)
-    if pod.spec.node_name and not status.start_time:
+    if status.phase == "Pending" and pod.spec.node_name and not status.start_time:
         bound = next((item for item in status.conditions if item.type == SCHEDULED), unscheduled)
         unscheduled = schema.Condition(last_transition_time=bound.last_transition_time)
     owner, claims = to_owner(metadata), status.resource_claim_statuses
