@@ -74,7 +74,7 @@ class PodOwners:
         for entry in self._decoded.workloads.values():
             for owner in entry.workload.metadata.owner_references:
                 children.setdefault(owner.uid, []).append(entry)
-        return children
+        return children | {"": []}
 
     @cached_property
     def _stored_unbound(self) -> frozenset[str]:

@@ -13,7 +13,7 @@ from springtide.apps.plan.moves_report import describe_moves
 from springtide.apps.ui.autoscaler import AutoscalerState
 from springtide.apps.ui.waiting import CAUSES, WaitingJob
 from springtide.apps.usage.report import NodeStatus, NodeUsage, UsageReport
-from springtide.apps.why.report import Verdict, without_subject
+from springtide.apps.why.report import HELD_UP, Verdict, without_subject
 from springtide.base.formatting import join_truncated, pluralize
 from springtide.model.prices import HOURS_PER_MONTH
 
@@ -72,7 +72,7 @@ def _jobs(jobs: Sequence[WaitingJob]) -> Iterator[AttentionItem]:
         oldest = members[0]
         name = oldest.job.partition("/")[2]
         yield AttentionItem(
-            severity="error" if oldest.verdict is Verdict.NEVER else "warning",
+            severity="error" if oldest.verdict is Verdict.NEVER or cause == HELD_UP else "warning",
             title=f"{cause}: {pluralize(len(members), 'job')}",
             detail=_example(f"{name} {without_subject(oldest.answer)}", len(members) - 1),
             remedy=oldest.remedy or _default_remedy(oldest),

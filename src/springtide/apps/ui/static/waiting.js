@@ -29,6 +29,7 @@ import {
 const REASON_COLORS = ["orange", "purple", "yellow", "red", "sky"];
 const FITS = "Fits";
 const TONES = {
+  "Held up": "error",
   Never: "error",
   WaitsForNodes: "warning",
   WaitsForQuota: "warning",
@@ -42,7 +43,7 @@ const AGE_UNITS = [
   ["min", 60],
 ];
 
-const verdictBadge = (text, verdict) => badge(text, TONES[verdict] ?? "neutral");
+const verdictBadge = (text, verdict) => badge(text, TONES[text] ?? TONES[verdict] ?? "neutral");
 
 export function waitingView() {
   const all = data.waiting;
