@@ -45,6 +45,6 @@ def test_suspended_job_waits_for_quota_and_then_counts_as_usage(planes, page, se
 
     expect(page.get_by_role("main")).to_contain_text("No job is waiting")
     page.get_by_role("link", name="Overview").click()
-    # No kubelet starts the pods.
-    expect(page.locator("dt:text-is('Not running') + dd")).to_have_text("7")
+    # No kubelet starts the pods, but they still have time for that.
+    expect(page.locator("dt:text-is('Running') + dd")).to_have_text("7")
     page.close()
