@@ -105,8 +105,11 @@ class Client:
         self._headers = {"Authorization": f"Bearer {token}"}
         self._connection = self._connect(REQUEST_TIMEOUT_S)
         self._last_used_s = time.monotonic()
+        self._is_closed = False
 
     def close(self) -> None:
+        """Also keep the watches from resuming: `ssl` leaks a socket that a stopping server resets."""
+        self._is_closed = True
         self._connection.close()
 
     def request(self, method: str, path: str, body: Object | None = None) -> Object:
@@ -161,7 +164,7 @@ class Client:
         resume, latest = "", 0
         with suppress(OSError, HTTPException, msgspec.DecodeError):
             # The server ends a watch that falls behind, as on a busy machine.
-            while True:
+            while not self._is_closed:
                 with closing(self._connect(WATCH_TIMEOUT_S)) as connection:
                     connection.request("GET", path + resume, headers=self._headers)
                     response = connection.getresponse()

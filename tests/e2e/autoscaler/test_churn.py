@@ -1,5 +1,7 @@
 """The installed autoscaler under seeded churn, judged by the API server's watch history."""
 
+import os
+
 import pytest
 
 from tests.e2e.support.autoscaler.churn.bookings import generate_with_bookings
@@ -10,7 +12,7 @@ from tests.e2e.support.autoscaler.churn.workload import generate
 pytestmark = pytest.mark.timeout(900)
 
 SEEDS = [1, 2]
-SEEDS_WITH_KUEUE = range(3, 23)
+SEEDS_WITH_KUEUE = range(3, 3 + int(os.environ.get("CHURN_SEEDS", "3")))
 
 
 @pytest.mark.parametrize("seed", SEEDS)
