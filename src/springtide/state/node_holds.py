@@ -4,14 +4,11 @@ A node is held if its pool forbids disruption, if a pod waits for its devices, o
 depends on something that is missing or not modelled. Only the last makes the result incomplete.
 """
 
-from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import filterfalse
-from typing import Final
 
 import numpy as np
 
-from springtide.base.formatting import join_truncated
 from springtide.engine.placement.classes import held_amounts
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.scaledown import (
@@ -28,7 +25,7 @@ from springtide.engine.scaleup.device_causes import DeviceCauses
 from springtide.engine.scheduler.framework.interface import select_rows
 from springtide.engine.scheduler.framework.node_affinity import NodeAffinity
 from springtide.model.accelerators import accelerator_family
-from springtide.model.capacity_request import is_spare, virtual_owner
+from springtide.model.capacity_request import is_spare
 from springtide.model.columns import Bool
 from springtide.model.node_labels import KARPENTER_POOL
 from springtide.model.overlay import Overlay
@@ -47,8 +44,6 @@ from springtide.state.gangs.definition import with_excess_resources
 from springtide.state.node_managers import is_uninitialized
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.capacity_holds import pool_rules
-
-_IN_USE: Final = frozenset({UnremovableReason.RESERVED, UnremovableReason.NOT_UNDERUTILIZED})
 
 
 class NodeHolds:
@@ -124,19 +119,6 @@ class NodeHolds:
         return (
             Unremovable(UnremovableReason.NOT_EVALUATED, detail=problem.object) if problem else None
         )
-
-    def with_holders(self, unremovable: Mapping[str, Unremovable]) -> dict[str, Unremovable]:
-        """Name the requests and buffers for whose sake nodes stay."""
-        holders: dict[str, set[str]] = defaultdict(set)
-        for pod in self._decoded.manifests:
-            if (label := virtual_owner(pod)) and (holding := self._ledger.holdings.get(pod.uid)):
-                holders[self._ledger.names[holding.row]].add(label)
-        return {
-            name: Unremovable(UnremovableReason.HELD, detail=join_truncated(sorted(holders[name])))
-            if name in holders and entry.reason in _IN_USE
-            else entry
-            for name, entry in unremovable.items()
-        }
 
     def problems(self, unremovable: Mapping[str, Unremovable]) -> list[InputProblem]:
         """Return the problems of the input, and those on which the fate of a kept node depends."""

@@ -322,6 +322,22 @@ async def test_small_pods_leave_the_node_of_a_large_buffer_alone():
     assert cluster.running == 6
 
 
+async def test_status_names_the_request_or_buffer_that_keeps_an_idle_node():
+    cluster = Cluster()
+    cluster.create(*buffer(8), deployment("busy", 1, pod_spec("gpu", 7)))
+    cluster.request("train", (1, 8), (1, 1))
+    cluster.start()
+
+    await cluster.run(120)
+
+    status = cluster.status
+    assert status.cluster_wide.scale_down.unremovable == {"CapacityHeld": 3}
+    assert sorted(node.message.partition("(")[2] for node in status.idle_nodes) == [
+        "CapacityBuffer/default/spare)",
+        "ProvisioningRequest/default/train)",
+    ]
+
+
 @pytest.mark.parametrize(("group", "is_own"), [(None, True), ("workers", True), ("other", False)])
 async def test_the_gated_pods_of_a_request_are_not_charged_twice(group, is_own):
     cluster = Cluster()

@@ -7,7 +7,6 @@ from springtide.cli.autoscaler.status import _render
 from springtide.engine.scaledown import ScaleDownOptions
 from springtide.engine.scaledown.drainability import DO_NOT_DISRUPT, SAFE_TO_EVICT
 from springtide.engine.scaledown.inputs import Manager
-from springtide.wire.autoscaler_status import decode_status
 from springtide.wire.k8s.api_resources import JOBS
 from tests.support.builders.gpu_clusters import GPU, plain_node
 from tests.support.builders.scale_down import budget, running_pod
@@ -110,11 +109,6 @@ async def with_job(**spec):
     return cluster
 
 
-def status_of(cluster):
-    (config_map,) = cluster.store.list_objects(("", "configmaps"))
-    return decode_status(config_map["data"]["status"], "test")
-
-
 @pytest.mark.virtual_time
 async def test_pod_of_a_job_that_ignores_disruptions_is_evicted():
     rule = {"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}
@@ -137,7 +131,7 @@ async def test_status_names_the_pod_that_keeps_each_idle_node_between_checks():
     for _ in range(10):
         await cluster.run(90)
         assert {
-            (node.name, node.pod, node.reason) for node in status_of(cluster).idle_nodes
+            (node.name, node.pod, node.reason) for node in cluster.status.idle_nodes
         } == expected
 
 
@@ -149,7 +143,7 @@ async def test_status_lists_a_bounded_number_of_idle_nodes_and_no_busy_one():
 
     await cluster.run(60)
 
-    status = status_of(cluster)
+    status = cluster.status
     assert [node.reason for node in status.idle_nodes] == ["NodeGroupMinSizeReached"] * 50
     text = _render(status, 80, is_old=False)
     assert text.count("stays: its group would fall below the minimum size.") == 50

@@ -469,9 +469,10 @@ def test_another_autoscaler_conflicts_only_with_an_active_one(other, flag, count
     assert [finding.check for finding in cluster.report().findings] == ["autoscaler"] * count
 
 
-def with_autoscaler(**status):
+def with_autoscaler(*, is_local=True, **status):
     cluster = Cluster()
-    cluster.add_deployment("springtide-autoscaler")
+    if is_local:
+        cluster.add_deployment("springtide-autoscaler")
     status |= {"autoscalerStatus": "Running", "writer": "springtide"}
     status["clusterWide"] = {"health": {"lastProbeTime": NOW.isoformat()}}
     metadata = {"name": "cluster-autoscaler-status", "namespace": "kube-system"}
@@ -506,6 +507,12 @@ def test_an_autoscaler_that_cannot_reach_its_cloud_is_a_finding():
         "autoscaler",
         "AccessDenied: DescribeAutoScalingGroups",
     )
+
+
+def test_an_autoscaler_that_runs_in_another_cluster_is_known_by_its_status():
+    (finding,) = with_autoscaler(is_local=False, message="AccessDenied").report().findings
+
+    assert finding.object == "ConfigMap/kube-system/cluster-autoscaler-status"
 
 
 def test_a_backoff_is_the_finding_for_the_pods_that_wait_for_it():

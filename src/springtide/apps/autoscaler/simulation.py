@@ -621,6 +621,10 @@ class Simulator:
             catalog_gpu=catalog_gpu,
             priority_cutoff=cutoff,
             expendable=[pod for pod in self._cache.pods_below(cutoff) if pod.node_name],
+            virtual=[
+                *(pod for request in inputs.requests for pod in request.gang.pods),
+                *(pod for buffer in inputs.buffers for pod in buffer.pods),
+            ],
         )
 
     def _fill_needed_first(

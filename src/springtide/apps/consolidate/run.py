@@ -26,6 +26,7 @@ from springtide.engine.scaledown import (
 )
 from springtide.engine.scaledown.consolidation import Consolidation, consolidate
 from springtide.engine.scaledown.further_savings import FurtherSavings, further_savings
+from springtide.engine.scaledown.holders import held_nodes
 from springtide.engine.scaledown.removal import RemovalSimulator
 from springtide.engine.scaledown.results import BlockingReason, Rule
 from springtide.model.prices import HOURS_PER_MONTH
@@ -113,7 +114,8 @@ def run(
         reporter.progress.begin("Pricing the rules that keep nodes")
         further = further_savings(result, state.snapshot.groups, now_s, hold_of)
     replaceable = cheaper_nodes(further.cheaper, cluster)
-    result = replace(result, unremovable=holds.with_holders(result.unremovable))
+    held = held_nodes(result.unremovable, decoded.manifests, cluster.tables.ledger)
+    result = replace(result, unremovable={**result.unremovable, **held})
     added = tuple(
         ReplacementNode(name=name, group=group, price=cluster.groups[group].group.price or 0.0)
         for name, group in result.added.items()

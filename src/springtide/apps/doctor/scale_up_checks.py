@@ -18,16 +18,15 @@ CHECK: Final = "autoscaler"
 def check_status(
     decoded: DecodedInput, installed: Sequence[Deployment], now_s: float
 ) -> Iterator[Finding]:
-    """Yield why an autoscaler that is available has paused, or leaves out a group or buffer."""
-    running = {
-        deployment.metadata.namespace: deployment
-        for deployment in installed
-        if deployment.component == "autoscaler" and deployment.status.available_replicas
-    }
+    """Yield why an autoscaler has paused, or leaves out a group or buffer.
+
+    A current status shows that it runs. Its Deployment may be in a management cluster.
+    """
+    labels = {d.metadata.namespace: d.label for d in installed if d.component == "autoscaler"}
     for kind, value, origin in decoded.pool_objects:
-        namespace = value["metadata"].get("namespace") if kind == "ConfigMap" else None
-        if namespace not in running:
+        if kind != "ConfigMap":
             continue
+        namespace, name = value["metadata"].get("namespace"), value["metadata"]["name"]
         try:
             status = current_status(value.get("data") or {}, origin.label, now_s)
         except DocumentError:
@@ -36,7 +35,8 @@ def check_status(
             continue
         remedy = f"Correct that, and check with springtide autoscaler status -n {namespace}."
         if status.message:
-            yield Finding(CHECK, running[namespace].label, status.message, remedy)
+            label = labels.get(namespace, f"ConfigMap/{namespace}/{name}")
+            yield Finding(CHECK, label, status.message, remedy)
         objects = defaultdict(list)
         for problem in status.problems:
             if problem.scope not in {Scope.CLUSTER, Scope.SCALE_DOWN}:

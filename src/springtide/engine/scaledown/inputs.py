@@ -80,6 +80,7 @@ class ScaleDownInput(msgspec.Struct, frozen=True, kw_only=True):
     `catalog_gpu` returns the GPU model of an instance type and its memory in MiB.
     Unless a spread constraint `may_honor_taints`, drained nodes need not be tainted, which is faster.
     A node in `node_options` follows those instead of the caller's. `lifted` rules keep no node.
+    The `virtual` pods stand for those of requests and buffers.
     """
 
     tables: ClassTables
@@ -104,6 +105,7 @@ class ScaleDownInput(msgspec.Struct, frozen=True, kw_only=True):
     may_honor_taints: bool = True
     node_options: Mapping[str, ScaleDownOptions] = {}
     lifted: frozenset[Rule] = frozenset()
+    virtual: Sequence[Pod] = ()
 
     def pods_on(self, node: str) -> Sequence[Pod]:
         """Return the pods that are bound to a node."""

@@ -15,6 +15,7 @@ from springtide.engine.scaledown.any_order import eviction_orders, order_obstacl
 from springtide.engine.scaledown.backoff import DrainBackoff
 from springtide.engine.scaledown.budgets import within_budgets
 from springtide.engine.scaledown.eligibility import EligibilityChecker
+from springtide.engine.scaledown.holders import held_nodes
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.removal import RemovalSimulator
 from springtide.engine.scaledown.rescheduler import PlacementMemory
@@ -95,6 +96,7 @@ class ScaleDownPlanner:
             self._simulate(cluster, eligible, now_s),
             key=lambda removal: (bool(removal.pods), removal.is_ordered, removal.node),
         )
+        self._name_holders(cluster, now_s)
         self.unneeded = {
             removal.node: self.unneeded.get(removal.node, now_s) for removal in self._removals
         }
@@ -112,6 +114,18 @@ class ScaleDownPlanner:
                 for name, row in ledger.rows.items()
                 if name not in cluster.deleting
             }
+
+    def _name_holders(self, cluster: ScaleDownInput, now_s: float) -> None:
+        """A node that only virtual pods fill is idle too."""
+        ledger = cluster.tables.ledger
+        held = held_nodes(self.unremovable, cluster.virtual, ledger)
+        self.unremovable |= held
+        if busy := sorted(held.keys() - self._idle):
+            overlay, absent = Overlay(ledger), (*cluster.virtual, *cluster.expendable)
+            with overlay.trial():
+                overlay.release_all([pod.uid for pod in absent if pod.uid in ledger.holdings])
+                checker = EligibilityChecker(cluster, self._options, now_s)
+                self._idle += checker.idle_device_nodes(busy)
 
     def kept_idle_nodes(self, now_s: float) -> dict[str, Unremovable]:
         """Return what keeps each underutilized device node of a group, the least used first."""

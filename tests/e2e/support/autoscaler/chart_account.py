@@ -29,7 +29,7 @@ VALUES = {
 def chart_values(flags):
     """Return the chart's values for those of the autoscaler's flags that decide its permissions."""
     pairs = (flag.partition("=") for flag in flags)
-    return tuple(f"{VALUES[key]}={value}" for key, _, value in pairs if key in VALUES)
+    return tuple(f"{VALUES[key]}={value or 'true'}" for key, _, value in pairs if key in VALUES)
 
 
 def create_account(plane, name, values):
