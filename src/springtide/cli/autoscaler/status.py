@@ -63,7 +63,12 @@ def _render(status: AutoscalerStatus, width: int | None, *, is_old: bool) -> str
         notes.append(
             f"Nodes that stay: {', '.join(f'{counts[reason]} {reason}' for reason in sorted(counts))}."
         )
-    notes += (f"Idle node {node.name} stays: {node.message}." for node in status.idle_nodes)
+    idle: dict[str, list[str]] = {}
+    for node in status.idle_nodes:
+        idle.setdefault(node.message, []).append(node.name)
+    for message, names in idle.items():
+        subject = "Each of the idle nodes" if names[1:] else "Idle node"
+        notes.append(f"{subject} {', '.join(names)} stays: {message}.")
     if omitted := status.omitted_idle_nodes:
         notes.append(f"And {omitted} more: springtide consolidate -A -o wide")
     warning = " Check that the autoscaler is running." if is_old else ""
