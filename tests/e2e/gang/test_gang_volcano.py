@@ -6,6 +6,7 @@ directory of the CRDs.
 
 import json
 import os
+from itertools import count
 from urllib.error import HTTPError
 from urllib.request import urlopen
 
@@ -29,6 +30,7 @@ pytestmark = [
 INDEPENDENT = {"huawei.com/schedule_minAvailable": "1"}
 QUEUE = "scheduling.volcano.sh/queue-name"
 FAULTS = "/api/v1/namespaces/volcano-system/configmaps/vcjob-fault-npu-cm"
+JOB_NUMBERS = count()
 
 
 @pytest.fixture(scope="module", params=["volcano", "run"])
@@ -56,44 +58,50 @@ def cluster(shared_cluster, plane):
     shared_cluster.reset()
 
 
+@pytest.fixture
+def job():
+    """A new name. Volcano's controller can lose a job that has the name of one just deleted."""
+    return f"train{next(JOB_NUMBERS)}"
+
+
 @pytest.mark.parametrize(
     ("policy", "action"),
     [("ordinary", "reclaim"), ("super-pod", "preempt"), ("multilevel", "reclaim")],
 )
-def test_every_rank_returns_in_two_tides(cluster, policy, action):
+def test_every_rank_returns_in_two_tides(cluster, job, policy, action):
     cluster.cordon(["n0", "n1", "n2", "n3"])
     if action == "preempt":
-        cluster.submit_job("train", 4, policy=policy, priorityClassName="training")
+        cluster.submit_job(job, 4, policy=policy, priorityClassName="training")
         cluster.deploy("infer", 0, priority="inference", pods=INDEPENDENT)
     else:
-        cluster.submit_job("train", 4, policy=policy, queue="training")
+        cluster.submit_job(job, 4, policy=policy, queue="training")
         cluster.deploy("infer", 0, pods=INDEPENDENT | {QUEUE: "inference"})
-    home = cluster.wait("train", 4)
+    home = cluster.wait(job, 4)
     cluster.cordon([])
 
     for _ in range(2):
-        cluster.scale_out_inference()
-        assert cluster.scale_in_inference() == home
+        cluster.scale_out_inference(job)
+        assert cluster.scale_in_inference(job) == home
 
 
-def test_an_elastic_job_starts_with_fewer_workers_and_loses_only_its_surplus(cluster):
+def test_an_elastic_job_starts_with_fewer_workers_and_loses_only_its_surplus(cluster, job):
     cluster.use_nodes("n0", "n1", "n2")
-    cluster.submit_job("train", 4, minimum=2, priorityClassName="training")
-    cluster.wait("train", 3)
-    before = cluster.running("train")
+    cluster.submit_job(job, 4, minimum=2, priorityClassName="training")
+    cluster.wait(job, 3)
+    before = cluster.running(job)
 
     cluster.deploy("infer", 1, priority="inference")
 
     cluster.wait("infer", 1)
-    assert len(cluster.running("train") & before) == 2
+    assert len(cluster.running(job) & before) == 2
 
 
-def test_a_task_that_depends_on_the_workers_starts_after_them(cluster):
+def test_a_task_that_depends_on_the_workers_starts_after_them(cluster, job):
     launcher = {"name": "launcher", "replicas": 1, "minAvailable": 1}
 
-    cluster.submit_job("train", 2, tasks=[launcher | {"dependsOn": {"name": ["worker"]}}])
+    cluster.submit_job(job, 2, tasks=[launcher | {"dependsOn": {"name": ["worker"]}}])
 
-    assert len(set(cluster.wait("train", 3))) == 3
+    assert len(set(cluster.wait(job, 3))) == 3
 
 
 def test_a_deployment_with_a_minimum_starts_whole_or_not_at_all(cluster):
@@ -122,18 +130,18 @@ def test_a_deployment_that_cannot_scale_out_keeps_its_replicas(cluster):
     consistently(lambda: cluster.running("web"), before.__le__, for_s=PARTIAL_GANG_S + 2)
 
 
-def test_a_queue_reclaims_while_nodes_that_it_cannot_use_are_idle(cluster):
+def test_a_queue_reclaims_while_nodes_that_it_cannot_use_are_idle(cluster, job):
     cluster.use_nodes("n0", "n1", "n2", "n3")
-    cluster.submit_job("train", 4, queue="training")
-    cluster.wait("train", 4)
-    before = cluster.running("train")
+    cluster.submit_job(job, 4, queue="training")
+    cluster.wait(job, 4)
+    before = cluster.running(job)
     cluster.cordon([])
 
     cluster.deploy("infer", 1, pods={QUEUE: "inference"}, nodeSelector={"spine": "s0"})
 
     cluster.wait("infer", 1)
     # The gang restarts at once on the idle nodes.
-    eventually(lambda: cluster.running("train"), before.isdisjoint)
+    eventually(lambda: cluster.running(job), before.isdisjoint)
 
 
 @pytest.mark.parametrize(
@@ -141,15 +149,15 @@ def test_a_queue_reclaims_while_nodes_that_it_cannot_use_are_idle(cluster):
     [(("g0", "g1"), {GPU: 8}, {GPU: 8}), (("n0", "n1"), 8, {"cpu": 192})],
     ids=["GPU", "CPU"],
 )
-def test_a_pod_without_npus_evicts_a_gang_whole(cluster, nodes, gang, preemptor):
+def test_a_pod_without_npus_evicts_a_gang_whole(cluster, job, nodes, gang, preemptor):
     cluster.use_nodes(*nodes)
-    cluster.submit_job("train", 2, policy=None, requests=gang, priorityClassName="training")
-    cluster.wait("train", 2)
+    cluster.submit_job(job, 2, policy=None, requests=gang, priorityClassName="training")
+    cluster.wait(job, 2)
 
     cluster.deploy("infer", 1, requests=preemptor, priority="inference")
 
     cluster.wait("infer", 1)
-    cluster.wait("train", 0)
+    cluster.wait(job, 0)
 
 
 def test_pods_that_share_nodes_get_distinct_chips(cluster):
@@ -161,16 +169,16 @@ def test_pods_that_share_nodes_get_distinct_chips(cluster):
     assert len(nodes) == 6
 
 
-def test_a_failed_pod_restarts_in_place_and_uses_a_retry(cluster, plane):
+def test_a_failed_pod_restarts_in_place_and_uses_a_retry(cluster, plane, job):
     labels = {"fault-scheduling": "force", "fault-retry-times": "2", "pod-rescheduling": "on"}
     cluster.use_nodes("n0", "n1")
-    cluster.submit_job("train", 2, minimum=1, labels=labels)
-    home = cluster.wait("train", 2)
+    cluster.submit_job(job, 2, minimum=1, labels=labels)
+    home = cluster.wait(job, 2)
 
-    cluster.patch(f"{PODS}/train-worker-1/status", {"status": {"phase": "Failed"}})
+    cluster.patch(f"{PODS}/{job}-worker-1/status", {"status": {"phase": "Failed"}})
 
     eventually(lambda: str(cluster.pods()), lambda text: "'reschedule-in-place': 'true'" in text)
-    assert cluster.wait("train", 2) == home
+    assert cluster.wait(job, 2) == home
     group = cluster.pods()[0]["metadata"]["annotations"]["scheduling.k8s.io/group-name"]
     eventually(
         lambda: json.loads(plane.request("GET", FAULTS)["data"]["remain-retry-times"]),
@@ -179,7 +187,7 @@ def test_a_failed_pod_restarts_in_place_and_uses_a_retry(cluster, plane):
 
 
 @pytest.mark.parametrize("shared_cluster", ["volcano"], indirect=True)
-def test_readiness_fails_if_volcano_does_not_call_allocate_func(cluster, plane):
+def test_readiness_fails_if_volcano_does_not_call_allocate_func(cluster, plane, job):
     """Volcano's releases before 1.13 ignore `allocateFuncVerb`."""
     lines = cluster.config.read_text().splitlines(keepends=True)
     config = cluster.folder / "old.conf"
@@ -194,7 +202,7 @@ def test_readiness_fails_if_volcano_does_not_call_allocate_func(cluster, plane):
             with error:
                 return error.read()
 
-    cluster.submit_job("train", 1)
+    cluster.submit_job(job, 1)
 
     eventually(readiness, lambda body: b"without calling allocateFunc" in body)
     eventually(lambda: cluster.violations, bool)

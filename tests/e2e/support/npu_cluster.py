@@ -176,19 +176,19 @@ class NpuCluster:
         self.cordon([])
         return home
 
-    def scale_out_inference(self):
+    def scale_out_inference(self, training="train"):
         """Scale inference out until training is evicted, and return the inference nodes."""
         for size in (4, 6):
             self.scale("infer", size)
             nodes = self.wait("infer", size)
-        self.wait("train", 0)
+        self.wait(training, 0)
         return nodes
 
-    def scale_in_inference(self):
+    def scale_in_inference(self, training="train"):
         """Scale inference to zero, and return the training nodes."""
         self.scale("infer", 0)
         eventually(lambda: self.pods("infer"), lambda pods: not pods)
-        return self.wait("train", 4)
+        return self.wait(training, 4)
 
     def reset(self):
         """Delete the workloads, and fail if an invariant was violated or a scheduler raised."""
