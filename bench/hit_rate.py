@@ -1,6 +1,6 @@
 """What the recommended settings change in the time until pods run, and how often ranks return.
 
-The figures are simulated and do not depend on the machine. The first workload was not used
+The figures are simulated and do not depend on the machine. The first two workloads were not used
 for tuning; the others were, with other seeds. To run only some: `python -m bench.hit_rate racks spikes`.
 """
 
@@ -19,7 +19,7 @@ from springtide.wire.ascend.keys import VOLCANO_CONFIG_KEY
 
 ROOT = Path(__file__).parent
 SETTINGS = ROOT.parent / "examples/tidal/scheduler.yaml"
-WORKLOADS = ("large-job", "racks", "spikes", "mixed", "small-pods", "queues")
+WORKLOADS = ("large-job", "many-jobs", "racks", "spikes", "mixed", "small-pods", "queues")
 SEEDS = (100, 101)
 OPTIONS = SimulationOptions(days=7, churn=0, seed=0, cached_images=3, pull_s=600, pre_pulls_max=8)
 
@@ -51,6 +51,7 @@ def _figures(name: str, *, churn: float) -> Iterator[Figure]:
     yield share("starts without a pull", "warm_starts", "starts")
     yield share("pulls without a wait", "cold_starts_without_wait", "starts")
     yield share("ranks return", "returned", "rescheduled")
+    yield share("ranks find their node taken", "occupied", "rescheduled")
     on, off = (
         sum(
             counts[run, kind, "pre_pulls"]

@@ -12,6 +12,7 @@ from typing import Final
 
 import msgspec
 
+from springtide.base.timestamps import parse_timestamp
 from springtide.engine.gang_scheduler.policy import InvalidJobError
 from springtide.engine.gang_scheduler.queues import unbound
 from springtide.engine.gang_scheduler.services import is_service
@@ -24,6 +25,8 @@ _SPARE_NODES: Final = 2
 """A gang pulls on so many nodes more than it has pods, and a service than it has left."""
 _JOBS_MAX: Final = 8
 """Only so many services, and so many running gangs, are considered."""
+_GROWTH_S: Final = 5400
+"""A service counts as growing for so long after a replica has started."""
 
 
 class Pull(msgspec.Struct, frozen=True, kw_only=True):
@@ -61,11 +64,7 @@ def likely_nodes(
     shrunk = [job for job in services if len(session.preference(job).previous) > len(job.tasks)]
     futures = [(), singles, *(victim.running for victim in victims)]
     for service in shrunk[:_JOBS_MAX]:
-        left = set(session.preference(service).previous.values())
-        left -= {task.pod.node_name for task in service.running}
-        with suppress(InvalidJobError):
-            rows = _next_rows(session, service, futures)
-            choice.add(service, service.running[-1], rows, len(left) + _SPARE_NODES)
+        choice.add_next(service, futures, only_left=bool(gangs) and not _grows(session, service))
     if not gangs:
         return list(choice.pulls.values())
     # 3. The other futures are less likely, and do not replace the image of another waiting gang.
@@ -83,6 +82,9 @@ def likely_nodes(
     in_order = [row for task in replicas if (row := session.row_of(task)) is not None]
     with _without(session, replicas):
         choice.add_spares(gangs, in_order)
+    # 6. A service that does not grow needs its other nodes later than the gangs need theirs.
+    for service in shrunk[:_JOBS_MAX]:
+        choice.add_next(service, futures, only_left=False)
     return list(choice.pulls.values())
 
 
@@ -118,6 +120,19 @@ class _Choice:
                 rows = [row for row in among if row in fitting]
             self.add(gang, gang.pending[-1], rows, len(gang.pending) + _SPARE_NODES)
 
+    def add_next(self, service: Job, futures: Iterable[Sequence[Task]], *, only_left: bool) -> None:
+        """Choose the rows that a service would take next, or only those of them that it has left."""
+        session, names = self._session, self._session.ledger.names
+        left = set(session.preference(service).previous.values())
+        left -= {task.pod.node_name for task in service.running}
+        chosen = sum(item.job == service.key for item in self.pulls.values())
+        rows = _next_rows(session, service, futures)
+        if only_left:
+            rows = (row for row in rows if names[row] in left)
+        if (count := len(left) + _SPARE_NODES - chosen) > 0:
+            with suppress(InvalidJobError):
+                self.add(service, service.running[-1], rows, count)
+
     def keep(self, task: Task) -> None:
         """Count a task's images on the rows that have them."""
         for row in self._session.has_image(task).nonzero()[0].tolist():
@@ -130,6 +145,11 @@ def _without(session: Session, tasks: Iterable[Task]) -> Iterator[None]:
         for task in tasks:
             session.release(task.pod.uid)
         yield
+
+
+def _grows(session: Session, service: Job) -> bool:
+    starts_s = (parse_timestamp(task.pod.started) or session.now_s for task in service.tasks)
+    return session.now_s - max(starts_s) < _GROWTH_S
 
 
 def _has_slots(session: Session, gang: Job) -> bool:
