@@ -1,7 +1,7 @@
 """What the recommended settings change in the time until pods run, and how often ranks return.
 
-The figures are simulated and do not depend on the machine. The first two workloads were not used
-for tuning; the others were, with other seeds. To run only some: `python -m bench.hit_rate racks spikes`.
+The figures are simulated and do not depend on the machine. Do not tune on the first two
+workloads, or with these seeds. To run only some: `python -m bench.hit_rate racks spikes`.
 """
 
 import sys

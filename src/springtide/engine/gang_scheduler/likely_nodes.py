@@ -64,7 +64,7 @@ def likely_nodes(
     shrunk = [job for job in services if len(session.preference(job).previous) > len(job.tasks)]
     futures = [(), singles, *(victim.running for victim in victims)]
     for service in shrunk[:_JOBS_MAX]:
-        choice.add_next(service, futures, only_left=bool(gangs) and not _grows(session, service))
+        choice.add_next(service, futures, only_left=bool(gangs) and _can_wait(session, service))
     if not gangs:
         return list(choice.pulls.values())
     # 3. The other futures are less likely, and do not replace the image of another waiting gang.
@@ -82,7 +82,7 @@ def likely_nodes(
     in_order = [row for task in replicas if (row := session.row_of(task)) is not None]
     with _without(session, replicas):
         choice.add_spares(gangs, in_order)
-    # 6. A service that does not grow needs its other nodes later than the gangs need theirs.
+    # 6. The other nodes of the services that can wait.
     for service in shrunk[:_JOBS_MAX]:
         choice.add_next(service, futures, only_left=False)
     return list(choice.pulls.values())
@@ -147,9 +147,11 @@ def _without(session: Session, tasks: Iterable[Task]) -> Iterator[None]:
         yield
 
 
-def _grows(session: Session, service: Job) -> bool:
+def _can_wait(session: Session, service: Job) -> bool:
+    """Return whether a service is not growing, and a pull would delay only one of its replicas."""
+    nodes = session.preference(service).previous.values()
     starts_s = (parse_timestamp(task.pod.started) or session.now_s for task in service.tasks)
-    return session.now_s - max(starts_s) < _GROWTH_S
+    return len(set(nodes)) == len(nodes) and session.now_s - max(starts_s) >= _GROWTH_S
 
 
 def _has_slots(session: Session, gang: Job) -> bool:

@@ -295,18 +295,15 @@ def test_a_service_keeps_its_image_on_two_nodes_more_than_it_has_left(ranks, nod
 
 
 @pytest.mark.parametrize(
-    ("age_s", "first"),
-    [
-        (600, {"b": "chat", "c": "chat", "d": "chat"}),
-        (7200, {"b": "train", "c": "train", "d": "chat"}),
-    ],
-    ids=["growing", "steady"],
+    ("age_s", "ranks", "first"),
+    [(600, "ad", "chat"), (7200, "add", "chat"), (7200, "ad", "train")],
+    ids=["growing", "sharing nodes", "steady"],
 )
-def test_only_a_growing_service_pulls_before_a_gang_on_nodes_that_it_never_had(age_s, first):
+def test_a_steady_service_pulls_after_a_gang_on_nodes_that_it_never_had(age_s, ranks, first):
     lookahead = Lookahead()
     cluster = cluster_of("abcdef", lookahead, pre_pulls_max=1)
     cluster.now_s = 10_000
-    cluster.scheduler.cache.restore("chat", {0: "a", 1: "d"}, last_seen_s=cluster.now_s)
+    cluster.scheduler.cache.restore("chat", dict(enumerate(ranks)), last_seen_s=cluster.now_s)
     cluster.scheduler.cache.restore("train", {0: "e", 1: "f"}, last_seen_s=cluster.now_s)
     replica = cluster.add_replica("chat", "a", spec={"nodeName": "a", **HIGH})
     replica["status"]["startTime"] = format_timestamp(cluster.now_s - age_s)
@@ -316,7 +313,7 @@ def test_only_a_growing_service_pulls_before_a_gang_on_nodes_that_it_never_had(a
 
     cluster.cycle()
 
-    for node, job in first.items():
+    for node, job in {"b": first, "c": first, "d": "chat"}.items():
         jobs = [pull.job.removeprefix("default/") for pull in lookahead.pulls if pull.node == node]
         assert (jobs[0], set(jobs)) == (job, {"chat", "train"})
 
