@@ -12,7 +12,7 @@ from urllib.request import urlopen
 
 import pytest
 
-from tests.e2e.support.bulk import NODE_GRACE_S
+from tests.e2e.support.bulk import NODE_GRACE_S, metrics
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import control_plane
 from tests.e2e.support.npu_cluster import PODS
@@ -30,6 +30,7 @@ pytestmark = [
 INDEPENDENT = {"huawei.com/schedule_minAvailable": "1"}
 QUEUE = "scheduling.volcano.sh/queue-name"
 FAULTS = "/api/v1/namespaces/volcano-system/configmaps/vcjob-fault-npu-cm"
+TIMED_STARTS = 'springtide_gang_time_to_run_seconds_count{workload="training"}'
 JOB_NUMBERS = count()
 
 
@@ -69,6 +70,10 @@ def job():
     [("ordinary", "reclaim"), ("super-pod", "preempt"), ("multilevel", "reclaim")],
 )
 def test_every_rank_returns_in_two_tides(cluster, job, policy, action):
+    def timed_starts():
+        return metrics(cluster.ports["gang"]).get(TIMED_STARTS, 0)
+
+    before = timed_starts()
     cluster.cordon(["n0", "n1", "n2", "n3"])
     if action == "preempt":
         cluster.submit_job(job, 4, policy=policy, priorityClassName="training")
@@ -82,6 +87,7 @@ def test_every_rank_returns_in_two_tides(cluster, job, policy, action):
     for _ in range(2):
         cluster.scale_out_inference(job)
         assert cluster.scale_in_inference(job) == home
+    eventually(timed_starts, lambda starts: starts >= before + 3 * 4)
 
 
 def test_an_elastic_job_starts_with_fewer_workers_and_loses_only_its_surplus(cluster, job):
