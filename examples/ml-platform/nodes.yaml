@@ -1,4 +1,5 @@
 # Fifteen nodes in four EKS node groups. The first node of a group spells out what the others share.
+# The reports take the nodes' latest heartbeat for the present time.
 apiVersion: v1
 kind: List
 items:
@@ -23,7 +24,7 @@ items:
   status: &h100-status
     capacity: &h100-size {cpu: 191450m, memory: 1992Gi, pods: "110", nvidia.com/gpu: "8"}
     allocatable: *h100-size
-    conditions: [{type: Ready, status: "True"}]
+    conditions: [{type: Ready, status: "True", lastHeartbeatTime: "2026-12-27T09:30:00Z"}]
 - apiVersion: v1
   kind: Node
   metadata:
@@ -66,7 +67,7 @@ items:
   status: &l40s-status
     capacity: &l40s-size {cpu: 47810m, memory: 365Gi, pods: "110", nvidia.com/gpu: "4"}
     allocatable: *l40s-size
-    conditions: [{type: Ready, status: "True"}]
+    conditions: [{type: Ready, status: "True", lastHeartbeatTime: "2026-12-27T09:30:00Z"}]
 - apiVersion: v1
   kind: Node
   metadata:
@@ -124,7 +125,7 @@ items:
   status: &a10g-status
     capacity: &a10g-size {cpu: 7910m, memory: 29Gi, pods: "110", nvidia.com/gpu: "1"}
     allocatable: *a10g-size
-    conditions: [{type: Ready, status: "True"}]
+    conditions: [{type: Ready, status: "True", lastHeartbeatTime: "2026-12-27T09:30:00Z"}]
 - apiVersion: v1
   kind: Node
   metadata:
@@ -155,7 +156,7 @@ items:
   status: &system-status
     capacity: &system-size {cpu: 7910m, memory: 29Gi, pods: "110"}
     allocatable: *system-size
-    conditions: [{type: Ready, status: "True"}]
+    conditions: [{type: Ready, status: "True", lastHeartbeatTime: "2026-12-27T09:30:00Z"}]
 - apiVersion: v1
   kind: Node
   metadata:

@@ -3,7 +3,7 @@ apiVersion: v1
 kind: List
 items:
 
-# A training job, admitted by Kueue.
+# A training job, admitted by Kueue. The time limit of its Job, further down, ends in four and a half hours.
 - apiVersion: v1
   kind: Pod
   metadata: &llama
@@ -195,6 +195,7 @@ items:
   spec:
     parallelism: 2
     completions: 2
+    activeDeadlineSeconds: 972000
     template: &llama-template
       spec:
         restartPolicy: Never
@@ -204,7 +205,7 @@ items:
         - name: main
           image: registry.example/trainer:2.4
           resources: {limits: {cpu: "90", memory: 900Gi, nvidia.com/gpu: "8"}}
-  status: {active: 2}
+  status: {active: 2, startTime: "2026-12-16T08:00:00Z"}
 - apiVersion: kueue.x-k8s.io/v1beta2
   kind: Workload
   metadata:

@@ -89,4 +89,4 @@ items:
   status:
     phase: Pending
     conditions:
-    - {type: PodScheduled, status: "False", reason: Unschedulable, lastTransitionTime: "2026-12-18T15:40:00Z"}
+    - {type: PodScheduled, status: "False", reason: Unschedulable, lastTransitionTime: "2026-12-25T15:40:00Z"}
