@@ -66,11 +66,11 @@ demo: $(INSTALLED) ## Install the runtime dependencies and show the reports on a
 	@$(BIN)/springtide demo $(ARGS)
 
 .PHONY: test
-test: setup ## Run the tests that need no cluster, in parallel (ARGS="tests/unit -k memory" selects some)
-	$(PYTEST) -n $(JOBS) -m "not e2e and not exhaustive and not soak" $(ARGS)
+test: setup ## Run the quick tests, in parallel (ARGS="tests/unit -k memory" selects some)
+	$(PYTEST) -n $(JOBS) -m "not e2e and not exhaustive and not soak" --ignore=tests/e2e $(ARGS)
 
 .PHONY: exhaustive
-exhaustive: setup ## Run the slow tests, and all the cases of which `make test` runs a sample
+exhaustive: setup ## Run the slower tests that need no cluster, and all the cases of which `make test` runs a sample
 	$(PYTEST) -n $(JOBS) --dist=worksteal -m exhaustive $(ARGS)
 
 .PHONY: coverage

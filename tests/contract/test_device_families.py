@@ -65,6 +65,7 @@ def churn(name):
                 )
 
 
+@pytest.mark.exhaustive
 @every_family
 def test_vectorized_results_equal_exact_placement(name):
     family, rows, outcomes = FAMILIES[name], np.array([0]), set()
@@ -89,6 +90,7 @@ def test_vectorized_results_equal_exact_placement(name):
     assert outcomes == {True, False}
 
 
+@pytest.mark.exhaustive
 @every_family
 def test_allocations_round_trip_never_overcommit_and_are_released(name):
     family = FAMILIES[name]
@@ -117,6 +119,7 @@ def test_the_default_configuration_equals_having_none(name):
     assert configured.quota_factors() == FAMILIES[name].quota_factors()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", [name for name in FAMILIES if name != "NVIDIA"])
 def test_a_malformed_registration_leaves_other_devices_usable(name):
     sample, nvidia = SAMPLES[name], SAMPLES["NVIDIA"]
@@ -128,6 +131,7 @@ def test_a_malformed_registration_leaves_other_devices_usable(name):
     assert cluster.filter(nvidia.pod("other")).node == "a"
 
 
+@pytest.mark.sampled
 @every_family
 def test_the_simulation_finds_the_devices_of_template_nodes(name):
     sample = SAMPLES[name]
@@ -187,6 +191,7 @@ def planned(text):
     return len(report["fitting"]), sum(len(group["nodes"]) for group in report["groups"])
 
 
+@pytest.mark.exhaustive
 @every_family
 def test_plan_fills_a_node_and_adds_more_also_from_an_anonymized_snapshot(name, cli):
     sample = SAMPLES[name]
@@ -199,6 +204,7 @@ def test_plan_fills_a_node_and_adds_more_also_from_an_anonymized_snapshot(name, 
     assert "acme-7" not in snapshot
 
 
+@pytest.mark.exhaustive
 @every_family
 def test_a_captured_profile_scales_an_empty_group(name, cli):
     sample = SAMPLES[name]
@@ -216,6 +222,7 @@ def test_a_captured_profile_scales_an_empty_group(name, cli):
     assert planned(cli("plan -o json", cli("snapshot --anonymize", *objects))) == (0, 2)
 
 
+@pytest.mark.sampled
 @every_family
 def test_kwok_simulates_a_profile_or_rejects_it(name, cli):
     captured = cli("profile capture", SAMPLES[name].node_object("a"), default_device_config())
@@ -227,11 +234,13 @@ def test_kwok_simulates_a_profile_or_rejects_it(name, cli):
         assert len({device.id for device in devices if device.is_healthy}) == 8
 
 
+@pytest.mark.sampled
 @every_family
 def test_headroom_counts_each_device_once(name, cli):
     assert cli("headroom", *with_running_pod(SAMPLES[name])).startswith("7 of 8 devices")
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("name", "size", "text"),
     [
@@ -253,6 +262,7 @@ def test_why_uses_the_rules_and_units_of_the_family(name, size, text, cli):
     assert verdict["reason"] in report["pods"][0]["message"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("name", "size", "fitting"),
     [("AMD", {"gpu": 9}, 3), ("AWSNeuron", {"core": 3}, 5), ("kunlun", {"xpu": 3}, 2)],

@@ -81,6 +81,7 @@ def states(executor: IndexExecutor | CountExecutor) -> dict[int, InstanceState]:
     return {member.index: member.state for member in observation.members}
 
 
+@pytest.mark.exhaustive
 def test_start_is_idempotent_and_visible_to_another_executor(
     make_executor: Callable[..., IndexExecutor], fleet: MemberProcesses
 ) -> None:
@@ -97,6 +98,7 @@ def test_start_is_idempotent_and_visible_to_another_executor(
     assert sorted(fleet.started()) == [1, 2]
 
 
+@pytest.mark.exhaustive
 def test_stopped_member_disappears_after_it_exits(
     make_executor: Callable[..., IndexExecutor], fleet: MemberProcesses
 ) -> None:
@@ -112,6 +114,7 @@ def test_stopped_member_disappears_after_it_exits(
     asyncio.run(executor.kill(1))
 
 
+@pytest.mark.exhaustive
 def test_member_that_ignores_stop_is_stopping_until_killed(
     make_executor: Callable[..., IndexExecutor], fleet: MemberProcesses
 ) -> None:
@@ -128,6 +131,7 @@ def test_member_that_ignores_stop_is_stopping_until_killed(
     eventually(lambda: states(executor), lambda actual: actual == {})
 
 
+@pytest.mark.exhaustive
 def test_stopped_member_can_be_restarted(
     make_executor: Callable[..., IndexExecutor], fleet: MemberProcesses
 ) -> None:
@@ -165,6 +169,7 @@ def test_observe_fails_without_systemctl() -> None:
         asyncio.run(executor.observe())
 
 
+@pytest.mark.exhaustive
 def test_member_output_is_appended_to_its_log_file(tmp_path: Path) -> None:
     config = ProcessExecutorConfig(
         command=("echo", "{index} in", "$PWD"),
@@ -334,6 +339,7 @@ def harness(request: pytest.FixtureRequest, tmp_path: Path) -> Harness:
             return ScaleHarness()
 
 
+@pytest.mark.exhaustive
 def test_scale_sets_the_replica_count_and_is_idempotent(harness: Harness) -> None:
     async def work(executor: CountExecutor) -> tuple[MemberObservation, MemberObservation]:
         before = await executor.observe()
@@ -348,6 +354,7 @@ def test_scale_sets_the_replica_count_and_is_idempotent(harness: Harness) -> Non
     assert (before.replicas, after.replicas) == (2, 3)
 
 
+@pytest.mark.exhaustive
 def test_rejected_scale_request_has_no_effect(harness: Harness) -> None:
     harness.reject()
 
@@ -360,6 +367,7 @@ def test_rejected_scale_request_has_no_effect(harness: Harness) -> None:
     assert harness.run(work).replicas == 2
 
 
+@pytest.mark.exhaustive
 def test_timed_out_scale_request_has_an_unknown_outcome(harness: Harness) -> None:
     harness.hang()
 

@@ -130,6 +130,7 @@ def test_query_without_matches_returns_an_empty_vector(start: Start) -> None:
     assert result.elements == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("reply", "error_type", "message"),
     [

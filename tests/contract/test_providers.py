@@ -200,6 +200,7 @@ def providers(*names):
 LAUNCHING = ("externalgrpc", "aws", "kwok", "machine_deployment", "machine_pool", "karpenter")
 
 
+@pytest.mark.exhaustive
 @providers(*LAUNCHING, "placeholder")
 def test_an_increase_from_zero_is_visible_at_once_limited_and_survives_a_restart(driver):
     empty = driver.group()
@@ -239,6 +240,7 @@ def test_only_the_named_instance_is_ever_deleted(driver):
     )
 
 
+@pytest.mark.exhaustive
 @providers("externalgrpc", "aws", "placeholder")
 def test_an_unfulfilled_request_can_be_cancelled(driver):
     if hasattr(driver, "asg"):
@@ -475,6 +477,7 @@ def test_grpc_lists_a_group_whose_template_is_invalid(externalgrpc):
     assert (group.group.template, "many" in group.template_error) == (None, True)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("unneeded", [field(8, field(1, 90)), field(3, field(1, 90 * 10**9))])
 def test_grpc_reads_failures_and_the_options_of_new_and_old_servers(externalgrpc, unneeded):
     status = field(1, 2) + field(2, field(1, "QUOTA") + field(2, "no GPUs") + field(3, 1))
@@ -506,6 +509,7 @@ def test_grpc_distinguishes_a_zero_from_a_default_that_the_server_returns(extern
     )
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("response", [grpc.StatusCode.UNKNOWN, b"\xff"])
 def test_grpc_never_takes_a_failed_listing_for_an_empty_group(externalgrpc, response):
     externalgrpc.cloud.responses["NodeGroupNodes"] = response
@@ -523,6 +527,7 @@ def test_grpc_lists_the_other_groups_beside_one_that_fails(externalgrpc):
     assert [(group.name, group.is_frozen) for group in groups] == [("gpu", False), ("gone", True)]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("code", "is_frozen"), [("NOT_FOUND", False), ("DEADLINE_EXCEEDED", True)])
 def test_grpc_group_without_a_template_is_frozen_only_by_an_outage(externalgrpc, code, is_frozen):
     externalgrpc.cloud.responses["NodeGroupTemplateNodeInfo"] = grpc.StatusCode[code]

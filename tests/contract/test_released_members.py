@@ -56,6 +56,7 @@ def declared_aliases():
                         yield getattr(module, node.name), node, keyword.value.value
 
 
+@pytest.mark.exhaustive
 def test_every_alias_points_to_a_member():
     aliases = list(declared_aliases())
 

@@ -19,6 +19,7 @@ def run_python(program, *arguments):
     return result
 
 
+@pytest.mark.exhaustive
 def test_every_released_name_resolves():
     program = """
 import importlib, sys, warnings
@@ -33,6 +34,7 @@ for line in open(sys.argv[1]):
     assert run_python(program, Path(__file__).with_name("released_names.txt")).stdout == ""
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("old", "new"),
     [
@@ -49,6 +51,7 @@ def test_an_old_name_is_the_same_object_and_warns_at_the_callers_line(old, new):
     assert "<string>:2" not in result.stderr
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("before", ["", "import springtide.apps.planner.run"])
 def test_an_exported_function_is_not_hidden_by_its_old_module(before):
     program = f"{before}\nfrom springtide.apps.planner import run\nprint(type(run).__name__)"
@@ -56,6 +59,7 @@ def test_an_exported_function_is_not_hidden_by_its_old_module(before):
     assert run_python(program).stdout == "function\n"
 
 
+@pytest.mark.exhaustive
 def test_patching_through_an_old_path_reaches_the_new_module():
     program = """
 from unittest import mock
@@ -84,6 +88,7 @@ print("springtide._compat.aliases" in sys.modules)
     assert run_python(program).stdout == "False\n"
 
 
+@pytest.mark.exhaustive
 def test_the_documented_public_modules_import_without_a_warning():
     page = Path(__file__).parents[2] / "docs/reference/python-api.md"
     modules = re.findall(r"`(springtide\.[\w.]+)`", page.read_text())
@@ -91,12 +96,14 @@ def test_the_documented_public_modules_import_without_a_warning():
     assert run_python(f"import {', '.join(modules)}").stderr == ""
 
 
+@pytest.mark.exhaustive
 def test_a_star_import_still_provides_the_old_names():
     program = "from springtide.client import *; from springtide.replicas import *; Denied, Orders"
 
     assert "springtide.replicas.Orders is deprecated" in run_python(program).stderr
 
 
+@pytest.mark.exhaustive
 def test_a_star_import_of_the_simulation_formats_provides_the_old_names():
     program = "from springtide.wire.simulation import *; print(Call is SimulatedFilterRequest)"
 

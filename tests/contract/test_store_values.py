@@ -161,6 +161,7 @@ def test_oversized_value_or_invalid_key_is_not_written(
     run_scenario(scenario)
 
 
+@pytest.mark.exhaustive
 def test_full_folder_rejects_new_keys_until_one_is_deleted(run_scenario: ScenarioRunner) -> None:
     async def scenario(backend: StoreBackend) -> None:
         store = await backend.store("chat-0")

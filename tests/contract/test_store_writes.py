@@ -118,6 +118,7 @@ def test_status_write_without_a_token_succeeds_only_while_the_lock_is_free(
     run_scenario(scenario)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("text", [b"{", b'{"schema": 99}', b'{"expect_replicas": "many"}', b""])
 def test_corrupt_status_is_reported_and_can_be_overwritten(
     run_scenario: ScenarioRunner, text: bytes

@@ -27,6 +27,7 @@ def report(*policies: str, seeds: range = range(1, 4)) -> BenchReport:
     return msgspec.structs.replace(original, runs=runs, spreads=aggregate_runs(runs))
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("width", [80, 160])
 def test_table_matches_golden(width: int) -> None:
     text = table.render(report("fgd", "hami-binpack", "random"), 1.5, table.BenchStyle(width=width))
@@ -42,12 +43,14 @@ def test_table_of_a_single_run_has_no_spread() -> None:
     assert_golden(GOLDEN / "own-trace.one.txt", f"{click.unstyle(text)}\n")
 
 
+@pytest.mark.exhaustive
 def test_json_matches_golden() -> None:
     text = formats.as_json(report("fgd", "random", seeds=range(1, 3)))
 
     assert_golden(GOLDEN / "own-trace.json", f"{text}\n")
 
 
+@pytest.mark.exhaustive
 def test_table_warns_when_wall_time_exceeds_cpu_time() -> None:
     original = report("fgd")
     runs = tuple(

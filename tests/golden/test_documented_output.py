@@ -29,6 +29,7 @@ DOCUMENTS_WITH_OUTPUT = [
 ]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "path", DOCUMENTS_WITH_OUTPUT, ids=lambda path: str(path.relative_to(ROOT))
 )

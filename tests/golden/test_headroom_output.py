@@ -27,6 +27,7 @@ SUFFIXES: Final = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("output", SUFFIXES)
 def test_every_format_matches_golden(output: str, capsys: pytest.CaptureFixture[str]) -> None:
     code = run(["headroom", str(EXAMPLES / "warm-group"), "-o", output])

@@ -39,6 +39,7 @@ SUFFIXES = {
 }
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("output", ["table", "json"])
 @pytest.mark.parametrize("example", FOLDERS)
 def test_every_example_matches_golden(
@@ -60,6 +61,7 @@ def test_other_formats_match_golden(output: str, capsys: pytest.CaptureFixture[s
     assert_golden(GOLDEN / f"warm-group.{SUFFIXES[output]}", without_timings(printed.out))
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("width", [80, 160])
 @pytest.mark.parametrize("example", FOLDERS)
 def test_table_at_fixed_width_matches_golden(example: str, width: int) -> None:

@@ -53,6 +53,7 @@ def dumps(request, tmp_path_factory):
     return folder
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("case", CASES)
 def test_report_fits_80_columns_with_whole_names(case, dumps, monkeypatch, capsys):
     command, dump, *flags = CASES[case].split()

@@ -27,6 +27,7 @@ SUFFIXES: Final = {
 POLICIES: Final = ("--policy", "binpack/binpack", "--against", "spread/spread")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("output", SUFFIXES)
 def test_every_format_matches_golden(output: str, capsys: pytest.CaptureFixture[str]) -> None:
     code = run(["replay", str(EXAMPLES / "spread-out"), *POLICIES, "-o", output])

@@ -42,6 +42,7 @@ def why(clusters, capsys, monkeypatch):
     return lines
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("cluster", "shown"), [("managed", 4), ("realistic", 20)])
 def test_the_list_has_a_row_and_at_most_one_more_line_for_each_job(why, cluster, shown):
     lines = why(cluster, "list")
@@ -52,6 +53,7 @@ def test_the_list_has_a_row_and_at_most_one_more_line_for_each_job(why, cluster,
     assert "cc" not in kinds
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("cluster", "name"),
     [

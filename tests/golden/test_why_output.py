@@ -44,6 +44,7 @@ def table(
     return click.unstyle(text) + "\n"
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("width", [80, 160])
 @pytest.mark.parametrize("example", FOLDERS)
 def test_every_example_matches_golden(example: str, width: int) -> None:
@@ -59,6 +60,7 @@ def test_all_nodes_table_matches_golden(width: int) -> None:
     assert_golden(GOLDEN / f"all-nodes.{width}.txt", printed)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("output", ["wide", "json", "yaml", "name"])
 def test_other_formats_match_golden(output: str, capsys: pytest.CaptureFixture[str]) -> None:
     main.run(["why", "-f", str(WARM), "-o", output])

@@ -17,6 +17,7 @@ TUTORIALS = [
 ]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("page", TUTORIALS, ids=lambda page: page.stem)
 def test_a_tutorial_can_be_followed(page, tmp_path):
     follow(page.read_text("utf-8"), tmp_path)

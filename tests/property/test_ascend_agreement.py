@@ -4,6 +4,7 @@ An exact `evaluate` result matches `place`; an inexact one never rejects a node 
 """
 
 import numpy as np
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -107,6 +108,7 @@ def columns_of(drawn_nodes: list[NodeDevices]) -> DeviceColumns:
     return columns
 
 
+@pytest.mark.exhaustive
 @given(st.lists(nodes(), min_size=1, max_size=4), pod_requests())
 def test_vector_and_exact_verdicts_agree(
     drawn_nodes: list[NodeDevices], pod_request: AscendPodRequest
@@ -132,6 +134,7 @@ def scores(pod_request: AscendPodRequest, columns: DeviceColumns, rows: list[int
     return values
 
 
+@pytest.mark.exhaustive
 @given(nodes(), pod_requests())
 def test_row_verdict_is_independent_of_the_other_rows(
     node: NodeDevices, pod_request: AscendPodRequest
@@ -166,6 +169,7 @@ def test_placements_equal_a_naive_reference(
     assert granted == expected
 
 
+@pytest.mark.exhaustive
 @given(nodes(), pod_requests())
 def test_placement_never_overcommits(node: NodeDevices, pod_request: AscendPodRequest) -> None:
     view = columns_of([node]).view(0)
@@ -181,6 +185,7 @@ def test_placement_never_overcommits(node: NodeDevices, pod_request: AscendPodRe
         assert use.slots <= max(device.slots, before.slots)
 
 
+@pytest.mark.exhaustive
 @given(nodes(), pod_requests())
 def test_chips_that_form_modules_are_allocated_in_whole_modules(
     node: NodeDevices, pod_request: AscendPodRequest
@@ -204,6 +209,7 @@ def test_chips_that_form_modules_are_allocated_in_whole_modules(
                 assert all(own.count(module) == 2 for module in own)
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(300))
 @given(nodes(), pod_requests())
 def test_headroom_equals_placing_pods_one_by_one(

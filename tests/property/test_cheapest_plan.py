@@ -66,6 +66,7 @@ def optimum(types, shapes, demand, nodes_max):
     return cheapest(tuple(demand), ())
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", sampled(range(30)))
 def test_the_plan_is_feasible_and_the_bound_is_valid(seed):
     pick = random.Random(seed).choice
@@ -122,6 +123,7 @@ def random_pool(rng, name):
     return types, pending_pods(shapes, name, affinity={"nodeAffinity": required})
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", sampled(range(14)))
 def test_separate_pools_cost_what_they_cost_as_one_problem(seed):
     rng = random.Random(seed)

@@ -173,6 +173,7 @@ def apply_random_step(
                 twin.release(uid)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", sampled(range(4)))
 def test_tables_match_the_reference_after_every_step(seed: int) -> None:
     cluster, rng = random_cluster(seed, nodes=NODES, running=RUNNING), random.Random(seed)
@@ -187,6 +188,7 @@ def test_tables_match_the_reference_after_every_step(seed: int) -> None:
     twin.overlay.ledger.check()
 
 
+@pytest.mark.exhaustive
 def test_every_class_stays_correct_through_forks_and_reverts() -> None:
     cluster, rng = random_cluster(9, nodes=120, running=600), random.Random(9)
     twin = Twin(cluster)

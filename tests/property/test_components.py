@@ -34,6 +34,7 @@ from tests.support.fakes.clock import FixedClock
 from tests.support.sampling import sampled
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", sampled(range(42), 3))
 def test_the_whole_cluster_treats_a_component_as_if_it_were_alone(seed: int) -> None:
     objects, rng = decoded(*pool_cluster(seed, pools=4, apps=8)), random.Random(seed)

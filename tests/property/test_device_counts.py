@@ -98,6 +98,7 @@ def node_objects(name, model, status, used, broken):
     return [node, *others]
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(80))
 @given(st.lists(NODES, min_size=1, max_size=4))
 def test_all_reports_count_the_same_idle_and_unavailable_devices(nodes):

@@ -330,6 +330,7 @@ class FaultyCluster(SchedulerCluster):
         return used
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize(
     "seed", [*range(4), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(4, 90))]

@@ -1,5 +1,6 @@
 """DRA allocation matches exhaustive search, and filter results match allocation."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -90,6 +91,7 @@ def build_devices(drawn: list[tuple[int, int, int]]) -> list[SliceDevice]:
     ]
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(400))
 @given(
     drawn=DEVICES,

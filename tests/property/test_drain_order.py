@@ -177,6 +177,7 @@ def consolidated(nodes, pods, **keywords):
     return replace(consolidation.consolidate(cluster, options, 0, **keywords), simulator=None)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("generator", "first_seed"),
     [(generate, 0), (generate, 100), (generate, 200), (generate_pools, 0)],
@@ -196,6 +197,7 @@ def test_proved_removals_strand_no_pod(generator, first_seed, monkeypatch, sampl
     assert moves > sample.minimum(50)
 
 
+@pytest.mark.exhaustive
 def test_proving_the_affected_classes_gives_the_result_of_proving_all(monkeypatch, sample):
     monkeypatch.setattr(consolidation, "_REPLAYED_PODS_MAX", 0)
     clusters = [generate_pools(random.Random(seed)) for seed in sample(range(100, 300))]
@@ -239,6 +241,7 @@ def test_spreading_pod_keeps_its_own_node_instead_of_many_others():
     assert set(result.removed) == set(names[1:12])
 
 
+@pytest.mark.exhaustive
 def test_proving_a_class_once_gives_the_result_of_proving_it_for_each_subset(monkeypatch, sample):
     monkeypatch.setattr(consolidation, "_REPLAYED_PODS_MAX", 0)
     clusters = [generate(random.Random(seed)) for seed in sample(range(300, 400))]
@@ -249,6 +252,7 @@ def test_proving_a_class_once_gives_the_result_of_proving_it_for_each_subset(mon
     assert once == [consolidated(*cluster) for cluster in clusters]
 
 
+@pytest.mark.exhaustive
 def test_deferring_cordons_gives_the_result_of_applying_each_at_once(monkeypatch, sample):
     seeds = sample(range(500, 560))
     clusters = [make(random.Random(seed)) for seed in seeds for make in (generate, generate_pools)]

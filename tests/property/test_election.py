@@ -9,6 +9,7 @@ import random
 from collections.abc import Callable
 
 import msgspec
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -211,6 +212,7 @@ def apply_action(sim: Simulation, action: str, index: int) -> None:
             sim.candidates.append(Candidate(sim, f"new-{len(sim.candidates)}", 7.0))
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(150))
 @given(NETWORK_FAULTS, st.integers(1, 4), ACTIONS)
 def test_at_most_one_leads_and_one_is_eventually_elected(

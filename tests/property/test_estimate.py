@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from random import Random
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -87,6 +88,7 @@ def names(estimate: NodeEstimate) -> tuple[object, ...]:
     )
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(150))
 @given(scenarios(), st.integers(0, 6), st.integers(0, 3), st.integers(0, 3))
 def test_packing_equals_placing_one_by_one(
@@ -111,6 +113,7 @@ def test_packing_equals_placing_one_by_one(
     assert names(packed) == names(stepped)
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(60))
 @given(scenario=scenarios(), nodes_max=st.integers(0, 6), fastpath=st.booleans())
 def test_every_pod_is_either_placed_once_or_unplaced(
@@ -128,6 +131,7 @@ def test_every_pod_is_either_placed_once_or_unplaced(
     assert not nodes_max or estimate.node_count <= nodes_max
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(60))
 @given(scenario=scenarios(), fastpath=st.booleans())
 def test_estimate_is_deterministic(
@@ -140,6 +144,7 @@ def test_estimate_is_deterministic(
     )
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(60))
 @given(scenarios(), st.randoms(use_true_random=False))
 def test_mixing_the_replicas_of_workloads_changes_no_count(

@@ -88,6 +88,7 @@ def advised_moves(nodes, pods, movable):
     return next((change for change in report.pods[0].changes if change.moves), None)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("build", "seeds"), [(plain, 30), exhaustive(plain, 150), (shared, 30)])
 def test_advised_moves_are_feasible_and_fewest(build, seeds):
     counts, chains = set(), 0

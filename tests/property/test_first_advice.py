@@ -103,6 +103,7 @@ class Cluster:
                 del self.pods[name]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seeds", [range(40), exhaustive(range(40, 700))])
 def test_the_first_advice_starts_the_job(tmp_path, capsys, seeds):
     reports, followed = Reports(tmp_path, capsys), Counter()

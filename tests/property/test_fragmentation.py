@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from functools import cache
 
 import numpy as np
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -95,6 +96,7 @@ def scores(tables: ClassTables, pod_class: PodClass) -> dict[int, float]:
     return {row: float(tables.table(pod_class).score[row]) for row in rows}
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(25))
 @given(steps=STEPS, checked=st.lists(st.integers(0, len(CLASSES) - 1), min_size=2, max_size=4))
 def test_tables_match_the_reference_after_any_changes(

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 import numpy as np
+import pytest
 from hypothesis import event, given, settings
 from hypothesis import strategies as st
 
@@ -184,6 +185,7 @@ def statuses(
     return results
 
 
+@pytest.mark.exhaustive
 @given(clusters(), PENDING, CONFIGS)
 def test_vectorized_filters_match_the_reference(
     cluster: tuple[list[Node], list[Pod]], pending: Pod, config: FrameworkConfig
@@ -201,6 +203,7 @@ def test_vectorized_filters_match_the_reference(
     assert actual == expected
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(FEW_EXAMPLES))
 @given(clusters(), PENDING, CONFIGS, st.data())
 def test_subset_of_rows_gets_the_same_statuses_as_all_rows(

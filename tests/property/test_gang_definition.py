@@ -60,6 +60,7 @@ def add_random_gang(cluster, name, rng):
                 pod["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", range(60))
 def test_planners_and_scheduler_agree_on_members_and_minimum(seed):
     cluster, rng = gpu_cluster("a", 64), random.Random(seed)
@@ -110,6 +111,7 @@ def gang_job(gang):
 OWNER_SIZE = {VOLCANO_SIZE: "3"}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("manifest", "minimums", "placed"),
     [

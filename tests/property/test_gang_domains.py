@@ -42,6 +42,7 @@ def gang(name, size, key, *, has_leader=False):
         yield pod(f"{name}-{index}", 1, metadata, {} if is_leader else spec)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("has_leader", [False, True])
 @pytest.mark.parametrize("key", [ZONE, HOST])
 @pytest.mark.parametrize("seed", range(12))

@@ -57,6 +57,7 @@ class Run:
         pytest.fail(f"evictions never end: {self.result.evictions}")
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_busy_cluster_settles_and_then_finishes_every_feasible_job(seed, request):
     if seed == 125:

@@ -89,6 +89,7 @@ def reschedule(kind, seed):
     return sum(map(str.__eq__, nodes, previous)) - len(running), most - len(running)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("count", [6, exhaustive(30), pytest.param(500, marks=pytest.mark.soak)])
 def test_every_feasible_job_is_placed_and_the_most_ranks_return(kind, count):
@@ -99,6 +100,7 @@ def test_every_feasible_job_is_placed_and_the_most_ranks_return(kind, count):
     assert returned == most > 0
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("kind", KINDS)
 def test_all_ranks_return_and_a_lost_node_moves_only_its_block(kind, sample):
     moves = 0
@@ -121,6 +123,7 @@ def test_all_ranks_return_and_a_lost_node_moves_only_its_block(kind, sample):
     assert moves >= sample.minimum(6)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("kind", KINDS)
 def test_neither_input_order_nor_a_disabled_cache_changes_a_placement(kind):
     for seed in range(10):

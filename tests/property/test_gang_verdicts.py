@@ -148,6 +148,7 @@ async def check(seed):
     assert (job.verdict is Verdict.STARTS_NOW, job.starting) == (is_whole, len(plan.fitting))
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", range(12))
 async def test_all_commands_give_the_verdict_of_an_exhaustive_search(seed):
     await check(seed)
@@ -159,6 +160,7 @@ async def test_all_commands_give_that_verdict_on_many_more_gangs(seed):
     await check(seed)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(24))
 def test_the_reports_agree_on_capabilities_and_min_resources(seed):
     rng = random.Random(seed)

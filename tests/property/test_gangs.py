@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Sequence
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -94,6 +95,7 @@ def placed_uids(result: ScaleUpPlan) -> set[str]:
     return {*(pod.uid for pod, _ in result.on_existing), *new}
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(150))
 @given(ledgers(), groups(), gang_cases(), SCALE_UP_OPTIONS)
 def test_a_gang_is_never_planned_in_part(
@@ -122,6 +124,7 @@ def test_a_gang_is_never_planned_in_part(
             assert outcome.tally.missing
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(80))
 @given(ledgers(), groups(), gang_cases(), SCALE_UP_OPTIONS)
 def test_every_pod_is_accounted_for(
@@ -144,6 +147,7 @@ def without_gangs(result: ScaleUpPlan) -> ScaleUpPlan:
     return replace(result, gangs=())
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(80))
 @given(ledgers(), groups(), gang_cases(), SCALE_UP_OPTIONS)
 def test_gangs_that_all_fit_change_nothing(
@@ -169,6 +173,7 @@ def test_gangs_that_all_fit_change_nothing(
     assert without_gangs(result) == alone or len(placed_uids(result)) > len(placed)
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(80))
 @given(ledgers(), groups(), gang_cases(), SCALE_UP_OPTIONS)
 def test_gang_that_cannot_fit_does_not_affect_the_plan(

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -146,6 +147,7 @@ FLEETS = st.lists(
 )
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(500))
 @given(
     nodes=FLEETS,

@@ -68,6 +68,7 @@ def assert_same_result(data: bytes) -> None:
     assert (in_steps.objects is None) == (at_once.objects is None)
 
 
+@pytest.mark.exhaustive
 @given(MEMBERS, st.sampled_from([None, 1]), st.sampled_from(["", " ", "x", "{}", "\n]"]))
 def test_objects_decode_the_same_both_ways(
     members: list[tuple[str, Any]], indent: int | None, suffix: str

@@ -1,6 +1,7 @@
 """Topology spread and inter-pod affinity match the reference after incremental changes."""
 
 import numpy as np
+import pytest
 from hypothesis import event, given, settings
 from hypothesis import strategies as st
 
@@ -171,6 +172,7 @@ def test_vectorized_filters_match_the_reference(
     ledger.check()
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(150))
 @given(clusters(), st.lists(PODS, min_size=1, max_size=3), st.data())
 def test_tables_match_the_reference_after_holds_forks_and_reverts(

@@ -2,6 +2,7 @@
 
 from random import Random
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -42,6 +43,7 @@ def test_releasing_undoes_holding(drawn: tuple[list[int], list[Holding]]) -> Non
     assert content(ledger) == before
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(50))
 @given(HOLDINGS, st.randoms(use_true_random=False))
 def test_order_of_holdings_does_not_matter(
@@ -60,6 +62,7 @@ def test_order_of_holdings_does_not_matter(
     assert content(first) == content(second)
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(50))
 @given(HOLDINGS)
 def test_releasing_every_holding_restores_an_empty_ledger(

@@ -85,6 +85,7 @@ def replay(problem: Problem, workloads: int, seed: int) -> Outcomes:
     return replay_orders(problem, orders, rng)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", sampled(range(63), 3))
 def test_each_pod_gets_a_best_node_and_stays_pending_only_without_one(seed: int) -> None:
     documents = pool_cluster(seed, pools=1 + seed % 2, apps=6)

@@ -120,6 +120,7 @@ SEEDS = [
 ]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seeds", SEEDS, ids=["sample", "all", "long"])
 def test_results_ignore_the_order_of_the_input(seeds, cli):
     for seed in seeds:

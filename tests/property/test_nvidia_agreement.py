@@ -4,6 +4,7 @@ An exact `evaluate` result matches `place`; an inexact one never rejects a node 
 """
 
 import numpy as np
+import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 from msgspec import structs
@@ -120,6 +121,7 @@ def columns_of(drawn_nodes: list[tuple[Inventory, list[DeviceShare]]]) -> Device
     return columns
 
 
+@pytest.mark.exhaustive
 @given(st.lists(nodes(), min_size=1, max_size=4), pod_requests())
 def test_vector_and_exact_verdicts_agree(
     drawn_nodes: list[tuple[Inventory, list[DeviceShare]]], pod_request: NvidiaPodRequest
@@ -139,6 +141,7 @@ def test_vector_and_exact_verdicts_agree(
             assert FAMILY.rejection(pod_request, verdicts.codes[row]) == result
 
 
+@pytest.mark.exhaustive
 @given(nodes(), pod_requests())
 def test_row_verdict_is_independent_of_the_other_rows(
     node: tuple[Inventory, list[DeviceShare]], pod_request: NvidiaPodRequest
@@ -152,6 +155,7 @@ def test_row_verdict_is_independent_of_the_other_rows(
     assert (alone.fits[0], alone.is_exact[0]) == (among.fits[1], among.is_exact[1])
 
 
+@pytest.mark.exhaustive
 @given(st.lists(nodes(), min_size=1, max_size=4), pod_requests())
 def test_columns_and_placements_equal_a_naive_reference(
     drawn_nodes: list[tuple[Inventory, list[DeviceShare]]], pod_request: NvidiaPodRequest
@@ -211,6 +215,7 @@ def test_placement_never_overcommits(
         assert share.slots <= slots
 
 
+@pytest.mark.exhaustive
 @given(nodes(), pod_requests())
 def test_every_container_gets_as_many_cards_as_it_requests(
     node: tuple[Inventory, list[DeviceShare]], pod_request: NvidiaPodRequest
@@ -224,6 +229,7 @@ def test_every_container_gets_as_many_cards_as_it_requests(
         assert counts == [request.count if request else 0 for request in pod_request.requests]
 
 
+@pytest.mark.exhaustive
 @given(nodes(), pod_requests())
 def test_mig_instances_of_app_containers_never_overlap(
     node: tuple[Inventory, list[DeviceShare]], pod_request: NvidiaPodRequest

@@ -46,6 +46,7 @@ def generate(seed):
     return [*objects, budget(rng.choice((1, 3, 50, 50)))], pods
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", sampled(range(120), stride=6))
 def test_no_pool_both_grows_and_shrinks(seed):
     objects, pods = generate(seed)

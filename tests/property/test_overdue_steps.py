@@ -190,6 +190,7 @@ def reports(tmp_path, capsys):
     return Reports(tmp_path, capsys)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("actor", ACTORS)
 @pytest.mark.parametrize("seeds", [range(2), exhaustive(range(2, 40))])
 def test_the_answer_names_the_actor_whose_step_is_overdue(reports, actor, seeds):
@@ -240,6 +241,7 @@ def holding_quota(since):
     return [*queued(since, kueue.rejected("no quota")), holder]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("build", "verdict"),
     [
@@ -266,6 +268,7 @@ def test_a_long_wait_that_is_no_actors_fault_is_not_overdue(reports, build, verd
     assert not any("for the autoscaler" in item["text"] for item in answer["advice"])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seeds", [range(15), exhaustive(range(15, 500))])
 def test_bare_why_is_no_success_beside_a_row_that_waits(reports, seeds):
     outcomes = set()

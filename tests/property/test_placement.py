@@ -40,6 +40,7 @@ DEVICE_POLICIES = ("binpack", "spread", "mutex", "numa", "numa,binpack", "binpac
 F = np.float32
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", sampled(range(8)))
 def test_cached_tables_fresh_tables_and_the_reference_agree(seed: int) -> None:
     cluster = SeededCluster(seed)
@@ -68,6 +69,7 @@ def test_cached_tables_fresh_tables_and_the_reference_agree(seed: int) -> None:
     assert PODS // 3 < placed < PODS
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", range(4))
 def test_topology_policies_match_the_exact_fit_with_and_without_caching(seed: int) -> None:
     cluster = SeededCluster(seed, device_policies=("topology-aware", "topology-aware,binpack"))
@@ -93,6 +95,7 @@ def test_topology_policies_match_the_exact_fit_with_and_without_caching(seed: in
             assert not feasible
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(4))
 def test_revert_restores_the_ledger_and_every_decision(seed: int) -> None:
     cluster = SeededCluster(seed)

@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Sequence
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -61,6 +62,7 @@ def run_plan(
     )
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(60))
 @given(ledgers(), groups(), PENDING, SCALE_UP_OPTIONS)
 def test_a_plan_changes_nothing(
@@ -74,6 +76,7 @@ def test_a_plan_changes_nothing(
     assert content(ledger) == before
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(60))
 @given(ledgers(), groups(), PENDING, SCALE_UP_OPTIONS)
 def test_every_pod_and_every_new_node_is_accounted_for(
@@ -100,6 +103,7 @@ def test_every_pod_and_every_new_node_is_accounted_for(
             assert after >= item.group.min_size
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(60))
 @given(ledgers(), groups(), PENDING, SCALE_UP_OPTIONS, st.integers(1, 60))
 def test_a_plan_stays_within_the_limits_of_the_cluster(
@@ -122,6 +126,7 @@ def test_a_plan_stays_within_the_limits_of_the_cluster(
     assert added == 0 or cores + added <= cores_max
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(60))
 @given(ledgers(), groups(), PENDING, SCALE_UP_OPTIONS)
 def test_pods_planned_for_a_new_node_fit_it(

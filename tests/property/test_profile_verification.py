@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -68,6 +69,7 @@ ACTIONS = st.one_of(
 )
 
 
+@pytest.mark.exhaustive
 @settings(deadline=None)
 @given(st.lists(ACTIONS, max_size=12))
 def test_restarted_verifier_has_nothing_to_change(actions: list[Action]) -> None:

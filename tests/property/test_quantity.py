@@ -2,6 +2,7 @@
 
 from fractions import Fraction
 
+import pytest
 from hypothesis import event, given
 from hypothesis import strategies as st
 
@@ -76,6 +77,7 @@ def test_the_order_is_that_of_fractions(left: str, right: str) -> None:
     assert order == (difference > 0) - (difference < 0)
 
 
+@pytest.mark.exhaustive
 @given(TEXTS)
 def test_value_and_milli_are_the_exact_value_rounded_away_from_zero(text: str) -> None:
     parsed = parse(text)
@@ -103,6 +105,7 @@ def test_adding_and_subtracting_undo_each_other(left: str, right: str) -> None:
     assert restored.nano == first.nano
 
 
+@pytest.mark.exhaustive
 @given(st.lists(TEXTS, max_size=6))
 def test_the_scale_of_sums_stays_whole(texts: list[str]) -> None:
     total = Quantity(nano=0, format=QuantityFormat.DECIMAL_SI)

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -113,6 +114,7 @@ def exceeded(ledger: Ledger) -> list[tuple[str, str]]:
     ]
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(60))
 @given(LIMITS, STEPS, st.data())
 def test_incremental_tables_equal_fresh_ones(
@@ -133,6 +135,7 @@ def test_incremental_tables_equal_fresh_ones(
         assert table_content(cluster.tables, pod_class)[2:] == table_content(fresh, pod_class)[2:]
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(60))
 @given(LIMITS, STEPS, st.data())
 def test_revert_restores_the_quota_usage(
@@ -167,6 +170,7 @@ def test_no_limit_is_exceeded_by_placing(
         assert not exceeded(cluster.ledger)
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(60))
 @given(LIMITS, st.lists(PODS, max_size=20))
 def test_quota_only_adds_resource_quota_rejections(
@@ -202,6 +206,7 @@ def tables_with(limits: NamespaceLimits) -> tuple[ClassTables, Overlay, PodClass
     return tables_of(overlay.ledger), overlay, classifier
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(60))
 @given(LIMITS, st.lists(PODS, min_size=1, max_size=12), st.integers(0, 1))
 def test_estimate_places_exactly_what_the_quotas_allow(
@@ -236,6 +241,7 @@ def _placeable(
     ]
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(60))
 @given(LIMITS, STEPS, PODS, st.data())
 def test_headroom_equals_placing_one_by_one(

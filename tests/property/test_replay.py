@@ -3,6 +3,7 @@
 import random
 from collections.abc import Iterator, Sequence
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -127,6 +128,7 @@ def _timeline(lifetimes: Sequence[tuple[int, int | None]], count: int) -> tuple[
     return build_timeline(arrivals, [departure for _, departure in lifetimes[:count]])
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(60), deadline=None)
 @given(nodes=NODES, pods=PODS, lifetimes=LIFETIMES, name=st.sampled_from(NAMES))
 def test_placements_keep_the_ledger_consistent_and_never_overcommit(
@@ -162,6 +164,7 @@ def test_replay_is_deterministic_for_the_same_pods_and_policy(
     assert runs[0] == runs[1]
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(40), deadline=None)
 @given(
     nodes=NODES,
@@ -186,6 +189,7 @@ def test_the_order_of_the_input_changes_nothing(
     assert first.is_same or names[0] != names[1]
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(40), deadline=None)
 @given(nodes=NODES, pods=PODS, names=st.tuples(st.sampled_from(NAMES), st.sampled_from(NAMES)))
 def test_the_numbers_of_a_report_add_up(

@@ -4,6 +4,7 @@ from decimal import Decimal
 from itertools import pairwise
 from typing import NamedTuple
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -232,6 +233,7 @@ class Fleet:
         return True
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(200))
 @given(DECISIONS)
 def test_generation_never_decreases_and_increases_with_each_new_count(
@@ -269,6 +271,7 @@ DECISION_CONFIG = DecisionConfig(
 VERDICTS = st.integers(1, 30) | st.just(UnknownValue(UnknownReason.STALE, "It is old."))
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(200))
 @given(st.lists(st.tuples(VERDICTS, VERDICTS, st.integers(1, 90_000)), max_size=25))
 def test_no_scale_down_within_a_window_of_an_unknown_value(

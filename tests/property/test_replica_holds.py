@@ -2,6 +2,7 @@
 
 from decimal import Decimal
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -37,6 +38,7 @@ EVENTS = st.lists(
 )
 
 
+@pytest.mark.exhaustive
 @given(EVALUATIONS, st.sampled_from([SAFE, LEGACY]))
 def test_no_scale_down_while_a_hold_is_active(
     evaluations: list[tuple[int, bool, int]], behavior: ScalingBehavior

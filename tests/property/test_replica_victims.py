@@ -6,6 +6,7 @@ not serving. The HPA uses the larger metric, up to two ticks late.
 
 from typing import Final, NamedTuple
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -214,6 +215,7 @@ def simulate(steps: list[Step], *, is_coordinated: bool = True) -> Fleet:
     return fleet
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(200), deadline=None)
 @given(STEPS)
 def test_coordinated_deployment_never_deletes_a_serving_member(steps: list[Step]) -> None:

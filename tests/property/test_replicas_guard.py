@@ -3,6 +3,7 @@
 import json
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -55,6 +56,7 @@ REQUESTS = st.fixed_dictionaries(
 )
 
 
+@pytest.mark.exhaustive
 @given(before=COUNTS, after=COUNTS, floor=FLOORS)
 def test_guard_rejects_only_scale_down_below_the_floor_or_with_unknown_floor(
     before: int, after: int, floor: int | UnknownFloor

@@ -86,6 +86,7 @@ def generate(seed):
     return objects, idle
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", sampled(range(36), stride=4))
 def test_reports_agree_on_starting_pods_and_idle_devices(seed, tmp_path, capsys):
     objects, idle = generate(seed)
@@ -155,6 +156,7 @@ def contested_cluster(rng):
     return objects, manifests
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", [*sampled(range(109), stride=16), 109])
 def test_reports_agree_on_updates_preemption_and_new_nodes(seed, tmp_path, capsys):
     cluster, manifests = contested_cluster(Random(seed))

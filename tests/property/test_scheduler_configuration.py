@@ -5,6 +5,7 @@ import json
 from pathlib import Path
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -65,6 +66,7 @@ def error_of(text: str, *, is_file: bool = False) -> str | None:
     return None
 
 
+@pytest.mark.exhaustive
 @given(document=st.sampled_from(DOCUMENTS), data=st.data())
 def test_corrupted_document_is_parsed_or_rejected_with_a_message(
     document: Any, data: st.DataObject
@@ -80,6 +82,7 @@ def test_arbitrary_text_is_rejected_with_a_message(text: str) -> None:
     assert error_of(text, is_file=True)
 
 
+@pytest.mark.exhaustive
 @given(document=st.sampled_from(DOCUMENTS))
 def test_the_order_of_fields_does_not_matter(document: Any) -> None:
     reordered = json.dumps(dict(reversed(document.items())))

@@ -1,5 +1,6 @@
 """Properties of label selectors."""
 
+import pytest
 from hypothesis import event, given
 from hypothesis import strategies as st
 
@@ -95,6 +96,7 @@ def test_any_text_round_trips_or_is_rejected_as_malformed(
         ]
 
 
+@pytest.mark.exhaustive
 @given(TERMS, LABELS, st.sampled_from(["", "1", "web"]))
 def test_a_malformed_term_never_matches(
     term: NodeSelectorTerm, labels: dict[str, str], name: str

@@ -3,6 +3,7 @@
 import json
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -224,6 +225,7 @@ def test_session_stateless_call_and_plan_agree(
             placed.append({"pod": new_pod, "node": name, "result": result})
 
 
+@pytest.mark.exhaustive
 @given(scenarios(), st.randoms(use_true_random=False))
 def test_caching_does_not_change_responses(
     scenario: tuple[list[Json], list[tuple[Json, int]]], rng: Any

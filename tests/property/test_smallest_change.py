@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from itertools import combinations
 
+import pytest
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -119,6 +120,7 @@ def of_kind(explanation: PodExplanation, kind: ChangeKind) -> list[SuggestedChan
     return [change for change in explanation.changes if change.kind is kind]
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(150), deadline=None)
 @given(clusters(), pending_pods() | pending_pods(is_plain=False))
 def test_a_proposed_change_of_the_pod_makes_the_filter_pass(
@@ -132,6 +134,7 @@ def test_a_proposed_change_of_the_pod_makes_the_filter_pass(
     cluster.state.snapshot.ledger.check()
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(150), deadline=None)
 @given(clusters(), pending_pods())
 def test_no_larger_amount_of_devices_than_the_proposed_one_fits(
@@ -155,6 +158,7 @@ def test_no_larger_amount_of_devices_than_the_proposed_one_fits(
         assert proposed.get(reducible.resource) == max(fitting, default=None)
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(100), deadline=None)
 @given(clusters(), pending_pods())
 def test_no_more_cpu_than_the_proposed_amount_fits(cluster: ExplainCluster, pending: Pod) -> None:
@@ -184,6 +188,7 @@ def _with_cpu(pending: Pod, milli: int) -> Pod:
     return replace(pending, spec=spec)
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(100), deadline=None)
 @given(clusters(), pending_pods())
 def test_no_fewer_tolerations_than_the_proposed_ones_help(
@@ -208,6 +213,7 @@ def _tolerating(pending: Pod, taints: Sequence[Taint]) -> Pod:
     )
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(150), deadline=None)
 @given(clusters(), pending_pods())
 def test_proposed_victims_are_sufficient_minimal_and_of_lower_priority(
@@ -243,6 +249,7 @@ def test_the_verdicts_account_for_every_node_once(cluster: ExplainCluster, pendi
     assert rows == list(range(cluster.state.snapshot.ledger.count))
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(100), deadline=None)
 @given(clusters(), pending_pods(), nodes())
 def test_a_change_that_counts_on_a_new_node_fits_one(

@@ -246,6 +246,7 @@ def names_in(value: Any) -> Iterator[str]:
             yield from names_in(item)
 
 
+@pytest.mark.exhaustive
 def test_claims_input_is_placed_according_to_its_cel_selectors() -> None:
     plan = report(INPUTS["claims"])
 
@@ -261,13 +262,14 @@ def test_gangs_input_places_one_of_two_gangs() -> None:
 
 
 @pytest.mark.parametrize("name", INPUTS)
-@pytest.mark.sampled
+@pytest.mark.exhaustive
 def test_a_snapshot_plans_like_its_input(name: str) -> None:
     snapshot = run(INPUTS[name], SnapshotOptions())
 
     assert report([InputSource("snapshot", snapshot.data)]) == report(INPUTS[name])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("name", INPUTS)
 def test_anonymized_snapshot_gives_the_same_plan_under_pseudonyms(name: str) -> None:
     data, names = anonymized(INPUTS[name])
@@ -278,6 +280,7 @@ def test_anonymized_snapshot_gives_the_same_plan_under_pseudonyms(name: str) -> 
     assert comparable(plan) == comparable(expected)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", INPUTS)
 def test_none_of_the_old_names_remains(name: str) -> None:
     old = {
@@ -301,6 +304,7 @@ def test_none_of_the_old_names_remains(name: str) -> None:
     ] == []
 
 
+@pytest.mark.exhaustive
 def test_the_same_key_gives_the_same_bytes_and_another_key_others() -> None:
     sources = INPUTS["after"]
 
@@ -327,6 +331,7 @@ def test_pseudonyms_are_unique_and_stable(originals: list[str], key: bytes) -> N
     assert set(pseudonyms.values()).isdisjoint(originals)
 
 
+@pytest.mark.exhaustive
 @given(
     st.dictionaries(NAMES, NAMES, max_size=4),
     st.lists(NAMES, max_size=4),

@@ -54,6 +54,7 @@ def compare(tmp_path, capsys):
     return check
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "case",
     [
@@ -172,6 +173,7 @@ def test_a_drain_backoff_survives_anonymizing():
     assert anonymize_annotations(annotations, Pseudonyms(b"key")) == annotations
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", ["Job", "JobSet", "LeaderWorkerSet", "PyTorchJob"])
 def test_stored_pods_keep_the_gang_of_their_workload(kind, compare):
     workload, pods = operator_workload(kind, 2, 8)

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 import numpy as np
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -74,6 +75,7 @@ def perform(step: str, overlay: Overlay, data: st.DataObject) -> None:
             pass
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(60))
 @given(STEPS, st.data())
 def test_incremental_tables_equal_fresh_tables(steps: list[str], data: st.DataObject) -> None:
@@ -91,6 +93,7 @@ def test_incremental_tables_equal_fresh_tables(steps: list[str], data: st.DataOb
         )
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=examples(40))
 @given(STEPS, st.data())
 def test_skipping_reasons_changes_neither_ranks_nor_later_reasons(

@@ -59,6 +59,7 @@ def workloads(draw: st.DrawFn) -> TraceWorkload:
     )
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("policy", sorted(PUBLISHED))
 @given(workload=workloads())
 @settings(max_examples=examples(60))

@@ -12,6 +12,7 @@ from tests.support.builders.scale_down import report_of
 from tests.support.sampling import sampled
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", sampled(range(1, 5)))
 def test_the_report_is_that_of_one_class_and_node_at_a_time(seed, monkeypatch):
     objects = list(cluster(30, seed))

@@ -53,6 +53,7 @@ def outcome(data, *, is_fast):
     return [(repr(value), lines.line, lines.line_of(("b",))) for value, lines in documents]
 
 
+@pytest.mark.exhaustive
 def test_randomly_edited_documents_are_read_alike():
     rng = random.Random(1)
     for _ in range(800):

@@ -25,6 +25,7 @@ TERMINATE = "TerminateInstanceInAutoScalingGroup"
 ZONES = ("us-east-1a", "us-east-1b", "us-east-1c")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("action", "code", "scope"),
     [
@@ -49,6 +50,7 @@ async def test_one_failed_call_causes_no_backoff_and_no_second_purchase(action, 
         assert (cluster.status.backoffs, cluster.account.faults[0].count) == ({}, 0)
 
 
+@pytest.mark.exhaustive
 async def test_throttled_group_delays_no_other_and_is_given_up_in_the_end():
     with aws_cluster(a={}, b={}) as cluster:
         cluster.account.fail(RESIZE, "Throttling", group="a")
@@ -65,6 +67,7 @@ async def test_throttled_group_delays_no_other_and_is_given_up_in_the_end():
         assert cluster.account.calls.count(RESIZE) < 20 * ATTEMPTS
 
 
+@pytest.mark.exhaustive
 async def test_write_without_an_answer_is_given_up_when_it_does_not_show():
     with aws_cluster(a={}, b={}) as cluster:
         cluster.account.fail(RESIZE, "InternalFailure", group="a")
@@ -77,6 +80,7 @@ async def test_write_without_an_answer_is_given_up_when_it_does_not_show():
         assert "InternalFailure" in cluster.status.backoffs["a"].error_message
 
 
+@pytest.mark.exhaustive
 async def test_throttled_listing_after_a_termination_leaves_the_removal_a_success():
     with aws_cluster(a={"desired": 2}) as cluster:
         cluster.account.fail(DESCRIBE, "Throttling", count=ATTEMPTS, after=TERMINATE)
@@ -88,6 +92,7 @@ async def test_throttled_listing_after_a_termination_leaves_the_removal_a_succes
         assert not [entry for entry in cluster.logs if entry["event"] == "autoscaler_error"]
 
 
+@pytest.mark.exhaustive
 async def test_unreadable_activities_of_one_group_stop_no_scaling():
     with aws_cluster(a={"desired": 1, "stock": 0}, b={}) as cluster:
         cluster.account.fail(ACTIVITIES, group="a")
@@ -110,6 +115,7 @@ async def test_group_with_an_invalid_option_is_frozen_and_named():
         assert (cluster.targets["a"], cluster.problems) == (1, {("NodeGroup", "a", "Invalid")})
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("tag", ["autoscaling-options/scaledownunneededtime", "taint/gpu"])
 async def test_pod_is_told_which_tag_keeps_its_group_from_scaling(tag):
     with aws_cluster(a={}) as cluster:
@@ -122,6 +128,7 @@ async def test_pod_is_told_which_tag_keeps_its_group_from_scaling(tag):
         assert tag in cluster.events("NotTriggerScaleUp")[0]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("status", ["Failed", "Cancelled"])
 async def test_stock_out_is_seen_behind_activities_in_progress(status):
     settings = {"desired": 3, "termination_hook_s": 3600, "failure": (status, SOLD_OUT)}
@@ -140,6 +147,7 @@ async def test_stock_out_is_seen_behind_activities_in_progress(status):
         assert cluster.status.backoffs["a"].error_code == "InsufficientCapacity"
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("process", "group"), [("Launch", "b"), ("AZRebalance", "a")])
 async def test_group_whose_launches_are_suspended_is_passed_over_at_once(process, group):
     with aws_cluster(a={"suspended": (process,)}, b={}) as cluster:
@@ -182,6 +190,7 @@ async def test_instance_whose_root_volume_is_replaced_stays_in_its_group():
         assert (cluster.targets, cluster.account.launched) == ({"a": 1}, ["a"])
 
 
+@pytest.mark.exhaustive
 async def test_missing_permission_is_named_at_start_up_and_tried_with_a_backoff():
     with aws_cluster(a={"desired": 1, "stock": 1}, b={}) as cluster:
         cluster.account.fail(PROTECT, group="a")
@@ -217,6 +226,7 @@ def fill_warm_pool(cluster, count):
     group.warm = [cluster.account.new_instance(group) for _ in range(count)]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("restarts", [False, True])
 async def test_one_pod_starts_one_instance_of_a_warm_pool(restarts):
     with aws_cluster(a={"launch_hook_s": 15}) as cluster:
@@ -235,6 +245,7 @@ async def test_one_pod_starts_one_instance_of_a_warm_pool(restarts):
         assert (cluster.account.launched, cluster.pending) == (["a"], [])
 
 
+@pytest.mark.exhaustive
 async def test_instance_that_returns_from_the_warm_pool_is_upcoming_again():
     with aws_cluster(a={"reuses_instances": True}) as cluster:
         cluster.start(**EAGER)
@@ -259,6 +270,7 @@ async def test_group_whose_new_node_stays_unready_adds_no_other():
         assert "is not ready" in cluster.status.backoffs["a"].error_message
 
 
+@pytest.mark.exhaustive
 async def test_group_with_several_zones_is_not_bought_for_one_zone():
     requests = "autoscaling.x-k8s.io", "provisioningrequests"
     with aws_cluster(a={"zones": ZONES}) as cluster:
@@ -284,6 +296,7 @@ async def test_group_with_several_zones_is_not_bought_for_one_zone():
         assert cluster.targets == {"a": 1}
 
 
+@pytest.mark.exhaustive
 async def test_zone_that_a_tag_states_is_believed():
     with aws_cluster(a={"zones": ZONES}) as cluster:
         cluster.account.groups["a"].tags[f"{TAG}label/{ZONE}"] = ZONES[1]
@@ -301,6 +314,7 @@ def add_pending(cluster, pod):
     cluster.store.create(POD_KIND, "default", pod)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("instance_type", "entry", "target"),
     [

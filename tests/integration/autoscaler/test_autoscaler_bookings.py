@@ -77,6 +77,7 @@ class Cluster(VirtualCluster):
         return {name for name, node in self.view.nodes.items() if HELD_TAINT in taints(node)}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("order", [("small", "large"), ("large", "small")], ids="-".join)
 async def test_two_provisioned_jobs_of_different_sizes_both_start(order):
     cluster, shapes = Cluster(max_size=2), {"small": (8, 1), "large": (1, 8)}
@@ -95,6 +96,7 @@ async def test_two_provisioned_jobs_of_different_sizes_both_start(order):
     assert (cluster.running, cluster.bought, cluster.held) == (9, 2, set())
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("idle", [0, 4])
 @pytest.mark.parametrize("queue", [STEERED, UNSTEERED])
 async def test_a_small_job_leaves_whole_nodes_to_three_large_ones(queue, idle):
@@ -120,6 +122,7 @@ async def test_a_steered_job_that_starts_alone_stays_on_its_node():
     assert len(cluster.labelled) == 1
 
 
+@pytest.mark.exhaustive
 async def test_a_request_waits_for_the_pods_whose_room_it_could_take_and_says_so():
     cluster = Cluster(idle=4)
     cluster.request("large", (3, 8))
@@ -165,6 +168,7 @@ def fits_in_any_order(free, avoided, sizes):
     return fits(tuple(free), tuple(sorted(sizes)))
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", sampled(range(140), stride=14))
 async def test_the_pods_of_all_provisioned_requests_fit_in_any_order(seed):
     cluster = Cluster(max_size=3, idle=3, seed=seed)
@@ -198,6 +202,7 @@ async def test_a_request_whose_own_pod_sets_may_collide_says_so():
     assert len(cluster.held) == 3
 
 
+@pytest.mark.exhaustive
 async def test_a_job_leaves_the_new_node_of_a_waiting_request_alone():
     def without_gpus(name):
         node = new_node(name)
@@ -224,6 +229,7 @@ async def test_a_job_leaves_the_new_node_of_a_waiting_request_alone():
     assert (cluster.is_provisioned("large"), cluster.bought) == (True, 1)
 
 
+@pytest.mark.exhaustive
 async def test_an_ordinary_pod_leaves_a_booked_node_alone():
     cluster = Cluster(max_size=2)
     cluster.create(deployment("web", 1, pod_spec("gpu", 1)))
@@ -237,6 +243,7 @@ async def test_an_ordinary_pod_leaves_a_booked_node_alone():
     assert cluster.is_provisioned("train")
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("has_room", "cutoff"), [(True, -10), (False, -10), (True, 1)])
 async def test_the_label_follows_a_pod_whose_node_has_gone(has_room, cutoff):
     cluster = Cluster(idle=2 if has_room else 1)
@@ -256,6 +263,7 @@ async def test_the_label_follows_a_pod_whose_node_has_gone(has_room, cutoff):
     assert cluster.labelled == {node_of(cluster.pods_of("train")[0])} != {first}
 
 
+@pytest.mark.exhaustive
 async def test_a_node_keeps_its_label_for_its_pods_and_still_takes_another_job():
     cluster = Cluster(idle=1)
     cluster.create(queued_job("first", STEERED, 1, 4))
@@ -307,6 +315,7 @@ async def test_a_request_is_not_provisioned_until_its_nodes_have_their_label():
     assert cluster.running == 1
 
 
+@pytest.mark.exhaustive
 async def test_small_pods_leave_the_node_of_a_large_buffer_alone():
     cluster = Cluster(max_size=12)
     cluster.create(*buffer(8))
@@ -322,6 +331,7 @@ async def test_small_pods_leave_the_node_of_a_large_buffer_alone():
     assert cluster.running == 6
 
 
+@pytest.mark.exhaustive
 async def test_status_names_the_request_or_buffer_that_keeps_an_idle_node():
     cluster = Cluster()
     cluster.create(*buffer(8), deployment("busy", 1, pod_spec("gpu", 7)))
@@ -338,6 +348,7 @@ async def test_status_names_the_request_or_buffer_that_keeps_an_idle_node():
     ]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("group", "is_own"), [(None, True), ("workers", True), ("other", False)])
 async def test_the_gated_pods_of_a_request_are_not_charged_twice(group, is_own):
     cluster = Cluster()

@@ -65,6 +65,7 @@ def beside_another_autoscaler(monkeypatch):
     monkeypatch.setattr(f"{guard}.is_alone", False)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("optimize_s", [None, 1])
 async def test_buffer_fills_refills_after_real_pods_and_leaves_nothing(optimize_s):
     cluster = BufferCluster(a=Pool(boot_s=10, driver_s=10))
@@ -95,6 +96,7 @@ async def test_buffer_fills_refills_after_real_pods_and_leaves_nothing(optimize_
     assert cluster.targets == {"a": 0}
 
 
+@pytest.mark.exhaustive
 async def test_full_buffer_is_left_alone_for_long_and_across_a_restart():
     cluster = BufferCluster(a=Pool(**QUICK))
     process = cluster.start(scan_s=60)
@@ -111,6 +113,7 @@ async def test_full_buffer_is_left_alone_for_long_and_across_a_restart():
     assert cluster.store.read(BUFFERS, "default", "spare")["metadata"]["resourceVersion"] == version
 
 
+@pytest.mark.exhaustive
 async def test_buffer_keeps_as_few_nodes_as_it_needs():
     cluster = BufferCluster(a=Pool(target=4, boot_s=0, driver_s=0))
     cluster.buffer(replicas=5)
@@ -123,6 +126,7 @@ async def test_buffer_keeps_as_few_nodes_as_it_needs():
     assert (cluster.targets, cluster.state(), cluster.cluster.evicted) == ({"a": 2}, FULL, [])
 
 
+@pytest.mark.exhaustive
 async def test_real_pods_get_the_last_node_before_a_buffer():
     cluster = BufferCluster(a=Pool(max_size=1, **QUICK), b=Pool(max_size=0))
     cluster.buffer(replicas=1, mib=WHOLE)
@@ -137,6 +141,7 @@ async def test_real_pods_get_the_last_node_before_a_buffer():
     assert "max node group size reached" in cluster.condition()["message"]
 
 
+@pytest.mark.exhaustive
 async def test_percentage_follows_the_workload_within_the_limits():
     cluster = BufferCluster(a=Pool(**QUICK))
     cluster.web(replicas=3)
@@ -151,6 +156,7 @@ async def test_percentage_follows_the_workload_within_the_limits():
     assert (cluster.status_of()["replicas"], cluster.targets) == (3, {"a": 3})
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("group", "kind"), [("leaderworkerset.x-k8s.io", "LeaderWorkerSet"), ("argoproj.io", "Rollout")]
 )
@@ -169,6 +175,7 @@ async def test_percentage_of_a_custom_workload_counts_its_pods(group, kind):
     assert (cluster.status_of()["replicas"], cluster.targets) == (3, {"a": 3})
 
 
+@pytest.mark.exhaustive
 async def test_claim_templates_of_a_stateful_set_decide_the_group():
     cluster = BufferCluster(a=Pool(**QUICK), b=Pool(**QUICK))
     cluster.add_watched(capacity.class_of_pool("b"))
@@ -204,6 +211,7 @@ async def test_no_node_goes_while_the_workload_of_a_buffer_cannot_be_read(monkey
     assert cluster.targets == {"a": 1}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("name", "message"),
     [("deployment/web", "spec.scalableRef.name: "), ("web", "spec.scalableRef: ")],
@@ -228,6 +236,7 @@ async def test_buffer_whose_workload_may_not_be_read_keeps_no_node(monkeypatch, 
     assert (ready["reason"], ready["message"][: len(message)]) == ("RejectedBySpringtide", message)
 
 
+@pytest.mark.exhaustive
 async def test_quota_limits_a_buffer_until_it_is_deleted():
     cluster, quotas = BufferCluster(a=Pool(**QUICK)), ("", "resourcequotas")
     quota = {"metadata": {"name": "gpus"}, "spec": {"hard": {f"requests.{GPU}": "1"}}}
@@ -294,6 +303,7 @@ async def test_no_node_goes_while_the_buffer_of_another_autoscaler_is_not_unders
     assert (cluster.targets, "provisioningStrategy" in cluster.status.message) == ({"a": 1}, True)
 
 
+@pytest.mark.exhaustive
 async def test_buffer_that_another_autoscaler_leaves_alone_becomes_ours(monkeypatch):
     beside_another_autoscaler(monkeypatch)
     cluster = BufferCluster(a=Pool(**QUICK))
@@ -308,6 +318,7 @@ async def test_buffer_that_another_autoscaler_leaves_alone_becomes_ours(monkeypa
     assert "provisioningStrategy" not in cluster.status_of()
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("settings", "target"),
     [

@@ -16,6 +16,7 @@ from tests.support.sampling import exhaustive, sampled
 pytestmark = pytest.mark.virtual_time
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", sampled(range(1, 21), stride=20))
 async def test_churn_keeps_every_promise_without_useless_nodes_or_evictions(seed):
     cluster = VirtualCluster(seed)

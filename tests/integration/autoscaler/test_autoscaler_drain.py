@@ -61,6 +61,7 @@ async def until(cluster, condition):
     pytest.fail("the condition never held")
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_no_pod_is_evicted_if_the_dry_run_of_one_fails():
     cluster = await half_empty()
@@ -73,6 +74,7 @@ async def test_no_pod_is_evicted_if_the_dry_run_of_one_fails():
     assert "default/little-0" in cluster.events("ScaleDownFailed")[0]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("is_ready", "calls"), [(False, []), (True, REMOVED)])
 @pytest.mark.virtual_time
 async def test_two_pods_share_one_disruption_only_if_a_replacement_restores_it(is_ready, calls):
@@ -86,6 +88,7 @@ async def test_two_pods_share_one_disruption_only_if_a_replacement_restores_it(i
     assert (cluster.cloud.calls, len(evicted(cluster))) == (calls, 3 * is_ready)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_drain_waits_for_a_slow_replacement_to_restore_the_budget():
     cluster = await half_empty(small=2)
@@ -102,6 +105,7 @@ async def test_drain_waits_for_a_slow_replacement_to_restore_the_budget():
     assert (cluster.cloud.calls, cluster.events("ScaleDownFailed")) == (REMOVED, [])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_drain_goes_on_soon_after_a_quick_replacement_has_restored_the_budget():
     cluster = await half_empty()
@@ -135,6 +139,7 @@ async def test_of_two_nodes_the_one_with_fewer_pods_is_drained():
     assert (evicted(cluster), cluster.cloud.calls) == (["wide"], REMOVED)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_pods_of_a_drain_keep_no_empty_node_if_they_fit_a_busy_one():
     cluster = WholeGpuCluster(a=whole_gpu_pool(target=3, boot_s=0, driver_s=0))
@@ -151,6 +156,7 @@ async def test_pods_of_a_drain_keep_no_empty_node_if_they_fit_a_busy_one():
     assert (evicted(cluster), list(cluster.cloud.pools["a"].machines)) == (["little"], ["a-3"])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("gaps", [(6000, 2000), (2000, 6000)])
 @pytest.mark.virtual_time
 async def test_large_pod_is_bound_before_the_small_one_is_evicted(gaps):
@@ -163,6 +169,7 @@ async def test_large_pod_is_bound_before_the_small_one_is_evicted(gaps):
     assert not cluster.pending
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_replacement_without_room_gets_its_node_back_instead_of_a_new_one():
     cluster = await half_empty()
@@ -180,6 +187,7 @@ async def test_replacement_without_room_gets_its_node_back_instead_of_a_new_one(
     assert (evicted(cluster), cluster.cloud.calls, cluster.pending) == (["wide"], [], [])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_drain_is_cancelled_if_the_room_is_taken_before_the_first_eviction():
     cluster = await half_empty()
@@ -192,6 +200,7 @@ async def test_drain_is_cancelled_if_the_room_is_taken_before_the_first_eviction
     assert (evicted(cluster), cluster.cloud.calls, cluster.tainted) == ([], [], set())
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_drain_stops_if_a_replacement_is_not_bound_in_time():
     cluster = await half_empty()
@@ -204,6 +213,7 @@ async def test_drain_stops_if_a_replacement_is_not_bound_in_time():
     assert "was not scheduled" in cluster.events("ScaleDownFailed")[0]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("replicas", "order", "calls"), [(0, ["wide", "little"], REMOVED), (1, ["wide"], [])]
 )
@@ -223,6 +233,7 @@ async def test_drain_goes_on_without_a_replacement_only_if_the_owner_wants_none(
     assert (evicted(cluster), cluster.cloud.calls) == (order, calls)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_pod_that_is_replaced_only_after_a_long_grace_period_is_awaited():
     cluster = await half_empty()
@@ -239,6 +250,7 @@ async def test_pod_that_is_replaced_only_after_a_long_grace_period_is_awaited():
     assert (evicted(cluster), cluster.cloud.calls) == (["wide", "little"], REMOVED)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_failed_drains_back_off_longer_each_time_and_across_restarts():
     cluster = await half_empty()
@@ -256,6 +268,7 @@ async def test_failed_drains_back_off_longer_each_time_and_across_restarts():
     assert [pause_s // 180 for pause_s in pauses_s] == [1, 2, 4]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_failed_drain_delays_no_other_node():
     cluster = await half_empty(b=ready_pool(0))
@@ -270,6 +283,7 @@ async def test_failed_drain_delays_no_other_node():
     assert cluster.status.cluster_wide.scale_down.unremovable["DrainBackoff"] == 1
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("outage_s", "calls"), [(40, REMOVED), (150, [])])
 @pytest.mark.virtual_time
 async def test_only_a_long_provider_outage_cancels_a_drain(outage_s, calls):
@@ -285,6 +299,7 @@ async def test_only_a_long_provider_outage_cancels_a_drain(outage_s, calls):
     assert (cluster.cloud.calls, bool(cluster.events("ScaleDownFailed"))) == (calls, not calls)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("is_applied", [False, True])
 @pytest.mark.virtual_time
 async def test_throttled_deletion_removes_the_node_once(is_applied):
@@ -304,6 +319,7 @@ async def test_throttled_deletion_removes_the_node_once(is_applied):
     assert (cluster.cloud.calls, cluster.events("ScaleDownFailed")) == (REMOVED, [])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("killed_s", range(40, 75, 5))
 @pytest.mark.virtual_time
 async def test_node_is_removed_after_a_crash_at_any_point(killed_s):
@@ -318,6 +334,7 @@ async def test_node_is_removed_after_a_crash_at_any_point(killed_s):
     assert (evicted(cluster), cluster.cloud.calls) == (["wide", "little"], REMOVED)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("is_local", "calls"), [(False, []), (True, REMOVED)])
 @pytest.mark.virtual_time
 async def test_local_cooldown_pauses_only_the_group_that_grew(is_local, calls):
@@ -332,6 +349,7 @@ async def test_local_cooldown_pauses_only_the_group_that_grew(is_local, calls):
     assert cluster.cloud.calls == [("b", 1), *calls]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("priority", "annotations", "calls"),
     [(-11, {}, REMOVED), (-10, {}, []), (-11, {SAFE_TO_EVICT: "false"}, [])],
@@ -366,6 +384,7 @@ async def with_unregistered_instance(instance, provider_id, *, is_failed=False):
     return cluster
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("is_failed", [False, True])
 @pytest.mark.parametrize("provider_id", ["k3s://x-1", "", "aws://I-1"])
 @pytest.mark.virtual_time
@@ -376,6 +395,7 @@ async def test_instance_that_may_be_a_busy_node_is_kept(provider_id, is_failed):
     assert "may be node x-1" in cluster.status.node_groups[0].scale_down.waiting_for
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("instance", "provider_id"),
     [("aws:///z/i-1", "aws:///z/i-2"), ("unlaunched://a/0", ""), ("machine://a/m", "aws:///z/i-2")],
@@ -387,6 +407,7 @@ async def test_instance_that_cannot_be_the_busy_node_is_deleted(instance, provid
     assert cluster.cloud.calls == REMOVED
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("ready_s", "is_attached", "is_deleted"),
     [(-1000, False, True), (30, False, False), (-1000, True, False)],
@@ -443,6 +464,7 @@ async def handed_over():
     return cluster
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("is_restarted", [False, True])
 @pytest.mark.virtual_time
 async def test_companion_keeps_a_drained_node_empty_until_the_other_autoscaler_removes_it(
@@ -466,6 +488,7 @@ async def test_companion_keeps_a_drained_node_empty_until_the_other_autoscaler_r
     assert "Scale-down: node a-1 removed" in cluster.events("ScaleDown")
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_companion_gives_back_a_node_that_the_other_autoscaler_keeps():
     cluster = await handed_over()
@@ -477,6 +500,7 @@ async def test_companion_gives_back_a_node_that_the_other_autoscaler_keeps():
     assert cluster.status.cluster_wide.scale_down.unremovable["DrainBackoff"] == 1
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_companion_gives_back_a_drained_node_instead_of_requesting_a_new_one():
     cluster = await handed_over()

@@ -53,6 +53,7 @@ async def assert_removes(cluster, count, **options):
     assert (len(cluster.cluster.evicted), cluster.events("ScaleDownFailed")) == (count, [])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("kind", "parts"),
     [
@@ -71,6 +72,7 @@ async def test_protected_pods_and_nodes_are_not_drained(kind, parts):
     await assert_removes(cluster, 0)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("allowed", "calls"), [(1, [("a", -1)]), (0, [])])
 @pytest.mark.virtual_time
 async def test_add_on_that_tolerates_the_drain_ends_with_its_node(allowed, calls):
@@ -90,6 +92,7 @@ async def test_add_on_that_tolerates_the_drain_ends_with_its_node(allowed, calls
     assert (cluster.cloud.calls, cluster.cluster.evicted) == (calls, [])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_job_pods_are_evicted_if_allowed():
     cluster = await fragmented()
@@ -119,6 +122,7 @@ async def test_pod_of_a_job_that_ignores_disruptions_is_evicted():
     assert (cluster.cloud.calls, len(cluster.cluster.evicted)) == ([("a", -1)], 1)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_status_names_the_pod_that_keeps_each_idle_node_between_checks():
     cluster = await with_job(backoffLimit=6)
@@ -151,6 +155,7 @@ async def test_status_lists_a_bounded_number_of_idle_nodes_and_no_busy_one():
     assert "And 9 more: springtide consolidate" in text
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_pod_under_two_budgets_is_not_drained():
     cluster = await fragmented()
@@ -160,6 +165,7 @@ async def test_pod_under_two_budgets_is_not_drained():
     await assert_removes(cluster, 0)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_safe_to_evict_does_not_override_a_budget():
     cluster = await fragmented()
@@ -169,6 +175,7 @@ async def test_safe_to_evict_does_not_override_a_budget():
     await assert_removes(cluster, 0)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_annotation_set_after_the_taint_cancels_the_drain():
     cluster = await fragmented()
@@ -182,6 +189,7 @@ async def test_annotation_set_after_the_taint_cancels_the_drain():
     assert (cluster.cloud.calls, cluster.cluster.evicted, cluster.tainted) == ([], [], set())
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_idle_host_of_a_tpu_slice_is_not_deleted_alone():
     cluster = await fragmented()
@@ -206,6 +214,7 @@ async def with_plain_nodes(instance_types, used, pods):
     return cluster
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("other_type", "used", "evicted"),
     [

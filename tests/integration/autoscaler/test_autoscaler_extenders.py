@@ -36,6 +36,7 @@ def with_extenders(server, extenders, **pool):
     return cluster
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_extenders_filter_whole_templates_in_order(server):
     cluster = with_extenders(server, {"b": {"ignorable": True}, "a": {"bindVerb": "bind"}})
@@ -60,6 +61,7 @@ async def test_an_extender_for_other_resources_is_not_called(server):
     assert (server.requests, cluster.cloud.calls) == ([], [("a", 1)])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("is_ignorable", [True, False])
 @pytest.mark.virtual_time
 async def test_a_failing_extender_is_counted_and_blocks_unless_ignorable(server, is_ignorable):
@@ -75,6 +77,7 @@ async def test_a_failing_extender_is_counted_and_blocks_unless_ignorable(server,
     )
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_calls_per_loop_are_bounded(server):
     cluster = with_extenders(server, {"abc": {}})
@@ -87,6 +90,7 @@ async def test_calls_per_loop_are_bounded(server):
     assert len(server.requests) == 2
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_annotations_separate_pods_and_reasons_reach_events(server):
     cluster = with_extenders(server, {"x": {}})
@@ -100,6 +104,7 @@ async def test_annotations_separate_pods_and_reasons_reach_events(server):
     assert "no licence" in cluster.events("NotTriggerScaleUp")[0]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("rejected", "calls"), [("x", [("a", -1)]), ("b", [])])
 @pytest.mark.virtual_time
 async def test_scale_down_calls_extenders_without_the_old_allocation(server, rejected, calls):

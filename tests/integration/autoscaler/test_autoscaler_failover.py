@@ -36,6 +36,7 @@ def election(identity):
     return LeaderElectionConfig(namespace="n", name="l", identity=identity, is_beside=False)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_new_leader_does_not_plan_on_a_node_that_its_predecessor_deleted():
     cluster = AutoscaledCluster(a=Pool(target=1))

@@ -72,7 +72,7 @@ class FaultInjector:
     "seed", [*range(8), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(8, 500))]
 )
 @pytest.mark.virtual_time
-@pytest.mark.sampled
+@pytest.mark.exhaustive
 async def test_faults_break_no_limit_and_strand_no_pod(seed):
     rng = random.Random(seed)
     pools = {"a": Pool(max_size=5, **HEALTHY), "b": Pool(min_size=1, target=1, **HEALTHY)}

@@ -41,6 +41,7 @@ def started(registry=REGISTRY, **pools):
     return cluster
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("stock_out", ["instance", "silent"])
 async def test_the_nodes_of_a_partial_scale_up_are_released(stock_out):
     cluster = started(a=Pool(available=3, stock_out=stock_out, **QUICK))
@@ -54,6 +55,7 @@ async def test_the_nodes_of_a_partial_scale_up_are_released(stock_out):
     assert "gangScaleUps" not in cluster.store.objects[CONFIG_MAPS][STATUS]["data"]
 
 
+@pytest.mark.exhaustive
 async def test_nodes_whose_devices_never_register_are_released():
     registry = RegistryOptions(provision_s=100, startup_s=100, unready_count_ok=SIZE)
     cluster = started(registry, a=Pool(boot_s=15, driver_s=inf))
@@ -63,6 +65,7 @@ async def test_nodes_whose_devices_never_register_are_released():
     assert (cluster.cloud.calls[0], cluster.targets) == (("a", SIZE), {"a": 0})
 
 
+@pytest.mark.exhaustive
 async def test_nodes_stay_if_another_group_completes_the_gang():
     cluster = started(a=Pool(available=3, **QUICK), b=Pool(boot_s=60, driver_s=15))
 
@@ -72,6 +75,7 @@ async def test_nodes_stay_if_another_group_completes_the_gang():
     assert not cluster.pending
 
 
+@pytest.mark.exhaustive
 async def test_nodes_that_run_other_pods_or_were_there_before_are_not_released():
     cluster = GangCluster(a=Pool(target=1, available=3, stock_out="silent", **QUICK))
     await cluster.run(60)

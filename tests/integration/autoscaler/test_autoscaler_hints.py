@@ -25,6 +25,7 @@ def hints(cluster):
     return [json.loads(pod["metadata"]["annotations"][HINT_ANNOTATION]) for pod in cluster.pending]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_neither_later_loops_nor_a_restart_add_nodes():
     cluster = tight_workload(1, 2, boot_s=600)
@@ -41,6 +42,7 @@ async def test_neither_later_loops_nor_a_restart_add_nodes():
     assert len({hint["slot"] for hint in before}) == 6
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_later_pods_share_the_nodes_that_are_starting():
     cluster = tight_workload(1, 2, boot_s=600)
@@ -55,6 +57,7 @@ async def test_later_pods_share_the_nodes_that_are_starting():
     assert [hint["devices"] for hint in hints(cluster)] == [[0]] * 12
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_stock_out_moves_the_hints_to_another_group():
     cluster = tight_workload(1, 2, available=0, stock_out="error")
@@ -66,6 +69,7 @@ async def test_a_stock_out_moves_the_hints_to_another_group():
     assert {hint["group"] for hint in hints(cluster)} == {"dear"}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_pods_run_even_if_the_scheduler_ignores_the_hints():
     cluster = tight_workload(1, 2)

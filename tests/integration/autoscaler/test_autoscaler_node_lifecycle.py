@@ -18,6 +18,7 @@ def tainted(key):
     return {"spec": {"taints": [{"key": key, "effect": "NoSchedule"}]}}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "change",
     [
@@ -60,6 +61,7 @@ async def test_an_old_node_that_never_got_its_driver_is_no_template():
     assert cluster.cloud.calls == [("a", 1)]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("add_on", "codes"), [("node.cilium.io", []), ("example.com", ["unexpectedTaint"])]
 )
@@ -94,6 +96,7 @@ async def test_a_node_with_an_unhealthy_card_is_better_than_no_profile():
     assert cluster.cloud.calls == [("a", 1)]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("tainted_s", "calls"), [(0, [("a", -1)]), (400, [("a", -1), ("a", 1)])])
 @pytest.mark.virtual_time
 async def test_an_empty_group_keeps_only_the_taints_that_its_node_started_with(tainted_s, calls):
@@ -110,6 +113,7 @@ async def test_an_empty_group_keeps_only_the_taints_that_its_node_started_with(t
     assert cluster.cloud.calls == calls
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("fault", ["never joins", "no driver", "unready"])
 @pytest.mark.virtual_time
 async def test_a_broken_instance_does_not_take_the_place_of_the_last_working_node(fault):

@@ -22,6 +22,7 @@ def nominations(cluster):
     }
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("nominates", "nodes"), [(True, 4), (False, 6)])
 @pytest.mark.virtual_time
 async def test_small_pods_leave_room_for_large_ones_only_with_nominations(nominates, nodes):
@@ -33,6 +34,7 @@ async def test_small_pods_leave_room_for_large_ones_only_with_nominations(nomina
     assert (cluster.pending, cluster.purchases) == ([], nodes)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_pods_that_complement_each_other_are_paired_as_nodes_arrive_one_by_one():
     cluster = WholeGpuCluster(a=whole_gpu_pool())
@@ -59,6 +61,7 @@ async def test_pods_of_one_size_are_not_nominated():
     assert (len(cluster.pending), nominations(cluster)) == (16, {})
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_nominated_pods_keep_their_upcoming_nodes_after_a_restart():
     cluster = mixed_sizes(driver_s=600)
@@ -104,6 +107,7 @@ async def test_a_nomination_by_the_scheduler_is_not_overwritten():
     assert nominations(cluster)[pod] == "elsewhere"
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_no_node_is_added_while_the_scheduler_has_yet_to_fill_the_new_ones():
     cluster = mixed_sizes(boot_s=0, driver_s=0)

@@ -64,6 +64,7 @@ async def test_nothing_changes_until_the_other_lease_has_been_idle_for_its_durat
     assert set(cluster.store.list_objects(CONFIG_MAPS)[0]["data"]) == {"status", "groups"}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("other", "settings", "acts"),
     [

@@ -18,6 +18,7 @@ EAGER = {
 }
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("readable_s", [0, 15])
 async def test_unreadable_group_is_frozen_while_others_scale_up_and_down(readable_s):
     cluster = AutoscaledCluster(a=Pool(target=2, **QUICK), b=Pool(**QUICK))

@@ -122,6 +122,7 @@ async def test_a_request_that_cannot_have_all_nodes_gets_none_and_fails_in_the_e
     assert not cluster.cloud.calls
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("end", ["deleted", "expired"])
 async def test_the_nodes_of_a_request_that_ends_midway_are_released(end):
     cluster = RequestCluster(a=Pool(**QUICK))
@@ -158,6 +159,7 @@ async def test_a_check_gets_the_room_that_is_too_small_for_an_atomic_request():
     assert (cluster.state("atomic"), cluster.state("check")) == (NOT_FOUND, FOUND)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("mode", ["WaitForFirstConsumer", "Immediate"])
 async def test_the_ephemeral_volumes_of_a_request_decide_its_group(mode):
     cluster = RequestCluster(a=Pool(**QUICK), b=Pool(**QUICK))
@@ -192,6 +194,7 @@ async def test_checks_count_the_devices_of_a_claim_template_once():
     assert "room for 1 of 2 pods" in cluster.message("second")
 
 
+@pytest.mark.exhaustive
 async def test_booked_capacity_is_not_promised_twice_or_removed_until_the_booking_ends():
     cluster = await with_nodes(3)
     cluster.request("first", 2, kind=CHECK_CAPACITY)
@@ -221,6 +224,7 @@ async def test_a_check_does_not_get_the_nodes_that_an_atomic_request_has_so_far(
     assert (cluster.state("atomic"), cluster.state("check")) == (WAITING, NOT_FOUND)
 
 
+@pytest.mark.exhaustive
 async def test_bookings_survive_a_change_of_leader():
     def election(identity):
         return LeaderElectionConfig(namespace="n", name="l", identity=identity, is_beside=False)
@@ -467,6 +471,7 @@ async def move_to_the_second_zone(stock_out, crash_at=inf):
     return next(points)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("stock_out", "stride"),
     [

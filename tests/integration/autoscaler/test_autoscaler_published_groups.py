@@ -86,11 +86,13 @@ def test_plan_respects_the_cluster_wide_limit(command):
     assert additions(command(objects, "plan", "-ojson")[0]) == {}
 
 
+@pytest.mark.exhaustive
 def test_consolidate_knows_the_members(command):
     report, _ = command(published_cluster(target=1), "consolidate", "-ojson")
     assert [node["group"] for node in report["removable"]] == ["sigma"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("name", ["why", "groups"])
 def test_other_commands_name_the_empty_group(command, name):
     assert "omega" in json.dumps(command(published_cluster(), name, "-ojson")[0])
@@ -116,6 +118,7 @@ def test_a_companion_leaves_the_other_pools_to_discovery(command):
     assert {group["name"] for group in plan["groups"]} == {"sigma", "omega", "general"}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("key", "old", "new", "reason"),
     [
@@ -145,6 +148,7 @@ def test_only_the_named_namespace_is_trusted(command):
     assert additions(plan) == {"omega": 1}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("flags", [[], ["--anonymise"]])
 def test_a_snapshot_gives_the_same_plan_later(command, tmp_path, flags):
     path = tmp_path / "snapshot.json"
@@ -192,6 +196,7 @@ def large_groups(groups, nodes):
     return PublishedGroups(version=1, objects=({"groups": entries},))
 
 
+@pytest.mark.exhaustive
 def test_five_thousand_nodes_in_five_hundred_groups_fit():
     published = large_groups(500, 10)
     text = encode_groups(published)
@@ -199,11 +204,13 @@ def test_five_thousand_nodes_in_five_hundred_groups_fit():
     assert decode_groups(text) == published
 
 
+@pytest.mark.exhaustive
 def test_groups_that_do_not_fit_are_replaced_by_the_reason():
     with pytest.raises(published_groups.PublishedGroupsError, match="too large"):
         decode_groups(encode_groups(large_groups(10, 4000)))
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("settings", "flags", "reason"),
     [

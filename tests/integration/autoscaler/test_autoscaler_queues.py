@@ -47,6 +47,7 @@ async def test_a_gang_beyond_its_queue_gets_nodes_only_once_the_capability_is_ra
     assert cluster.cloud.calls == [("a", 3)]
 
 
+@pytest.mark.exhaustive
 async def test_a_job_without_pods_gets_nodes_once_and_loses_them_if_it_is_not_enqueued():
     cluster = start(3)
     submit_without_pods(cluster)
@@ -59,6 +60,7 @@ async def test_a_job_without_pods_gets_nodes_once_and_loses_them_if_it_is_not_en
     assert cluster.cloud.calls == [("a", 3), ("a", -3)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("capability", "options"),
     [(2, {}), (3, {"phase": ""}), (3, {"phase": "Inqueue"}), (3, {"uid": "an earlier Job"})],

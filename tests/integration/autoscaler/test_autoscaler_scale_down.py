@@ -29,6 +29,7 @@ async def draining():
     return cluster
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_pods_are_evicted_before_their_node_is_deleted():
     cluster = await draining()
@@ -42,6 +43,7 @@ async def test_pods_are_evicted_before_their_node_is_deleted():
     assert sample("cluster_autoscaler_scaled_down_nodes_total", {"reason": "underutilized"}) == 1
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("failure", ["refused", "budget", "newcomer", "crash", "stale", "provider"])
 @pytest.mark.virtual_time
 async def test_an_interrupted_drain_leaves_the_node_usable(failure):
@@ -71,6 +73,7 @@ async def test_an_interrupted_drain_leaves_the_node_usable(failure):
     assert (cluster.cloud.calls, cluster.cluster.evicted, cluster.tainted) == ([], [], set())
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_delay_annotation_postpones_the_deletion():
     cluster = await draining()
@@ -87,6 +90,7 @@ async def test_a_delay_annotation_postpones_the_deletion():
     assert cluster.cloud.calls == [("a", -1)]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_zero_or_max_group_is_added_and_removed_in_one_call():
     cluster = AutoscaledCluster(a=Pool(max_size=3))
@@ -100,6 +104,7 @@ async def test_a_zero_or_max_group_is_added_and_removed_in_one_call():
     assert cluster.cloud.calls == [("a", 3), ("a", -3)]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("max_size", "calls"), [(4, [("a", 4), ("a", -4)]), (6, [])])
 @pytest.mark.virtual_time
 async def test_a_tpu_slice_is_added_and_removed_whole_or_not_at_all(max_size, calls):
@@ -121,6 +126,7 @@ async def test_a_tpu_slice_is_added_and_removed_whole_or_not_at_all(max_size, ca
     assert cluster.cloud.calls == calls
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_dry_run_logs_each_decision_once_and_writes_nothing():
     cluster = await fragmented(is_dry_run=True)
@@ -149,6 +155,7 @@ async def test_companion_mode_protects_nodes_and_removes_none():
     assert (cluster.cloud.calls, cluster.tainted) == ([], set())
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_node_that_outlives_its_instance_keeps_its_taint():
     cluster = await draining()
@@ -163,6 +170,7 @@ async def test_a_node_that_outlives_its_instance_keeps_its_taint():
     assert (cluster.cloud.calls, cluster.tainted) == ([("a", -1)], {node["metadata"]["name"]})
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("failure", ["other format", "no ID", "devices lost", "reported as failed"])
 @pytest.mark.virtual_time
 async def test_a_node_with_pods_is_never_deleted_as_unregistered(failure):
@@ -185,6 +193,7 @@ async def test_a_node_with_pods_is_never_deleted_as_unregistered(failure):
     assert not cluster.cloud.calls
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_taint_that_cannot_be_removed_does_not_stop_scale_ups():
     async def forbid(*_):
@@ -201,6 +210,7 @@ async def test_a_taint_that_cannot_be_removed_does_not_stop_scale_ups():
     assert cluster.cloud.calls == [("a", 1)]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_pod_that_arrives_after_the_evictions_keeps_its_node():
     cluster = await draining()
@@ -215,6 +225,7 @@ async def test_a_pod_that_arrives_after_the_evictions_keeps_its_node():
     assert (cluster.cloud.calls, cluster.tainted) == ([], set())
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("outage_s", "calls"), [(30, [("a", -1)]), (200, [])])
 @pytest.mark.virtual_time
 async def test_only_a_long_outage_restarts_the_timers(outage_s, calls):

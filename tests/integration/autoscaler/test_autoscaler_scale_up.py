@@ -20,6 +20,7 @@ from tests.support.fakes.cloud import Pool
 from tests.support.harness.autoscaler import NODE_KIND, AutoscaledCluster
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_cold_group_gets_packed_nodes_and_returns_to_zero():
     cluster = AutoscaledCluster(a=Pool(cards=2))
@@ -40,6 +41,7 @@ async def test_a_cold_group_gets_packed_nodes_and_returns_to_zero():
     assert cluster.cloud.calls == [("a", 3), ("a", -3)]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_full_warm_group_needs_no_description_even_back_at_zero():
     cluster = AutoscaledCluster(a=Pool(target=1, boot_s=0, driver_s=0))
@@ -53,6 +55,7 @@ async def test_a_full_warm_group_needs_no_description_even_back_at_zero():
     assert cluster.cloud.calls == [("a", 1), ("a", -2), ("a", 1)]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_slow_driver_and_restarts_cause_no_second_scale_up():
     cluster = AutoscaledCluster(a=Pool(driver_s=400), b=Pool(driver_s=400))
@@ -74,6 +77,7 @@ async def test_a_slow_driver_and_restarts_cause_no_second_scale_up():
     assert "(a-1: no NVIDIA devices are registered)" in next(describe_activity(cluster.status))
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("failure", "code"),
     [
@@ -99,6 +103,7 @@ async def test_a_broken_group_is_backed_off_and_cleaned_up(failure, code):
     assert [delta for name, delta in cluster.cloud.calls if name == "a"] == [1, -1]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("stock_out", "seconds"), [("error", 5), ("instance", 5), ("silent", 1900)]
 )
@@ -125,6 +130,7 @@ async def test_a_partial_stock_out_moves_only_the_failed_nodes_to_the_next_group
     assert cluster.cloud.calls == [("a", 3), ("a", -1), ("b", 1)]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_an_instance_that_is_too_late_is_deleted():
     cluster = AutoscaledCluster(a=Pool(max_size=1, boot_s=420))
@@ -154,6 +160,7 @@ async def test_a_backoff_survives_a_restart_doubles_and_is_explained_by_why():
     assert "Autoscaler: a is in backoff until 08:15 UTC: out of stock." in report.input.notes
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("max_size", "calls"), [(3, []), (4, [("a", 4)])])
 @pytest.mark.virtual_time
 async def test_a_gang_gets_all_of_its_nodes_or_none(max_size, calls):
@@ -167,6 +174,7 @@ async def test_a_gang_gets_all_of_its_nodes_or_none(max_size, calls):
     assert calls or "gang default/train needs 4 pods" in cluster.events("NotTriggerScaleUp")[0]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "limits",
     [
@@ -205,6 +213,7 @@ async def test_oversized_expendable_and_delayed_pods_add_no_node():
     assert cluster.cloud.calls == [("a", 1)]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_group_is_raised_to_its_minimum_once():
     cluster = AutoscaledCluster(a=Pool(min_size=2))

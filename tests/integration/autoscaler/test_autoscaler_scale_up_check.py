@@ -45,6 +45,7 @@ def notes(cluster):
     return " ".join(describe_activity(cluster.status))
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_label_set_by_hand_costs_one_node_and_is_named():
     cluster = await full_node_labelled_by_hand()
@@ -63,6 +64,7 @@ async def test_a_label_set_by_hand_costs_one_node_and_is_named():
     assert cluster.context.metrics.registry.get_sample_value(metric, {"node_group": "a"}) == 1
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("is_shared", "purchases"), [(False, 1), (True, 4)])
 @pytest.mark.virtual_time
 async def test_a_label_of_the_only_node_is_tried_on_one_new_node_first(is_shared, purchases):
@@ -78,6 +80,7 @@ async def test_a_label_of_the_only_node_is_tried_on_one_new_node_first(is_shared
     assert len(cluster.pending) == (0 if is_shared else 4)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("is_shared", "purchases"), [(False, 1), (True, 2)])
 @pytest.mark.virtual_time
 async def test_a_node_that_other_pods_need_anyway_serves_as_the_trial(is_shared, purchases):
@@ -94,6 +97,7 @@ async def test_a_node_that_other_pods_need_anyway_serves_as_the_trial(is_shared,
     assert (cluster.purchases, len(cluster.pending)) == (purchases, 0 if is_shared else 2)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("part", "key"),
     [("matchExpressions", "kubernetes.io/hostname"), ("matchFields", "metadata.name")],
@@ -112,6 +116,7 @@ async def test_a_new_node_that_a_pod_excludes_by_name_is_no_mismatch(part, key):
     assert (cluster.purchases, cluster.events("TemplateMismatch")) == (1, [])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_no_node_is_drained_into_an_empty_node_that_is_about_to_prove_useless():
     cluster = await full_node_labelled_by_hand(b=whole_gpu_pool(target=1, boot_s=0, driver_s=0))
@@ -123,6 +128,7 @@ async def test_no_node_is_drained_into_an_empty_node_that_is_about_to_prove_usel
     assert (cluster.cloud.calls, cluster.cluster.evicted) == ([("a", 1), ("a", -1)], [])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("equipped", "purchases"), [("a-2", 1), ("a-1", 0)])
 @pytest.mark.virtual_time
 async def test_a_resource_of_one_node_is_tried_unless_a_newer_node_lacks_it(equipped, purchases):
@@ -144,6 +150,7 @@ async def test_a_resource_of_one_node_is_tried_unless_a_newer_node_lacks_it(equi
     assert cluster.purchases == purchases
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("equipped", "is_awaited"), [(["a-1"], False), (["a-1", "a-2"], True)])
 @pytest.mark.virtual_time
 async def test_a_new_node_waits_only_for_a_resource_that_several_nodes_have(equipped, is_awaited):
@@ -160,6 +167,7 @@ async def test_a_new_node_waits_only_for_a_resource_that_several_nodes_have(equi
     assert bool(cluster.events("DeviceRegistrationTimeout")) == is_awaited
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("restart_s", [20, 100, 300, 1100])
 @pytest.mark.virtual_time
 async def test_a_restart_buys_no_second_node_for_the_same_or_other_pods(restart_s):
@@ -178,6 +186,7 @@ async def test_a_restart_buys_no_second_node_for_the_same_or_other_pods(restart_
     assert "lacks the label reserved=x" in notes(cluster)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("node", "difference"),
     [
@@ -219,6 +228,7 @@ async def test_a_group_that_launches_in_another_zone_stops_promising_the_first()
     assert f"its label {zone} is west, not east" in notes(cluster)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_the_pods_go_to_the_next_group():
     cluster = await full_node_labelled_by_hand(b=whole_gpu_pool(RESERVED))
@@ -230,6 +240,7 @@ async def test_the_pods_go_to_the_next_group():
     assert (cluster.pending, cluster.cloud.calls) == ([], [("a", 1), ("b", 1)])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_the_group_still_serves_other_pods():
     cluster = await full_node_labelled_by_hand()
@@ -242,6 +253,7 @@ async def test_the_group_still_serves_other_pods():
     assert (len(cluster.pending), cluster.purchases) == (1, 2)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_pods_that_stay_pending_for_an_unknown_reason_release_their_node():
     cluster = WholeGpuCluster(a=whole_gpu_pool())
@@ -257,6 +269,7 @@ async def test_pods_that_stay_pending_for_an_unknown_reason_release_their_node()
     assert "seems to fit but stays pending" in notes(cluster)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_scheduler_outage_is_forgotten_once_the_pods_run():
     cluster = WholeGpuCluster(a=whole_gpu_pool())
@@ -273,6 +286,7 @@ async def test_a_scheduler_outage_is_forgotten_once_the_pods_run():
     assert (cluster.pending, notes(cluster)) == ([], "")
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_node_that_other_pods_took_first_is_no_mismatch():
     cluster = WholeGpuCluster(a=whole_gpu_pool())
@@ -288,6 +302,7 @@ async def test_a_node_that_other_pods_took_first_is_no_mismatch():
     assert (cluster.pending, cluster.purchases, cluster.events("TemplateMismatch")) == ([], 2, [])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_late_device_plugin_and_a_later_label_are_no_mismatch():
     cluster = wrongly_described(driver_s=500)
@@ -300,6 +315,7 @@ async def test_a_late_device_plugin_and_a_later_label_are_no_mismatch():
     assert (cluster.pending, cluster.purchases, cluster.events("TemplateMismatch")) == ([], 1, [])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_retries_come_at_growing_intervals_and_find_a_repaired_group():
     cluster = wrongly_described()
@@ -313,6 +329,7 @@ async def test_retries_come_at_growing_intervals_and_find_a_repaired_group():
     assert (cluster.pending, cluster.purchases, notes(cluster)) == ([], 3, "")
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_changed_description_is_tried_at_once():
     cluster = wrongly_described()
@@ -328,6 +345,7 @@ async def test_a_changed_description_is_tried_at_once():
     assert (cluster.pending, cluster.purchases) == ([], 2)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_mismatch_survives_an_upgrade_from_0_2_0_and_a_profile_of_another_pool():
     cluster = wrongly_described()
@@ -352,6 +370,7 @@ async def test_a_mismatch_survives_an_upgrade_from_0_2_0_and_a_profile_of_anothe
     assert cluster.status.scale_up_checks["mismatches"] == [mismatch]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_profile_of_another_pool_leaves_what_the_last_node_of_a_group_has_shown():
     cluster = WholeGpuCluster(a=whole_gpu_pool(RESERVED, target=1, boot_s=0, driver_s=0))
@@ -384,6 +403,7 @@ async def test_unreadable_checks_do_not_discard_the_stored_backoffs(checks):
     assert any("scaleUpChecks" in entry.get("message", "") for entry in cluster.logs)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("restarts", [False, True])
 @pytest.mark.virtual_time
 async def test_a_young_node_that_dies_is_replaced_at_once(restarts):
@@ -404,6 +424,7 @@ async def test_a_young_node_that_dies_is_replaced_at_once(restarts):
     assert (cluster.pending, cluster.purchases) == ([], 2)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_pod_that_no_scheduler_tries_is_named_and_keeps_no_node():
     cluster = WholeGpuCluster(a=whole_gpu_pool(target=1, boot_s=0, driver_s=0))
@@ -422,6 +443,7 @@ async def test_a_pod_that_no_scheduler_tries_is_named_and_keeps_no_node():
     assert (pods.example, "volcanoo" in pods.message) == ("default/typo-0", True)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_group_with_an_invalid_template_is_listed_and_scaled_down():
     cluster = WholeGpuCluster(a=whole_gpu_pool(target=1, boot_s=0, driver_s=0))

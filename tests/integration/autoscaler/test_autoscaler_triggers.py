@@ -38,6 +38,7 @@ async def test_a_burst_of_pods_is_planned_together_as_soon_as_it_ends():
     assert cluster.cloud.calls == [("a", 3)]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("every_s", [0.05, 0.25])
 async def test_a_stream_of_pods_causes_two_loops_a_second(every_s):
     cluster = AutoscaledCluster(a=Pool(max_size=100))

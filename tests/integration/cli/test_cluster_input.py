@@ -62,6 +62,7 @@ def write_list(path: Path, objects: list[Object]) -> str:
     return str(path)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("command", ["plan", "why", "headroom", "consolidate"])
 def test_live_cluster_and_its_dump_give_the_same_report(
     command: str, tmp_path: Path, capsys: Captured
@@ -80,6 +81,7 @@ def test_live_cluster_and_its_dump_give_the_same_report(
     assert live["input"]["objects"] == len(objects)
 
 
+@pytest.mark.exhaustive
 def test_usage_is_the_same_without_the_kinds_that_it_skips(tmp_path, capsys):
     objects = recorded_objects()
     # The dump must be as old as the cluster, or its pods still have time to start.
@@ -111,6 +113,7 @@ def test_usage_is_the_same_without_the_kinds_that_it_skips(tmp_path, capsys):
     assert live["nodes"]
 
 
+@pytest.mark.exhaustive
 def test_expired_list_is_read_again_without_its_earlier_pages(tmp_path, capsys):
     manifest = write_list(tmp_path / "new.json", [{"apiVersion": "v1", **pod("t", "new")}])
     deleted = {"kind": "PodList", "apiVersion": "v1", "metadata": {"continue": "1"}}
@@ -125,6 +128,7 @@ def test_expired_list_is_read_again_without_its_earlier_pages(tmp_path, capsys):
     assert not document.get("problems")
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("command", [["why", "p", "-n", "t"], ["doctor"]], ids=itemgetter(0))
 def test_command_logs_in_once_and_lists_nodes_and_pods_once(command, tmp_path, capsys):
     version = "client.authentication.k8s.io/v1"
@@ -145,6 +149,7 @@ def test_command_logs_in_once_and_lists_nodes_and_pods_once(command, tmp_path, c
     assert (server.count(PATHS["Node"]), server.count(PATHS["Pod"])) == (1, 1)
 
 
+@pytest.mark.exhaustive
 def test_files_are_merged_with_the_cluster(tmp_path: Path, capsys: Captured) -> None:
     manifest = tmp_path / "pod.json"
     manifest.write_text(
@@ -164,6 +169,7 @@ def test_files_are_merged_with_the_cluster(tmp_path: Path, capsys: Captured) -> 
     ]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("flags", [[], ["-A"], ["-n", "t"], ["--context", "test"]])
 def test_the_current_cluster_is_read_if_there_is_nothing_else(
     flags: list[str], tmp_path: Path
@@ -182,6 +188,7 @@ def test_the_current_cluster_is_read_if_there_is_nothing_else(
     assert b"1 pod is pending" in done.stdout
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "command", [["why", "-f"], ["plan", "-f"], ["snapshot"]], ids=itemgetter(0)
 )
@@ -202,6 +209,7 @@ def test_all_namespaces_checks_a_manifest_against_the_cluster_but_not_a_dump(
     assert (code, not server.requests) == (0, has_node)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("flag", "is_live"), [("--groups", True), ("-f", False)])
 def test_node_groups_describe_a_cluster_unless_they_come_from_their_flag(
     flag, is_live, tmp_path, monkeypatch
@@ -218,6 +226,7 @@ def test_node_groups_describe_a_cluster_unless_they_come_from_their_flag(
     assert (code == 0, bool(server.requests)) == (is_live, is_live)
 
 
+@pytest.mark.exhaustive
 def test_piped_dump_takes_precedence_over_the_current_cluster(tmp_path: Path) -> None:
     stored = {"apiVersion": "v1", **pod("t", "p")}
     stored["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
@@ -237,6 +246,7 @@ def test_piped_dump_takes_precedence_over_the_current_cluster(tmp_path: Path) ->
     assert server.requests == []
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("flags", "message"),
     [
@@ -259,6 +269,7 @@ def test_missing_kubeconfig_is_explained(flags: list[str], message: bytes, tmp_p
     assert message in done.stderr
 
 
+@pytest.mark.exhaustive
 def test_interrupt_while_reading_exits_with_130(tmp_path: Path) -> None:
     with api_server([NODE]) as server:
         server.scripted[PATHS["Node"]] = [ListReply(hangs=True)]
@@ -292,6 +303,7 @@ def test_only_the_first_interrupt_while_reading_is_handled(tmp_path: Path) -> No
     assert handler is signal.SIG_DFL
 
 
+@pytest.mark.exhaustive
 def test_only_pods_of_the_namespace_are_planned_for(tmp_path: Path, capsys: Captured) -> None:
     objects = [NODE, pod("t", "p", cpu="3"), pod("other", "q", cpu="3")]
 
@@ -321,6 +333,7 @@ def test_namespace_filters_the_pods_of_files_without_a_cluster(
     assert "1 pod is pending" in capsys.readouterr().out
 
 
+@pytest.mark.exhaustive
 def test_unread_kinds_are_listed_in_the_input_notes(tmp_path: Path, capsys: Captured) -> None:
     with api_server([NODE, pod("t", "p")]) as server:
         server.scripted[PATHS["StorageClass"]] = [status(403)]
@@ -339,6 +352,7 @@ def test_unread_kinds_are_listed_in_the_input_notes(tmp_path: Path, capsys: Capt
     ]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("reply", "code", "message"),
     [
@@ -395,6 +409,7 @@ def test_namespace_alone_does_not_select_the_cluster_when_files_are_given() -> N
     assert ClusterOptions(context="c").is_selected(has_paths=True)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("command", ["plan", "why", "headroom", "replay", "snapshot"])
 def test_cluster_requests_are_logged_without_credentials(
     command: str, tmp_path: Path, capsys: Captured
@@ -418,6 +433,7 @@ def test_commands_beside_the_reports_log_their_requests(
     assert "cluster_asked path=/" in capsys.readouterr().err
 
 
+@pytest.mark.exhaustive
 def test_cluster_requests_are_not_logged_below_verbosity_6(
     tmp_path: Path, capsys: Captured
 ) -> None:

@@ -16,6 +16,7 @@ from springtide.cli.demo import CLUSTER, EXAMPLES
 from springtide.cli.main import run
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_every_example_runs_from_any_directory(name, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
@@ -34,6 +35,7 @@ def test_the_demo_shows_the_waiting_jobs_one_diagnosis_and_the_waste(capsys):
     assert "Incomplete" not in output
 
 
+@pytest.mark.exhaustive
 def test_the_command_that_the_demo_suggests_reads_the_example(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     run(["demo"])
@@ -43,6 +45,7 @@ def test_the_command_that_the_demo_suggests_reads_the_example(tmp_path, monkeypa
     assert capsys.readouterr().out.startswith("StatefulSet research/protein-folding")
 
 
+@pytest.mark.exhaustive
 def test_the_demo_serves_its_cluster_as_a_page(tmp_path):
     command = [sys.executable, "-m", "springtide", "demo", "ui"]
     with subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as process:

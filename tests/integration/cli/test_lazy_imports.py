@@ -55,6 +55,7 @@ def loaded(*arguments: str) -> set[str]:
     return set(done.stderr.split())
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "arguments", [["--help"], ["plan", "--help"], ["replay", "--help"], ["bench", "openb", "-h"]]
 )
@@ -65,6 +66,7 @@ def test_help_loads_no_heavy_or_network_modules(arguments: list[str]) -> None:
     assert packages.isdisjoint({*ONLINE, "numpy", "yaml"})
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -87,6 +89,7 @@ def own(names: str) -> set[str]:
     return modules
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("arguments", "used", "unused"),
     [
@@ -103,6 +106,7 @@ def test_a_simple_report_loads_no_unused_features(
     assert not modules & {"yaml", "cel_expr_python", "highspy", *own(unused), *own(OPTIONAL)}
 
 
+@pytest.mark.exhaustive
 def test_plan_loads_no_scale_down_rules_if_no_move_can_make_room(tmp_path: Path) -> None:
     pods = [stored("web", {GPU: 1}, nodeName="a-0"), stored("llm", {GPU: 4})]
     path = tmp_path / "cluster.json"
@@ -114,6 +118,7 @@ def test_plan_loads_no_scale_down_rules_if_no_move_can_make_room(tmp_path: Path)
     assert not modules & own("engine.scaledown")
 
 
+@pytest.mark.exhaustive
 def test_live_why_imports_the_engine_in_a_thread_while_nothing_else_imports(tmp_path: Path) -> None:
     objects = [{"kind": kind, "metadata": {"name": "a"}} for kind in ("Node", "Pod")]
     with api_server(objects) as server:
@@ -131,6 +136,7 @@ def test_live_why_imports_the_engine_in_a_thread_while_nothing_else_imports(tmp_
     assert "main " not in imports[imports.index("worker ") : imports.rindex("worker ")]
 
 
+@pytest.mark.exhaustive
 def test_the_extender_loads_no_code_of_its_subprocesses() -> None:
     program = "import springtide.cli.extender.run, sys; print(*sys.modules)"
 
@@ -144,6 +150,7 @@ def test_the_extender_loads_no_code_of_its_subprocesses() -> None:
     )
 
 
+@pytest.mark.exhaustive
 def test_bench_does_not_load_matplotlib_or_dask_by_default() -> None:
     example = ROOT / "examples" / "own-trace"
     lists = ["--nodes", str(example / "nodes.csv"), "--pods", str(example / "pods.csv")]
@@ -161,6 +168,7 @@ def test_replicas_manifest_loads_no_network_modules(tmp_path: Path) -> None:
     assert loaded("replicas", "manifest", *options).isdisjoint(ONLINE)
 
 
+@pytest.mark.exhaustive
 def test_etcd_sidecar_loads_no_kubernetes_client() -> None:
     program = "import springtide.cli.replicas.sidecar, sys; print(*sys.modules)"
 
@@ -171,6 +179,7 @@ def test_etcd_sidecar_loads_no_kubernetes_client() -> None:
     assert "springtide.edge.kube.connection" not in done.stdout.split()
 
 
+@pytest.mark.exhaustive
 def test_kubernetes_sidecar_does_not_load_numpy() -> None:
     member = "springtide.cli.replicas.sidecar, springtide.replicas.store.kubernetes, springtide.edge.kube"
     program = f"import {member}, sys; print(*sys.modules)"

@@ -36,6 +36,7 @@ def server(tmp_path, monkeypatch):
         yield server
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("command", ["why", "plan", "headroom", "usage", "consolidate"])
 def test_a_manifest_alone_is_evaluated_in_the_current_cluster(command, server, capsys):
     code = run([command, "-f", "pod.json", "-o", "json"])
@@ -44,6 +45,7 @@ def test_a_manifest_alone_is_evaluated_in_the_current_cluster(command, server, c
     assert json.loads(capsys.readouterr().out)["input"]["nodes"] == 1
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -58,6 +60,7 @@ def test_input_that_suffices_leaves_the_cluster_alone(arguments, server):
     assert (run(arguments), server.requests) == (0, [])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("piped", "arguments"),
     [
@@ -88,6 +91,7 @@ def impersonated(server):
     return {name.removeprefix("Impersonate-"): value for name, value in headers}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("command", [["why", "-f", "pod.json"], ["doctor"]], ids=" ".join)
 def test_every_request_impersonates(command, server):
     run([*command, "--as", "alice", "--as-group", "a", "--as-group", "b", "--as-uid", "7"])
@@ -95,6 +99,7 @@ def test_every_request_impersonates(command, server):
     assert impersonated(server) == {"User": "alice", "Group": "a, b", "Uid": "7"}
 
 
+@pytest.mark.exhaustive
 def test_each_flag_overrides_its_field_of_the_kubeconfig(server, tmp_path):
     user = {"as": "bob", "as-groups": ["ops"], "as-user-extra": {"acme.com/reason": ["x", "y"]}}
     kubeconfig(tmp_path / "config", server.url, user=user)

@@ -38,6 +38,7 @@ def interrupt_until_exit(process: subprocess.Popen[bytes]) -> int:
     return process.wait(timeout=1)
 
 
+@pytest.mark.exhaustive
 def test_reads_piped_input() -> None:
     piped = (EXAMPLE / "cluster.yaml").read_bytes()
 
@@ -55,6 +56,7 @@ def test_reads_piped_input() -> None:
     )
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("example", "is_loaded"), [("warm-group", False), ("scheduler-profiles", True)]
 )
@@ -82,6 +84,7 @@ def test_empty_stdin_is_an_input_error() -> None:
     assert done.stderr.startswith(b"Error: standard input: ")
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "arguments",
     [["plan", str(EXAMPLE), "-o", "json"], ["--help"], ["plan", "--help"], ["completion", "zsh"]],
@@ -98,6 +101,7 @@ def test_broken_pipe_exits_silently_with_141(arguments: list[str]) -> None:
     assert (done.returncode, done.stderr) == (141, b"")
 
 
+@pytest.mark.exhaustive
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="There is no full device here.")
 @pytest.mark.parametrize("arguments", [["version"], ["plan", str(EXAMPLE)]])
 def test_full_disk_prints_a_one_line_error(arguments: list[str]) -> None:
@@ -111,6 +115,7 @@ def test_full_disk_prints_a_one_line_error(arguments: list[str]) -> None:
     assert len(done.stderr.splitlines()) == 1
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("no_colour", "is_coloured"), [("", True), ("1", False)])
 def test_a_terminal_gets_colour_and_lines_that_fit(no_colour: str, is_coloured: bool) -> None:  # noqa: FBT001
     master, slave = os.openpty()
@@ -137,6 +142,7 @@ def terminal_text(master: int) -> str:
     return b"".join(parts).decode()
 
 
+@pytest.mark.exhaustive
 def test_interrupt_exits_with_130() -> None:
     with subprocess.Popen(
         [sys.executable, "-c", INTERRUPTIBLE_MAIN, "plan", "-"],

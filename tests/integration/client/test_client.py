@@ -119,6 +119,7 @@ def test_session_reverts_uncommitted_forks_and_closes_with_its_block(
     run(work())
 
 
+@pytest.mark.exhaustive
 async def test_fork_is_reverted_on_an_exception(tmp_path: Path) -> None:
     def fail_in_fork(session: Session) -> None:
         with session.fork():
@@ -178,6 +179,7 @@ async def test_problem_responses_raise_typed_exceptions(tmp_path: Path) -> None:
         assert stale.value.problem.revision == 1
 
 
+@pytest.mark.exhaustive
 async def test_unlisted_client_gets_access_denied_from_filter_and_estimate(tmp_path: Path) -> None:
     async with (
         simulator(tmp_path) as server,
@@ -189,6 +191,7 @@ async def test_unlisted_client_gets_access_denied_from_filter_and_estimate(tmp_p
             await client.estimate([node("t")], [(pod(), 1)])
 
 
+@pytest.mark.exhaustive
 async def test_a_token_is_read_for_every_call(tmp_path: Path) -> None:
     async def review(token: str) -> str:
         return "robot" if token == "good" else ""

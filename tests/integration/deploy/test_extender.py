@@ -4,6 +4,7 @@ import asyncio
 from pathlib import Path
 
 import msgspec
+import pytest
 
 from springtide.apps.extender import ExtenderDeadlines, ExtenderSettings
 from springtide.edge.kube import ConnectionOptions, InformerTiming, KubeCluster, connect
@@ -96,6 +97,7 @@ async def reconcile_profiles(extender: RunningExtender, cluster: FakeCluster) ->
     raise AssertionError("it never came to that")
 
 
+@pytest.mark.exhaustive
 def test_role_grants_exactly_the_permissions_used(tmp_path: Path) -> None:
     cluster = FakeCluster()
     cluster.add_node("a")

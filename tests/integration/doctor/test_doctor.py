@@ -341,6 +341,7 @@ def add_job(cluster, limits, **spec):
     cluster.others.append({**job, "spec": {**spec, "template": {"spec": pod}}})
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("is_suspended", "count"), [(True, 0), (False, 1)])
 def test_a_job_that_no_node_can_hold_is_a_finding_unless_it_is_suspended(is_suspended, count):
     cluster = Cluster()
@@ -360,6 +361,7 @@ def test_a_job_is_a_finding_only_if_even_an_unused_quota_denies_it(cpu, count):
     assert len(cluster.report().findings) == count
 
 
+@pytest.mark.exhaustive
 def test_a_pending_pod_is_explained_on_a_node_that_has_devices():
     cluster = Cluster()
     status = {"allocatable": {"cpu": "8", "pods": "9"}}
@@ -399,6 +401,7 @@ def test_a_healthy_cluster_with_a_fresh_lock_has_no_findings():
     assert (report.findings, report.notes, report.components) == ((), (), ("extender",))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("check", "text", "damage"),
     [
@@ -454,6 +457,7 @@ def test_a_defect_gives_one_finding(check, text, damage):
     assert text in str(finding)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("other", ["cluster-autoscaler", "karpenter/controller"])
 @pytest.mark.parametrize(
     ("flag", "count"),
@@ -496,6 +500,7 @@ def test_each_problem_of_a_group_or_buffer_is_one_finding():
     }
 
 
+@pytest.mark.exhaustive
 def test_an_autoscaler_that_cannot_reach_its_cloud_is_a_finding():
     assert with_autoscaler().report().findings == ()
 
@@ -592,6 +597,7 @@ def test_two_servers_of_one_metrics_api_are_reported(is_running):
     assert "replicasExecutor" in finding.remedy
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("upstream", ["", "upstream: {url: https://keda}"])
 @pytest.mark.parametrize("evidence", ["keda-metrics-apiserver", "release"])
 def test_an_overwritten_api_service_is_reported_unless_the_adapter_forwards(evidence, upstream):
@@ -648,6 +654,7 @@ def add_member(cluster, policy, volume):
 MOUNTED = {"configMap": {"name": "chat"}}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("volume", [MOUNTED, {"projected": {"sources": [MOUNTED]}}])
 @pytest.mark.parametrize(
     ("policy", "count"),

@@ -17,6 +17,7 @@ def test_chunked_input_gives_one_output() -> None:
     assert output.split() == [b"{", b'"a":', b"1", b"}"]
 
 
+@pytest.mark.exhaustive
 def test_other_tasks_run_between_input_chunks() -> None:
     observed = []
 
@@ -44,6 +45,7 @@ def test_other_tasks_run_between_input_chunks() -> None:
     assert len({count for count in observed if 0 < count < 100}) > 90
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("module", "message"), [("no.such.module", "exited with code 1"), (ECHO, "exited with code 1")]
 )
@@ -52,6 +54,7 @@ def test_failed_worker_reports_its_exit_code(module: str, message: str) -> None:
         asyncio.run(run_worker(module, (b"{",), time_s_max=20))
 
 
+@pytest.mark.exhaustive
 def test_slow_worker_times_out() -> None:
     def endless() -> Iterator[bytes]:
         while True:

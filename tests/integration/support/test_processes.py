@@ -64,6 +64,7 @@ def is_locked(folder: Path) -> bool:
     return False
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("ignores_sigterm", [False, True])
 def test_programs_are_stopped_when_the_block_exits(
     *, ignores_sigterm: bool, tmp_path: Path
@@ -76,6 +77,7 @@ def test_programs_are_stopped_when_the_block_exits(
     assert not is_locked(tmp_path)
 
 
+@pytest.mark.exhaustive
 def test_programs_exit_when_the_test_run_is_killed(tmp_path: Path) -> None:
     command = [sys.executable, "-c", HANGING, str(tmp_path)]
     with subprocess.Popen(command, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as run:
@@ -91,6 +93,7 @@ def test_programs_exit_when_the_test_run_is_killed(tmp_path: Path) -> None:
     assert was_locked
 
 
+@pytest.mark.exhaustive
 def test_a_program_can_be_stopped_and_started_again(tmp_path: Path) -> None:
     with Processes(tmp_path) as processes:
         started(processes, tmp_path)

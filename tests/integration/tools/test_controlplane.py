@@ -6,6 +6,8 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
+import pytest
+
 from tools.controlplane.build import (
     KUBERNETES,
     MODULE,
@@ -46,6 +48,7 @@ def test_returns_none_before_the_first_build(tmp_path: Path) -> None:
     assert find_binaries(environ={"XDG_CACHE_HOME": str(tmp_path)}) is None
 
 
+@pytest.mark.exhaustive
 def test_cached_binaries_are_not_rebuilt(tmp_path: Path) -> None:
     environ = {"XDG_CACHE_HOME": str(tmp_path), "PATH": ""}
     folder = create_programs(cache_dir(environ))
@@ -55,6 +58,7 @@ def test_cached_binaries_are_not_rebuilt(tmp_path: Path) -> None:
     assert run.stdout.decode().strip() == str(folder)
 
 
+@pytest.mark.exhaustive
 def test_missing_go_gets_an_install_hint(tmp_path: Path) -> None:
     environ = {"XDG_CACHE_HOME": str(tmp_path), "PATH": ""}
 
@@ -65,6 +69,7 @@ def test_missing_go_gets_an_install_hint(tmp_path: Path) -> None:
     assert VARIABLE.encode() in run.stderr
 
 
+@pytest.mark.exhaustive
 def test_failed_build_leaves_no_binaries(tmp_path: Path) -> None:
     go = tmp_path / "bin" / "go"
     go.parent.mkdir()

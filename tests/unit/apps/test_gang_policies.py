@@ -83,6 +83,7 @@ def test_the_surplus_blocks_of_an_elastic_job_are_reported():
     assert (len(plan.fitting), len(plan.stuck[0].pods)) == (5, 5)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("max_size", "nodes"), [(9, ["a", "a"]), (2, [])])
 def test_a_gang_gets_a_new_node_instead_of_broken_rings(max_size, nodes):
     cluster = broken_rings()
@@ -160,6 +161,7 @@ def test_autoscaler_buys_the_node_that_plan_predicts_for_broken_rings():
     assert autoscaler_increases(cluster) == (1, [])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("starting", [(), ("c",)])
 def test_autoscaler_buys_no_second_node_for_a_policy_gang(starting):
     cluster = broken_rings()
@@ -170,6 +172,7 @@ def test_autoscaler_buys_no_second_node_for_a_policy_gang(starting):
     assert autoscaler_increases(cluster, starting=starting) == (0, [])
 
 
+@pytest.mark.exhaustive
 def test_autoscaler_buys_nothing_for_a_super_pod_job_as_plan_predicts():
     cluster = super_pod_job(12, 12)
 
@@ -189,6 +192,7 @@ def test_autoscaler_waits_for_the_report_of_a_new_node():
     assert autoscaler_increases(cluster)[0] == 0
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("annotations", "count"),
     [
@@ -226,6 +230,7 @@ def one_super_pod(size, block):
     return cluster
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("labels", "added"), [({SUPER_POD: "7"}, 2), (None, 0)])
 def test_new_nodes_complete_a_super_pod_only_if_the_group_defines_it(labels, added):
     cluster = one_super_pod(6, 6)
@@ -266,6 +271,7 @@ def test_autoscaler_waits_for_the_report_of_a_new_super_pod_node():
     assert autoscaler_increases(cluster)[0] == 0
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("labels", "added"), [({"rack": "a"}, 1), (None, 0)])
 def test_new_nodes_complete_a_multilevel_block_only_if_the_group_defines_it(labels, added):
     cluster = GangCluster()

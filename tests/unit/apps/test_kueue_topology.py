@@ -53,6 +53,7 @@ def blocking(report):
     return " ".join(problem.message for problem in report.problems if problem.is_blocking)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("annotations", "fits"),
     [
@@ -84,6 +85,7 @@ def test_a_node_without_every_level_takes_no_pod():
     assert reports(cluster)[0].gangs[0].short_by == 1
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("labels", "size"), [({BLOCK: "x", RACK: "a"}, 3), ({RACK: "a"}, 2)])
 def test_a_new_node_needs_every_label_down_to_the_level(labels, size):
     cluster = with_kueue(job(3, required_topology=RACK), a=2)
@@ -145,6 +147,7 @@ def test_a_job_for_which_any_of_several_flavors_might_grow_is_incomplete():
     assert "Kueue may try another flavor" in blocking(reports(cluster)[0])
 
 
+@pytest.mark.exhaustive
 @each_assignment
 def test_an_assignment_holds_its_nodes_before_its_pods_exist(assignment):
     cluster = with_kueue(assigned(assignment), job(2, required_topology=RACK), a=2, b=1)
@@ -172,6 +175,7 @@ def test_a_pod_and_its_place_count_once(state):
     assert {item.pod: item.node for item in plan.fitting}["ml/j-0"] == "b0"
 
 
+@pytest.mark.exhaustive
 @each_assignment
 def test_scale_down_keeps_assigned_nodes(assignment, tmp_path, capsys):
     cluster = with_kueue(assigned(assignment), a=2, b=1)

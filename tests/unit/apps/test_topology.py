@@ -44,6 +44,7 @@ def blocking(report):
     return " ".join(problem.message for problem in report.problems if problem.is_blocking)
 
 
+@pytest.mark.exhaustive
 @each_api
 def test_a_gang_takes_the_smallest_rack_that_holds_it(add_job):
     cluster = Racks(a=2, b=4, c=3)
@@ -59,6 +60,7 @@ def test_a_gang_takes_the_smallest_rack_that_holds_it(add_job):
     assert why.pods[0].gang.domains == plan.gangs[0].domains
 
 
+@pytest.mark.exhaustive
 @each_api
 def test_a_gang_that_fits_no_rack_is_told_the_best_one(add_job):
     cluster = Racks(a=1, b=2, c=1)
@@ -73,6 +75,7 @@ def test_a_gang_that_fits_no_rack_is_told_the_best_one(add_job):
     assert gang.jobs[0].message.endswith(" b)")
 
 
+@pytest.mark.exhaustive
 @each_api
 def test_new_nodes_complete_the_rack_that_lacks_the_fewest(add_job):
     cluster = Racks(a=1, b=3, c=2)
@@ -87,6 +90,7 @@ def test_new_nodes_complete_the_rack_that_lacks_the_fewest(add_job):
     assert bought(autoscaler_loop(cluster, upcoming={"c": 2})) == {}
 
 
+@pytest.mark.exhaustive
 @each_api
 def test_a_rack_copied_from_a_sample_node_buys_nothing(add_job):
     cluster = Racks(a=2)
@@ -123,6 +127,7 @@ def test_a_defined_rack_that_the_groups_nodes_contradict_is_unknown():
     assert bought(autoscaler_loop(cluster)) == {}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("zones", "expected"), [("xx", {"a": 1}), ("xy", {})])
 def test_the_zone_of_a_new_node_is_known_unless_its_group_spans_zones(zones, expected):
     cluster = Racks(a=2)
@@ -171,6 +176,7 @@ def test_the_autoscaler_stays_with_the_rack_whose_nodes_are_on_their_way():
     assert bought(autoscaler_loop(cluster, upcoming={"b": 2})) == {}
 
 
+@pytest.mark.exhaustive
 def test_cost_optimization_keeps_a_gang_in_its_rack():
     cluster = Racks(a=2, b=1)
     cluster.add_groups(group("a", price=9), group("b", is_fixed=False, price=1))
@@ -181,6 +187,7 @@ def test_cost_optimization_keeps_a_gang_in_its_rack():
     assert (plan.is_satisfied, added(plan)) == (True, {"a": 1})
 
 
+@pytest.mark.exhaustive
 @each_api
 def test_running_pods_fix_the_rack(add_job):
     cluster = Racks(a=2, b=4)
@@ -193,6 +200,7 @@ def test_running_pods_fix_the_rack(add_job):
     assert "its own, a, has room for 2" in plan.gangs[0].why
 
 
+@pytest.mark.exhaustive
 @each_api
 def test_running_pods_in_two_racks_are_an_obstacle(add_job):
     cluster = Racks(a=3, b=3)
@@ -207,6 +215,7 @@ def test_running_pods_in_two_racks_are_an_obstacle(add_job):
     assert "running pods are not in one" in plan.gangs[0].why
 
 
+@pytest.mark.exhaustive
 @each_api
 def test_surplus_pods_do_not_leave_the_rack(add_job):
     cluster = Racks(a=2, b=3)
@@ -241,6 +250,7 @@ def test_gangs_that_compete_get_different_racks_or_none():
     assert racks_of(plan) == gang_racks(gang) == "aabb"
 
 
+@pytest.mark.exhaustive
 def test_a_launcher_without_gpus_shares_the_rack():
     cluster = Racks(a=1, b=2)
     cluster.add_kubernetes_job("j", 3, chips=[0, 8, 8])
@@ -259,6 +269,7 @@ def test_unequal_pods_that_may_start_in_a_smaller_rack_are_incomplete():
     assert "holds only 2 of its unequal pods" in blocking(plan)
 
 
+@pytest.mark.exhaustive
 def test_a_packing_that_kube_scheduler_may_miss_is_incomplete():
     cluster = Racks(a=2)
     cluster.add_kubernetes_job("j", 3, chips=[4, 4, 8])
@@ -282,6 +293,7 @@ def test_each_slice_lies_in_one_rack(sizes, expected):
     assert expected or "needs 2 pods in one example.com/rack domain" in plan.gangs[0].why
 
 
+@pytest.mark.exhaustive
 def test_slices_of_one_node_each_get_new_nodes_in_a_defined_rack():
     cluster = Racks(a=1)
     cluster.add_groups(group("a"))
@@ -293,6 +305,7 @@ def test_slices_of_one_node_each_get_new_nodes_in_a_defined_rack():
     assert (plan.is_satisfied, added(plan)) == (True, {"a": 2})
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "annotations",
     [
@@ -333,6 +346,7 @@ def two_tiers(**sizes):
     return cluster
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("network", "fits"),
     [
@@ -359,6 +373,7 @@ def test_partitions_lie_in_racks_under_one_spine():
     assert racks_of(plan) == gang_racks(gang) == "ccdd"
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("required", "expected"), [(1, "aa"), (2, "")])
 def test_a_sub_group_starts_whole_and_min_sub_groups_holds(required, expected):
     cluster = Racks(a=3, b=1)
@@ -399,6 +414,7 @@ BROKEN = {
 }
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("members", "spec", "text"), BROKEN.values(), ids=BROKEN)
 @pytest.mark.parametrize("size", [2, 3])
 def test_a_malformed_hyper_node_matters_only_to_a_job_that_fits_no_other(members, spec, text, size):
@@ -431,6 +447,7 @@ def test_a_conflict_between_hyper_nodes_stops_only_volcanos_topology_jobs(childr
     assert [item.pod for item in plan.fitting] == ["default/free-0", "default/free-1"]
 
 
+@pytest.mark.exhaustive
 def test_a_batch_job_states_its_constraint():
     container = {"name": "main", "resources": {"limits": {GPU: 8}}}
     scheduling = {
@@ -449,6 +466,7 @@ def test_a_batch_job_states_its_constraint():
     assert (plan.is_satisfied, racks_of(plan)) == (True, "bb")
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("has_launcher", [False, True])
 def test_ranks_return_to_their_nodes_although_another_rack_is_tighter(has_launcher):
     cluster = Racks(b=4)
@@ -486,6 +504,7 @@ def test_preemption_evicts_only_in_the_rack_that_the_gang_takes():
     assert gang_racks(gang) == 2 * rack
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("size", [2, 4])
 @pytest.mark.parametrize("api", ["kubernetes", "pattern", "slices", "partitions"])
 def test_an_anonymous_snapshot_keeps_the_constraint(api, size, tmp_path):

@@ -78,6 +78,7 @@ def test_request_gets_all_its_nodes_or_none():
     assert plan([*cluster(1, size_max=3), WHOLE, request(4)]) == (1, 1)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("ending", ["Failed", "BookingExpired", "CapacityRevoked"])
 def test_ended_request_needs_and_holds_nothing(ending):
     objects = [*cluster(1), WHOLE, request(4, met=(*BOOKED, ending))]
@@ -87,6 +88,7 @@ def test_ended_request_needs_and_holds_nothing(ending):
     assert (verdict, ending in answer) == ("Never", True)
 
 
+@pytest.mark.exhaustive
 def test_booked_capacity_is_neither_promised_again_nor_removed():
     objects = [*cluster(3), WHOLE, request(2, met=BOOKED, **STORED)]
     others = [manifest(name, {GPU: 8}) for name in ("one", "two")]
@@ -152,6 +154,7 @@ def queued_job(*met, with_job=True, with_workload=True):
     ]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("with_job", [True, False])
 def test_job_that_waits_for_an_accepted_request_counts_once_and_is_complete(with_job):
     job = queued_job("Accepted", with_job=with_job)
@@ -191,6 +194,7 @@ def test_job_whose_request_has_failed_gets_no_node():
     assert "its ProvisioningRequest train has ended" in why(objects, "job/ml/train")[1]
 
 
+@pytest.mark.exhaustive
 def test_booking_of_a_job_that_kueue_has_yet_to_admit_counts_once():
     objects = [*cluster(5), *queued_job(*BOOKED)]
 
@@ -240,6 +244,7 @@ def test_buffer_gets_nodes_only_after_real_pods():
     assert [item["pods"] for item in report["stuck"]] == [["default/spare:buffer-0"]]
 
 
+@pytest.mark.exhaustive
 def test_room_of_a_buffer_is_free_for_real_pods():
     spare = buffer(replicas=1)
     spare["metadata"] |= STORED
@@ -282,6 +287,7 @@ def test_consolidate_packs_a_buffer_onto_the_nodes_that_stay():
     assert "CapacityBuffer/default/spare" in nodes["a-1"]
 
 
+@pytest.mark.exhaustive
 def test_claim_templates_of_a_stateful_set_keep_its_buffer_off_other_nodes():
     spare = buffer(scalableRef=WEB | {"kind": "StatefulSet"}, replicas=1)
     objects = [*cluster(1), stateful_set({GPU: 8}), spare]
@@ -370,6 +376,7 @@ def test_manifest_of_a_buffer_replaces_the_stored_one(step):
     assert plan([*cluster(1), WHOLE, *[old, buffer(replicas=3)][::step]]) == (0, 3)
 
 
+@pytest.mark.exhaustive
 def test_anonymized_snapshot_gives_the_same_plan(tmp_path):
     booked = request(2, met=BOOKED)
     booked["status"]["provisioningClassDetails"] = {"pool": "a"}

@@ -41,6 +41,7 @@ def outcome(objects, *flags):
     return next((entry["reason"] for entry in kept if entry["name"] == "a-1"), REMOVED)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("objects", "cluster_autoscaler", "karpenter"),
     [
@@ -102,6 +103,7 @@ def test_a_flag_applies_to_every_manager_even_with_its_default_value():
     assert outcome(objects, "--skip-nodes-with-local-storage") == "LocalStorageRequested"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("pool", "empty", "used"),
     [

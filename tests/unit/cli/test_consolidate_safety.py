@@ -115,6 +115,7 @@ UNEVALUATED = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", UNEVALUATED)
 def test_node_that_depends_on_unevaluated_input_is_kept_and_incomplete(name):
     objects, remedy = UNEVALUATED[name]
@@ -133,6 +134,7 @@ def test_allow_incomplete_names_the_evaluated_nodes():
     assert names(objects, "--allow-incomplete") == (0, ["node/a-3"])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "item",
     [
@@ -171,6 +173,7 @@ def test_do_not_disrupt_annotation_keeps_the_node():
     assert outcome(objects) == "DoNotDisruptAnnotation"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("entry", "pods", "expected"),
     [
@@ -216,6 +219,7 @@ def test_node_without_its_device_plugin_stays_while_a_pod_waits(pending, expecte
     assert outcome(two_nodes(busy("a-1"), broken, pending), node="a-3") == expected
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("source", "target", "expected"),
     [
@@ -291,6 +295,7 @@ def test_optimize_buys_smaller_gpus_only_if_allowed(flags, added):
     assert len(report_of("consolidate", objects, *OPTIMIZE, *flags)["added"]) == added
 
 
+@pytest.mark.exhaustive
 def test_optimize_rejects_a_packing_that_the_scheduler_would_miss():
     capacity = {"cpu": "32", "memory": "128Gi", GPU: "4"}
     small = {"price": 4, "maxSize": 2, "template": {"labels": {"pool": "b"}, "capacity": capacity}}
@@ -313,6 +318,7 @@ def with_gaps(free, *pods):
     return [node_groups(a={}), gpu_node("a-1"), *pods, *others]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("free", "needs_order"), [((3, 1), True), ((1, 3), True), ((3, 3), False)])
 def test_removal_that_needs_an_order_says_so_and_is_not_named(free, needs_order):
     objects = with_gaps(free, web("small"), web("wide", 3))
@@ -388,6 +394,7 @@ def test_budget_must_cover_all_pods_of_a_node():
     assert outcome(two_nodes(web("x"), web("y"), budget(2))) == REMOVED
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("owner", "expected"),
     [

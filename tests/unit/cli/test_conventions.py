@@ -42,12 +42,14 @@ def parse(name: str, *arguments: str) -> dict[str, object]:
     return COMMANDS[name].make_context(name, list(arguments), resilient_parsing=True).params
 
 
+@pytest.mark.sampled
 @each_command
 def test_options_are_lowercase_words_with_dashes(name: str) -> None:
     assert isinstance(COMMANDS[name], SectionedCommand)
     assert [flag for flag in shown(name) if not re.fullmatch(r"-(-[a-z]+)+", flag)] == []
 
 
+@pytest.mark.exhaustive
 @each_command
 def test_booleans_take_an_optional_value(name: str) -> None:
     for flag, option in shown(name).items():
@@ -57,6 +59,7 @@ def test_booleans_take_an_optional_value(name: str) -> None:
             assert values == [True, True, False], flag
 
 
+@pytest.mark.exhaustive
 @each_command
 def test_durations_take_go_syntax_or_seconds(name: str) -> None:
     for flag, option in shown(name).items():
@@ -69,6 +72,7 @@ def test_durations_take_go_syntax_or_seconds(name: str) -> None:
             assert values == [int(texts[1])] * 2, flag
 
 
+@pytest.mark.sampled
 @each_command
 def test_output_is_a_format_and_offers_json_and_yaml(name: str) -> None:
     for option in options(name):
@@ -80,6 +84,7 @@ def test_output_is_a_format_and_offers_json_and_yaml(name: str) -> None:
             assert "table" not in formats or parse(name)["output"] == "table"
 
 
+@pytest.mark.sampled
 @each_command
 def test_a_command_that_can_use_a_cluster_has_a_log_level(name: str) -> None:
     flags = shown(name)
@@ -89,6 +94,7 @@ def test_a_command_that_can_use_a_cluster_has_a_log_level(name: str) -> None:
             assert parse(name, *spelling.split())["verbosity"] == 4
 
 
+@pytest.mark.exhaustive
 @each_command
 def test_aliases_are_left_out_of_help_and_completion(name: str) -> None:
     help_text = COMMANDS[name].get_help(click.Context(COMMANDS[name], terminal_width=999))
@@ -119,6 +125,7 @@ def test_every_command_has_a_heading_in_the_help() -> None:
         assert "Other commands" not in group.sections()
 
 
+@pytest.mark.exhaustive
 def test_documented_commands_use_no_alias() -> None:
     paths = [ROOT / "README.md", *ROOT.glob("examples/**/*.md"), *ROOT.glob("docs/**/*.md")]
     text = "\n".join(path.read_text("utf-8") for path in paths).replace("\\\n", " ")
@@ -132,6 +139,7 @@ def test_documented_commands_use_no_alias() -> None:
     assert used == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("name", "old", "new"),
     [
@@ -186,6 +194,7 @@ def test_a_boolean_leaves_other_arguments_alone(
     assert parse(name, *line.split())[key] == value
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("line", "message"),
     [

@@ -92,6 +92,7 @@ def ladder(headroom):
     return {entry["device"]: entry["more"] for entry in headroom["asks"] if entry["portion"] == "1"}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("case", "fitting", "scale_up", "headroom"),
     [
@@ -111,6 +112,7 @@ def test_gpus_of_a_stock_plugin_are_extended_resources(cli, case, fitting, scale
     assert cli("headroom", case, "--ask", "gpu=1")["asks"][0]["more"] == headroom
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("command", ["plan", "why", "headroom"])
 @pytest.mark.parametrize(
     ("case", "vendor"),
@@ -126,6 +128,7 @@ def test_an_unsupported_vendor_makes_the_result_incomplete(cli, command, case, v
     assert cli(command, case, "--device-model", "plain")["problems"] == []
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("flags", [[], ["--anonymise"]])
 @pytest.mark.parametrize(
     ("annotation", "fitting"),
@@ -171,6 +174,7 @@ def test_a_running_pod_without_an_allocation_is_reported(cli, command):
     assert "without a HAMi allocation" in problem["message"]
 
 
+@pytest.mark.exhaustive
 def test_devices_of_a_stopped_plugin_are_unusable(cli):
     case = "plugin-down-stale-registration"
     why = cli("why", case)
@@ -204,6 +208,7 @@ def test_devices_that_were_never_counted_last_until_the_handshake_times_out(cli,
     assert cli("why", [node, pod])["exit"] == code
 
 
+@pytest.mark.exhaustive
 def test_a_pod_that_missed_the_webhook_must_be_recreated(cli):
     why, plan = cli("why", "missed-webhook"), cli("plan", "missed-webhook")
 
@@ -229,6 +234,7 @@ def test_the_pods_condition_shows_a_missing_extender(cli, cluster, remedy):
     assert remedy in cli("why", [*cluster, pod])["pods"][0]["remedy"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("objects", "option", "nodes"),
     [
@@ -269,6 +275,7 @@ def test_a_stock_plugin_in_a_hami_group_is_recognized_by_its_count(cli):
     assert fitting_nodes(cli("why", [*objects, stored("p", {GPU: 1})])) == {"gpu-1", "gpu-2"}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("pool", "nodes"), [("plain", 3), ("hami", 6), ("dra", 4), ("cold", 6)])
 @pytest.mark.parametrize("has_dra", [False, True])
 def test_each_group_of_a_mixed_cluster_scales_by_its_own_model(cli, pool, nodes, has_dra):
@@ -291,6 +298,7 @@ def test_why_suggests_fewer_plain_gpus(cli):
     ]
 
 
+@pytest.mark.exhaustive
 def test_headroom_reports_every_kind_of_gpu_separately(cli):
     tainted = plain_node("t4-1", {GPU: 4}, {f"{GPU}.product": "T4", f"{GPU}.memory": "15360"})
     tainted["spec"]["taints"] = [{"key": GPU, "effect": "NoSchedule"}]
@@ -338,6 +346,7 @@ def test_headroom_reports_every_kind_of_gpu_separately(cli):
     assert [entry["more"] for entry in explicit["asks"]] == [22, 3, 2]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "limit",
     ["--max-devices-total=NVIDIA:6", "--max-devices-total=L4:6", f"--max-resource-total={GPU}:24"],
@@ -350,6 +359,7 @@ def test_device_limits_count_gpus_and_resource_limits_their_replicas(cli, limit)
     }
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("expander", "gpus"),
     [
@@ -365,6 +375,7 @@ def test_expanders_prefer_cpu_nodes_for_cpu_pods(cli, expander, gpus):
     assert added(cli("plan", objects, "--expander", expander)) == {"cpu": 1}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", range(12))
 def test_commands_agree_with_a_count_of_whole_gpus(cli, seed):
     rng = random.Random(seed)
@@ -417,6 +428,7 @@ def test_misspelled_device_resource_is_corrected(cli, name: str) -> None:
     assert change_texts(why) == [f"request {GPU_MEMORY} instead of {name}"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("command", ["plan", "why"])
 @pytest.mark.parametrize("is_on_template", [False, True])
 def test_device_annotation_that_a_workload_does_not_pass_to_its_pods_is_noted(
@@ -448,6 +460,7 @@ def test_annotation_that_a_vendor_ignores_is_noted(cli) -> None:
     assert any("use-mlutype has no effect on Pod/default/p" in note for note in notes)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("allocatable", "more"), [(3, 3), (10, 10), (20, 10)])
 def test_plan_and_headroom_stop_at_the_kubelets_count(cli, allocatable: int, more: int) -> None:
     node = hami_node("hami-1", 1)

@@ -57,7 +57,7 @@ def machine_deployment(**hints):
     return api_object("MachineDeployment", "gpu", version=version, annotations=annotations)
 
 
-@pytest.mark.sampled
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "source",
     [
@@ -86,7 +86,7 @@ def test_empty_group_gets_its_devices_from_any_description(cli, source):
         assert (added(plan), plan["isSatisfied"], blocking(plan)) == (2, True, "")
 
 
-@pytest.mark.sampled
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("selector", "nodes", "unknown"),
     [
@@ -171,6 +171,7 @@ def test_node_whose_driver_is_late_does_not_hide_the_description(cli):
     assert added(cli("plan", [groups, plain_node("l4-1"), other, *pending()])) == 1
 
 
+@pytest.mark.exhaustive
 def test_cost_optimizer_packs_shares_per_card(cli):
     def group(name, count, price):
         template = {"labels": {"pool": name}, "capacity": {"cpu": 64, "memory": "256Gi"}}

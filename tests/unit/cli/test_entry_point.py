@@ -9,6 +9,7 @@ import pytest
 from springtide.__main__ import main
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("command", "collects"),
     [

@@ -42,6 +42,7 @@ def test_an_escape_sequence_in_an_annotation_is_shown(command, capsys):
     assert r"h100\u001b]0;changed\u0007" in capsys.readouterr().out.lower()
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "command",
     [

@@ -41,6 +41,7 @@ def folder(tmp_path):
     return shutil.copytree(CASES / "folder-with-other-files", tmp_path / "input")
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "case",
     [
@@ -68,6 +69,7 @@ FORMS = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize(("encoding", "newline"), [("utf-8", "\n"), ("utf-16", "\r\n")])
 def test_every_form_gives_the_same_objects(form, encoding, newline):
@@ -101,6 +103,7 @@ SUSPECTS = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", SUSPECTS)
 def test_a_skipped_file_that_may_hold_a_workload_blocks_the_result(name, folder, capsys):
     (folder / name).write_text(SUSPECTS[name])
@@ -120,6 +123,7 @@ def test_a_linked_directory_blocks_the_result_unless_it_is_named(folder, tmp_pat
     assert not decode(files.read([str(folder), str(folder / "jobs")], io.BytesIO())).problems
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("command", ["plan", "snapshot"])
 @pytest.mark.parametrize(
     ("name", "data", "message"),
@@ -175,6 +179,7 @@ def test_the_number_of_yaml_values_is_limited(monkeypatch):
         decode([InputSource("a.yaml", b"many: [1, 2, 3, 4, 5]")])
 
 
+@pytest.mark.exhaustive
 def test_all_files_share_one_alias_budget():
     data = b"kind: Secret\na: &a %s\nb: [%s]\n" % (b"x" * 100_000, b"*a," * 200)
 
@@ -203,6 +208,7 @@ def test_an_oversized_file_is_rejected_by_its_size(tmp_path):
         files.read([str(path)], io.BytesIO())
 
 
+@pytest.mark.exhaustive
 @pytest.mark.skipif(sys.platform != "linux", reason="not applicable: no address space limit")
 @pytest.mark.parametrize(
     ("case", "code", "text"),
@@ -269,6 +275,7 @@ EVENTS = {"kind": "EventList", "apiVersion": "v1", "items": [{"involvedObject": 
 OWNED = "metadata:\n  uid: u\n  ownerReferences:\n  - apiVersion: v1\n    kind: Node\nspec: {}\n"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("text", "kind"),
     [
@@ -287,6 +294,7 @@ def test_a_broken_file_of_an_unused_kind_is_skipped_only_in_a_directory(text, ki
     assert run(["plan", str(folder), str(path)]) == 2
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "text",
     [

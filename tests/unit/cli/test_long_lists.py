@@ -64,6 +64,7 @@ def outcome(sources, **options):
     return decoded.pods, decoded.manifests, decoded.problems, decoded.counts, decoded.sources
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("keeps_raws", [False, True])
 @pytest.mark.parametrize("name", TEXTS)
 def test_a_list_in_parts_is_decoded_like_the_whole(name, keeps_raws):
@@ -75,6 +76,7 @@ def test_a_list_in_parts_is_decoded_like_the_whole(name, keeps_raws):
     assert outcome(parts, keeps_raws=keeps_raws) == outcome(whole, keeps_raws=keeps_raws)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("encode", [bytes, gzip.compress])
 def test_the_text_of_a_long_list_is_never_in_memory_at_once(encode, tmp_path):
     data = listed(count=400).replace("x" * 300, "x" * 3000).encode()

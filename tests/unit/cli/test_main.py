@@ -90,6 +90,7 @@ def test_invalid_argument_is_rejected_with_a_suggestion(
     assert printed.out == ""
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("chain", ["price,price", "random,price"])
 def test_rejects_an_invalid_expander_chain(chain: str, capsys: Captured) -> None:
     code = run(["plan", str(EXAMPLES / "card-memory"), "--expander", chain])
@@ -131,6 +132,7 @@ def test_unknown_field_error_names_file_and_field(tmp_path: Path, capsys: Captur
     assert len(printed.err.splitlines()) == 1
 
 
+@pytest.mark.exhaustive
 def test_files_are_read_from_arguments_and_options_alike(capsys: Captured) -> None:
     folder = EXAMPLES / "card-memory"
 
@@ -173,6 +175,7 @@ def test_problems_are_counted_and_listed_with_the_warnings_flag(
     assert full.err.startswith(f"Warning: {nodes}: Node/gpu-7, ")
 
 
+@pytest.mark.exhaustive
 def test_cluster_wide_limits_are_enforced(capsys: Captured) -> None:
     code = run(["plan", str(EXAMPLES / "cold-zero"), "--max-nodes-total", "2"])
 
@@ -180,6 +183,7 @@ def test_cluster_wide_limits_are_enforced(capsys: Captured) -> None:
     assert "Adding 1 node to h100" in capsys.readouterr().out
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("limits", "resources"),
     [
@@ -230,6 +234,7 @@ def test_enforce_min_size_raises_groups_to_their_minimum(tmp_path: Path, capsys:
     assert "raised to its minimum size of 2" in raised[1]
 
 
+@pytest.mark.exhaustive
 def test_seed_makes_the_random_expander_repeatable(capsys: Captured) -> None:
     arguments = ["plan", str(EXAMPLES / "warm-group"), "--expander", "random", "-o", "json"]
 

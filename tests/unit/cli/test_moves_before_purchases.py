@@ -74,6 +74,7 @@ def test_a_pod_that_fits_only_a_reused_node_is_told_so():
     assert kept[1]["message"].endswith("fits on no other node (1 needed for pending pods)")
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("is_initialized", [True, False])
 def test_pods_move_to_a_node_only_once_karpenter_has_initialized_it(is_initialized):
     labels = {"karpenter.sh/registered": "true"}
@@ -199,6 +200,7 @@ def test_a_node_that_goes_only_in_order_stays_while_its_group_grows():
     assert (report["removable"], report["kept"][0]["reason"]) == ([], "PendingPodsNeedSuchNodes")
 
 
+@pytest.mark.exhaustive
 def test_no_node_goes_while_its_group_gets_spare_nodes():
     objects = [*fragmented(), plain_node("a-3", {GPU: 4}), WAITING]
     small = stored("small", {GPU: 1})
@@ -215,6 +217,7 @@ UNREACHABLE = {"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}
 RESERVED = {"key": "team", "effect": "NoSchedule"}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("spec", "waiting", "state"),
     [

@@ -20,6 +20,7 @@ def sizes(report):
     return [group["sizeAfter"] for group in report["groups"]]
 
 
+@pytest.mark.exhaustive
 def test_the_table_compares_with_the_greedy_plan_and_the_bound():
     objects = group_documents(TYPES) + FIVE_CARDS
 
@@ -30,6 +31,7 @@ def test_the_table_compares_with_the_greedy_plan_and_the_bound():
     assert "The new nodes cost 5.00 per hour (3,650 per month)." in invoke("plan", objects).stdout
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("fields", "flags", "expected"),
     [
@@ -48,6 +50,7 @@ def test_sizes_limits_and_priorities_are_respected(fields, flags, expected):
     assert (sizes(report), report["isSatisfied"]) == (expected, True)
 
 
+@pytest.mark.exhaustive
 def test_a_prohibitive_price_does_not_blur_the_others():
     types = (*TYPES, InstanceType("never", 1e12, 8, 24576))
 
@@ -65,6 +68,7 @@ def test_daemon_sets_take_their_share_of_each_node():
     assert (sizes(report), report["optimization"]["greedyPods"]) == ([1, 2], [])
 
 
+@pytest.mark.exhaustive
 def test_plain_gpus_are_optimized():
     groups = {
         instance.name: {
@@ -78,6 +82,7 @@ def test_plain_gpus_are_optimized():
     assert sizes(report_of("plan", [node_groups(**groups), *pods], *OPTIMIZE)) == [2, 1]
 
 
+@pytest.mark.exhaustive
 def test_only_whole_gangs_get_nodes():
     gangs = {
         "met": pending_pods([Shape(5, 20000)]),
@@ -105,6 +110,7 @@ def anti_affine(shape):
     return exclusive
 
 
+@pytest.mark.exhaustive
 def test_pods_with_anti_affinity_are_placed_greedily():
     exclusive = anti_affine(Shape(2, 500))
 
@@ -130,6 +136,7 @@ def test_the_bound_counts_a_node_for_each_replica_that_avoids_the_others():
     assert (report["price"], report["optimization"]["lowerBound"]) == (4, 4)
 
 
+@pytest.mark.exhaustive
 def test_a_group_that_some_pod_does_not_fit_is_not_planned_alone(monkeypatch):
     def template(cards):
         return {"capacity": {"cpu": "8", "memory": "8Gi", GPU: str(cards)}}
@@ -148,6 +155,7 @@ def test_a_group_that_some_pod_does_not_fit_is_not_planned_alone(monkeypatch):
     assert open_groups == {("g1", "g2", "g4"), ("g4",)}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("cpu_price", "searches"), [(1, 2), (10_000, 1)])
 def test_a_pool_with_spare_nodes_is_packed_only_if_that_may_pay(cpu_price, searches, monkeypatch):
     groups = node_groups(
@@ -216,6 +224,7 @@ def one_full_and_one_sparse_node(**fields):
     ]
 
 
+@pytest.mark.exhaustive
 def test_a_node_is_replaced_by_a_cheaper_one():
     report = report_of("consolidate", one_full_and_one_sparse_node(), *OPTIMIZE)
 
@@ -234,6 +243,7 @@ def test_a_search_for_replacements_that_times_out_says_so():
     assert any("reached its time limit" in note for note in report["input"]["notes"])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "objects",
     [

@@ -38,6 +38,7 @@ def waste(report):
     return [(item["kind"], item["owner"], item["cost"]["devices"]) for item in report["waste"]]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("states", "problem", "remedy"),
     [
@@ -66,6 +67,7 @@ def test_unready_pod_whose_device_container_runs_is_no_waste(states):
     assert (report["waste"], report["summary"]) == ([], "Running pods hold all 8 devices.")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("reason", "started", "heartbeat", "is_waste"),
     [
@@ -122,6 +124,7 @@ def test_claim_that_no_pod_uses_is_waste():
     assert waste(report) == [("NotRunning", "ResourceClaim/default/p", 1)]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("node", "devices", "unavailable"),
     [

@@ -19,6 +19,7 @@ def test_peak_rises_with_an_allocation() -> None:
     del buffer
 
 
+@pytest.mark.exhaustive
 @pytest.mark.skipif(not Path("/proc/self/clear_refs").exists(), reason="Only Linux forgets it.")
 def test_reset_clears_a_past_peak() -> None:
     buffer = bytearray(64 * MIB)

@@ -46,6 +46,7 @@ def node(resources=None):
     return decode_node(json.dumps(plain_node("n", resources)).encode(), DecodeCache())
 
 
+@pytest.mark.exhaustive
 def test_every_recorded_timeline_is_reproduced():
     cases = [json.loads(line) for line in gzip.decompress(RECORDING.read_bytes()).splitlines()]
 

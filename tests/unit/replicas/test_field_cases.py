@@ -145,6 +145,7 @@ def test_decision_without_a_metric_names_the_missing_one(cpu: int, replicas: int
     assert "external is unknown (transport): The Prometheus request failed" in result.why
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_empty_query_result_changes_nothing_until_samples_return() -> None:
     async with fleet(6, replace(SETTINGS, schedule=QUICK), load=580) as group:
@@ -238,6 +239,7 @@ def test_a_fallback_is_a_floor_that_starts_after_repeated_failure(
     assert ("using its fallback of 5 replicas" in result.why) == (failures == 3)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_members_scale_down_to_the_fallback_while_one_metric_is_missing() -> None:
     external = replace(ROOMS, name="external", fallback=PolicyFallback(replicas=5, failures=3))

@@ -75,6 +75,7 @@ def report(tmp_path, capsys):
     return call
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", CASES)
 def test_pod_is_admitted_or_denied_with_its_cause(name):
     case = CASES[name]
@@ -171,6 +172,7 @@ def test_manifest_updates_the_stored_limit_range(step):
     assert (denial(decoded), decoded.problems) == ("", ())
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("labels", "provider_id", "tolerations", "outcome"),
     [
@@ -251,6 +253,7 @@ def nodes_of(result):
     return code, {entry["pod"].removeprefix("default/"): entry["node"] for entry in plan["fitting"]}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("mode", ["WaitForFirstConsumer", "Immediate"])
 @pytest.mark.parametrize("manifests", NEW_CLAIMS)
 def test_new_claim_is_provisioned_where_the_default_class_allows(report, manifests, mode):
@@ -267,6 +270,7 @@ def test_new_claim_is_not_evaluated_without_storage_classes(manifests):
     assert (pending.spec.fields, pending.spec.volumes) == ((CLAIM_VOLUMES,), ())
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("start", "expected"), [(0, ["b", "a"]), (1, ["a", "b"])])
 def test_stateful_set_reuses_the_claim_of_its_ordinal(report, start, expected):
     cluster = [*ZONES, storage_class(), bound_claim("data-w-1"), stored(volume("pv", "a"))]

@@ -78,6 +78,7 @@ def summary(state):
     )
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", range(4))
 def test_any_sequence_of_changes_gives_the_state_of_a_full_build(seed):
     rng, store = random.Random(seed), ObjectStore()
@@ -106,6 +107,7 @@ def test_any_sequence_of_changes_gives_the_state_of_a_full_build(seed):
     watch(MemoryCluster(store), scenario)
 
 
+@pytest.mark.exhaustive
 def test_ledger_is_rebuilt_after_heavy_pod_churn():
     objects = decoded([hami_node("a-1", 1), running_pod("job"), running_pod("web")])
     cache, (job, web) = ClusterCache(decoded([]), PlacementPolicies()), objects.pods

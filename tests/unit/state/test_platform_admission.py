@@ -83,6 +83,7 @@ AKS = node("kubernetes.azure.com/agentpool")
 OPENSHIFT = node("node.openshift.io/os_id")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("cluster", "expected"),
     [
@@ -116,6 +117,7 @@ def test_autopilot_needs_a_dry_run():
     assert "--server-dry-run" in message
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("pod_spec", "field"),
     [
@@ -150,6 +152,7 @@ def test_openshift_fills_in_what_pod_security_requires():
     assert check(cluster, spec(hostPID=True))[0] == "denied"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", NAMESPACE_CASES)
 def test_namespace_annotations_apply_on_aks(name):
     case = NAMESPACE_CASES[name]
@@ -160,6 +163,7 @@ def test_namespace_annotations_apply_on_aks(name):
     assert case.denial in message
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("annotations", "cluster", "expected", "additions"),
     [

@@ -84,6 +84,7 @@ def test_affinity_that_a_profile_adds_is_required_of_its_pods_alone() -> None:
     assert stuck(report) == {"n/p": "node(s) didn't match scheduler-enforced node affinity"}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("plugin", "nodes"), [("NodePorts", 1), ("NodeName", 3)])
 def test_disabled_plugin_does_not_keep_pods_on_separate_nodes(plugin: str, nodes: int) -> None:
     point = {"disabled": [{"name": plugin}]}
@@ -96,6 +97,7 @@ def test_disabled_plugin_does_not_keep_pods_on_separate_nodes(plugin: str, nodes
     assert report.groups[0].size_after == nodes
 
 
+@pytest.mark.exhaustive
 def test_all_pods_fit_one_node_without_node_resources_fit() -> None:
     point = {"disabled": [{"name": "NodeResourcesFit"}]}
     profile = {"schedulerName": "a", "plugins": {"multiPoint": point}}
@@ -140,6 +142,7 @@ NODE = {
 }
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("scheduler", "hard", "others", "fitting"),
     [

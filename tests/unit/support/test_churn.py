@@ -112,6 +112,7 @@ def script():
     return script
 
 
+@pytest.mark.exhaustive
 def test_checker_imports_nothing_from_the_product():
     modules = [f"tests.e2e.support.autoscaler.churn.{name}" for name in ("checker", "costs")]
     code = f"import sys, {', '.join(modules)}; print(*sys.modules)"

@@ -6,6 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 STAGE = Path(__file__).parents[3] / ".ci" / "stage"
 FAILING_TESTS = """
 import pytest
@@ -34,6 +36,7 @@ def test_a_stage_that_passes_shows_its_output_and_time():
     assert re.fullmatch(r"Stage docs passed in \d+ s\.", lines[2])
 
 
+@pytest.mark.exhaustive
 def test_a_failure_ends_with_the_tests_their_order_and_the_stage(tmp_path):
     (tmp_path / "test_pods.py").write_text(FAILING_TESTS)
     pytest = sys.executable, "-m", "pytest", "-p", "pytest_randomly", "--tb=no"

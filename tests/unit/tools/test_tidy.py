@@ -180,6 +180,7 @@ def test_schema_tool_failure_is_reported_with_its_message(tmp_path: Path) -> Non
     ]
 
 
+@pytest.mark.exhaustive
 def test_pages_that_their_tool_finds_stale_are_found(tmp_path: Path) -> None:
     output = "docs/plan.md\\tThe section for plan options is out of date."
     write(tmp_path, "tools/pages/__main__.py", f"print('{output}')\nraise SystemExit(1)\n")

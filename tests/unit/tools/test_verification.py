@@ -14,6 +14,7 @@ from tools.verification.summary import missed_goals
 ROOT = Path(__file__).parents[3]
 
 
+@pytest.mark.exhaustive
 def test_generator_and_checker_import_nothing_from_the_product():
     # The runner starts control planes through the test harness, which does import it.
     paths = (ROOT / "tools/verification").glob("[a-z]*.py")
@@ -31,6 +32,7 @@ def test_seed_and_index_determine_the_cluster_and_its_cases():
     assert generate(1, 2) != generate(2, 2)
 
 
+@pytest.mark.exhaustive
 def test_every_feature_occurs_in_a_full_run():
     used = set()
     for index in range(200):

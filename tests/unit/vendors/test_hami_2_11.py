@@ -253,6 +253,7 @@ def test_cards_are_withdrawn_when_their_plugin_changes_to_an_unsupported_mode(mo
     assert f"runs in mode '{mode}'" in cluster.filter(NVIDIA.pod("p")).refusals["n"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("node", "pod", "config", "message"),
     [
@@ -287,6 +288,7 @@ def test_anonymized_snapshot_keeps_the_answer(tmp_path, capsys, *, node, pod, co
     assert message in " ".join(capsys.readouterr().out.split())
 
 
+@pytest.mark.exhaustive
 def test_configurations_of_hami_have_no_unknown_key():
     recorded = (yaml.load_documents(text.encode(), "")[0].value for text in RECORDED.values())
 

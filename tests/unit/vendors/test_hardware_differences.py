@@ -24,6 +24,7 @@ def test_the_rules_skip_a_fixed_number_of_steps():
     assert {rule: skipped[rule] for rule in expected} == expected
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("replay", [replay_hami, replay_hami_live])
 @pytest.mark.parametrize(("name", "suffix"), [("awsneuron", "runs-012"), ("kunlun", "wide-008")])
 def test_wrong_usage_is_reported_on_affected_hardware(replay, name, suffix):

@@ -24,6 +24,7 @@ def assert_same_in_one_pass(pages):
     assert decode(compact) == decode(padded)
 
 
+@pytest.mark.exhaustive
 def test_recorded_cluster_is_decoded_in_one_pass():
     items = defaultdict(list)
     for item in json.loads(gzip.decompress(DUMP.read_bytes()))["items"]:

@@ -25,6 +25,7 @@ async def review(token: str) -> str:
     return {"good": "reader", "other": "stranger"}.get(token, "")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("client", "header", "config", "allowed"),
     [

@@ -56,6 +56,7 @@ def load_dump(moment: str) -> FakeCluster:
     return cluster
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("moment", ["before", "after"])
 def test_metrics_equal_the_recorded_metrics_of_hami(moment: str) -> None:
     config = parse_device_config(
@@ -120,6 +121,7 @@ def test_mig_instances_are_reported_once_the_plugin_has_created_them() -> None:
     )
 
 
+@pytest.mark.exhaustive
 def test_legacy_metrics_have_the_labels_that_hami_declares() -> None:
     async def work() -> str:
         cluster = MemoryCluster(load_dump("after").store)

@@ -41,6 +41,7 @@ def assert_nothing_reserved(extender: RunningExtender) -> None:
     assert not extender.scheduler.ledger.quotas.counts()
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("body", MALFORMED_FILTERS)
 async def test_malformed_filter_call_returns_an_error_and_changes_nothing(
     body: bytes | dict[str, Any],
@@ -73,6 +74,7 @@ def lower_camel_keys(value: dict[str, Any]) -> dict[str, Any]:
     return {f"{key[0].lower()}{key[1:]}": item for key, item in value.items()}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("amount", ["1000", 1000])
 def test_accepts_both_key_cases_and_responds_with_go_field_names(
     amount: str | int,

@@ -41,6 +41,7 @@ GARBAGE = [
 ]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("body", GARBAGE)
 async def test_malformed_filter_or_bind_call_returns_an_error(body: bytes) -> None:
     cluster = FakeCluster()
@@ -57,6 +58,7 @@ async def test_malformed_filter_or_bind_call_returns_an_error(body: bytes) -> No
         assert after["NodeNames"] == ["a"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("body", GARBAGE)
 async def test_malformed_admission_review_returns_400(body: bytes) -> None:
     async with running_extender(FailingCluster(FakeCluster().store)) as extender:
@@ -84,6 +86,7 @@ async def test_oversized_and_slow_bodies_return_errors() -> None:
         assert "was not received within" in slow["Error"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("method", "path", "status"),
     [
@@ -196,6 +199,7 @@ async def test_probes_report_health_readiness_and_shutdown() -> None:
         assert "shutting down" in rejected["Error"]
 
 
+@pytest.mark.exhaustive
 async def test_metrics_report_devices_and_decisions() -> None:
     cluster = FakeCluster()
     cluster.add_node("a", card('GPU-"odd"'))
@@ -257,6 +261,7 @@ async def test_client_ca_requires_a_certificate_for_calls_but_not_for_probes(
         assert (await call(calls, "GET", "/readyz", tls=anonymous)).status == 200
 
 
+@pytest.mark.exhaustive
 async def test_shutdown_completes_in_flight_requests() -> None:
     fake_cluster = FakeCluster()
     fake_cluster.add_node("a")

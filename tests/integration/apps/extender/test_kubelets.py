@@ -133,6 +133,7 @@ def own_sizes(sizes_mib: range) -> dict[str, int]:
     return {str(size_mib): size_mib for size_mib in sizes_mib}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("pause_s", "first_served"), [(3, 101), (15, 102)])
 async def test_forced_deletion_during_a_pause_gives_no_pod_anothers_devices(
     pause_s: int, first_served: int
@@ -151,6 +152,7 @@ async def test_forced_deletion_during_a_pause_gives_no_pod_anothers_devices(
     assert len(received_mib) == 107 - first_served
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("position", range(4))
 async def test_stray_pod_costs_at_most_one_other_pod(position: int) -> None:
     async with gpu_cluster() as cluster:
@@ -165,6 +167,7 @@ async def test_stray_pod_costs_at_most_one_other_pod(position: int) -> None:
     assert len(received_mib) >= 11
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("pods", "nodes"), [(12, 1), (40, 3)])
 async def test_burst_is_packed_on_as_few_nodes_as_can_admit_it_in_time(
     pods: int, nodes: int
@@ -177,6 +180,7 @@ async def test_burst_is_packed_on_as_few_nodes_as_can_admit_it_in_time(
     assert (len(cluster.admitted()), cluster.errors) == (nodes, [])
 
 
+@pytest.mark.exhaustive
 async def test_node_whose_plugin_has_proved_fast_takes_a_longer_queue() -> None:
     async with gpu_cluster(2, NodeBehavior(allocate_s=0.1)) as cluster:
         await cluster.submit(*range(100, 110))
@@ -187,6 +191,7 @@ async def test_node_whose_plugin_has_proved_fast_takes_a_longer_queue() -> None:
     assert cluster.admitted() == {"n0": 50}
 
 
+@pytest.mark.exhaustive
 async def test_node_whose_plugin_has_proved_slow_takes_a_shorter_queue() -> None:
     async with gpu_cluster(2) as cluster:
         await cluster.fleet.set_behavior("n0", NodeBehavior(allocate_s=4))
@@ -224,6 +229,7 @@ async def test_pods_queued_behind_a_hung_plugin_time_out_once_and_move() -> None
     assert (cluster.admitted(), len(cluster.errors)) == ({"n1": 2}, 2)
 
 
+@pytest.mark.exhaustive
 async def test_congested_nodes_share_a_burst_that_no_node_can_admit_in_time() -> None:
     async with gpu_cluster(3) as cluster:
         await cluster.fleet.set_behavior("n0", PAUSED)
@@ -235,6 +241,7 @@ async def test_congested_nodes_share_a_burst_that_no_node_can_admit_in_time() ->
     assert (cluster.admitted(), cluster.errors) == ({"n1": 17, "n2": 17}, [])
 
 
+@pytest.mark.exhaustive
 async def test_node_whose_plugin_fails_every_pod_is_avoided_and_later_tried_again() -> None:
     async with gpu_cluster(2) as cluster:
         picker = cluster.server.driver.scheduler.picker
@@ -260,6 +267,7 @@ async def test_only_node_gets_pods_despite_failures_and_recovers_with_the_first_
     assert not cluster.server.driver.scheduler.picker.congested
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("outage_s", "lost"), [(8, 1), (20, 2), (50, 3)])
 async def test_failing_plugin_costs_one_queued_pod_for_each_growing_pause(
     outage_s: int, lost: int

@@ -111,6 +111,7 @@ async def test_does_not_lead_with_a_deleted_lease_or_a_holder_with_a_longer_name
         assert not before
 
 
+@pytest.mark.exhaustive
 async def test_elected_leader_releases_the_lease_at_shutdown() -> None:
     fake_cluster = FakeCluster()
     fake_cluster.add_node("a")

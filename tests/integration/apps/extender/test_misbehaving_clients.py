@@ -73,6 +73,7 @@ async def attacked() -> AsyncIterator[RunningExtender]:
         assert (await extender.filter(cluster.add_pod("good", gpu=1), "a"))["NodeNames"] == ["a"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("path", PATHS)
 async def test_truncated_body_closes_the_connection(path: str) -> None:
     body = valid_body(path)
@@ -88,6 +89,7 @@ async def test_truncated_body_closes_the_connection(path: str) -> None:
             assert await reader.read() == b""
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("path", PATHS)
 async def test_trickled_body_times_out(path: str) -> None:
     body = valid_body(path)
@@ -105,6 +107,7 @@ async def test_trickled_body_times_out(path: str) -> None:
         assert "was not received within 0.1 s" in error
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("path", PATHS)
 @pytest.mark.parametrize(
     "extra", ["Content-Length: 3000000\r\n", CHUNKED], ids=["content-length", "chunked"]
@@ -125,6 +128,7 @@ async def test_oversized_body_gets_an_error_response_after_the_upload(
         assert "larger than" in error_text(path, await read_response(reader))
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("path", PATHS)
 @pytest.mark.parametrize(
     "body",
@@ -171,6 +175,7 @@ async def test_rejects_a_compressed_body(path: str) -> None:
         assert error_text(path, response) == "send the body uncompressed, not as gzip"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", ["text/plain", "application/x-www-form-urlencoded", "\x80;;=", ""])
 async def test_filter_accepts_any_content_type(kind: str) -> None:
     body = valid_body("/filter").replace(b"nvidia.com/gpu", b"cpu")
@@ -182,6 +187,7 @@ async def test_filter_accepts_any_content_type(kind: str) -> None:
         assert msgspec.json.decode(response.body)["NodeNames"] == ["a"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "data",
     [
@@ -220,6 +226,7 @@ async def test_http_1_0_request_gets_a_response_and_the_connection_closes() -> N
         assert await reader.read() == b""
 
 
+@pytest.mark.exhaustive
 async def test_pipelined_requests_get_responses_in_order() -> None:
     async with attacked() as extender, connected(extender.calls) as (reader, writer):
         for path in PATHS * 50:
@@ -230,6 +237,7 @@ async def test_pipelined_requests_get_responses_in_order() -> None:
             assert (await read_response(reader)).body == b"ok"
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("length", "first"), [(2, b"100 Continue"), (3_000_000, b"200 OK")])
 async def test_expect_100_continue_gets_continue_or_an_early_error(
     length: int, first: bytes
@@ -243,6 +251,7 @@ async def test_expect_100_continue_gets_continue_or_an_early_error(
             assert "missing PodName" in error_text("/bind", await read_response(reader))
 
 
+@pytest.mark.exhaustive
 async def test_stalled_clients_do_not_block_others() -> None:
     body = valid_body("/filter")
 
@@ -253,6 +262,7 @@ async def test_stalled_clients_do_not_block_others() -> None:
         assert (await call(extender.calls, "GET", "/readyz")).status == 200
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("path", ["/nowhere", "/livez", "/metrics"])
 async def test_unread_body_does_not_prevent_the_response(path: str) -> None:
     async with attacked() as extender, connected(extender.calls) as (reader, writer):

@@ -37,6 +37,7 @@ def two_nodes() -> FakeCluster:
 
 
 # The second pod gets its device count only at admission.
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("form", "best"), [("names", 10), ("nodes", 0)])
 async def test_recorded_calls_return_the_nodes_and_their_scores(form: str, best: int) -> None:
     cluster = two_nodes()

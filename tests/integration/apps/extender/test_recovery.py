@@ -49,6 +49,7 @@ def load_case(name: str) -> FakeCluster:
     return cluster
 
 
+@pytest.mark.exhaustive
 async def test_a_pod_that_is_filtered_again_during_its_bind_can_be_bound() -> None:
     cluster = FakeCluster()
     cluster.add_node("n1")
@@ -69,6 +70,7 @@ async def test_a_pod_that_is_filtered_again_during_its_bind_can_be_bound() -> No
         assert await extender.bind(second, "n1") == ""
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("writes_at_bind", [True, False])
 async def test_a_failed_bind_releases_its_cards(*, writes_at_bind: bool) -> None:
     cluster = load_case("failed-bind-keeps-cards")
@@ -98,6 +100,7 @@ async def test_a_lock_does_not_expire_during_allocation() -> None:
         assert cluster.lock("gpu-1") == old
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("count", "retry_after_s", "error"), [(10, 0.001, ""), (11, 0.001, "later"), (1, 3600, "later")]
 )
@@ -116,6 +119,7 @@ async def test_a_binding_is_retried_as_the_server_asks_within_limits(
         assert await extender.bind(pod, "n1") == error
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("name", ["p", "missing"])
 async def test_a_reservation_for_an_unknown_uid_is_released(name: str) -> None:
     cluster = FakeCluster()

@@ -30,6 +30,7 @@ def two_nodes() -> FakeCluster:
     return cluster
 
 
+@pytest.mark.exhaustive
 async def test_a_pod_gets_a_node_and_is_bound_to_it() -> None:
     cluster = two_nodes()
 
@@ -59,6 +60,7 @@ async def test_a_pod_gets_a_node_and_is_bound_to_it() -> None:
         assert [record["pod"] for record in extender.log.of("filter")] == ["team/train"]
 
 
+@pytest.mark.exhaustive
 async def test_writes_at_bind_defers_all_writes_to_the_bind() -> None:
     cluster = two_nodes()
     settings = DeviceSchedulerSettings(scheduler_name=SCHEDULER, writes_at_bind=True)
@@ -81,6 +83,7 @@ async def test_writes_at_bind_defers_all_writes_to_the_bind() -> None:
         assert cluster.pod("train")["spec"]["nodeName"] == "a"
 
 
+@pytest.mark.exhaustive
 async def test_unwritten_reservation_is_not_bound_after_the_lease_expires() -> None:
     fake_cluster = two_nodes()
     cluster = FailingCluster(fake_cluster.store)
@@ -103,6 +106,7 @@ async def test_unwritten_reservation_is_not_bound_after_the_lease_expires() -> N
         assert "nodeName" not in fake_cluster.pod("train")["spec"]
 
 
+@pytest.mark.exhaustive
 async def test_full_node_objects_are_returned_unchanged() -> None:
     cluster = two_nodes()
 
@@ -117,6 +121,7 @@ async def test_full_node_objects_are_returned_unchanged() -> None:
         assert result["Nodes"]["items"] == [item for item in items if item["x"] == {"y": [node]}]
 
 
+@pytest.mark.exhaustive
 async def test_a_pod_without_devices_keeps_all_of_its_nodes() -> None:
     cluster = two_nodes()
 
@@ -180,6 +185,7 @@ async def test_reservation_is_released_when_its_write_fails() -> None:
         assert other["NodeNames"] == ["a"]
 
 
+@pytest.mark.exhaustive
 async def test_failed_refilter_removes_the_earlier_annotations() -> None:
     fake_cluster = FakeCluster()
     fake_cluster.add_node("a", card("only"))
@@ -197,6 +203,7 @@ async def test_failed_refilter_removes_the_earlier_annotations() -> None:
         assert list(extender.scheduler.allocations.all()) == []
 
 
+@pytest.mark.exhaustive
 async def test_concurrent_filters_of_one_pod_reserve_its_devices_once() -> None:
     fake_cluster = two_nodes()
 
@@ -214,6 +221,7 @@ async def test_concurrent_filters_of_one_pod_reserve_its_devices_once() -> None:
         extender.scheduler.ledger.check()
 
 
+@pytest.mark.exhaustive
 async def test_binds_to_one_node_wait_for_it_in_order() -> None:
     cluster = FakeCluster()
     cluster.add_node("a")
@@ -245,6 +253,7 @@ async def test_bind_of_an_unknown_pod_node_or_reservation_returns_an_error() -> 
         assert "no devices reserved" in await extender.bind(pod, "a")
 
 
+@pytest.mark.exhaustive
 async def test_reservation_survives_a_restart_between_filter_and_bind() -> None:
     fake_cluster = FakeCluster()
     fake_cluster.add_node("a", card("only"))
@@ -283,6 +292,7 @@ async def test_filter_waits_for_the_caches_to_sync() -> None:
         assert extender.log.of("rebuilt")
 
 
+@pytest.mark.exhaustive
 async def test_recreated_node_keeps_the_allocations_of_its_pods() -> None:
     cluster = FakeCluster()
     cluster.add_node("a", card("only"))

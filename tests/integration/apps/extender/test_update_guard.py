@@ -34,6 +34,7 @@ WITHOUT_OLD_POD = update(HELD, {})
 del WITHOUT_OLD_POD["request"]["oldObject"]
 
 
+@pytest.mark.sampled
 @pytest.mark.real_time
 @pytest.mark.parametrize(
     ("review", "denial"),

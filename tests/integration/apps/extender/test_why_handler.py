@@ -51,6 +51,7 @@ async def why(extender: RunningExtender, query: str) -> Any:
     return pod
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "query",
     ["pod=team/big", "pod=pod/big&namespace=team", "pod=big&namespace=team", "pod=pod/team/big"],
@@ -69,6 +70,7 @@ async def test_unschedulable_pod_gets_reasons_and_suggested_changes(query: str) 
         assert pod.changes[0].text == "request nvidia.com/gpumem: 24576 instead of 90000"
 
 
+@pytest.mark.exhaustive
 async def test_unwritten_reservations_count_as_allocated() -> None:
     fake_cluster = FakeCluster()
     fake_cluster.add_node("a")
@@ -92,6 +94,7 @@ async def test_unwritten_reservations_count_as_allocated() -> None:
         assert about_first.fits
 
 
+@pytest.mark.exhaustive
 async def test_unregistered_devices_are_not_counted() -> None:
     cluster = FakeCluster()
     cluster.add_node("a")
@@ -114,6 +117,7 @@ async def test_unregistered_devices_are_not_counted() -> None:
         assert pod.verdicts[0].reason == "node unregistered"
 
 
+@pytest.mark.exhaustive
 async def test_all_nodes_returns_one_verdict_per_node() -> None:
     cluster = FakeCluster()
     cluster.add_node("a")
@@ -127,6 +131,7 @@ async def test_all_nodes_returns_one_verdict_per_node() -> None:
         assert pod.verdicts[0].devices[0].devices[0].reason == "CardInsufficientMemory"
 
 
+@pytest.mark.exhaustive
 async def test_uses_the_configured_policies_and_resource_names() -> None:
     config = {"nvidia": {"resourceCountName": "example.com/gpu"}}
     placement = PlacementSettings(policies=PlacementPolicies(node="spread"), device_config=config)
@@ -143,6 +148,7 @@ async def test_uses_the_configured_policies_and_resource_names() -> None:
         assert "Insufficient nvidia.com/gpu" in pod.verdicts[0].reason or pod.fits
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("query", "status", "sentence"),
     [

@@ -102,6 +102,7 @@ async def test_volumes_that_are_not_bound_in_time_are_given_back():
     assert "timed out after 8s" in failures(live)[0]
 
 
+@pytest.mark.exhaustive
 async def test_gang_keeps_its_nodes_while_volumes_are_provisioned_and_across_a_restart():
     live = dynamic()
     async with live.running():
@@ -118,6 +119,7 @@ async def test_gang_keeps_its_nodes_while_volumes_are_provisioned_and_across_a_r
     assert live.placement() == {"g-0": "a", "g-1": "b", "rival-0": None}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("is_refused", [True, False])
 async def test_another_node_is_tried_when_provisioning_fails_or_times_out(is_refused):
     live = dynamic("abc")
@@ -145,6 +147,7 @@ async def test_pods_follow_a_shared_volume_that_does_not_reach_all_planned_nodes
     assert set(live.placement().values()) == {"a", "c"}
 
 
+@pytest.mark.exhaustive
 async def test_no_pod_is_bound_if_a_node_is_cordoned_during_the_wait():
     live = dynamic()
 
@@ -157,6 +160,7 @@ async def test_no_pod_is_bound_if_a_node_is_cordoned_during_the_wait():
     assert live.placement() == UNBOUND
 
 
+@pytest.mark.exhaustive
 async def test_later_pods_of_a_gang_wait_for_the_volumes_of_its_minimum():
     live = dynamic("abc")
 
@@ -218,6 +222,7 @@ async def test_shared_claim_is_allocated_once_and_reserved_for_every_pod():
     assert [entry["name"] for entry in consumers] == ["g-0", "g-1"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("outcome", ["Attached", "Failed"])
 async def test_gang_waits_for_the_binding_conditions_of_its_devices(outcome):
     live = with_devices(bindingConditions=["Attached"], bindingFailureConditions=["Failed"])
@@ -253,6 +258,7 @@ async def test_claims_are_released_after_a_write_whose_response_is_lost():
     assert all(is_released(live, name) for name in UNBOUND)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("still_fits", [True, False])
 @pytest.mark.parametrize("writes", range(1, 5))
 async def test_next_leader_finishes_or_releases_the_claims_of_a_killed_one(writes, still_fits):

@@ -27,6 +27,7 @@ async def fail_and_recreate(live, name="job-0", size=1, labels=LABELS):
     await sleep(3, live.submit("job", size, labels=labels))
 
 
+@pytest.mark.exhaustive
 async def test_retries_are_published_before_a_failure_and_survive_a_restart():
     live = LiveGangs(GangCluster("a"))
     live.submit("job", labels=LABELS, owner="uid")
@@ -41,6 +42,7 @@ async def test_retries_are_published_before_a_failure_and_survive_a_restart():
     assert live.get("job-0")["status"]["phase"] == "Failed"
 
 
+@pytest.mark.exhaustive
 async def test_the_last_retry_is_counted_only_when_the_failed_pod_is_gone():
     """The operator fails a job that has a failed pod and no retries."""
     live, labels = LiveGangs(GangCluster("a")), LABELS | {"fault-retry-times": "1"}
@@ -75,6 +77,7 @@ async def test_entries_last_as_long_as_their_pod_group_whoever_wrote_them():
         }
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("text", ["", "[{", '{"default/job": null}'])
 async def test_unreadable_counts_are_replaced(text):
     objects = GangCluster("a")
@@ -106,6 +109,7 @@ async def test_nothing_is_written_for_jobs_without_retries():
         assert FAULTS[1:] not in live.store.objects[FAULTS[0]]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("scope", "marks"), [("on", [None, "true"]), ("off", [None, None])])
 async def test_a_pod_that_restarts_alone_on_its_node_is_marked(scope, marks):
     live, labels = LiveGangs(GangCluster("a", "b")), LABELS | {"pod-rescheduling": scope}

@@ -45,6 +45,7 @@ def events(live, reason):
     return [fields["message"] for _, fields in live.logged if fields.get("reason") == reason]
 
 
+@pytest.mark.exhaustive
 @both_modes
 async def test_costs_last_only_while_a_gang_waits(behind_volcano):
     live = blocked_gang()
@@ -66,6 +67,7 @@ async def test_a_process_without_the_option_removes_earlier_costs():
         assert costs(live) == [(None, None)] * 4
 
 
+@pytest.mark.exhaustive
 async def test_a_cost_of_the_user_withdraws_those_of_the_whole_service():
     live = blocked_gang()
     async with live.running(config=STEERS):
@@ -75,6 +77,7 @@ async def test_a_cost_of_the_user_withdraws_those_of_the_whole_service():
     assert costs(live) == [("7", None)] + [(None, None)] * 3
 
 
+@pytest.mark.exhaustive
 async def test_a_cost_that_the_user_sets_during_the_write_survives():
     live = blocked_gang()
     patch = live.patch
@@ -90,6 +93,7 @@ async def test_a_cost_that_the_user_sets_during_the_write_survives():
     assert costs(live) == [("7", None)] * 4
 
 
+@pytest.mark.exhaustive
 @both_modes
 async def test_pulls_are_limited_and_go_on_when_one_ends(behind_volcano):
     live = blocked_gang()
@@ -113,6 +117,7 @@ async def test_a_node_that_lists_the_image_pulls_nothing():
         assert sorted(pull_pods(live)) == ["a", "b"]
 
 
+@pytest.mark.exhaustive
 async def test_a_failed_pull_of_an_earlier_process_is_reported_and_not_repeated_at_once():
     live = blocked_gang()
     async with live.running(config=PULLS):
@@ -129,6 +134,7 @@ async def test_a_failed_pull_of_an_earlier_process_is_reported_and_not_repeated_
     assert events(live, "FailedPrePull") == ["a: ErrImagePull: not found"]
 
 
+@pytest.mark.exhaustive
 async def test_a_rejected_pull_pod_is_reported_once_for_each_node():
     live = blocked_gang()
 

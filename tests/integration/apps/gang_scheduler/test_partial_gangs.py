@@ -37,6 +37,7 @@ def lose(live, pod, size, **options):
     live.submit("job", size, **options)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("restarts", [False, True])
 async def test_a_gang_that_cannot_be_completed_is_released(restarts):
     live = LiveGangs(GangCluster("a", "b"))
@@ -52,6 +53,7 @@ async def test_a_gang_that_cannot_be_completed_is_released(restarts):
     assert live.placement() == {"job-1": None}
 
 
+@pytest.mark.exhaustive
 async def test_a_gang_is_released_after_a_second_attempt_that_also_falls_short():
     live = LiveGangs(GangCluster("a", "b", "c"))
     live.on_bind = deny("job-1", "job-2")
@@ -67,6 +69,7 @@ async def test_a_gang_is_released_after_a_second_attempt_that_also_falls_short()
     assert live.placement() == {"job-2": None}
 
 
+@pytest.mark.exhaustive
 async def test_a_release_is_finished_after_an_eviction_has_failed():
     live = LiveGangs(GangCluster("a", "b", "c"))
     live.on_bind = deny("job-2")
@@ -94,6 +97,7 @@ async def test_a_partial_gang_is_completed_before_other_jobs_start():
         assert live.placement() == {"job-0": "a", "job-1": "b", "early-0": None}
 
 
+@pytest.mark.exhaustive
 async def test_raising_the_minimum_releases_nothing():
     live = LiveGangs(GangCluster("a", "b"))
     live.submit("job", 2)
@@ -106,6 +110,7 @@ async def test_raising_the_minimum_releases_nothing():
     assert live.placement() == {"job-0": "a", "job-1": "b", "job-2": None}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("restarts", [False, True])
 async def test_a_deployment_that_cannot_scale_out_keeps_its_replicas(restarts):
     live = LiveGangs(GangCluster(*"abcd"))
@@ -123,6 +128,7 @@ async def test_a_deployment_that_cannot_scale_out_keeps_its_replicas(restarts):
     assert live.placement() == {"web-0": "a", "web-1": "b", "web-2": None, "web-3": None}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("annotations", "node"), [({}, "a"), ({TIMEOUT: "2m"}, "released")])
 async def test_a_gang_that_loses_a_rank_is_released_only_if_it_asks(annotations, node):
     live = LiveGangs(GangCluster("a", "b"))
@@ -138,6 +144,7 @@ async def test_a_gang_that_loses_a_rank_is_released_only_if_it_asks(annotations,
     assert live.placement().get("job-0", "released") == node
 
 
+@pytest.mark.exhaustive
 async def test_a_gang_that_started_without_one_of_its_planned_pods_is_not_released_later():
     live = LiveGangs(GangCluster("a", "b", "c"))
 
@@ -158,6 +165,7 @@ async def test_a_gang_that_started_without_one_of_its_planned_pods_is_not_releas
     assert live.placement() == {"job-0": None, "job-1": "b", "job-2": None}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("mark", "labels", "node"),
     [("2", {}, None), ("1", {}, "a"), ("two", {}, "a"), ("2", {"pod-template-hash": "1"}, "a")],
@@ -190,6 +198,7 @@ async def test_an_unusable_timeout_is_reported(value, message):
     assert (condition["reason"], message in condition["message"]) == ("InvalidJob", True)
 
 
+@pytest.mark.exhaustive
 async def test_a_job_whose_binds_are_denied_neither_blocks_nor_evicts_others():
     objects = GangCluster("a")
     objects.add_job("denied", spec={"priority": 1})

@@ -22,6 +22,7 @@ from tests.support.harness.gang_service import RESOURCES, LiveGangs
 GPU = "nvidia.com/gpu"
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("is_applied", [True, False])
 @pytest.mark.virtual_time
 async def test_chips_stay_taken_while_the_outcome_of_a_bind_is_unknown(is_applied):
@@ -47,6 +48,7 @@ async def test_chips_stay_taken_while_the_outcome_of_a_bind_is_unknown(is_applie
     assert len(set(",".join(chips).split(","))) == 8
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_a_blocked_eviction_is_retried_and_explained():
     live = LiveGangs(GangCluster("a"))
@@ -65,6 +67,7 @@ async def test_a_blocked_eviction_is_retried_and_explained():
     assert (live.placement(), context.metrics.evictions) == ({"high-0": "a"}, {"Preempt": 1})
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("damage", "node"), [({}, "b"), ({"cache": "[{"}, "a"), ({"cache": None}, "a")]
 )
@@ -103,6 +106,7 @@ async def test_the_devices_of_hami_are_never_allocated():
     assert "allocated by HAMi" in str(live.get("share-0")["status"])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_only_a_node_shortage_triggers_scale_up_and_pending_jobs_cause_no_writes():
     objects = GangCluster("a")
@@ -130,6 +134,7 @@ async def test_only_a_node_shortage_triggers_scale_up_and_pending_jobs_cause_no_
     assert live.store.version == version
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("damage", ["node", "report", "no report"])
 @pytest.mark.virtual_time
 async def test_unreadable_input_is_not_a_hardware_fault(damage):
@@ -150,6 +155,7 @@ async def test_unreadable_input_is_not_a_hardware_fault(damage):
     assert live.placement() == {"job-0": "a"}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.virtual_time
 async def test_the_autoscaler_adds_the_nodes_that_a_gang_waits_for():
     scaled, objects = AutoscaledCluster(a=Pool()), GangCluster()

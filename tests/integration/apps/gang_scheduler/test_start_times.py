@@ -45,6 +45,7 @@ async def test_the_pods_of_a_gang_count_until_the_last_one_runs():
         assert observed(context) == (2, pytest.approx(100, abs=2))
 
 
+@pytest.mark.exhaustive
 async def test_a_rank_counts_from_its_eviction_even_if_its_new_pod_comes_later():
     live = LiveGangs(GangCluster("a"))
     async with live.running() as context:

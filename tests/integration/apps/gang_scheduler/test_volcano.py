@@ -71,6 +71,7 @@ def load_session(live, session):
                 live.store.create(place, key[0], item)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("name", ["gang-decides-victims", "extender-decides-victims"])
 @pytest.mark.virtual_time
 async def test_recorded_traffic_replays(name):
@@ -142,6 +143,7 @@ async def test_a_node_that_volcano_keeps_rejecting_is_replaced():
     assert (scores[0], scores[-1]) == ([], ["b"])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("is_accepted", [False, True])
 @pytest.mark.virtual_time
 async def test_an_offer_expires_unless_its_bind_may_be_under_way(is_accepted):
@@ -157,6 +159,7 @@ async def test_an_offer_expires_unless_its_bind_may_be_under_way(is_accepted):
         assert bool(await veto(live, "second-0", "a")) == is_accepted
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("resource", "requests"),
     [(ASCEND_910, 8), (GPU, 8), (ASCEND_910, {"cpu": 192})],

@@ -60,6 +60,7 @@ async def pod_group_controller(live, *, minimum=1, delay_s=1):
     task.cancel()
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("minimum", [3, 1], ids=["group-min-member", "NPU Deployment"])
 @pytest.mark.parametrize(("nodes", "bound"), [("ab", 0), ("abc", 3)])
 async def test_pods_are_not_bound_before_they_have_their_pod_group(minimum, nodes, bound):
@@ -75,6 +76,7 @@ async def test_pods_are_not_bound_before_they_have_their_pod_group(minimum, node
     assert sum(map(bool, live.placement().values())) == bound
 
 
+@pytest.mark.exhaustive
 async def test_an_npu_deployment_is_one_gang_although_its_pods_appear_one_by_one():
     live = LiveGangs(GangCluster("a", "b"))
 
@@ -100,6 +102,7 @@ async def test_a_generated_pod_group_without_a_minimum_does_not_dissolve_an_anno
     assert not any(live.placement().values())
 
 
+@pytest.mark.exhaustive
 async def test_a_slow_controller_is_awaited_once_it_is_known_to_serve_the_scheduler():
     live = LiveGangs(GangCluster("a", "b", "c"))
     async with live.running(), pod_group_controller(live):
@@ -113,6 +116,7 @@ async def test_a_slow_controller_is_awaited_once_it_is_known_to_serve_the_schedu
     assert live.placement() == {"first-0": "a", "web-0": None, "web-1": None, "web-2": None}
 
 
+@pytest.mark.exhaustive
 async def test_pods_start_in_the_end_if_the_controller_has_gone():
     live = LiveGangs(GangCluster("a", "b"))
 
@@ -147,6 +151,7 @@ async def test_no_pod_waits_without_the_crds_or_with_a_timeout_of_zero(kind, tim
         assert live.placement() == {"web-0": "a"}
 
 
+@pytest.mark.exhaustive
 async def test_the_sidecar_plans_the_replicas_of_a_deployment_as_one_gang():
     live = LiveGangs(GangCluster("a", "b"))
 

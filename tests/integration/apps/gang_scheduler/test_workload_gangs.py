@@ -27,6 +27,7 @@ def cluster_with(nodes, workload, pods):
     return cluster
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("name", ["springtide-gang", "custom"])
 @pytest.mark.parametrize("kind", KINDS)
 async def test_all_pods_start_or_none(kind, name):
@@ -36,6 +37,7 @@ async def test_all_pods_start_or_none(kind, name):
     assert len(await bound(cluster_with("abc", *objects), name)) == 3
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("kind", KINDS)
 async def test_pods_wait_for_their_workload_and_for_each_other(kind):
     workload, pods = operator_workload(kind, 2, 8)
@@ -68,6 +70,7 @@ async def test_each_replica_of_a_leader_worker_set_is_a_gang():
     assert await bound(cluster_with("abc", workload, pods)) == {"w-0", "w-1"}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("kind", "spec"),
     [

@@ -55,7 +55,7 @@ async def test_accepts_a_listed_san_and_logs_it_as_the_client(tmp_path: Path) ->
     "endpoint", [endpoint for endpoint in ENDPOINTS if endpoint.path != "/healthz"]
 )
 @pytest.mark.real_time
-@pytest.mark.sampled
+@pytest.mark.exhaustive
 async def test_every_endpoint_but_healthz_requires_a_certificate(
     endpoint: Endpoint, tmp_path: Path
 ) -> None:
@@ -87,6 +87,7 @@ async def test_rejects_an_unlisted_identity_before_reading_the_body(tmp_path: Pa
         assert not server.log.of("simulated")
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("kind", ["expired", "wrong authority"])
 @pytest.mark.real_time
 async def test_expired_or_untrusted_certificate_fails_the_handshake(
@@ -149,6 +150,7 @@ class FakeTokenReviews:
         return USER if token == "good" else ""
 
 
+@pytest.mark.exhaustive
 @pytest.mark.real_time
 async def test_accepts_the_token_of_a_listed_user_and_reviews_it_once(tmp_path: Path) -> None:
     api = FakeTokenReviews()

@@ -61,6 +61,7 @@ async def test_filter_response_equals_the_direct_simulation(tmp_path: Path) -> N
         assert response.body == filter_simulation(request, build_context()).body
 
 
+@pytest.mark.exhaustive
 async def test_concurrent_calls_return_the_same_results_as_sequential_ones(tmp_path: Path) -> None:
     calls = [
         body(pod(f"p{number}", gpu=1, gpumem=1500 * number), node("a", A10), node(f"b{number}", A10, A10))
@@ -93,6 +94,7 @@ async def test_dynamic_fields_parameter_resets_or_keeps_device_health(tmp_path: 
         )
 
 
+@pytest.mark.exhaustive
 async def test_a_session_is_opened_forked_reverted_and_ended(tmp_path: Path) -> None:
     async with simulator(tmp_path) as server:
         path = f"/v1/sessions/{await server.open_session(node('t', A10))}"
@@ -112,6 +114,7 @@ async def test_a_session_is_opened_forked_reverted_and_ended(tmp_path: Path) -> 
         assert read(ended.body)["type"].endswith("/session-ended")
 
 
+@pytest.mark.exhaustive
 async def test_session_is_not_visible_to_other_clients(tmp_path: Path) -> None:
     async with simulator(tmp_path) as server:
         name = await server.open_session(node("t", A10))
@@ -134,6 +137,7 @@ async def change(server: RunningSimulator, path: str, **fields: Any) -> Json:
     return await server.call_json("POST", path, {"operationId": server.operation_id(), **fields})
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("header", "status"), [("0", 400), ("-1s", 400), ("soon", 400), ("3s", 200), ("2", 200)])  # fmt: skip
 async def test_request_timeout_header_is_validated(
     header: str, status: int, tmp_path: Path
@@ -174,6 +178,7 @@ async def test_timed_out_queued_operation_returns_504_and_never_runs(tmp_path: P
         assert session["forks"] == 0
 
 
+@pytest.mark.exhaustive
 async def test_timed_out_filter_call_reports_the_error_in_the_body(tmp_path: Path) -> None:
     async with simulator(tmp_path, settings=settings_with(request_s=0.05)) as server:
         blocker = Blocker(server.server.queues.queue("filter"))
@@ -184,6 +189,7 @@ async def test_timed_out_filter_call_reports_the_error_in_the_body(tmp_path: Pat
         assert late["Error"].startswith("DeadlineExceeded: the request timed out after 0.05 s")
 
 
+@pytest.mark.exhaustive
 async def test_full_filter_queue_sets_retry_after_and_does_not_block_other_queues(
     tmp_path: Path,
 ) -> None:
@@ -323,6 +329,7 @@ async def test_becomes_ready_without_the_device_profile_crd(tmp_path: Path) -> N
         assert (await server.request("GET", "/readyz")).status == 200
 
 
+@pytest.mark.exhaustive
 async def test_every_call_is_logged_once_without_pod_or_node_contents(
     tmp_path: Path,
 ) -> None:

@@ -45,6 +45,7 @@ def report(capsys: Captured) -> dict[str, Any]:
     return document
 
 
+@pytest.mark.exhaustive
 def test_report_lists_every_run_and_their_aggregates(capsys: Captured) -> None:
     code = bench("--policy", "fgd,random", "--seeds", "3-5", "-o", "json")
 
@@ -70,6 +71,7 @@ def test_policy_all_selects_every_policy(capsys: Captured) -> None:
     assert {row["policy"] for row in runs if row["engine"] == "live"} == {"prod"}
 
 
+@pytest.mark.exhaustive
 def test_two_workers_give_the_same_results_as_one(capsys: Captured) -> None:
     options = ["--policy", "fgd,random", "--seeds", "1-2", "--check", "-o", "json"]
     bench(*options)
@@ -112,6 +114,7 @@ def test_json_file_is_written_in_addition_to_the_table(tmp_path: Path, capsys: C
     assert json.loads(path.read_text("utf-8"))["kind"] == "Bench"
 
 
+@pytest.mark.exhaustive
 def test_curve_and_placement_files_have_one_row_per_arrival(
     tmp_path: Path, capsys: Captured
 ) -> None:
@@ -143,6 +146,7 @@ def test_plot_format_follows_the_file_suffix(name: str, magic: bytes, tmp_path: 
     assert path.read_bytes().startswith(magic)
 
 
+@pytest.mark.exhaustive
 def test_plot_labels_axes_units_and_policies(tmp_path: Path) -> None:
     path, again = tmp_path / "a.svg", tmp_path / "b.svg"
 
@@ -252,6 +256,7 @@ def start_long_benchmark() -> subprocess.Popen[str]:
     return process
 
 
+@pytest.mark.exhaustive
 def test_interrupt_exits_without_a_traceback(tmp_path: Path) -> None:
     with start_long_benchmark() as process:
         # Signal the whole process group, as a terminal does.
@@ -274,6 +279,7 @@ def worker_of(pid: int) -> int:
     )
 
 
+@pytest.mark.exhaustive
 @pytest.mark.skipif(not Path("/proc").is_dir(), reason="Only Linux tells whose process is whose.")
 def test_dead_worker_is_reported_with_its_run() -> None:
     with start_long_benchmark() as process:
@@ -285,6 +291,7 @@ def test_dead_worker_is_reported_with_its_run() -> None:
     assert "Use fewer --workers" in err
 
 
+@pytest.mark.exhaustive
 def test_installed_package_reports_the_missing_public_trace(tmp_path: Path) -> None:
     ignored = shutil.ignore_patterns("__pycache__")
     shutil.copytree(ROOT / "src" / "springtide", tmp_path / "lib" / "springtide", ignore=ignored)
@@ -306,6 +313,7 @@ def test_installed_package_reports_the_missing_public_trace(tmp_path: Path) -> N
     )
 
 
+@pytest.mark.exhaustive
 def test_missing_matplotlib_is_reported_before_any_run(tmp_path: Path) -> None:
     path = tmp_path / "a.svg"
     # A name that is None in the table of modules cannot be imported.

@@ -37,6 +37,7 @@ def test_every_command_is_offered() -> None:
     assert completions("pl") == ["plan"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", leaves())
 def test_every_option_of_every_command_is_offered(name: str) -> None:
     command = leaves()[name]
@@ -126,6 +127,7 @@ def test_unknown_shell_gets_a_suggestion(capsys: pytest.CaptureFixture[str]) -> 
     assert "'bsh' is not one of bash, zsh, fish. Did you mean bash?" in capsys.readouterr().err
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("words", "offered"),
     [

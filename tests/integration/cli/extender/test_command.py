@@ -194,6 +194,7 @@ def test_process_started_with_the_flags_of_the_hami_chart_schedules_a_pod(
     asyncio.run(asyncio.wait_for(work(), 50))
 
 
+@pytest.mark.exhaustive
 def test_flags_of_hami_2_11_move_the_scheduling_calls_to_their_own_port(tmp_path: Path) -> None:
     cluster = FakeCluster()
     cluster.add_node("a")
@@ -276,6 +277,7 @@ def test_missing_kubeconfig_exits_with_2(tmp_path: Path, capsys: Captured) -> No
     assert code == 2
 
 
+@pytest.mark.exhaustive
 def test_options_for_access_ascend_and_legacy_metrics_take_effect(tmp_path: Path) -> None:
     cluster = FakeCluster()
     cluster.add_node("a")

@@ -143,6 +143,7 @@ async def started(*arguments: str) -> AsyncIterator[RunningProcess]:
         await process.wait()
 
 
+@pytest.mark.exhaustive
 def test_simulation_only_uses_profile_files_and_needs_no_cluster(tmp_path: Path) -> None:
     pki = SimulationPki(tmp_path)
     profile = write_file(tmp_path, PROFILE, name="profile.yaml")

@@ -71,6 +71,7 @@ def test_hidden_progress_line_starts_no_thread() -> None:
     assert threads_during == threads
 
 
+@pytest.mark.exhaustive
 def test_a_terminal_shows_long_work_in_a_line_that_is_erased() -> None:
     master, slave = os.openpty()
     piped = (EXAMPLE / "cluster.yaml").read_bytes() + (
@@ -93,6 +94,7 @@ def test_a_terminal_shows_long_work_in_a_line_that_is_erased() -> None:
     assert b"\n" not in output
 
 
+@pytest.mark.exhaustive
 def test_log_events_replace_the_progress_line() -> None:
     master, slave = os.openpty()
 

@@ -49,6 +49,7 @@ def events(text: str) -> list[str]:
     return [line.split(" ", 1)[0] for line in text.splitlines()]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("level", [[], ["-v0"], ["-v", "1"]])
 def test_logs_nothing_below_level_2(level: list[str], capsys: Captured) -> None:
     run(["plan", EXAMPLE, *level])
@@ -56,6 +57,7 @@ def test_logs_nothing_below_level_2(level: list[str], capsys: Captured) -> None:
     assert capsys.readouterr().err == ""
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("level", [["-v2"], ["-v", "2"], ["-v=2"], ["--v=2"], ["-v", "3"]])
 def test_level_2_logs_one_decision_per_line(level: list[str], capsys: Captured) -> None:
     plain = run(["plan", EXAMPLE, "-o", "json"]), capsys.readouterr().out
@@ -95,6 +97,7 @@ def test_raising_a_group_to_its_minimum_logs_its_own_event(
     assert "group_raised step=1 group=web nodes=0->2 pods=0 why=" in stderr
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("arguments", "first"),
     [

@@ -81,6 +81,7 @@ def folder(path: Path, address: str) -> str:
     return str(path)
 
 
+@pytest.mark.exhaustive
 def test_an_extender_decides_which_nodes_take_pods(tmp_path: Path, capsys: Captured) -> None:
     with scripted_server(licences) as server:
         code = run(["plan", folder(tmp_path, server.url), "--call-extenders"])
@@ -133,6 +134,7 @@ def test_error_in_an_extender_response_is_a_rejection_not_a_failure(
     assert printed.err == ""
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("options", "message"),
     [
@@ -178,6 +180,7 @@ def test_strict_tls_rejects_an_insecure_configuration(tmp_path: Path, capsys: Ca
     assert "cluster.yaml, line 45: extenders[0].enableHTTPS" in capsys.readouterr().err
 
 
+@pytest.mark.exhaustive
 def test_invalid_proxy_is_reported(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "springtide", "plan", folder(tmp_path, "http://a.invalid")]
 

@@ -34,6 +34,7 @@ def saved(path: Path) -> list[Any]:
     return items
 
 
+@pytest.mark.exhaustive
 def test_snapshot_gives_the_same_plan_as_the_live_cluster(tmp_path: Path, capsys: Captured) -> None:
     target = tmp_path / "cluster.json"
 
@@ -50,6 +51,7 @@ def test_snapshot_gives_the_same_plan_as_the_live_cluster(tmp_path: Path, capsys
     assert saved(target)[1]["spec"]["containers"][0]["env"] == [{"name": "TOKEN"}]
 
 
+@pytest.mark.exhaustive
 def test_gz_output_is_compressed_and_reproducible(tmp_path: Path) -> None:
     first, second = tmp_path / "a.json.gz", tmp_path / "b.json.gz"
 
@@ -60,6 +62,7 @@ def test_gz_output_is_compressed_and_reproducible(tmp_path: Path) -> None:
     assert json.loads(gzip.decompress(first.read_bytes()))["kind"] == "List"
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("output", "start"), [("json", "{"), ("yaml", "apiVersion: v1")])
 def test_output_selects_a_format_that_gives_the_same_plan(
     output: str, start: str, tmp_path: Path, capsys: Captured, monkeypatch: pytest.MonkeyPatch
@@ -89,6 +92,7 @@ def test_output_that_is_neither_a_format_nor_the_only_file_is_rejected(
     assert message in capsys.readouterr().err
 
 
+@pytest.mark.exhaustive
 def test_writes_to_stdout_by_default() -> None:
     done = subprocess.run(
         [sys.executable, "-m", "springtide", "snapshot", str(EXAMPLE)],
@@ -101,6 +105,7 @@ def test_writes_to_stdout_by_default() -> None:
     assert done.stderr == b"Saved 37 objects.\n"
 
 
+@pytest.mark.exhaustive
 def test_reads_piped_input() -> None:
     piped = b'{"apiVersion":"v1","kind":"Secret"}{"apiVersion":"v1","kind":"Node"}'
 
@@ -115,6 +120,7 @@ def test_reads_piped_input() -> None:
     assert done.stderr == b"Saved 1 object. Omitted as irrelevant to scheduling: 1 Secret.\n"
 
 
+@pytest.mark.exhaustive
 def test_same_anonymise_key_gives_the_same_names() -> None:
     outputs = []
     for key in ("one", "one", "another", ""):
@@ -129,6 +135,7 @@ def test_same_anonymise_key_gives_the_same_names() -> None:
     assert b"gpu-a100-1" not in first
 
 
+@pytest.mark.exhaustive
 def test_forbidden_optional_kind_warns_and_forbidden_nodes_fail(
     tmp_path: Path, capsys: Captured
 ) -> None:
@@ -145,6 +152,7 @@ def test_forbidden_optional_kind_warns_and_forbidden_nodes_fail(
     assert stderr.startswith("Warning: Not read, because listing them cluster-wide is forbidden")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

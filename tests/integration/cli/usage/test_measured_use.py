@@ -67,6 +67,7 @@ def unused(report):
     return {item["owner"]: item for item in report["waste"] if item["kind"] == "Unused"}
 
 
+@pytest.mark.exhaustive
 def test_namespace_hours_match_a_count_of_every_minute(report, now_s):
     measured = report["measured"]
     first, last = minute(measured["start"], now_s), minute(measured["end"], now_s)
@@ -81,6 +82,7 @@ def test_namespace_hours_match_a_count_of_every_minute(report, now_s):
     }
 
 
+@pytest.mark.exhaustive
 def test_periods_match_the_count_and_a_gap_is_null(report, now_s):
     gaps = 0
     for period in report["measured"]["periods"]:
@@ -133,6 +135,7 @@ def test_table_of_one_namespace_shows_its_waste_and_hours(url, cluster, capsys):
     ]
 
 
+@pytest.mark.exhaustive
 def test_custom_query_replaces_the_metrics(url, cluster):
     arguments = "--prometheus-window", "1d", "--prometheus-query", MIG_QUERY
     before = query_count(url)
@@ -146,6 +149,7 @@ def test_custom_query_replaces_the_metrics(url, cluster):
     assert query_count(url) - before == 73
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("query", "message"),
     [
@@ -165,6 +169,7 @@ def test_unusable_query_is_explained_and_nothing_is_unused(url, cluster, query, 
     assert message in report["problems"][0]["message"]
 
 
+@pytest.mark.exhaustive
 def test_pods_of_another_cluster_are_noted(url, tmp_path):
     cluster = week_cluster()
     path = tmp_path / "cluster.json"
@@ -178,6 +183,7 @@ def test_pods_of_another_cluster_are_noted(url, tmp_path):
 EMPTY = {"status": "success", "data": {"resultType": "vector", "result": []}}
 
 
+@pytest.mark.exhaustive
 def test_names_in_the_cluster_and_in_results_never_reach_a_query(tmp_path):
     name = 'marker"} or vector(1) #'
     cluster = week_cluster()
@@ -199,6 +205,7 @@ def test_names_in_the_cluster_and_in_results_never_reach_a_query(tmp_path):
     assert not any("marker" in query for query in api.queries)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("reply", "message"),
     [

@@ -44,10 +44,12 @@ def test_one_pod_gets_its_events_of_any_type_by_name(why):
     assert not any(term.startswith("type") for term in terms)
 
 
+@pytest.mark.exhaustive
 def test_no_event_is_requested_if_all_pods_have_started(why):
     assert why([stored_pod("train", node="a")])[1] == []
 
 
+@pytest.mark.exhaustive
 def test_many_namespaces_take_one_request_for_each_type(why):
     pods = [stored_pod(f"p{index}") for index in range(20)]
     for index, pod in enumerate(pods):

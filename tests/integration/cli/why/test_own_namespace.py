@@ -48,6 +48,7 @@ def why(tmp_path, capsys, monkeypatch):
     return execute
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "flags", [[], ["-n", "ml"], ["job/train"], ["job/ml/train"], ["ml/train-0"], ["train-0"]]
 )
@@ -69,6 +70,7 @@ def test_a_queued_job_gets_the_message_of_its_workload(why):
     assert 'queue main reports "4 more needed"' in text
 
 
+@pytest.mark.exhaustive
 def test_forbidden_workloads_are_named_as_unseen(why):
     job = kueue.job("train", "main", metadata={"uid": "uid-train"})
 
@@ -88,6 +90,7 @@ def test_a_manifest_is_never_said_to_start(why):
     assert [(job["verdict"], job["provisional"]) for job in report["jobs"]] == [("Unknown", None)]
 
 
+@pytest.mark.exhaustive
 def test_several_jobs_are_listed(why):
     code, text = why([pending("a-0", "too big", owner="a"), pending("b-0", "tainted", owner="b")])
 

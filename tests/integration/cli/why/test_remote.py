@@ -144,7 +144,7 @@ def test_pod_unknown_to_the_extender_is_a_usage_error(tmp_path: Path, capsys: Ca
         ListReply(body=b"\xff"),
     ],
 )
-@pytest.mark.sampled
+@pytest.mark.exhaustive
 def test_falls_back_to_the_cluster_without_a_usable_extender_response(
     reply: ListReply, tmp_path: Path, capsys: Captured
 ) -> None:
@@ -155,6 +155,7 @@ def test_falls_back_to_the_cluster_without_a_usable_extender_response(
     assert server.count("/api/v1/pods") == 1
 
 
+@pytest.mark.exhaustive
 def test_falls_back_to_the_cluster_when_listing_services_is_forbidden(
     tmp_path: Path, capsys: Captured
 ) -> None:
@@ -166,6 +167,7 @@ def test_falls_back_to_the_cluster_when_listing_services_is_forbidden(
     assert "a pod needs 9 CPUs" in capsys.readouterr().out
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "options", [["-A"], ["--node-policy", "binpack"], ["--strict-hami"], ["--device-policy=spread"]]
 )
@@ -181,6 +183,7 @@ def test_policy_and_scope_options_bypass_the_extender(
     assert capsys.readouterr().out
 
 
+@pytest.mark.exhaustive
 def test_server_option_queries_the_extender_directly(capsys: Captured) -> None:
     cluster = FakeCluster()
     cluster.add_node("a")

@@ -39,6 +39,7 @@ def test_bodies_are_posted_as_json_and_responses_keep_their_order() -> None:
     assert extender.headers[0]["Accept-Encoding"] == "gzip"
 
 
+@pytest.mark.exhaustive
 def test_connections_are_reused_and_bounded() -> None:
     with scripted_server(lambda *_: OK) as extender:
         server = HttpTarget(url=extender.url)
@@ -61,6 +62,7 @@ def test_gzip_response_is_decompressed() -> None:
     assert responses == [b'{"a": 1}']
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("status", [201, 204, 301, 307, 400, 404, 500, 503])
 def test_status_other_than_200_is_an_error_and_redirects_are_not_followed(status: int) -> None:
     def respond(path: str, _request: Body) -> ScriptedReply:
@@ -76,6 +78,7 @@ def test_status_other_than_200_is_an_error_and_redirects_are_not_followed(status
     assert [path for path, _ in extender.requests] == ["/filter"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "reply", [ScriptedReply(hangs=True), ScriptedReply(body=b"x" * 1000, trickles=True)]
 )
@@ -115,6 +118,7 @@ def test_twice_truncated_response_is_an_error() -> None:
     assert len(extender.requests) == 2
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("is_compressed", [True, False])
 def test_oversized_response_is_an_error(*, is_compressed: bool) -> None:
     data = b" " * (3 << 20)

@@ -116,6 +116,7 @@ def test_insecure_client_trusts_any_server() -> None:
     assert response == b"{}"
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("by_file", [True, False])
 def test_client_presents_its_certificate(*, by_file: bool, tmp_path: Path) -> None:
     settings = ExtenderTLSConfig(ca_data=CA, cert_data=CERTIFICATE, key_data=KEY)

@@ -12,6 +12,7 @@ from springtide.edge.kube import dialer
 from springtide.edge.kube.urls import parse_url
 
 
+@pytest.mark.sampled
 @pytest.mark.real_time
 @pytest.mark.parametrize("steps", range(1, 9))
 async def test_a_cancelled_dial_closes_its_socket(steps, monkeypatch):

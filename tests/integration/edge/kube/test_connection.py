@@ -223,6 +223,7 @@ def plugin(tmp_path: Path) -> dict[str, Any]:
     }
 
 
+@pytest.mark.exhaustive
 def test_expired_credentials_are_refreshed(tmp_path: Path) -> None:
     path = tmp_path / "config"
     with api_server() as server:

@@ -60,6 +60,7 @@ def read_from(server: ApiServer, tmp_path: Path, **settings: Any) -> ClusterDump
     return read(kubeconfig(tmp_path / "config", server.url, **settings))
 
 
+@pytest.mark.exhaustive
 def test_list_pages_are_decoded_like_files(tmp_path: Path) -> None:
     broken = {"kind": "Pod", "metadata": {"name": "broken", "labels": 7}}
     with api_server([*OBJECTS, broken], page_size=1) as server:
@@ -86,6 +87,7 @@ def stream(
     )
 
 
+@pytest.mark.exhaustive
 def test_preloading_overlaps_the_requests_and_ends_before_the_first_page(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -125,6 +127,7 @@ def test_a_failed_import_is_raised(tmp_path: Path) -> None:
         stream(server, tmp_path, lambda page: None, preload=["springtide.missing"])
 
 
+@pytest.mark.exhaustive
 def test_nodes_and_pods_are_consumed_in_order_with_few_pages_waiting(tmp_path: Path) -> None:
     objects = [
         {"kind": kind, "metadata": {"name": f"{kind}-{number}"}}
@@ -158,6 +161,7 @@ def test_error_of_the_consumer_cancels_the_requests(tmp_path: Path) -> None:
             stream(server, tmp_path, consume)
 
 
+@pytest.mark.exhaustive
 def test_slow_server_gets_a_bounded_number_of_requests(tmp_path: Path) -> None:
     with api_server(OBJECTS) as server:
         for path in (*server.lists, "/apis"):
@@ -177,6 +181,7 @@ def test_server_without_pods_aborts_the_dump(tmp_path: Path) -> None:
             stream(server, tmp_path, lambda page: None)
 
 
+@pytest.mark.exhaustive
 def test_lists_every_kind_and_no_secrets(tmp_path: Path) -> None:
     with api_server(OBJECTS) as server:
         read_from(server, tmp_path)
@@ -185,6 +190,7 @@ def test_lists_every_kind_and_no_secrets(tmp_path: Path) -> None:
     assert not any("secret" in request.path for request in server.requests)
 
 
+@pytest.mark.exhaustive
 def test_sends_the_bearer_token(tmp_path: Path) -> None:
     with api_server(OBJECTS) as server:
         read_from(server, tmp_path, user={"token": "abc"})
@@ -192,6 +198,7 @@ def test_sends_the_bearer_token(tmp_path: Path) -> None:
     assert {request.headers["authorization"] for request in server.requests} == {"Bearer abc"}
 
 
+@pytest.mark.exhaustive
 def test_token_comes_from_the_exec_plugin(tmp_path: Path) -> None:
     credential = {
         "apiVersion": "client.authentication.k8s.io/v1",
@@ -223,6 +230,7 @@ def test_failing_exec_plugin_aborts_the_dump(tmp_path: Path) -> None:
     assert server.requests == []
 
 
+@pytest.mark.exhaustive
 def test_forbidden_and_unserved_kinds_are_reported_and_the_rest_is_read(tmp_path: Path) -> None:
     with api_server(OBJECTS) as server:
         server.scripted[PATHS["StorageClass"]] = [status(403, "forbidden")]
@@ -254,6 +262,7 @@ def test_unauthorized_response_aborts_the_dump(tmp_path: Path) -> None:
             read_from(server, tmp_path)
 
 
+@pytest.mark.exhaustive
 def test_persistent_server_errors_abort_the_dump(tmp_path: Path) -> None:
     with api_server(OBJECTS) as server:
         server.scripted[PATHS["CSINode"]] = [status(500, "no leader")] * 9
@@ -287,6 +296,7 @@ def test_unreachable_server_is_named_in_the_error(tmp_path: Path) -> None:
         read(path)
 
 
+@pytest.mark.exhaustive
 def test_certificates_are_checked(tmp_path: Path) -> None:
     other_ca, server_ca = trustme.CA(), trustme.CA()
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -302,6 +312,7 @@ def test_certificates_are_checked(tmp_path: Path) -> None:
     assert len(decode(dump.sources).nodes) == 1
 
 
+@pytest.mark.exhaustive
 def test_presents_the_client_certificate(tmp_path: Path) -> None:
     authority = trustme.CA()
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

@@ -110,6 +110,7 @@ def test_a_plugin_gets_the_cluster_and_its_stderr_is_shown(
     }
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
 @pytest.mark.parametrize("is_cancelled", [False, True])
 def test_a_child_of_a_plugin_is_not_waited_for(
@@ -136,6 +137,7 @@ def test_a_child_of_a_plugin_is_not_waited_for(
         assert run(work(kubeconfig(tmp_path / "config", server.url, user=user)))
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("source", ["plugin", "files"])
 @pytest.mark.real_time
 async def test_a_renewed_client_certificate_is_used(tmp_path: Path, source: str) -> None:
@@ -179,6 +181,7 @@ def gcp(**config: str) -> dict[str, Any]:
     return {"auth-provider": {"name": "gcp", "config": {**command, **config}}}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("user", "expected"),
     [
@@ -224,6 +227,7 @@ def test_an_unusable_cluster_is_explained(
     assert "secret" not in str(caught.value)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("expiry", "runs"), [(PAST, 3), (FUTURE, 1), ("0001-01-01T00:00:00Z", 1)])
 def test_a_plugin_runs_again_when_its_token_expires(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, expiry: str, runs: int
@@ -267,6 +271,7 @@ def test_a_service_account_token_is_reloaded_and_kept_while_it_is_unreadable(
     assert tokens == ["Bearer first", "Bearer second", "Bearer second"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.real_time
 async def test_a_login_outlasts_the_requests_that_wait_for_it(tmp_path: Path) -> None:
     runs, output = tmp_path / "runs", tmp_path / "output"
@@ -304,6 +309,7 @@ async def test_a_login_that_never_ends_is_stopped(
                 await connection.get(PATH, ())
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("user", [{"token": "t"}, plugin(f"echo '{credential(token='t')}'")])
 @pytest.mark.real_time
 async def test_a_rotated_authority_is_read_after_a_tls_failure(
@@ -380,6 +386,7 @@ def test_another_servers_credentials_are_not_adopted(tmp_path: Path) -> None:
     assert len(server.requests) == 1
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("has_memory_files", [True, False])
 def test_inline_certificates_are_used_and_leave_no_file(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, has_memory_files: bool
@@ -405,6 +412,7 @@ def test_inline_certificates_are_used_and_leave_no_file(
     assert list(scratch.iterdir()) == []
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("cluster", "system_ca", "is_accepted"),
     [
@@ -483,6 +491,7 @@ def test_a_valid_oidc_token_is_used_without_its_issuer(tmp_path: Path) -> None:
     assert authorization(tmp_path, user) == f"Bearer {jwt(FUTURE)}"
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("client_in", ["header", "form"])
 @pytest.mark.real_time
 async def test_an_expired_oidc_token_is_refreshed_and_a_new_refresh_token_is_saved(

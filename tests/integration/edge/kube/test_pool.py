@@ -72,6 +72,7 @@ async def scripted(tmp_path, *replies, prefix="", timeout_s=10.0, cluster=None):
                 writer.close()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("reply", "response", "next_connection"),
     [
@@ -166,6 +167,7 @@ def test_reconnecting_fails_a_write_in_flight(run, tmp_path):
     run(scenario())
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("method", ["GET", "POST", "PUT", "DELETE"])
 def test_only_a_read_is_repeated_when_a_reused_connection_closes(run, tmp_path, method):
     async def scenario():
@@ -315,6 +317,7 @@ def test_a_closed_port_is_unreachable_rather_than_a_lost_write(run, tmp_path):
     run(scenario())
 
 
+@pytest.mark.exhaustive
 def test_write_connects_to_the_next_address_while_the_first_is_silent(
     run, tmp_path, monkeypatch
 ) -> None:

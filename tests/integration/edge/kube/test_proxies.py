@@ -109,6 +109,7 @@ async def call(config, **environ):
             assert await stream.chunk() == b"{}"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
 @pytest.mark.parametrize("scheme", ["http", "https", "socks5", "socks5h"])
 def test_a_proxy_carries_tls_and_its_refusal_names_it(tmp_path, run, scheme):

@@ -45,6 +45,7 @@ async def test_open_connection_is_served_while_the_limit_is_reached() -> None:
         assert len(server.server_state.connections) == CONNECTIONS_MAX
 
 
+@pytest.mark.exhaustive
 async def test_silent_connections_time_out_and_admit_queued_ones() -> None:
     server = server_for(ok, drain_s=1, connections_max=CONNECTIONS_MAX, head_s_max=0.2)
     async with running_server(server) as listener, AsyncExitStack() as stack:
@@ -94,6 +95,7 @@ def certificates(folder: Path, authority: trustme.CA) -> ServerCertificates:
     )
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("data", [b"", b"\x16\x03\x01\x02\x00\x01"], ids=["nothing", "half"])
 async def test_unfinished_tls_handshake_times_out(tmp_path: Path, data: bytes) -> None:
     authority = trustme.CA()
@@ -122,6 +124,7 @@ async def read_until_closed(reader: asyncio.StreamReader, writer: asyncio.Stream
     raise ConnectionError
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "filler",
     [b"\r\n", b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 900\r\n\r\n "],

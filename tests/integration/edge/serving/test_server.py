@@ -70,6 +70,7 @@ def test_a_body_of_any_size_below_the_limit_is_read(size: int) -> None:
     run(work())
 
 
+@pytest.mark.exhaustive
 def test_oversized_content_length_is_rejected_without_reading_the_body() -> None:
     async def work() -> None:
         async with (
@@ -84,6 +85,7 @@ def test_oversized_content_length_is_rejected_without_reading_the_body() -> None
     run(work())
 
 
+@pytest.mark.exhaustive
 def test_oversized_chunked_body_is_rejected() -> None:
     async def work() -> None:
         async with (
@@ -129,6 +131,7 @@ def test_bodies_share_one_memory_budget_and_release_it() -> None:
     run(work())
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "data",
     [b"", b"GET / HT", b"GET / HTTP/1.1\r\nHost: x\r\nX-Slow: "],
@@ -285,6 +288,7 @@ def test_reports_missing_or_invalid_certificate_files(tmp_path: Path) -> None:
         ServerCertificates(pair.files())
 
 
+@pytest.mark.exhaustive
 def test_client_certificate_identifies_the_peer_and_untrusted_ones_are_rejected(
     tmp_path: Path,
 ) -> None:

@@ -62,6 +62,7 @@ def sweep(request: pytest.FixtureRequest) -> Sweep:
             return DaskSweep(request.getfixturevalue("scheduler"), patience_s=TIMEOUT_S)
 
 
+@pytest.mark.exhaustive
 def test_results_carry_the_index_of_their_job(sweep: Sweep) -> None:
     results = dict(sweep.map_unordered(add, JOBS))
 
@@ -72,17 +73,20 @@ def test_no_jobs_give_no_results(sweep: Sweep) -> None:
     assert list(sweep.map_unordered(add, [])) == []
 
 
+@pytest.mark.exhaustive
 def test_duplicate_jobs_all_run(sweep: Sweep) -> None:
     results = list(sweep.map_unordered(add, [JOBS[0]] * 3))
 
     assert sorted(results) == [(0, 11), (1, 11), (2, 11)]
 
 
+@pytest.mark.exhaustive
 def test_job_exception_is_raised_unchanged(sweep: Sweep) -> None:
     with pytest.raises(ValueError, match=r"1 \+ 10"):
         list(sweep.map_unordered(raise_error, JOBS[:1]))
 
 
+@pytest.mark.exhaustive
 def test_jobs_run_in_worker_processes() -> None:
     pids = {pid for _, pid in ProcessSweep(2).map_unordered(worker_pid, JOBS)}
 
@@ -100,6 +104,7 @@ def test_a_process_that_dies_names_its_job() -> None:
     assert "Use fewer --workers" in str(raised.value)
 
 
+@pytest.mark.exhaustive
 def test_a_process_that_dies_in_the_middle_of_its_result_names_its_job() -> None:
     with pytest.raises(WorkerDiedError) as raised:
         list(ProcessSweep(1).map_unordered(exit_while_answering, JOBS))
@@ -107,6 +112,7 @@ def test_a_process_that_dies_in_the_middle_of_its_result_names_its_job() -> None
     assert raised.value.job == "1 + 10"
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("signum", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
 def test_no_worker_outlives_its_parent(signum: signal.Signals, tmp_path: Path) -> None:
     pipe = tmp_path / "pipe"
@@ -131,6 +137,7 @@ def test_no_worker_outlives_its_parent(signum: signal.Signals, tmp_path: Path) -
     assert stderr.count(b"Traceback") == (1 if signum == signal.SIGINT else 0)
 
 
+@pytest.mark.exhaustive
 def test_unresponsive_scheduler_raises_dask_unreachable() -> None:
     address = f"tcp://127.0.0.1:{free_port()}"
 
@@ -144,6 +151,7 @@ def test_rejects_an_invalid_dask_address(address: str) -> None:
         list(DaskSweep(address, patience_s=0.5).map_unordered(add, JOBS))
 
 
+@pytest.mark.exhaustive
 def test_missing_dask_package_gets_an_install_hint() -> None:
     # A name that is None in the table of modules cannot be imported.
     program = (

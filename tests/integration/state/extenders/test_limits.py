@@ -49,6 +49,7 @@ def test_call_is_bounded_by_the_budget() -> None:
     assert report.extenders[0].is_missing
 
 
+@pytest.mark.exhaustive
 def test_no_more_calls_are_made_than_allowed() -> None:
     pods = [pod(f"p{n}", amounts=LICENSED, labels={"n": str(n)}) for n in range(9)]
 

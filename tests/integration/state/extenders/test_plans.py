@@ -29,6 +29,7 @@ from tests.support.fakes.scripted_server import ScriptedReply, scripted_server
 ERROR = ScriptedReply(status=500)
 
 
+@pytest.mark.exhaustive
 def test_existing_and_template_nodes_are_sent_to_the_extender() -> None:
     with scripted_server(licences) as server:
         report = run_plan(
@@ -129,6 +130,7 @@ def test_pods_that_differ_for_the_extender_get_separate_calls() -> None:
     assert names == ["p1", "p2", "p3", "p4"]
 
 
+@pytest.mark.exhaustive
 def test_replicas_of_a_manifest_share_one_call() -> None:
     template = {
         "metadata": {"labels": {"app": "a"}, "annotations": {"x": "y"}},

@@ -239,6 +239,7 @@ ROWS = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", ROWS)
 def test_responses_are_interpreted_as_by_kube_scheduler(name: str) -> None:
     row = ROWS[name]

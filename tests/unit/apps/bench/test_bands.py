@@ -24,6 +24,7 @@ def test_curves_count_where_they_have_a_value() -> None:
     assert result.sd.tolist() == [pytest.approx(2**0.5), 0.0, 0.0, 0.0]
 
 
+@pytest.mark.exhaustive
 def test_policies_keep_the_order_of_the_runs() -> None:
     result = bands([run_job(job(policy)) for policy in ("random", "fgd", "random")])
 

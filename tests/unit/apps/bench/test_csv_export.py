@@ -4,6 +4,7 @@ import csv
 import io
 
 import msgspec
+import pytest
 
 from springtide.apps.bench.csv_export import placement_lines, step_lines
 from springtide.apps.bench.worker import run_job
@@ -24,6 +25,7 @@ def test_every_arrival_has_a_line_of_its_run() -> None:
     assert float(last["frag_milli"]) == round(results[0].report.frag_milli, 3)
 
 
+@pytest.mark.exhaustive
 def test_names_with_commas_stay_one_cell() -> None:
     result = msgspec.structs.replace(
         run_job(job()), report=run_report("fgd", trace='pods, "mine".csv')

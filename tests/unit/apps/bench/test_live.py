@@ -1,5 +1,7 @@
 """Trace replay through the production placement path."""
 
+import pytest
+
 from springtide.apps.bench.live import LiveReplay, start_production_replay
 from springtide.engine.trace import (
     NOWHERE,
@@ -49,6 +51,7 @@ def test_allocations_honor_requested_shares_models_and_whole_gpus() -> None:
     replay.path.ledger.check()
 
 
+@pytest.mark.exhaustive
 def test_pods_are_placed_on_a_feasible_node_whenever_one_exists() -> None:
     workload = seeded_workload(
         openb_nodes()[:80], openb_pods("default")[:FIRST_PODS], seed=3, tune=0
@@ -66,6 +69,7 @@ def test_pods_are_placed_on_a_feasible_node_whenever_one_exists() -> None:
     assert replay.run().failed > 0
 
 
+@pytest.mark.exhaustive
 def test_the_shipped_policies_pack_the_trace_alike_every_time() -> None:
     workload = seeded_workload(
         openb_nodes()[:200], openb_pods("gpuspec33")[:FIRST_PODS], seed=3, tune=0

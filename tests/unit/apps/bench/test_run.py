@@ -56,6 +56,7 @@ def run_keys(outcome: BenchResult) -> list[tuple[str, int | None]]:
     return [(report.policy, report.seed) for report in outcome.report.runs]
 
 
+@pytest.mark.exhaustive
 def test_every_policy_runs_in_every_order() -> None:
     outcome = run(request("fgd", "random"), InProcessSweep())
 
@@ -111,6 +112,7 @@ def test_rejects_more_runs_than_the_sweep_limit() -> None:
         run(request("fgd", "random", seeds=range(60_000)), UnusedSweep())
 
 
+@pytest.mark.exhaustive
 def test_invariants_of_a_custom_trace_are_checked() -> None:
     report = run(request("fgd", "first-fit"), InProcessSweep()).report
 

@@ -14,6 +14,7 @@ from springtide.wire.source import InputSource
 from tests.support.builders.bench_jobs import job, recording
 
 
+@pytest.mark.exhaustive
 def test_a_run_accounts_for_every_pod() -> None:
     report = run_job(job()).report
 
@@ -23,6 +24,7 @@ def test_a_run_accounts_for_every_pod() -> None:
     assert report.nodes == 5
 
 
+@pytest.mark.exhaustive
 def test_fragmentation_labels_sum_to_idle_capacity() -> None:
     report = run_job(job()).report
 
@@ -32,6 +34,7 @@ def test_fragmentation_labels_sum_to_idle_capacity() -> None:
     assert report.frag_pct_of_idle == pytest.approx(100 * report.frag_milli / idle_milli)
 
 
+@pytest.mark.exhaustive
 def test_times_are_those_of_this_run() -> None:
     report = run_job(job()).report
 
@@ -42,7 +45,7 @@ def test_times_are_those_of_this_run() -> None:
 
 
 @pytest.mark.parametrize("policy", POLICIES)
-@pytest.mark.sampled
+@pytest.mark.exhaustive
 def test_every_policy_keeps_the_invariants(policy: str) -> None:
     assert run_job(job(policy)).violation is None
 
@@ -51,18 +54,21 @@ def test_cli_options_list_every_policy() -> None:
     assert tuple(POLICIES) == options.POLICIES
 
 
+@pytest.mark.exhaustive
 def test_same_seed_gives_the_same_placements() -> None:
     first, second = run_job(job("random")), run_job(job("random", repeat=3))
 
     assert first.cells == second.cells
 
 
+@pytest.mark.exhaustive
 def test_another_seed_gives_other_placements() -> None:
     first, second = run_job(job()), run_job(job(order=ArrivalOrder(seed=2, tune=1.3)))
 
     assert first.cells != second.cells
 
 
+@pytest.mark.exhaustive
 def test_jobs_and_results_survive_pickling() -> None:
     spec = job()
     result = run_job(pickle.loads(pickle.dumps(spec)))
@@ -76,6 +82,7 @@ def test_jobs_and_results_survive_pickling() -> None:
     )
 
 
+@pytest.mark.exhaustive
 def test_curve_has_values_only_up_to_the_last_arrival() -> None:
     curve = run_job(job()).curve
 
@@ -85,6 +92,7 @@ def test_curve_has_values_only_up_to_the_last_arrival() -> None:
     assert curve.alloc_at(1000) is None
 
 
+@pytest.mark.exhaustive
 def test_workload_tuned_down_to_nothing_still_has_a_report() -> None:
     report = run_job(job(order=ArrivalOrder(seed=1, tune=1e-9))).report
 
@@ -92,6 +100,7 @@ def test_workload_tuned_down_to_nothing_still_has_a_report() -> None:
     assert report.gpu_pct == 0.0
 
 
+@pytest.mark.exhaustive
 def test_a_recorded_order_is_taken_as_it_is() -> None:
     order = ArrivalOrder(
         recording=recording(

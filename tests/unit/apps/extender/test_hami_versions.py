@@ -1,5 +1,7 @@
 """The extender with the device plugins of older HAMi releases, and with native sidecars."""
 
+import pytest
+
 from springtide.engine.extender import DeviceScheduler, DeviceSchedulerSettings
 from springtide.state.registry import PlacementPolicies, build_families
 from springtide.vendors.nvidia.codec import REGISTER, TO_ALLOCATE
@@ -54,6 +56,7 @@ def test_a_text_registration_is_scheduled_on():
     assert result == ("GPU-a,NVIDIA,9000,0:;", 9000, {"n1": "1/1 CardInsufficientMemory"})
 
 
+@pytest.mark.exhaustive
 def test_a_mig_instance_is_named_by_a_suffix_and_counts_against_its_card():
     card = "GPU-m,10,40960,100,NVIDIA-NVIDIA A100-PCIE-40GB,0,true,0,mig:"
 
@@ -64,6 +67,7 @@ def test_a_mig_instance_is_named_by_a_suffix_and_counts_against_its_card():
     assert result == ("GPU-m[0-0],NVIDIA,5120,14:;", 5120, {"n1": "1/1 CardMigTopologyInfeasible"})
 
 
+@pytest.mark.exhaustive
 def test_a_native_sidecar_does_not_overcommit_a_card():
     first = pod_object("a", gpu=1, gpumem=6000)
     (main,) = first["spec"]["containers"]

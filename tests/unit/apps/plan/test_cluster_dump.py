@@ -98,6 +98,7 @@ def gauges(moment: str) -> dict[str, dict[str, float]]:
     return by_metric
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("moment", ["before", "after"])
 def test_the_ledger_rebuilt_from_annotations_equals_the_metrics_device_by_device(
     moment: str,
@@ -111,6 +112,7 @@ def test_the_ledger_rebuilt_from_annotations_equals_the_metrics_device_by_device
         assert actual[metric][device] == pytest.approx(value, rel=1e-9), (metric, device)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("moment", ["before", "after"])
 def test_the_ledger_of_a_real_dump_holds_its_invariants(moment: str) -> None:
     snapshot = snapshot_of(moment)
@@ -135,6 +137,7 @@ def test_the_pending_pods_fit_nowhere_for_the_recorded_reason() -> None:
     assert all(group.size_after == group.size_before for group in report.groups)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("moment", "pending"), [("before", 49), ("after", 12)])
 def test_message_of_each_pending_pod_equals_its_last_event(moment: str, pending: int) -> None:
     decoded = read(moment)
@@ -149,6 +152,7 @@ def test_message_of_each_pending_pod_equals_its_last_event(moment: str, pending:
     assert messages == {pod: events[pod] for pod in messages}
 
 
+@pytest.mark.exhaustive
 def test_a_group_with_larger_cards_would_help() -> None:
     profile = {
         "apiVersion": "springtide.io/v1alpha1",
@@ -189,6 +193,7 @@ def test_a_group_with_larger_cards_would_help() -> None:
     assert set(placed.values()) == {1}
 
 
+@pytest.mark.exhaustive
 def test_a_resource_left_out_of_the_configuration_is_blamed_and_no_node() -> None:
     report = plan(read("before"))
 
@@ -211,6 +216,7 @@ def test_a_resource_left_out_of_the_configuration_is_blamed_and_no_node() -> Non
     assert {item.remedy for item in others} == {""}
 
 
+@pytest.mark.exhaustive
 def test_with_the_resource_added_the_pods_fit_existing_nodes() -> None:
     report = plan(read("before", configuration="after"))
 

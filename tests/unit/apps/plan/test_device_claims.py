@@ -126,6 +126,7 @@ def nodes_added(report: PlanReport) -> int:
     return group.size_after - group.size_before
 
 
+@pytest.mark.exhaustive
 def test_new_nodes_come_with_the_devices_of_their_group() -> None:
     report = planned(node(), resource_slice(), CLASS, template(), *pods(5, **FROM_TEMPLATE))
 
@@ -135,6 +136,7 @@ def test_new_nodes_come_with_the_devices_of_their_group() -> None:
     assert report.not_evaluated == ()
 
 
+@pytest.mark.exhaustive
 def test_devices_are_found_by_their_selectors() -> None:
     claim_template = template(claim_spec(model="a100"))
 
@@ -194,6 +196,7 @@ def test_selector_evaluation_error_replaces_the_scheduling_message() -> None:
     assert "no such key: absent" in stuck.message
 
 
+@pytest.mark.exhaustive
 def test_pods_that_share_a_claim_go_where_its_devices_are() -> None:
     report = planned(
         node(),
@@ -209,6 +212,7 @@ def test_pods_that_share_a_claim_go_where_its_devices_are() -> None:
     assert len(report.fitting) == 3
 
 
+@pytest.mark.exhaustive
 def test_devices_shared_by_all_nodes_are_allocated_once() -> None:
     net = resource_slice({"allNodes": True})
 
@@ -219,6 +223,7 @@ def test_devices_shared_by_all_nodes_are_allocated_once() -> None:
     assert [entry.pods for entry in report.stuck] == [("default/p2",)]
 
 
+@pytest.mark.exhaustive
 def test_a_group_without_nodes_has_the_devices_described_for_it() -> None:
     described = {"name": "a", "maxSize": 5, "template": {"capacity": {"cpu": "8", "pods": "9"}}}
 
@@ -231,6 +236,7 @@ def test_a_group_without_nodes_has_the_devices_described_for_it() -> None:
     assert report.is_satisfied
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("broken", ["missing", "incomplete"])
 def test_devices_of_new_nodes_are_those_of_a_node_that_has_them_all(broken: str) -> None:
     fresh = resource_slice("a-0", models=["a100"])
@@ -243,6 +249,7 @@ def test_devices_of_new_nodes_are_those_of_a_node_that_has_them_all(broken: str)
     assert report.is_satisfied
 
 
+@pytest.mark.exhaustive
 def test_daemons_hold_the_same_devices_on_new_nodes() -> None:
     daemon = pod("watch", on="a-1", daemon="watch", resourceClaimName="theirs")
 
@@ -255,6 +262,7 @@ def test_daemons_hold_the_same_devices_on_new_nodes() -> None:
     assert nodes_added(report) == 2
 
 
+@pytest.mark.exhaustive
 def test_extended_resources_are_served_by_devices() -> None:
     pending = [pod(f"p{index}", requests={"example.com/gpu": "1"}) for index in range(5)]
 

@@ -64,6 +64,7 @@ def test_spare_nodes_make_up_for_spreading_and_count_in_the_price(options: PlanR
     assert "placement hints" not in text(report)
 
 
+@pytest.mark.exhaustive
 @REQUESTS
 def test_a_plan_fails_if_the_group_has_no_room_for_spare_nodes(options: PlanRequest) -> None:
     report = plan(node_groups(gpu_group("four", 4, max_size=5)), *MIXED, options=options)
@@ -78,6 +79,7 @@ def test_a_plan_fails_if_the_group_has_no_room_for_spare_nodes(options: PlanRequ
     assert "placement hints" not in text(report)
 
 
+@pytest.mark.exhaustive
 def test_spare_nodes_respect_the_cluster_limit() -> None:
     def limited(nodes: int) -> PlanReport:
         return plan(FOUR, *MIXED, options=PlanRequest(bounds=ScaleUpLimits(nodes_total_max=nodes)))
@@ -93,6 +95,7 @@ def test_a_bin_packing_profile_needs_no_spare_nodes() -> None:
     assert scheduling(report).message == ""
 
 
+@pytest.mark.exhaustive
 def test_plan_is_incomplete_if_spare_nodes_would_more_than_double_it() -> None:
     workloads = (deployment("small", 16, 1), deployment("large", 2, 8))
 
@@ -155,6 +158,7 @@ def test_pods_of_another_scheduler_keep_their_packed_plan() -> None:
     assert (sizes(report), report.scheduling) == ({"four": 3}, UNSET)
 
 
+@pytest.mark.exhaustive
 def test_pods_of_another_scheduler_keep_their_room() -> None:
     report = plan(FOUR, *MIXED, deployment("train", 2, 4, schedulerName="volcano"))
 
@@ -174,6 +178,7 @@ def test_a_check_that_reaches_its_limit_makes_the_plan_incomplete(
     assert "reached its limit" in report.problems[0].message
 
 
+@pytest.mark.exhaustive
 def test_the_cheapest_plan_is_compared_after_adding_spare_nodes() -> None:
     groups = node_groups(gpu_group("one", 1, price=1.5), gpu_group("four", 4))
 
@@ -199,6 +204,7 @@ ONLY_BIG = deployment("chat", 1, 1, nodeSelector={"pool": "big"})
 ANYWHERE = deployment("embed", 3, 1)
 
 
+@pytest.mark.exhaustive
 @REQUESTS
 def test_nodes_that_spare_nodes_leave_idle_are_not_added(options: PlanRequest) -> None:
     report = plan(pools(), ANYWHERE, ONLY_BIG, options=options)
@@ -217,6 +223,7 @@ def test_idle_nodes_do_not_use_up_the_cluster_limit() -> None:
     assert (report.is_satisfied, sizes(report)) == (True, {"small": 0, "big": 4})
 
 
+@pytest.mark.exhaustive
 def test_idle_nodes_stay_for_an_enforced_minimum_size() -> None:
     options = PlanRequest(manner=ScaleUpOptions(raises_to_minimum=True))
 
@@ -225,6 +232,7 @@ def test_idle_nodes_stay_for_an_enforced_minimum_size() -> None:
     assert (report.is_satisfied, sizes(report)) == (True, {"small": 2, "big": 4})
 
 
+@pytest.mark.exhaustive
 def test_idle_nodes_go_while_pods_of_another_scheduler_keep_theirs() -> None:
     train = deployment("train", 1, 1, schedulerName="volcano")
 
@@ -235,6 +243,7 @@ def test_idle_nodes_go_while_pods_of_another_scheduler_keep_theirs() -> None:
     assert (node.name, node.pods) == ("small-new-1", ("default/train-0",))
 
 
+@pytest.mark.exhaustive
 def test_nodes_of_one_group_win_if_the_cheapest_mix_needs_more_spare_nodes() -> None:
     groups = node_groups(
         gpu_group("eight", 8, price=6.76),
@@ -284,6 +293,7 @@ def zonal(*, max_size: int = 100) -> list[Json]:
     return [node_groups(*groups), *(gpu_node(zone, 0, **{ZONE: zone}) for zone in "abc")]
 
 
+@pytest.mark.exhaustive
 def test_pods_that_spread_over_zones_get_equal_nodes_in_each() -> None:
     report = plan(*zonal(), spread("web", 12), deployment("batch", 48, 1))
 
@@ -292,6 +302,7 @@ def test_pods_that_spread_over_zones_get_equal_nodes_in_each() -> None:
     assert sum(len(node.pods) for group in report.groups for node in group.nodes) == 60
 
 
+@pytest.mark.exhaustive
 def test_a_balanced_mix_keeps_to_the_limits() -> None:
     options = PlanRequest(bounds=ScaleUpLimits(nodes_total_max=3 + 15))
     workloads = (spread("web", 12), deployment("batch", 48, 1))
@@ -300,6 +311,7 @@ def test_a_balanced_mix_keeps_to_the_limits() -> None:
     assert max(sizes(plan(*zonal(max_size=5), *workloads)).values()) <= 5
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("replicas", [3, 90])
 def test_a_large_plan_is_replayed_in_as_many_orders_as_a_small_one(replicas: int) -> None:
     report = plan(*zonal(), spread("a", replicas), spread("b", replicas))
@@ -307,6 +319,7 @@ def test_a_large_plan_is_replayed_in_as_many_orders_as_a_small_one(replicas: int
     assert (report.is_satisfied, scheduling(report).orders) == (True, verification.PLAN_REPLAYS)
 
 
+@pytest.mark.exhaustive
 def test_a_pool_gets_its_spare_nodes_although_another_pool_has_no_room_for_any() -> None:
     groups = [
         labelled(gpu_group(pool, 4, max_size=size), {"pool": pool})

@@ -47,6 +47,7 @@ def test_whole_gpus_are_not_shared_and_parts_do_not_add_up() -> None:
     assert packed.reasons[0].reason == "CardInsufficientMemory"
 
 
+@pytest.mark.exhaustive
 def test_many_small_parts_share_a_gpu() -> None:
     report = replayed(
         *(pod(f"p{number:03}", milli=8, cpu_milli=1, memory_mib=1) for number in range(250))

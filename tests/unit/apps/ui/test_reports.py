@@ -45,6 +45,7 @@ def devices(builder, decoded):
     return [device for node in nodes for device in node.devices]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("name", ["eks-gpu", "device-claims", "spread-out", "gang", "warm-group"])
 def test_an_export_contains_the_reports_of_the_other_commands(name, tmp_path, capsys):
     path, export = str(EXAMPLES / name), tmp_path / "report.html"
@@ -64,6 +65,7 @@ def test_an_export_contains_the_reports_of_the_other_commands(name, tmp_path, ca
         assert section | ignored == report | ignored
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("memory_mib", "cores", "cpu", "expected"),
     [
@@ -131,12 +133,14 @@ def test_stored_pending_pods_are_explained_along_with_manifests(builder):
     assert sum(len(entry["pods"]) for entry in why["pods"]) == plan["pending"] == 12
 
 
+@pytest.mark.exhaustive
 def test_npu_chips_have_their_reported_health(builder):
     chips = devices(builder, example("super-pod"))
 
     assert (len(chips), sum(chip.is_unhealthy for chip in chips)) == (12 * 16, 1)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("name", ["eks-gpu", "cold-zero"])
 def test_what_if_scales_up_tainted_and_empty_groups(builder, name):
     plan = builder.plan_pods(builder.with_groups(example(name)), "gpu=1", 3)
@@ -145,6 +149,7 @@ def test_what_if_scales_up_tainted_and_empty_groups(builder, name):
     assert any("what-if/pod-2" in node.pods for group in plan.groups for node in group.nodes)
 
 
+@pytest.mark.exhaustive
 def test_previous_node_of_a_rank_survives_a_pod_restart(builder):
     version = "scheduling.volcano.sh/v1beta1"
     group = manifests.api_object("PodGroup", "job", version=version, namespace="shop")
@@ -219,6 +224,7 @@ def test_old_autoscaler_status_is_reported_unless_it_is_a_tenants(builder, names
     ] == titles
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("job", ["distill", "finetune", "sweep", "train"])
 def test_pasted_manifest_gets_the_plan_and_verdict_of_the_commands(builder, job, capsys):
     cluster, path = EXAMPLES / "job-check/cluster", EXAMPLES / f"job-check/jobs/{job}.yaml"
@@ -235,6 +241,7 @@ def test_pasted_manifest_gets_the_plan_and_verdict_of_the_commands(builder, job,
     assert result["plan"] | {"input": None} == reports["plan"] | {"input": None}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("old", "new", "message"),
     [
@@ -266,6 +273,7 @@ def test_bidirectional_controls_are_sent_as_visible_escapes():
     assert json.loads(encode(["a\u202eb \u2192 \\\u2066"])) == ["a\\u202eb \u2192 \\\\u2066"]
 
 
+@pytest.mark.exhaustive
 def test_verdicts_reuse_the_plan_of_the_page(builder, monkeypatch):
     decoded = builder.with_groups(example("eks-gpu"))
     builder.simulate("plan", decoded)

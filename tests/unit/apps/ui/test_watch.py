@@ -99,6 +99,7 @@ def live(monkeypatch):
     return LivePage()
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("section", "expected"),
     [("usage", ["counts"]), ("attention", ["counts", "plan", "why", "consolidation"])],
@@ -157,6 +158,7 @@ async def test_handshake_counts_if_the_kubelet_does_not_list_the_devices(live):
         assert live.data["usage"]["total"]["idle"] == 16
 
 
+@pytest.mark.exhaustive
 async def test_waste_follows_the_state_of_a_container(live):
     pod = clusters.pod(0, clusters.shapes(1)[0], placed=(NODE, "GPU-00000-1"), memory_mib=2048)
     containers = [container["name"] for container in pod["spec"]["containers"]]
@@ -182,6 +184,7 @@ async def test_failed_simulation_is_reported_until_a_change_repairs_it(live):
         assert (live.data["status"]["stale"], live.data["plan"]["pending"]) == ("", 0)
 
 
+@pytest.mark.exhaustive
 async def test_counts_after_each_change_equal_those_of_a_dump(live):
     store, shape = live.store, clusters.shapes(1)[0]
     running = clusters.pod(0, shape, placed=(NODE, "GPU-00000-1"), memory_mib=2048)
@@ -213,6 +216,7 @@ async def test_counts_after_each_change_equal_those_of_a_dump(live):
                 assert live.data["usage"][name] == fresh["usage"][name]
 
 
+@pytest.mark.exhaustive
 async def test_suspended_job_and_gated_pod_each_wait_once(live):
     workloads = kueue.workload("job", "q", gpus=2), kueue.workload("p", "q", gpus=2, kind="Pod")
     for obj in (kueue.flavor("a"), *kueue.queue("q", {"a": 1}), *workloads):

@@ -115,6 +115,7 @@ def test_training_returns_under_every_policy_with_a_hold(gang):
     assert all(runs["preferred"]["returned"] for runs in report["policies"].values())
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("cached", "pulls"), [(2, 0), (1, 6)])
 def test_a_returning_pod_pulls_again_if_the_disk_is_too_small(gang, cached, pulls):
     _, out, _ = gang(
@@ -144,6 +145,7 @@ def training_totals(gang, cluster, *flags):
     return json.loads(out)["workloads"]["training"]["preferred"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("listed_bytes", "flags", "pull_s"),
     [
@@ -171,6 +173,7 @@ def test_a_gang_runs_only_when_its_last_rank_has_the_image(gang):
     assert (totals["pulls"], totals["imageWaitSeconds"]) == (1, 2 * 600)
 
 
+@pytest.mark.exhaustive
 def test_the_result_leads_and_background_pods_count(gang):
     arguments = "simulate", tidal_cluster(), "--days=1", "--churn=0.5"
     report = json.loads(gang(*arguments, "-o", "json")[1])
@@ -183,6 +186,7 @@ def test_the_result_leads_and_background_pods_count(gang):
     assert report["total"]["preferred"]["timeToRunSeconds"] == sum(times.values())
 
 
+@pytest.mark.exhaustive
 def test_days_differ_and_jobs_are_replaced(gang):
     def simulate(*flags):
         _, out, _ = gang("simulate", tidal_cluster(), "--days=3", *SAME_DAYS, *flags, "-o", "json")
@@ -200,6 +204,7 @@ def test_days_differ_and_jobs_are_replaced(gang):
     assert all_starts > restarts
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("pull_time", "warm"), [("10m", 2), ("5h", 1), ("9h", 0)])
 def test_a_pull_in_advance_helps_only_once_it_is_complete(gang, pull_time, warm):
     flags = "--days=1", "--pre-pull-limit=1", "--pull-time", pull_time, "-o", "json"
@@ -210,6 +215,7 @@ def test_a_pull_in_advance_helps_only_once_it_is_complete(gang, pull_time, warm)
     assert (totals["starts"], totals["warmStarts"], totals["coldStartsWithoutWait"]) == (2, warm, 0)
 
 
+@pytest.mark.exhaustive
 def test_the_seed_decides_the_simulation_and_its_plot(gang, tmp_path):
     plots = []
     for seed in (1, 1, 2):
@@ -229,6 +235,7 @@ def test_the_seed_decides_the_simulation_and_its_plot(gang, tmp_path):
     assert len(ET.fromstring(plots[0]).findall(".//{*}polyline")) == 8
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("arguments", "code", "message"),
     [
@@ -248,6 +255,7 @@ def test_simulate_explains_unusable_input(gang, arguments, code, message):
     assert message in err
 
 
+@pytest.mark.exhaustive
 def test_simulate_is_incomplete_if_a_job_never_starts(gang):
     code, out, _ = gang("simulate", tidal_cluster(size=3))
 
@@ -281,6 +289,7 @@ def test_simulate_rejects_a_profile_without_replicas(gang, tmp_path, kind):
     assert f"{kind}/default/idle has 0 replicas" in err
 
 
+@pytest.mark.exhaustive
 def test_simulate_says_that_it_resumes_a_suspended_job(gang, tmp_path):
     idle = manifest(tmp_path / "idle.json", "Job", {}, suspend=True)
 
@@ -351,6 +360,7 @@ def leader_worker_set(path, profile, *, replicas, scheduler="springtide-gang"):
     return path
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("profile", "starts"), [("1,2", 2), ("1,3", 4), ("0,3,0", 6)])
 def test_simulate_scales_a_leader_worker_set_by_whole_replicas(gang, tmp_path, profile, starts):
     cluster = TopologyCluster(6, resource="nvidia.com/gpu")
@@ -392,12 +402,14 @@ def test_simulate_warns_of_a_service_that_misses_its_peak(gang, spec, cause):
     assert "Insufficient nvidia.com/gpu" in err
 
 
+@pytest.mark.exhaustive
 def test_simulate_does_not_warn_of_a_service_that_evicts_for_its_peak(gang):
     code, _, err = gang("simulate", tidal_cluster(), "--days=1")
 
     assert (code, err) == (0, "")
 
 
+@pytest.mark.exhaustive
 def test_simulate_names_the_command_that_has_the_dry_run(gang, tmp_path):
     idle = manifest(tmp_path / "idle.json", "Job", {})
 

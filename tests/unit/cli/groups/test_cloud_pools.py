@@ -121,6 +121,7 @@ def groups(cli):
     }
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("member", "pool"),
     [({GKE_POOL: "gpu", ZONE: "a"}, gke()), ({AKS_POOL: "gpu"}, aks()), ({EKS_POOL: "gpu"}, eks())],
@@ -131,6 +132,7 @@ def test_pool_grows_to_its_maximum_from_zero_or_from_its_nodes(plan, member, poo
     assert [(group["sizeBefore"], group["sizeAfter"]) for group in result["groups"]] == [(1, 2)]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("scaling", "total"), [({"maxNodeCount": 2}, 5), ({"totalMaxNodeCount": 4}, 3)]
 )
@@ -163,6 +165,7 @@ def test_status_of_an_empty_zone_joins_its_pool(report):
     assert {g["name"]: g["sizeAfter"] for g in result["groups"]} == {"gpu-a": 1, "gpu-b": 3}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("machine", "accelerator", "gpus"),
     [
@@ -220,6 +223,7 @@ def reservation(value):
     return {"consumeReservationType": "SPECIFIC_RESERVATION", "values": [value]}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("pool", "key", "value"),
     [
@@ -255,6 +259,7 @@ def test_pod_selects_a_label_that_follows_from_the_pool(plan, pool, key, value):
     assert added(plan([pool, *tolerant(1, {"cpu": "1"}, nodeSelector={key: value})])) == {"gpu": 1}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("pool", "key", "is_unknown"),
     [
@@ -279,6 +284,7 @@ def requiring(key, value):
     return {"affinity": {"nodeAffinity": required}}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("pool", "spec"),
     [
@@ -324,6 +330,7 @@ def test_tpus_of_a_pool_with_the_dra_label_serve_only_claims(report):
     assert added(report("plan", [*cluster, *claiming])) == {"gpu": 1}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("memory", ["8192", "8Gi"])
 def test_memory_of_a_machine_set_may_have_a_unit(plan, memory):
     machine_set = custom("machine.openshift.io/v1beta1", "MachineSet", "gpu", {})
@@ -338,6 +345,7 @@ def test_shared_card_has_the_memory_that_its_driver_reports(report, mib, expecte
     assert added(report("plan", [aks(vmSize="Standard_ND96isr_H100_v5"), *pending])) == expected
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "definitions",
     [
@@ -355,6 +363,7 @@ def test_pod_limit_decides_the_number_of_nodes(report, definitions):
     assert added(report("plan", [*definitions, *tolerant(9, {"cpu": "1m"})])) == {"gpu": 2}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("pool", "phrase"),
     [
@@ -371,6 +380,7 @@ def test_pool_that_cannot_scale_gets_no_node(report, pool, phrase):
     assert phrase in result["groups"][0]["why"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("objects", "selector", "phrase"),
     [
@@ -401,6 +411,7 @@ def test_what_a_definition_does_not_say_is_reported(report, objects, selector, p
     assert phrase in problems(result)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "objects",
     [
@@ -419,6 +430,7 @@ def test_mixed_eks_group_is_planned_with_its_smallest_type(groups):
     assert groups(pool)["gpu"]["instanceType"] == "g5.xlarge"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("pools", "line", "message"),
     [
@@ -477,6 +489,7 @@ def test_snapshot_keeps_the_pools_without_their_secrets(cli, report, flags):
     assert list(added(report("plan", json.loads(text)["items"])).values()) == [2, 2, 2]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("definitions", "instance_type"),
     [
@@ -542,6 +555,7 @@ def test_node_class_overrides_the_reservations(groups, kubelet, cpu):
     assert groups(*pool)["gpu"]["template"]["allocatable"] == {"cpu": cpu}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("rule", "types"),
     [
@@ -563,6 +577,7 @@ def test_compute_class_rule_selects_machine_types(groups, rule, types):
     assert [group.get("instanceType") for group in groups(compute_class(rule)).values()] == [types]
 
 
+@pytest.mark.exhaustive
 def test_compute_class_serves_only_its_pods_in_the_order_of_its_rules(plan, report):
     rules = {"machineType": "g2-standard-32", "spot": True}, {"machineType": "g2-standard-4"}
     cluster = [GKE_NODE, GKE_CLUSTER, compute_class(*rules)]
@@ -601,6 +616,7 @@ def test_pool_that_gke_created_for_a_class_stands_for_its_rule(groups):
 SLICE = gke("ct5lp-hightpu-4t", placementPolicy={"tpuTopology": "2x4"})
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("flags", [(), ("--optimize", "cost")])
 def test_empty_tpu_slice_is_added_whole(report, flags):
     template = {"labels": {GKE_TPU_TOPOLOGY: "4x4"}, "capacity": {"cpu": 8, TPU: 4}}
@@ -610,6 +626,7 @@ def test_empty_tpu_slice_is_added_whole(report, flags):
         assert added(report("plan", objects, *flags)) == expected
 
 
+@pytest.mark.exhaustive
 def test_tpu_pool_is_one_slice(plan):
     assert added(plan([SLICE, *tolerant(1, {TPU: "4"})])) == {"gpu": 2}
     result = plan([SLICE, tpu_host("a"), tpu_host("b"), *tolerant(3, {TPU: "4"})])
@@ -642,6 +659,7 @@ def test_hosts_of_a_tpu_pool_are_removed_together(cli, busy, removed):
     assert [word[5:] for word in text.split() if word.startswith("node/")] == removed
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("machine", "labels"),
     [
@@ -678,6 +696,7 @@ def test_machine_set_has_the_os_of_the_cluster_and_reserves_by_size(groups):
     }
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("name", "expected"), [("gke-gpu", {"l4": 1, "l4x4": 1}), ("aks-gpu", {"a100": 4})]
 )

@@ -35,6 +35,7 @@ from tests.support.fakes.list_server import api_server, kubeconfig
 CASES = Path(__file__).resolve().parents[3] / "cases"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("case", "code", "phrases"),
     [
@@ -65,6 +66,7 @@ def test_other_ways_to_force_too_many_nodes_are_rejected(cli, sizes):
     assert cli("plan", [node_groups(*groups), *pods(1)])[0] == 2
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "label",
     [
@@ -96,11 +98,13 @@ def test_group_by_label_applies_to_every_command(cli, plan, report):
     assert "Did you mean team?" in cli("plan", objects, "--group-by-label", "teams")[1]
 
 
+@pytest.mark.exhaustive
 def test_group_by_label_keeps_the_maximum_of_the_pool(plan):
     objects = [node("a", {"team": "red", EKS_POOL: "gpu"}), eksctl(maxSize=2), *pods(5)]
     assert added(plan(objects, "--group-by-label", "team")) == {"red": 1}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "label",
     [
@@ -119,6 +123,7 @@ def test_control_plane_and_virtual_nodes_are_in_no_group(cli, plan, label):
 ZONAL = [node(zone, {EKS_POOL: "gpu", ZONE: zone}) for zone in "abc"]
 
 
+@pytest.mark.exhaustive
 def test_multi_zone_pool_scales_in_the_required_zones(plan):
     assert added(plan([*ZONAL, *pods(3, nodeSelector={ZONE: "b"})])) == {"gpu-b": 2}
     spread = {
@@ -131,10 +136,12 @@ def test_multi_zone_pool_scales_in_the_required_zones(plan):
     assert added(result) == {"gpu-a": 2, "gpu-b": 2, "gpu-c": 2}
 
 
+@pytest.mark.exhaustive
 def test_zones_share_the_maximum_of_their_pool(plan):
     assert sum(added(plan([*ZONAL, eksctl(maxSize=5), *pods(20)])).values()) == 2
 
 
+@pytest.mark.exhaustive
 def test_mixed_pool_offers_each_instance_type(plan):
     nodes = [
         node(name, {KARPENTER_POOL: "gpu", INSTANCE_TYPE: name}, gpus=gpus)
@@ -143,6 +150,7 @@ def test_mixed_pool_offers_each_instance_type(plan):
     assert added(plan([*nodes, *pods(2, {GPU: "4"})])) == {"gpu-a4": 1}
 
 
+@pytest.mark.exhaustive
 def test_template_is_a_fully_started_node_with_its_daemons(plan):
     labels = {KARPENTER_POOL: "gpu"}
     taints = [{"key": "karpenter.sh/disrupted", "effect": "NoSchedule"}]
@@ -152,6 +160,7 @@ def test_template_is_a_fully_started_node_with_its_daemons(plan):
     }
 
 
+@pytest.mark.exhaustive
 def test_bare_metal_hami_nodes_are_grouped_by_hardware(plan):
     nodes = [node(name, {"gpu": "on"}, hami_mib=mib) for name, mib in [("a", 16000), ("b", 40000)]]
     result = plan([*nodes, *pods(2, {GPU: "1", "nvidia.com/gpumem": "30000"})])
@@ -167,6 +176,7 @@ def test_node_that_lost_a_gpu_does_not_block_its_pool(plan):
     assert added(plan([*nodes, *pods(3, {GPU: "2"})])) == {"gpu": 1}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "taints", [{"ml": "true:NoSchedule"}, [{"key": "ml", "value": True, "effect": "NoSchedule"}]]
 )
@@ -193,6 +203,7 @@ def test_definitions_without_a_usable_group_are_named(report):
 G5 = ("karpenter.k8s.aws/instance-family", "In", "g5")
 
 
+@pytest.mark.exhaustive
 def test_node_pool_launches_types_and_zones_that_have_no_node(plan):
     pool = node_pool(G5, (ZONE, "In", "a", "b"), ("karpenter.k8s.aws/instance-cpu", "Lte", "48"))
     assert added(plan([pool, *pods(1, {GPU: "4"}, nodeSelector={ZONE: "b"})])) == {
@@ -201,11 +212,13 @@ def test_node_pool_launches_types_and_zones_that_have_no_node(plan):
     assert added(plan([pool, *pods(1, {GPU: "8"})])) == {}
 
 
+@pytest.mark.exhaustive
 def test_node_pool_offers_memory_optimized_types(plan):
     pool = node_pool(("karpenter.k8s.aws/instance-family", "In", "m5", "r5"))
     assert added(plan([pool, *pods(1, {"memory": "600Gi"})])) == {"gpu-r5.24xlarge": 1}
 
 
+@pytest.mark.exhaustive
 def test_node_pool_limits_hold_in_plan_and_why(cli, plan):
     full = [
         node("a", {KARPENTER_POOL: "gpu", INSTANCE_TYPE: "g5.2xlarge"}),
@@ -218,12 +231,14 @@ def test_node_pool_limits_hold_in_plan_and_why(cli, plan):
     assert "more node to group" not in text
 
 
+@pytest.mark.exhaustive
 def test_type_that_a_node_pool_no_longer_allows_does_not_scale(plan):
     old = node("a", {KARPENTER_POOL: "gpu", INSTANCE_TYPE: "g4dn.xlarge"})
     result = plan([old, node_pool((INSTANCE_TYPE, "In", "g5.xlarge")), *pods(2)])
     assert added(result) == {"gpu-g5.xlarge": 1}
 
 
+@pytest.mark.exhaustive
 def test_cluster_api_membership(plan):
     objects = [machine_node("a", "gpu-x7k2p"), *pods(5)]
     assert added(plan(objects)) == {"gpu": 4}
@@ -232,6 +247,7 @@ def test_cluster_api_membership(plan):
     assert added(plan([pool, node("a", {}, providerID="azure:///vm/0"), *pods(5)])) == {"gpu": 1}
 
 
+@pytest.mark.exhaustive
 def test_cluster_api_scales_from_zero_in_its_own_cluster_only(plan):
     hints = {"cpu": "8", "memory": "32G", "gpu-type": GPU, "gpu-count": "2", "labels": "a=b,c=d"}
     objects = [machine_node("a", "gpu-small-x7k2p"), *pods(1, {GPU: "2"}, nodeSelector={"c": "d"})]
@@ -253,6 +269,7 @@ def test_cluster_api_reads_the_machine_template(plan):
     assert added(plan([deployment, template, *pods(4)])) == {"gpu": 1}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("status", [yaml_status, text_status])
 @pytest.mark.parametrize(
     "name",
@@ -270,6 +287,7 @@ def test_autoscaler_status_sets_the_maximum(plan, status, name):
     assert "unknown: gpu-spare" in notes(result)
 
 
+@pytest.mark.exhaustive
 def test_gke_has_a_maximum_for_each_zone(plan):
     nodes = [node(f"gke-prod-gpu-{zone}1-wxyz", {GKE_POOL: "gpu", ZONE: zone}) for zone in "ab"]
     url = "https://www.googleapis.com/compute/v1/projects/p/zones/{0}/instanceGroups/gke-prod-gpu-{0}1-grp"
@@ -277,6 +295,7 @@ def test_gke_has_a_maximum_for_each_zone(plan):
     assert added(plan([*nodes, status, *pods(9)])) == {"gpu-a": 1, "gpu-b": 3}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("broken", "phrase"),
     [
@@ -296,6 +315,7 @@ def test_invalid_definition_is_reported_and_fails(cli, broken, phrase):
     assert cli("groups", [*ZONAL, broken])[0] == 2
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("amounts", "nodes"),
     [
@@ -340,6 +360,7 @@ LIMITED = [
 ]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("flags", [[], ["--anonymise"]])
 def test_snapshot_keeps_the_groups_and_their_limits(cli, report, tmp_path, flags):
     path = tmp_path / "snapshot.json"
@@ -348,6 +369,7 @@ def test_snapshot_keeps_the_groups_and_their_limits(cli, report, tmp_path, flags
     assert ("acme" in path.read_text()) == (not flags)
 
 
+@pytest.mark.exhaustive
 def test_live_cluster_has_the_groups_of_its_dump(report, tmp_path):
     with api_server(LIMITED) as server:
         live = report("plan", [], "--kubeconfig", kubeconfig(tmp_path / "config", server.url))

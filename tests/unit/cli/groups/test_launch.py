@@ -68,6 +68,7 @@ def assert_refused(result, phrase):
     assert phrase in json.dumps(result)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("running", [[], full_node()], ids=["empty", "running"])
 @pytest.mark.parametrize(
     ("pending", "phrase"),
@@ -81,6 +82,7 @@ def test_karpenter_refuses_labels_that_only_a_node_has(plan, running, pending, p
     assert_refused(plan([pool(), *running, *pending]), phrase)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("definition", "terms"),
     [
@@ -103,6 +105,7 @@ def test_karpenter_may_launch_a_card_that_the_pod_excludes(report, excluded, is_
     assert (problems(report("plan", [definition, *full_node(), *pending])) == "") == is_complete
 
 
+@pytest.mark.exhaustive
 def test_new_node_has_the_labels_and_taints_of_its_node_pool_as_it_is_now(plan):
     assert added(plan([pool(taints=["new"]), *full_node(), *pods(1)])) == {}
     assert added(plan([pool(labels={"a": "b"}), *full_node(), *pods(1, nodeSelector={"a": "b"})]))
@@ -116,6 +119,7 @@ def overlay(capacity, **metadata):
     return custom("karpenter.sh/v1alpha1", "NodeOverlay", "slices", spec, **metadata)
 
 
+@pytest.mark.exhaustive
 def test_karpenter_counts_physical_gpus_unless_an_overlay_says_more(plan):
     cluster = [pool(), *full_node(24)]
     assert added(plan([*cluster, *pods(1)]))
@@ -173,6 +177,7 @@ def test_anonymized_snapshot_keeps_what_karpenter_knows(cli, report):
     assert "does not define the label" in json.dumps(result)
 
 
+@pytest.mark.exhaustive
 def test_karpenter_knows_other_resources_only_from_an_overlay(plan):
     cluster = [pool(), *pods(1, {"example.com/fuse": "1"})]
     assert_refused(plan(cluster), "expects 0 example.com/fuse")
@@ -184,6 +189,7 @@ def test_karpenter_is_not_asked_if_our_autoscaler_runs(report):
     assert added(report("plan", [pool(), *full_node(24), *pods(1, {GPU: "4"}), status]))
 
 
+@pytest.mark.exhaustive
 def test_min_values_counts_the_instance_types_that_fit(plan):
     definition = pool((INSTANCE_TYPE, "In", "g5.xlarge", "g5.2xlarge", "g5.12xlarge"), min_values=2)
     assert added(plan([definition, *pods(1)]))
@@ -191,6 +197,7 @@ def test_min_values_counts_the_instance_types_that_fit(plan):
     assert_refused(plan([definition, *pods(1, nodeSelector={G5[0]: G5[2]})]), "minValues: 2")
 
 
+@pytest.mark.exhaustive
 def test_zones_come_from_the_node_class(plan, report):
     cluster = [SYSTEM, pool(), *pods(1, nodeSelector={ZONE: "b"})]
     assert added(plan([*cluster, node_class("ab")]))
@@ -199,6 +206,7 @@ def test_zones_come_from_the_node_class(plan, report):
     assert_refused(plan([pool(G5, (ZONE, "In", "c")), node_class(), *pods(1)]), "has no subnet")
 
 
+@pytest.mark.exhaustive
 def test_reserved_capacity_is_limited_to_the_reservations(report):
     def plan(*reservations):
         definition = pool(("karpenter.k8s.aws/instance-family", "In", "g5"), RESERVED)
@@ -228,6 +236,7 @@ NFD_LABEL = {"feature.node.kubernetes.io/pci-10de.present": "true"}
 NEEDS_NFD = daemon_set(PLUGIN, tolerations=ANY_TAINT, nodeSelector=NFD_LABEL)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("objects", "phrase"),
     [
@@ -255,6 +264,7 @@ def test_why_names_the_label_that_keeps_the_plugin_off_a_node(cli):
     )
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("card", "count", "gpus", "nodes"),
     [

@@ -85,6 +85,7 @@ def openshift_node(machine):
     return node("a", {}, annotations={"machine.openshift.io/machine": f"machines/{machine}"})
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("definitions", "phrase"),
     [
@@ -103,11 +104,13 @@ def test_node_pool_that_is_not_ready_gets_no_node(plan, definitions, phrase):
     assert phrase in result["groups"][0]["why"]
 
 
+@pytest.mark.exhaustive
 def test_condition_of_an_older_generation_is_ignored(plan):
     pool = with_conditions(G5_POOL, NOT_READY | {"observedGeneration": 1}, generation=2)
     assert added(plan([SYSTEM, pool, *pods(1)])) == {"gpu": 1}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("definition", "phrase"),
     [
@@ -123,6 +126,7 @@ def test_paused_or_failed_machine_deployment_gets_no_node(plan, definition, phra
     assert phrase in result["groups"][0]["why"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("status", [yaml_status, text_status])
 @pytest.mark.parametrize(
     ("state", "phrase"), [("Backoff", "in backoff"), ("Unhealthy", "as unhealthy")]
@@ -134,6 +138,7 @@ def test_failing_scale_up_moves_the_plan_to_another_group(plan, status, state, p
     assert f"the autoscaler reports a {phrase}" in notes(result)
 
 
+@pytest.mark.exhaustive
 def test_backoff_blocks_only_its_own_zone_and_quotes_the_error(plan):
     url = "https://www.googleapis.com/compute/v1/projects/p/zones/z/instanceGroups/gke-{}1-grp"
     health = {"cloudProviderTarget": 1, "minSize": 0, "maxSize": 5}
@@ -152,6 +157,7 @@ def test_backoff_blocks_only_its_own_zone_and_quotes_the_error(plan):
     assert "gke-a1-grp in backoff (STOCKOUT: none)" in notes(result)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("group", "evidence"),
     [
@@ -177,6 +183,7 @@ def test_anonymized_snapshot_keeps_a_pool_blocked_without_its_message(cli, repor
     assert added(report("plan", json.loads(text)["items"])) == {}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("topology", "chips", "nodes"), [("4x4", 4, 0), ("2x2x2", 4, 0), ("2x2", 4, 1), ("2x4", 8, 1)]
 )
@@ -186,12 +193,14 @@ def test_only_single_host_tpu_pools_scale_up(plan, topology, chips, nodes):
     assert added(plan([host, *pods(2, {TPU: str(chips)})])).get("tpu", 0) == nodes
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("healthy", [7, 0])
 def test_new_node_has_the_unhealthy_gpus_of_its_sample(plan, healthy):
     sample = with_devices(node("a", {EKS_POOL: "gpu"}), GPU, capacity=8, allocatable=healthy)
     assert added(plan([sample, *pods(1, {GPU: "8"})])) == {"gpu": 1}
 
 
+@pytest.mark.exhaustive
 def test_cordoned_peer_gives_the_gpus_of_a_sample_whose_plugin_is_down(plan):
     peer = node("b", {EKS_POOL: "gpu"}, gpus=8, unschedulable=True)
     assert added(plan([node("a", {EKS_POOL: "gpu"}, gpus=0), peer, *pods(1, {GPU: "8"})])) == {
@@ -209,12 +218,14 @@ def test_gpus_are_unknown_if_no_node_of_the_group_advertises_them(report):
     assert added(report("plan", [sample, described, *pods(1)])) == {"gpu": 1}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("name", ["gpu-a", "g" * 60])
 def test_machine_set_limits_its_nodes(plan, name):
     member = openshift_node(f"{name}-"[:58] + "x7k2p")
     assert added(plan([machine_set(name, 2), member, *pods(5)])) == {name: 1}
 
 
+@pytest.mark.exhaustive
 def test_empty_machine_set_has_its_resources_labels_and_taints(plan):
     taint = {"key": "ml", "effect": "NoSchedule"}
     empty = machine_set("gpu", 3, metadata={"labels": {"a": "b"}}, taints=[taint])
@@ -247,7 +258,7 @@ def test_empty_machine_set_has_its_resources_labels_and_taints(plan):
         ({"instanceStorePolicy": "RAID0"}, 376),
     ],
 )
-@pytest.mark.sampled
+@pytest.mark.exhaustive
 def test_node_class_sets_the_disk(plan, spec, largest_gib):
     cluster = [SYSTEM, G5_POOL, node_class(**spec)]
     assert added(plan([*cluster, *pods(1, {DISK: f"{largest_gib}Gi"})])) == {"gpu": 1}
@@ -267,6 +278,7 @@ def test_invalid_disk_size_is_a_problem(report):
     )
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("definition", "amounts", "nodes"),
     [
@@ -286,6 +298,7 @@ def test_catalog_counts_neuron_devices_and_efa_interfaces(report, definition, am
     assert problems(result) == ""
 
 
+@pytest.mark.exhaustive
 def test_neuron_types_are_not_offered_to_other_pods(plan):
     result = plan([SYSTEM, node_pool((FAMILY, "In", "inf2", "m5")), *pods(1, {"cpu": "9"})])
     assert [group["name"] for group in result["groups"] if "inf2" in group["name"]] == []
@@ -295,6 +308,7 @@ def typed_group(instance_type):
     return node_groups({"name": "gpu", "maxSize": 4, "instanceType": instance_type})
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("definition", "pending", "phrase"),
     [
@@ -326,6 +340,7 @@ def test_missing_fact_about_a_new_node_is_named(report, definition, pending, phr
     assert phrase in problems(result)
 
 
+@pytest.mark.exhaustive
 def test_node_pool_of_another_cloud_may_launch_other_types(plan):
     pool = custom(
         "karpenter.sh/v1", "NodePool", "gpu", {"template": {"metadata": {"labels": {"a": "b"}}}}
@@ -335,6 +350,7 @@ def test_node_pool_of_another_cloud_may_launch_other_types(plan):
     assert added(plan([*cluster, *pods(1, nodeSelector={"a": "c"})])) == {}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("command", ["plan", "why"])
 @pytest.mark.parametrize(
     ("sample", "phrase"),
@@ -367,6 +383,7 @@ def in_pools(key, *names):
     return {"affinity": {"nodeAffinity": required}}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("key", "spec", "is_complete"),
     [
@@ -394,6 +411,7 @@ def test_unread_pools_do_not_matter_to_a_job_that_admission_denies(report):
 NO_SUCH_POD = {"labelSelector": {"matchLabels": {"app": "absent"}}, "topologyKey": ZONE}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("command", ["plan", "why"])
 @pytest.mark.parametrize(
     "objects",
@@ -421,6 +439,7 @@ def test_result_that_no_unknown_node_changes_is_complete(report, command, object
     assert problems(report(command, objects)) == ""
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("name", "spec", "selector", "is_named"),
     [

@@ -54,6 +54,7 @@ def price_file(tmp_path):
     return write
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("instance_type", "cloud"),
     [("g5.2xlarge", "aws"), ("standard_nc4as_t4_v3", "azure"), ("g2-standard-8", "gcp")],
@@ -73,6 +74,7 @@ def test_plan_says_that_the_nodes_are_in_another_region(report, labels):
     assert "the nodes are in eu-west-1," in source
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("cluster", "reason"),
     [
@@ -100,6 +102,7 @@ def test_group_of_different_types_has_no_price(report):
     assert "its nodes differ in price" in notes(result)
 
 
+@pytest.mark.exhaustive
 def test_own_price_wins_over_file_over_list_price(report, price_file):
     cluster = [*pool(labels={REGION: "eu-west-1"}), *pods(1)]
     rows = ["instance_type,region,group,price", "g5.2xlarge,us-west-2,,9"]
@@ -140,6 +143,7 @@ def test_invalid_discount_is_rejected(cli, value):
     assert "--discount" in message
 
 
+@pytest.mark.exhaustive
 def test_list_prices_choose_the_group_only_on_request(report):
     cluster = [*pool("dear", "p3.2xlarge"), *pool("cheap", "g4dn.4xlarge", cpu=16), *pods(1)]
     cluster[-1]["spec"]["containers"][0]["resources"]["requests"]["cpu"] = "7"
@@ -164,6 +168,7 @@ def test_optimizer_names_only_the_unpriced_groups_that_could_help(report):
     assert result["stuck"] == report("plan", cluster)["stuck"]
 
 
+@pytest.mark.exhaustive
 def test_optimizer_does_without_an_unpriced_group_that_the_greedy_plan_prefers(report):
     cluster = [*pool(cpu=64), *pool("spot", labels=SPOT), *pods(1, {GPU: "1", "cpu": "7"})]
     assert added(report("plan", cluster)) == {"spot": 1}
@@ -234,6 +239,7 @@ def test_consolidate_saves_at_least_the_known_prices_if_a_removed_node_is_spot(r
     assert "give a price for group spot: spot capacity" in notes(result)
 
 
+@pytest.mark.exhaustive
 def test_consolidate_neither_buys_nor_replaces_unpriced_nodes(report):
     dear, spot = pool("dear", "g5.8xlarge"), pool("spot", "g5.8xlarge", SPOT)
     result = report("consolidate", [*pool(), *dear, *spot], *OPTIMIZE)
@@ -253,6 +259,7 @@ def test_anonymized_snapshot_keeps_the_capacity_types(cli, report):
     assert (prices.count(G5), prices.count(None)) == (1, len(labels))
 
 
+@pytest.mark.exhaustive
 def test_plan_without_instance_types_does_not_load_the_catalog(tmp_path):
     path = tmp_path / "cluster.json"
     items = [node("a", {EKS_POOL: "gpu"}), *pods(2)]
@@ -263,6 +270,7 @@ def test_plan_without_instance_types_does_not_load_the_catalog(tmp_path):
     assert "springtide.wire.catalog" not in output
 
 
+@pytest.mark.exhaustive
 def test_a_price_file_may_be_large_but_no_directory(tmp_path, capsys):
     cluster, prices = tmp_path / "cluster.json", tmp_path / "prices.csv"
     cluster.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": pool()}))

@@ -221,6 +221,7 @@ def test_csv_has_one_row_per_request_and_pool(capsys: Captured) -> None:
     assert int(rows[0]["more"]) == sum(int(row["more"]) for row in rows[1:])
 
 
+@pytest.mark.exhaustive
 def test_headings_can_be_left_out(capsys: Captured) -> None:
     run(["headroom", EXAMPLE, "-o", "csv", "--no-headers"])
     first = capsys.readouterr().out.splitlines()[0]
@@ -240,6 +241,7 @@ def test_name_output_lists_requests_with_headroom(capsys: Captured) -> None:
     ]
 
 
+@pytest.mark.exhaustive
 def test_json_is_versioned(capsys: Captured) -> None:
     run(["headroom", EXAMPLE, "-o", "json"])
 
@@ -263,6 +265,7 @@ def test_manifest_flag_reports_headroom_for_its_pods(capsys: Captured, tmp_path:
     assert result["input"]["pods"] == 30
 
 
+@pytest.mark.exhaustive
 def test_svg_flag_writes_the_chart_to_a_file(capsys: Captured, tmp_path: Path) -> None:
     path = tmp_path / "chart.svg"
 
@@ -273,6 +276,7 @@ def test_svg_flag_writes_the_chart_to_a_file(capsys: Captured, tmp_path: Path) -
     assert capsys.readouterr().err == ""
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

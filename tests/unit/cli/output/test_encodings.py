@@ -40,6 +40,7 @@ def output(tmp_path, monkeypatch):
     return capture
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("encoding", ["ascii", "latin-1"])
 @pytest.mark.parametrize(
     ("output_format", "parse"), [("json", json.loads), ("yaml", yaml.safe_load)]
@@ -59,6 +60,7 @@ def test_csv_has_the_same_cells_with_escapes(output):
     assert list(map(len, rows)) == list(map(len, expected))
 
 
+@pytest.mark.exhaustive
 def test_file_names_and_arguments_outside_the_locale_are_reported_in_json(tmp_path):
     (tmp_path / "cluster.json").write_text(json.dumps([NODE, POD]))
     (tmp_path / os.fsdecode(f"{TEXT}.yaml".encode())).write_text("replicaCount: 2\n")

@@ -256,6 +256,7 @@ def test_a_degraded_profile_stays_so_in_an_anonymised_snapshot(
     assert "secret-node" not in Path(saved).read_text()
 
 
+@pytest.mark.exhaustive
 def test_a_live_cluster_is_read(tmp_path: Path, capsys: Captured) -> None:
     profile = document()
     profile["metadata"] |= {"uid": "u", "generation": 1}

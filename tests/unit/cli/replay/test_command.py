@@ -99,6 +99,7 @@ def test_exit_code_is_1_only_if_placements_differ(capsys: Captured) -> None:
     assert "do not differ" in capsys.readouterr().out
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
@@ -152,6 +153,7 @@ def test_policies_are_all_node_and_device_pairs_plus_recorded() -> None:
 # Formats
 
 
+@pytest.mark.exhaustive
 def test_json_lists_every_differing_pod_regardless_of_limit(capsys: Captured) -> None:
     code = run(["replay", EXAMPLE, "-o", "json", "--limit", "1"])
 
@@ -179,6 +181,7 @@ def test_csv_without_headers_has_only_pod_rows(capsys: Captured) -> None:
     assert capsys.readouterr().out.startswith("3,team-chat/chat-0,")
 
 
+@pytest.mark.exhaustive
 def test_name_output_is_accepted_by_why(capsys: Captured) -> None:
     run(["replay", EXAMPLE, "-o", "name"])
     first = capsys.readouterr().out.splitlines()[-1]

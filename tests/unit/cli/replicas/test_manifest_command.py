@@ -44,6 +44,7 @@ def workload_flags() -> list[str]:
     return ["-n", "game", "-l", "app=chat"]
 
 
+@pytest.mark.exhaustive
 def test_all_objects_are_printed_for_kubectl(
     tmp_path: Path, capsys: Captured, workload_flags: list[str]
 ) -> None:
@@ -238,6 +239,7 @@ INVALID_USAGE: dict[str, tuple[list[str], dict[str, Any], str]] = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("arguments", "fields", "message"), INVALID_USAGE.values(), ids=INVALID_USAGE
 )
@@ -374,6 +376,7 @@ def test_output_that_could_take_a_metrics_api_warns(tmp_path, capsys, monkeypatc
     assert f"takes {api}.metrics.k8s.io from any other server" in warning if api else not warning
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("version", ["1.30", "1.33", "1.37"])
 def test_without_a_metrics_api_there_is_no_hpa(tmp_path, capsys, workload_flags, version):
     flags = [*workload_flags, "--metrics-api=none", f"--kubernetes-version={version}"]

@@ -32,6 +32,7 @@ def test_running_pod_exits_with_0(capsys: Captured) -> None:
     assert capsys.readouterr().out.startswith("Pod team-b/embed-0 is on node gpu-")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
@@ -61,6 +62,7 @@ def test_name_output_lists_pods_that_do_not_fit(capsys: Captured) -> None:
     assert capsys.readouterr().out == "pod/team-b/big-0\n"
 
 
+@pytest.mark.exhaustive
 def test_json_and_yaml_outputs_are_equal(capsys: Captured) -> None:
     run(["why", "team-b/big-0", "-f", WARM, "-o", "json"])
     as_json = json.loads(capsys.readouterr().out)
@@ -92,6 +94,7 @@ def test_warnings_flag_reports_input_problems(tmp_path: Path, capsys: Captured) 
     assert "Pod default/p may never start: no nodes available" in printed.out
 
 
+@pytest.mark.exhaustive
 def test_reads_piped_standard_input() -> None:
     piped = (EXAMPLES / "warm-group" / "cluster.json").read_bytes()
 
@@ -105,6 +108,7 @@ def test_reads_piped_standard_input() -> None:
     assert (process.returncode, process.stdout, process.stderr) == (1, b"pod/team-b/big-0\n", b"")
 
 
+@pytest.mark.exhaustive
 def test_help_loads_nothing_of_the_engine() -> None:
     code = (
         "import sys; from springtide.cli.main import run; run(['why', '--help']); "

@@ -49,6 +49,7 @@ def test_only_the_latest_event_of_a_reason_is_quoted(reports):
         assert "hub-token" not in text
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "change",
     [

@@ -37,6 +37,7 @@ def cron_job(gpus, **spec):
     )
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("gpus", "expected"), [(8, "StartsNow"), (9, "Never")])
 def test_a_pod_and_a_cron_job_get_verdicts(reports, gpus, expected):
     pod = reports.verdict(NODES, [manifest("v1", "Pod", template(gpus)["spec"])])
@@ -80,6 +81,7 @@ def edited(value, change):
     return value
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("change", "expected"),
     [
@@ -105,6 +107,7 @@ def test_a_field_that_kubectl_rejects_is_named_and_never_passes(reports, change,
     assert reports.run("plan", NODES, misspelt)[0] == 1
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "rejected",
     [
@@ -135,6 +138,7 @@ def test_the_namespace_is_the_manifests_or_else_the_flags(reports):
     assert reports.run("plan", NODES, [own], "-n", "flag")[0] == 1
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("dump", "options", "namespace"),
     [
@@ -166,6 +170,7 @@ def test_the_quota_of_the_flags_namespace_applies(reports):
     assert reports.run("plan", cluster, [job(4)], "-n", "team")[0] == 1
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "value",
     [
@@ -276,6 +281,7 @@ def test_kueue_rejects_a_ray_job_that_keeps_its_cluster(reports, shuts_down, is_
     assert ("shutdownAfterJobFinishes" in reports.verdict(KUEUE, [value])["answer"]) == is_rejected
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("kind", "label"),
     [("JobSet", "jobset.sigs.k8s.io/job-key"), ("RayCluster", "ray.io/node-type")],
@@ -310,6 +316,7 @@ def job_with(**fields):
     return edited(job(), lambda spec, _: (spec.pop("completions", None), spec.update(fields)))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("invalid", "field"),
     [
@@ -340,6 +347,7 @@ def volume_claim(size="2Gi", mode="ReadWriteOnce", **spec):
     return manifest("v1", "PersistentVolumeClaim", spec)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("update", "code"),
     [

@@ -11,6 +11,7 @@ from springtide.cli.why import run as why_run
 EXAMPLE = str(Path(__file__).resolve().parents[4] / "examples" / "card-memory")
 
 
+@pytest.mark.exhaustive
 def test_a_path_gives_the_same_report_as_with_the_option(
     capsys: pytest.CaptureFixture[str],
 ) -> None:

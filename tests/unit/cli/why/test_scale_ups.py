@@ -88,6 +88,7 @@ def added(report):
     return sum(group["sizeAfter"] - group["sizeBefore"] for group in report["groups"])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("evidence", "name"), UPCOMING.values(), ids=UPCOMING)
 def test_an_upcoming_node_is_waited_for(reports, evidence, name):
     objects = [*CLUSTER, evidence, batch_job("train", 1)]
@@ -101,6 +102,7 @@ def test_an_upcoming_node_is_waited_for(reports, evidence, name):
     assert "starting" in job["answer"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("options", [(), ("--optimize", "cost")])
 @pytest.mark.parametrize("evidence", [entry[0] for entry in UPCOMING.values()], ids=UPCOMING)
 def test_only_the_nodes_beyond_an_upcoming_one_are_added(reports, evidence, options):
@@ -114,6 +116,7 @@ def test_only_the_nodes_beyond_an_upcoming_one_are_added(reports, evidence, opti
     assert reports.job(objects)["scaleUp"] == [{"group": "gpu", "nodes": 2}]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "evidence",
     [
@@ -184,6 +187,7 @@ FAILURES = {
 }
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("evidence", "fact"), FAILURES.values(), ids=FAILURES)
 def test_a_failed_scale_up_is_a_wait_with_its_cause(reports, evidence, fact):
     objects = [*CLUSTER, PENDING, evidence]
@@ -197,6 +201,7 @@ def test_a_failed_scale_up_is_a_wait_with_its_cause(reports, evidence, fact):
     assert reports.json("plan", objects)[0] == 1
 
 
+@pytest.mark.exhaustive
 def test_a_backoff_of_an_empty_pool_is_not_never(reports):
     group = {"name": "gpu", "maxSize": 2, "instanceType": "p4d.24xlarge"}
     objects = [
@@ -228,6 +233,7 @@ def test_karpenters_refusal_contradicts_a_scale_up(reports):
     assert "no known values" in plan["problems"][0]["message"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("minutes", "fact"), [(0, "starting"), (-60, "ResourceNotRegistered")])
 def test_the_answer_tells_a_starting_node_from_a_stuck_one(reports, minutes, fact):
     awaited = claim(
@@ -271,6 +277,7 @@ def unlabelled(value):
 UNHEALTHY_CLUSTER = {"health": {"status": "Unhealthy", "lastProbeTime": at(1)}}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("status", "priority", "fact"),
     [

@@ -9,6 +9,7 @@ from springtide.edge.kube import watch
 from springtide.edge.kube.watch import LineSplitter
 
 
+@pytest.mark.exhaustive
 @given(st.lists(st.binary().map(lambda line: line.replace(b"\n", b"")), max_size=9), st.data())
 def test_lines_survive_arbitrary_chunking(lines: list[bytes], data: st.DataObject) -> None:
     stream = b"".join(line + b"\n" for line in lines)

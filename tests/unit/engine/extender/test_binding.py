@@ -655,6 +655,7 @@ def test_a_node_whose_version_is_not_known_is_read_before_it_is_locked() -> None
     assert names(cluster.executed)[:2] == ["ReadNode", "PatchNode"]
 
 
+@pytest.mark.exhaustive
 def test_binds_beyond_the_queue_limit_of_a_node_are_rejected() -> None:
     cluster = SchedulerCluster()
     cluster.add(gpu_node("n1", card("GPU-a", slots=3000, memory=10**6)))

@@ -279,6 +279,7 @@ def test_candidates_are_confirmed_by_exact_placement() -> None:
     assert cluster.bind(twice.uid, "z") == ""
 
 
+@pytest.mark.exhaustive
 @given(st.lists(st.integers(0, 15), min_size=2, max_size=8), st.integers(1, 6))
 def test_scores_are_in_order_and_within_bounds(loads: list[int], gpumem: int) -> None:
     cluster = candidate_cluster(*(f"n{index}" for index in range(len(loads))))

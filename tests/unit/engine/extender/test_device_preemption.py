@@ -66,6 +66,7 @@ def set_budget(
     cluster.scheduler.eviction_policy.budgets.update(budget)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", range(20, 32))
 def test_as_few_pods_are_evicted_as_an_exhaustive_search_finds(seed: int) -> None:
     rng, cluster = random.Random(seed), cluster_of("n1", cards=3)

@@ -25,7 +25,7 @@ EQUAL_STEPS = {
 
 
 @pytest.mark.parametrize(("vendor", "min_equal"), EQUAL_STEPS.items())
-@pytest.mark.sampled
+@pytest.mark.exhaustive
 def test_live_decisions_match_the_hami_recordings(vendor: str, min_equal: int, sample) -> None:
     configs = json.loads((FOLDER / "configs.json").read_text())
     scenarios = [

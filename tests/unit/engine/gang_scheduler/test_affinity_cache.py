@@ -76,6 +76,7 @@ def test_only_a_binding_overwrites_an_entry(cluster):
     assert cluster.scheduler.cache.preferred("train")[0] == "a"
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("is_pending", "hours", "size"), [(False, 23, 2), (False, 25, 0), (True, 30, 2)]
 )

@@ -161,6 +161,7 @@ def test_preferred_node_affinity_is_scored():
     assert cluster.cycle().assignments[0].node == "b"
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", range(10))
 def test_incremental_scores_equal_those_of_a_new_session(seed):
     rng, resource = random.Random(seed), (GPU, ASCEND_910)[seed % 2]

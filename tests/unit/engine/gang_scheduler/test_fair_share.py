@@ -39,6 +39,7 @@ def terminate(cluster, result):
         cluster.pods[name]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("a", "b", "expected"),
     [
@@ -81,6 +82,7 @@ def test_a_pod_above_the_queue_limit_does_not_block_a_smaller_one_of_its_elastic
     assert [item.task.count for item in cluster.cycle().assignments] == [2]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("name", "evictions"), [("a100", 1), ("gtx-1080-ti", 1), ("l40s", 1), ("hostdev", 0)]
 )
@@ -123,6 +125,7 @@ def test_an_unusable_queue_is_named(queue, message):
     assert message in waiting.message
 
 
+@pytest.mark.exhaustive
 def test_idle_nodes_and_victims_are_used_together():
     cluster = cluster_of(2)
     cluster.add_job("low")
@@ -137,6 +140,7 @@ def test_idle_nodes_and_victims_are_used_together():
     assert running(cluster, "high") == 2
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("size", "minimum"), [(4, 4), (2, 2), (4, 2)])
 def test_victims_come_from_one_job(size, minimum):
     cluster = cluster_of(16)
@@ -154,6 +158,7 @@ def test_victims_come_from_one_job(size, minimum):
     assert size == 4 or "default/j1" in victims
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("low", "high"),
     [
@@ -259,6 +264,7 @@ def test_a_reservation_is_traded_for_a_new_node():
     assert cluster.nodes_of("high") == ["new"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("terminates", [True, False])
 def test_another_victim_is_chosen_after_the_timeout(terminates):
     cluster = cluster_of(2)
@@ -276,6 +282,7 @@ def test_another_victim_is_chosen_after_the_timeout(terminates):
     assert evicted(cluster.decide()) == ["low-0"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("is_broken", [False, True])
 def test_evictions_end_with_the_preemptor_unless_the_gang_is_broken(is_broken):
     cluster = cluster_of(2)
@@ -353,6 +360,7 @@ def test_a_second_scheduler_starts_cold_and_evicts_no_more():
     assert not cluster.decide().evictions
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("reason", "inference"),
     [(EvictionReason.PREEMPT, {"spec": HIGH}), (EvictionReason.RECLAIM, {"queue": "inference"})],
@@ -378,6 +386,7 @@ def test_three_tidal_cycles_move_no_rank(reason, inference):
     assert None not in peaks.pop()
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", sampled(range(12)))
 def test_random_workloads_settle_with_whole_gangs_and_distinct_chips(seed):
     rng, jobs = random.Random(seed), {}
@@ -408,6 +417,7 @@ def test_random_workloads_settle_with_whole_gangs_and_distinct_chips(seed):
     assert (result.assignments, result.evictions) == ((), ())
 
 
+@pytest.mark.exhaustive
 def test_a_displaced_gang_takes_the_last_ranks_of_the_gang_evicted_after_it():
     cluster = cluster_of(7)
     cluster.add_job("large", 5)
@@ -424,6 +434,7 @@ def test_a_displaced_gang_takes_the_last_ranks_of_the_gang_evicted_after_it():
     assert sorted(cluster.nodes_of("small")) == ["n03", "n04"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("is_waiting", "node"), [(False, "n04"), (True, "n03")])
 def test_a_new_job_leaves_a_displaced_gang_the_node_that_is_needed_last(is_waiting, node):
     cluster = cluster_of(5)
@@ -459,6 +470,7 @@ def test_a_cheap_victim_in_another_pool_does_not_keep_a_preemptor_from_its_node(
     assert evicted(cluster.cycle()) == ["first-0", "first-1"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("group", "owner", "evictions"),
     [

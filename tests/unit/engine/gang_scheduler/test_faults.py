@@ -24,6 +24,7 @@ def ranks(result):
     return [eviction.task.rank for eviction in result.evictions]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("labels", "node", "evicted"),
     [
@@ -121,6 +122,7 @@ def test_a_recovered_rank_returns_to_its_new_node():
     assert cluster.nodes_of("j") == ["n0", "x", "n2"]
 
 
+@pytest.mark.exhaustive
 def test_a_replacement_without_a_node_restarts_the_job():
     cluster = running(POD_LEVEL)
     cluster.set_health("n1", switch="UnHealthy")
@@ -135,6 +137,7 @@ def test_a_replacement_without_a_node_restarts_the_job():
     assert last.waiting["default/j"].reason is WaitReason.RESTARTING
 
 
+@pytest.mark.exhaustive
 def test_a_burst_of_cycles_does_not_escalate():
     cluster = running(POD_LEVEL)
     cluster.set_health("n1", switch="UnHealthy")

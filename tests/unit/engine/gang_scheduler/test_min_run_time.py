@@ -18,6 +18,7 @@ def contended(min_run_s, claimant, **low):
     return cluster
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("claimant", [{"spec": HIGH}, {"queue": "urgent"}])
 @pytest.mark.parametrize(
     ("min_run_s", "low"),

@@ -20,6 +20,7 @@ def nodes_in_order(near, away, *, is_inherited=False):
     return "".join(item.node for item in cluster.cycle().assignments)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("near", "away", "nodes"),
     [

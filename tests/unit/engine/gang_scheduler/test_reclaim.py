@@ -28,6 +28,7 @@ def settle(cluster, jobs, cycles=8):
     return count
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("claim", CLAIMS)
 def test_an_idle_pool_does_not_stop_reclaim(claim):
     cluster = mixed(2, 2, serve=claim, train={})
@@ -39,6 +40,7 @@ def test_an_idle_pool_does_not_stop_reclaim(claim):
     assert (evictions, running(cluster, "chat")) == (2, 1)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("claim", CLAIMS)
 def test_idle_devices_on_half_used_nodes_do_not_stop_reclaim(claim):
     cluster = cluster_of(4, serve=claim, train={})
@@ -51,6 +53,7 @@ def test_idle_devices_on_half_used_nodes_do_not_stop_reclaim(claim):
     assert (evictions, running(cluster, "chat")) == (1, 1)
 
 
+@pytest.mark.exhaustive
 def test_a_queue_within_its_quota_reclaims_cpu_from_a_job_without_devices():
     cluster = cluster_of(1, serve={"deserved": {NPU: 8}}, train={})
     jobs = {"etl": {"chips": {"cpu": 192}, "queue": "train"}}
@@ -61,6 +64,7 @@ def test_a_queue_within_its_quota_reclaims_cpu_from_a_job_without_devices():
     assert (evictions, running(cluster, "chat")) == (1, 1)
 
 
+@pytest.mark.exhaustive
 def test_a_pool_is_divided_by_weight_whatever_the_queues_use_elsewhere():
     cluster = mixed(4, 4, a={}, b={})
     jobs = {

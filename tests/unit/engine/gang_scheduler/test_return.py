@@ -164,6 +164,7 @@ def test_a_replica_that_moves_gives_up_the_node_that_is_hardest_to_get_back():
     assert [item.previous_node for item in cluster.cycle().assignments] == ["d", "b"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("previous", "victim"), [("one", "one"), ("two", "two"), ("large", "two")])
 def test_a_replica_returns_by_eviction_unless_that_stops_a_larger_job(previous, victim):
     cluster = cluster_of("abcde")
@@ -195,6 +196,7 @@ def test_several_replicas_do_not_evict_a_larger_job_in_order_to_return():
     assert victims == {"default/one", "default/two"}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("pre_pulls_max", "image", "waits"),
     [(1, "train:1", False), (1, "other:1", True), (0, "train:1", True)],
@@ -351,6 +353,7 @@ def gang_behind_a_terminating_pod(grace_s, warm="ab", **config):
     return cluster
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("grace_s", "options", "waits"),
     [

@@ -23,6 +23,7 @@ def stream(cluster, large, *, chips, lifetime, **small):
     return running(cluster, "large") > 0
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("timeout_s", [0, 3])
 @pytest.mark.parametrize(
     ("nodes", "large", "chips", "queues"),
@@ -42,12 +43,14 @@ def test_a_stream_of_small_jobs_delays_a_large_one_until_the_timeout(
     assert stream(cluster, large, chips=chips, lifetime=2) == bool(timeout_s)
 
 
+@pytest.mark.exhaustive
 def test_a_job_may_set_its_own_timeout():
     large = {"annotations": {"volcano.sh/sla-waiting-time": "3s"}}
 
     assert stream(protected(1, 0), large, chips=1, lifetime=2)
 
 
+@pytest.mark.exhaustive
 def test_a_job_within_its_share_is_protected_from_another_queue():
     cluster = protected(1, default={"deserved": {NPU: 8}}, other={"reclaimable": False})
 
@@ -69,6 +72,7 @@ def test_only_the_emptiest_nodes_that_the_job_needs_are_held():
     assert set(cluster.nodes_of("later")) == {"n00", "n02", None}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("size", "busy", "later", "is_held"),
     [

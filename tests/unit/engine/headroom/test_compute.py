@@ -1,5 +1,7 @@
 """Headroom per node and its limiting reason."""
 
+import pytest
+
 from springtide.base.taints import Taint
 from springtide.engine.devices.family import PodDeviceRequest
 from springtide.engine.headroom import compute_headroom
@@ -166,6 +168,7 @@ def test_rules_of_pods_that_run_do_not_slow_others_down() -> None:
     assert not result.is_cut
 
 
+@pytest.mark.exhaustive
 def test_the_search_pod_by_pod_is_cut_short() -> None:
     ledger = ledger_of([(node(cpu=4000, pods=5000, labels={"zone": "a"}), ())])
     pending = pod(cpu=1, neighbours=spread("zone", skew=9000), labels={"app": "a"})

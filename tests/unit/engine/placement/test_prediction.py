@@ -147,6 +147,7 @@ def can_strand(free: tuple[int, ...], pods: tuple[int, ...]) -> bool:
     )
 
 
+@pytest.mark.exhaustive
 @given(
     st.lists(st.integers(1, 8), min_size=1, max_size=3),
     st.lists(st.integers(1, 4), min_size=1, max_size=4),

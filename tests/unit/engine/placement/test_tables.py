@@ -470,6 +470,7 @@ def test_workloads_share_a_table_until_a_pod_avoids_one_of_them() -> None:
     assert tables.candidates(api).tolist() == [0, 1]
 
 
+@pytest.mark.exhaustive
 def test_confirming_many_rows_agrees_with_exact_placement() -> None:
     ledger = ledger_of(*[(node(f"n{row}"), cards(1 + row % 2)) for row in range(80)])
     whole = pod(gpu=1, gpucores=100)

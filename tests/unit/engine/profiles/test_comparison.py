@@ -167,6 +167,7 @@ LISTS = st.lists(DEVICES, min_size=1, max_size=6).map(
 )
 
 
+@pytest.mark.exhaustive
 @given(LISTS)
 def test_device_entries_round_trip(devices: tuple[Device, ...]) -> None:
     entries = device_entries(nvidia(devices))
@@ -178,6 +179,7 @@ def test_device_entries_round_trip(devices: tuple[Device, ...]) -> None:
     assert is_same(parsed, nvidia(devices))
 
 
+@pytest.mark.exhaustive
 @given(LISTS, LISTS)
 def test_exceeds_is_antisymmetric(first: tuple[Device, ...], second: tuple[Device, ...]) -> None:
     forward, backward = outcome(first, second), outcome(second, first)

@@ -129,6 +129,7 @@ CASES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", CASES)
 def test_a_pod_is_classified(name):
     expected, *objects = CASES[name]

@@ -32,6 +32,7 @@ def cluster_of(*objects, **group):
     return scale_down_input(build_cluster_state(decoded_input), decoded_input)
 
 
+@pytest.mark.exhaustive
 def test_decisions_match_the_recordings(sample):
     with gzip.open(RECORDING) as lines:
         cases = sample([json.loads(line) for line in lines])

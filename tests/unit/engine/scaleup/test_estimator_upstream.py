@@ -129,6 +129,7 @@ ROWS = {
 ONE_BATCH = {name: row for name, row in ROWS.items() if len(row.items) == 1}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("row", ROWS.values(), ids=ROWS.keys())
 def test_node_and_pod_counts_match_upstream(row: Row) -> None:
     result = row.estimate()
@@ -139,6 +140,7 @@ def test_node_and_pod_counts_match_upstream(row: Row) -> None:
     )
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("row", ONE_BATCH.values(), ids=[f"E9 {name}" for name in ONE_BATCH])
 def test_fastpath_matches_packing(row: Row) -> None:
     packed, counted = row.estimate(), row.estimate(fastpath=True)

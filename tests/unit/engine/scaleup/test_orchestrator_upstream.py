@@ -296,6 +296,7 @@ ROWS = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("row", ROWS.values(), ids=ROWS.keys())
 def test_decisions_match_upstream(row: Row) -> None:
     decision = row.decide()

@@ -660,6 +660,7 @@ def test_nodes_that_are_infeasible_in_combination_are_not_planned() -> None:
     }
 
 
+@pytest.mark.exhaustive
 def test_step_limit_is_reported() -> None:
     result = run_plan(
         replicas(ROUNDS_MAX + 1, pod("p", cpu=3)),
@@ -672,6 +673,7 @@ def test_step_limit_is_reported() -> None:
     assert stuck.on_groups[0][1].text == f"plan limit of {ROUNDS_MAX} steps reached"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(12))
 def test_the_last_scale_up_is_the_same_whether_or_not_a_pod_stays_pending(seed: int) -> None:
     """Only while a pod is pending does the ledger have to hold the pods of a scale-up."""

@@ -18,6 +18,7 @@ def cases() -> list[Case]:
         return [json.loads(line) for line in lines]
 
 
+@pytest.mark.exhaustive
 def test_estimates_match_the_recordings(cases: list[Case], sample) -> None:
     eligible = [case for case in cases if skip_reason(case) is None]
     # Every ninth or so, so that all families of the recording take part.
@@ -31,6 +32,7 @@ def test_estimates_match_the_recordings(cases: list[Case], sample) -> None:
     assert len(chosen) >= sample.minimum(SLICE)
 
 
+@pytest.mark.exhaustive
 def test_no_recorded_case_is_skipped(cases: list[Case]) -> None:
     assert {skip_reason(case) for case in cases} == {None}
 

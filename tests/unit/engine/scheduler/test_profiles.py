@@ -62,6 +62,7 @@ def recorded_profiles() -> Iterator[Any]:
             yield from map(json.loads, islice(matching, 0, None, STRIDE))
 
 
+@pytest.mark.exhaustive
 def test_filters_and_weights_of_recorded_profiles_are_as_recorded() -> None:
     mismatches = {
         case["id"]: only.plugins

@@ -48,6 +48,7 @@ def test_nodes_that_differ_in_ids_and_health_have_the_identical_devices() -> Non
     assert [device_id for device_id, _ in second.ids] == ["xGPU-0", "xGPU-1"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "change",
     [

@@ -57,6 +57,7 @@ def test_nodes_that_await_their_device_plugin_are_no_majority():
     assert plan_on_full_nodes(nodes, nodeSelector={"gpu": "h100"}).exit_code == 0
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("labels", "exit_code"),
     [

@@ -119,6 +119,7 @@ def test_replay_without_pods_leaves_all_gpus_idle() -> None:
     assert np.isnan(allocation_pct(run)).all()
 
 
+@pytest.mark.exhaustive
 def test_a_measure_that_is_shared_changes_no_run() -> None:
     workload = in_order(
         openb_nodes()[::40], [pod for pod in openb_pods("gpuspec33")[::20] if pod.gpus]

@@ -120,6 +120,7 @@ def test_pods_are_dropped_at_random_above_the_target() -> None:
     assert remaining == [index for index in untuned.arrivals.tolist() if index in remaining]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("name", "count"), [("default", 10914), ("multigpu50", 6359)])
 def test_public_trace_is_tuned_to_the_target_demand(name: str, count: int) -> None:
     workload = seeded_workload(openb_nodes(), openb_pods(name), seed=42, tune=1.3)
@@ -132,6 +133,7 @@ def test_public_trace_is_tuned_to_the_target_demand(name: str, count: int) -> No
     assert workload.is_clone.any() == (name == "default")
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("name", "count"), [("default", 35), ("multigpu50", 43), ("gpuspec33", 127)]
 )
@@ -167,6 +169,7 @@ def test_typical_pods_are_sorted_by_frequency_then_size() -> None:
     ]
 
 
+@pytest.mark.exhaustive
 def test_a_recording_gives_order_clones_and_ranks() -> None:
     workload = openb_recorded("default")
 

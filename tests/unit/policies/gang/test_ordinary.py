@@ -24,6 +24,7 @@ def occupy(cluster, node, chips=8, **metadata):
     )
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("resource", "count"),
     [(ASCEND_910, 8), ("nvidia.com/gpu", 8), ("huawei.com/Ascend310P-2c", 1), (NPU_CORE, 4)],

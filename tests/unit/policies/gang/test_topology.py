@@ -21,6 +21,7 @@ def domains(nodes, width=1):
     return " ".join(node[:width] for node in nodes.split())
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("sizes", "expected"),
     [
@@ -40,6 +41,7 @@ def test_a_single_pod_draws_on_the_larger_reserve():
     assert TopologyCluster(1, 3, reserve_nodes=4).place(1, super_pods(1)) == "b00"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("shape", "size", "annotations", "message"),
     [
@@ -55,6 +57,7 @@ def test_a_waiting_job_names_the_constraint(shape, size, annotations, message):
     assert message in TopologyCluster(*shape).place(size, annotations)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("annotations", "message"),
     [
@@ -80,6 +83,7 @@ def test_nodes_outside_the_topology_are_reported(pairs):
     assert cluster.place(2, pairs).startswith("no node that fits has")
 
 
+@pytest.mark.exhaustive
 @each_policy
 @pytest.mark.parametrize(
     ("previous", "lost", "expected"),
@@ -110,6 +114,7 @@ def test_a_subhealthy_previous_node_is_the_last_choice(size, expected):
     assert cluster.place(2, super_pods(2)) == expected
 
 
+@pytest.mark.sampled
 @each_policy
 def test_an_older_job_avoids_the_previous_nodes_of_another(pairs):
     cluster = TopologyCluster(2, 4)
@@ -145,6 +150,7 @@ def test_node_scores_do_not_override_the_topology(pairs):
     assert TopologyCluster(1, 2).place(2, pairs, spec={"affinity": affinity}) == "b00 b01"
 
 
+@pytest.mark.sampled
 @each_policy
 def test_a_displaced_block_goes_where_the_image_is(pairs):
     cluster = TopologyCluster(4, 7)
@@ -155,6 +161,7 @@ def test_a_displaced_block_goes_where_the_image_is(pairs):
     assert cluster.place(2, pairs) == "b03 b05"
 
 
+@pytest.mark.exhaustive
 @each_policy
 @pytest.mark.parametrize(("size", "expected"), [(3, "a02 a01"), (2, "a00 a01")])
 def test_a_faulty_rank_leaves_its_node_if_its_domain_has_another(pairs, size, expected):
@@ -167,6 +174,7 @@ def test_a_faulty_rank_leaves_its_node_if_its_domain_has_another(pairs, size, ex
     assert cluster.place(2, pairs, labels=labels) == expected
 
 
+@pytest.mark.exhaustive
 @each_policy
 def test_an_elastic_job_grows_by_whole_blocks(pairs):
     cluster = TopologyCluster(3, 2)
@@ -178,6 +186,7 @@ def test_an_elastic_job_grows_by_whole_blocks(pairs):
     assert cluster.place(6, pairs, minMember=2) == "a00 a01 b00 b01 - -"
 
 
+@pytest.mark.exhaustive
 @each_policy
 def test_an_elastic_job_is_preempted_by_whole_blocks(pairs):
     cluster = TopologyCluster(4, scheduler=GangScheduler(policy_for, (FairShare(),)))
@@ -200,6 +209,7 @@ def test_a_rank_waits_for_the_node_that_its_job_frees_anyway(annotations):
     assert cluster.nodes_of("job") == ["a01", "a00"]
 
 
+@pytest.mark.sampled
 @each_policy
 def test_a_master_with_its_own_selector_takes_its_block_along(pairs):
     cluster = TopologyCluster(4, 3)
@@ -209,6 +219,7 @@ def test_a_master_with_its_own_selector_takes_its_block_along(pairs):
     assert cluster.place(4, pairs) == "b02 b00 a00 a01"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("annotations", [super_pods(1, "chip2-node8-sp"), levels(1)])
 @pytest.mark.parametrize(("size", "expected"), [(3, "a02"), (2, None)])
 def test_a_hot_switch_backup_stays_in_the_domain_of_its_source(annotations, size, expected):
@@ -261,6 +272,7 @@ def test_a_broken_network_matters_only_between_super_pods(size, expected):
     assert cluster.place(size, racks(2, 1)) == expected
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("sizes", "reserved", "expected"),
     [
@@ -296,6 +308,7 @@ def test_ranks_follow_the_topology():
     assert domains(TopologyCluster((3, 2)).place(5, levels(1)), 2) == "a1 a1 a0 a0 a0"
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("sizes", "expected"),
     [((2,), "needs 1 node more in level1 group b0"), ((1, 2), "b00 b10"), ((1, 1, 2), "b00 b10")],

@@ -101,6 +101,7 @@ def test_scale_up_is_immediate_without_a_window() -> None:
     assert evaluate_all(4, [up(9)], StabilizationWindows(), NO_LIMITS) == [9]
 
 
+@pytest.mark.exhaustive
 def test_records_are_bounded_and_keep_blocking() -> None:
     windows = StabilizationWindows(down_ms=10**9, recommendations=(Recommendation(0, 9),))
 

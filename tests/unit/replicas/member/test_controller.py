@@ -40,6 +40,7 @@ def notifications(member: FleetMember, kind: type) -> list[object]:
     return [event for event in member.events if isinstance(event, kind)]
 
 
+@pytest.mark.exhaustive
 async def test_three_members_and_prometheus_make_a_status() -> None:
     """Nothing but the members decides."""
 
@@ -60,6 +61,7 @@ async def test_the_lowest_index_leads() -> None:
     await group.close()
 
 
+@pytest.mark.exhaustive
 async def test_another_leads_within_twenty_seconds_when_the_leader_is_killed() -> None:
     async with fleet(3, load=250) as group:
         await asyncio.sleep(60)
@@ -71,6 +73,7 @@ async def test_another_leads_within_twenty_seconds_when_the_leader_is_killed() -
         assert group.leaders == ["chat-1"]
 
 
+@pytest.mark.exhaustive
 async def test_stopping_leader_releases_the_lock() -> None:
     async with fleet(3, load=250) as group:
         await asyncio.sleep(60)
@@ -89,6 +92,7 @@ async def test_a_new_leader_first_decides_after_one_pull_interval() -> None:
         assert status_of(group) is not None
 
 
+@pytest.mark.exhaustive
 async def test_scale_down_clears_target_first_and_ready_once_no_state_is_held() -> None:
     """The application is notified and decides when it is done."""
 
@@ -135,6 +139,7 @@ async def test_label_is_published_before_the_application_is_notified() -> None:
     await member.controller.close()
 
 
+@pytest.mark.exhaustive
 async def test_each_round_phase_is_notified() -> None:
     async with fleet(2, QUICK, load=150) as group:
         await asyncio.sleep(80)
@@ -155,6 +160,7 @@ async def test_each_round_phase_is_notified() -> None:
         ]
 
 
+@pytest.mark.exhaustive
 async def test_stop_drains_and_returns_zero_when_done() -> None:
     async with fleet(2, load=150) as group:
         await asyncio.sleep(80)
@@ -173,6 +179,7 @@ async def test_stop_drains_and_returns_zero_when_done() -> None:
         assert 2 not in group.backend.records
 
 
+@pytest.mark.exhaustive
 async def test_exit_is_counted_as_drained_or_forced() -> None:
     """A killed member reports neither."""
 
@@ -188,6 +195,7 @@ async def test_exit_is_counted_as_drained_or_forced() -> None:
         assert forced.controller.exits() == {"forced": 1}
 
 
+@pytest.mark.exhaustive
 async def test_killed_member_keeps_its_record_and_is_reported_as_lost() -> None:
     """The floor of the leader stays where it was."""
 
@@ -203,6 +211,7 @@ async def test_killed_member_keeps_its_record_and_is_reported_as_lost() -> None:
         assert set(group.backend.records) == {1, 2, 3}
 
 
+@pytest.mark.exhaustive
 async def test_a_restarted_member_takes_its_record_over_when_it_is_loaded() -> None:
     async with fleet(2, load=150) as group:
         await asyncio.sleep(80)
@@ -222,6 +231,7 @@ async def test_a_restarted_member_takes_its_record_over_when_it_is_loaded() -> N
         assert group.backend.records[2].boot == restarted.controller.snapshot().boot
 
 
+@pytest.mark.exhaustive
 async def test_declaring_recovery_without_state_releases_the_index() -> None:
     async with fleet(2, load=150) as group:
         await asyncio.sleep(80)
@@ -237,6 +247,7 @@ async def test_declaring_recovery_without_state_releases_the_index() -> None:
         assert set(group.backend.records) == {1}
 
 
+@pytest.mark.exhaustive
 async def test_operator_release_of_an_index_is_logged() -> None:
     async with fleet(2, load=150) as group:
         await asyncio.sleep(80)
@@ -250,6 +261,7 @@ async def test_operator_release_of_an_index_is_logged() -> None:
         assert leader.log.named("protection_released")
 
 
+@pytest.mark.exhaustive
 async def test_override_wins_over_the_load_and_only_the_leader_accepts_it() -> None:
     async with fleet(2, QUICK, load=150) as group:
         await asyncio.sleep(80)
@@ -278,6 +290,7 @@ async def test_leader_with_a_planned_shutdown_leads_until_it_is_not_target() -> 
         assert group.members["chat-1"].controller.snapshot().is_leader
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("election", "count"), [(ElectionMode.LEASE, 1), (ElectionMode.DETERMINISTIC, 2)]
 )
@@ -296,6 +309,7 @@ async def test_leader_with_a_planned_shutdown_keeps_leading_without_a_successor(
         assert (snapshot.is_target, snapshot.is_leader) == (False, True)
 
 
+@pytest.mark.exhaustive
 async def test_override_is_cleared_and_reported_when_leadership_ends() -> None:
     """An override may scale away the member that accepted it."""
 
@@ -340,6 +354,7 @@ async def test_without_controller_and_metrics_members_serve_after_a_second() -> 
         assert group.load.query_count == 0
 
 
+@pytest.mark.exhaustive
 async def test_observe_mode_decides_but_changes_no_labels() -> None:
     observing = replace(QUICK, knobs=replace(QUICK.knobs, mode=ControllerMode.OBSERVE))
     async with fleet(3, observing, load=100) as group:
@@ -374,6 +389,7 @@ async def test_members_without_ordinals_are_numbered_by_their_order() -> None:
     await group.close()
 
 
+@pytest.mark.exhaustive
 async def test_members_are_selected_by_ready_or_by_target() -> None:
     async with fleet(3, QUICK, load=250) as group:
         await asyncio.sleep(80)
@@ -389,6 +405,7 @@ async def test_members_are_selected_by_ready_or_by_target() -> None:
         assert controller.select("other") == []
 
 
+@pytest.mark.exhaustive
 async def test_reload_with_other_thresholds_restarts_the_stabilization_window() -> None:
     """On a running controller, a changed policy does not scale down for a whole window."""
 
@@ -421,6 +438,7 @@ async def test_policy_callbacks_run_once_it_is_polled() -> None:
     await member.controller.close()
 
 
+@pytest.mark.exhaustive
 async def test_unexpected_error_in_one_task_is_logged_and_the_controller_recovers() -> None:
     async with fleet(2, QUICK, load=150) as group:
         member = group.members["chat-0"]
@@ -436,6 +454,7 @@ async def test_unexpected_error_in_one_task_is_logged_and_the_controller_recover
         assert member.labels == (True, True)
 
 
+@pytest.mark.exhaustive
 async def test_a_provider_of_the_application_raises_and_one_that_fails_lowers_nothing() -> None:
     class AtLeastSix:
         def up(self, replicas: int | None) -> int | None:
@@ -468,6 +487,7 @@ async def test_a_provider_of_the_application_raises_and_one_that_fails_lowers_no
         assert "Provider broken failed" in str(group.members["chat-0"].log.named("complaint"))
 
 
+@pytest.mark.exhaustive
 async def test_the_readiness_of_a_pod_changes_no_label_and_is_changed_by_none() -> None:
     async with fleet(2, QUICK, load=150) as group:
         await asyncio.sleep(80)
@@ -530,6 +550,7 @@ async def test_a_policy_is_set_up_now_and_after_each_reload_and_cleaned_up_befor
         assert first is not second
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("has_check", [True, False])
 async def test_init_wait_delays_only_members_without_a_ready_check(has_check):
     async with fleet(1, load=150) as group:

@@ -116,6 +116,7 @@ async def test_suggestion_uses_the_policies_and_providers_of_the_discovery() -> 
         assert await discovery.suggestion() == plain
 
 
+@pytest.mark.exhaustive
 async def test_policies_are_polled_only_on_demand_or_with_an_active_callback() -> None:
     async with fleet(2, load=45) as group:
         await asyncio.sleep(120)

@@ -60,6 +60,7 @@ async def settled(group: MemberFleet) -> None:
     await seconds_until(lambda: status_of(group) is not None)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "result",
     [Unreachable("refused"), HttpFailed(502), QuerySucceeded(series=())],
@@ -84,6 +85,7 @@ async def test_prometheus_outage_changes_nothing_and_is_retried_soon(
         assert waited_s >= 59
 
 
+@pytest.mark.exhaustive
 async def test_stale_data_never_scales_down() -> None:
     async with fleet(4, QUICK, load=350) as group:
         await settled(group)
@@ -95,6 +97,7 @@ async def test_stale_data_never_scales_down() -> None:
         assert policy_status.down_unknown == "stale"
 
 
+@pytest.mark.exhaustive
 async def test_missing_members_block_scale_down_but_not_scale_up() -> None:
     async with fleet(4, QUICK, load=350) as group:
         await settled(group)
@@ -109,6 +112,7 @@ async def test_missing_members_block_scale_down_but_not_scale_up() -> None:
         assert during == [4] * 4
 
 
+@pytest.mark.exhaustive
 async def test_a_paused_leader_that_wakes_up_writes_nothing() -> None:
     """The store accepts only one of two would-be leaders."""
 
@@ -134,6 +138,7 @@ async def test_a_paused_leader_that_wakes_up_writes_nothing() -> None:
         assert generation(group) == before + 1
 
 
+@pytest.mark.exhaustive
 async def test_a_leader_without_its_store_stops_and_keeps_its_labels() -> None:
     async with fleet(3, QUICK, load=250) as group:
         await settled(group)
@@ -150,6 +155,7 @@ async def test_a_leader_without_its_store_stops_and_keeps_its_labels() -> None:
         assert old.controller.snapshot().expected is None
 
 
+@pytest.mark.exhaustive
 async def test_a_skewed_clock_moves_a_label_and_never_state() -> None:
 
     group = MemberFleet(load=250)
@@ -170,6 +176,7 @@ async def test_a_skewed_clock_moves_a_label_and_never_state() -> None:
     await group.close()
 
 
+@pytest.mark.exhaustive
 async def test_leader_with_a_large_clock_offset_treats_metrics_as_unknown() -> None:
     group = MemberFleet(QUICK, load=10)
     member = await group.add(1, offset_s=40)
@@ -183,6 +190,7 @@ async def test_leader_with_a_large_clock_offset_treats_metrics_as_unknown() -> N
     await group.close()
 
 
+@pytest.mark.exhaustive
 async def test_a_slow_migration_keeps_its_member_and_the_floor() -> None:
     """Ready goes within a second of the last room."""
 
@@ -204,6 +212,7 @@ async def test_a_slow_migration_keeps_its_member_and_the_floor() -> None:
         assert waited_s <= 1.3
 
 
+@pytest.mark.exhaustive
 async def test_a_check_that_raises_or_hangs_protects() -> None:
     async with fleet(3, QUICK, load=250) as group:
         await settled(group)
@@ -269,6 +278,7 @@ async def test_drained_member_does_not_report_that_its_application_has_exited() 
         assert problems(member) == []
 
 
+@pytest.mark.exhaustive
 async def test_member_without_a_stateful_check_is_unprotected_and_warns() -> None:
     async with fleet(3, QUICK, load=250) as group:
         await settled(group)
@@ -283,6 +293,7 @@ async def test_member_without_a_stateful_check_is_unprotected_and_warns() -> Non
         assert "No stateful check is set" in str(problem["message"])
 
 
+@pytest.mark.exhaustive
 async def test_partitioned_member_exports_old_records_no_longer_than_an_old_status() -> None:
     async with fleet(4, QUICK, load=350) as group:
         await settled(group)
@@ -300,6 +311,7 @@ async def test_partitioned_member_exports_old_records_no_longer_than_an_old_stat
         assert isolated.controller.snapshot().stateful_index == 4
 
 
+@pytest.mark.exhaustive
 async def test_store_outage_changes_no_label_or_count() -> None:
     async with fleet(4, QUICK, load=350) as group:
         await settled(group)
@@ -326,6 +338,7 @@ async def test_store_outage_changes_no_label_or_count() -> None:
         assert waited_s >= 59
 
 
+@pytest.mark.exhaustive
 async def test_after_a_wipe_members_labels_and_records_are_back_and_generations_grow() -> None:
     async with fleet(4, QUICK, load=350) as group:
         await settled(group)
@@ -386,6 +399,7 @@ async def test_invalid_status_drains_no_member() -> None:
         assert expected(group) == [3] * 3
 
 
+@pytest.mark.exhaustive
 async def test_and_15_a_kill_of_the_highest_keeps_its_floor_until_it_is_back() -> None:
     async with fleet(4, QUICK, load=350) as group:
         await settled(group)

@@ -89,6 +89,7 @@ async def test_partitioned_member_claims_another_index_if_its_own_was_taken() ->
     await group.close()
 
 
+@pytest.mark.exhaustive
 async def test_members_keep_their_indexes_after_an_outage() -> None:
 
     group = await started("zoe", "max", "ann")
@@ -124,6 +125,7 @@ async def test_claimed_index_is_visible_to_other_members() -> None:
     await group.close()
 
 
+@pytest.mark.exhaustive
 async def test_only_members_with_an_index_above_the_expected_count_leave() -> None:
     """It is not the name that decides."""
 
@@ -142,6 +144,7 @@ async def test_only_members_with_an_index_above_the_expected_count_leave() -> No
     await group.close()
 
 
+@pytest.mark.exhaustive
 async def test_gap_in_the_indexes_blocks_scale_down() -> None:
     """Otherwise the member above the gap would leave, and fewer than expected would remain."""
 

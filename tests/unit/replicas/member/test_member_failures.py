@@ -31,6 +31,7 @@ async def test_a_record_that_arrives_before_its_member_is_no_loss():
         assert losses(group.members["chat-0"]) == []
 
 
+@pytest.mark.exhaustive
 async def test_after_an_outage_only_members_that_stay_away_are_lost():
     async with fleet(3, load=250) as group:
         await asyncio.sleep(80)

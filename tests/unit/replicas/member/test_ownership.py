@@ -13,6 +13,7 @@ def test_owners_are_the_same_on_every_machine() -> None:
     assert owners == [4, 11, 1, 3, 6]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("count", [1, 2, 3, 7, 12, 40])
 def test_adding_a_member_moves_only_its_fair_share_of_keys_to_it(
     count: int,

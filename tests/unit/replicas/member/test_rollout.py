@@ -21,6 +21,7 @@ DRAINING: Final = replace(QUICK, knobs=replace(SAFE, mode=ControllerMode.DRAIN_A
 SERVING: Final = (True, True)
 
 
+@pytest.mark.exhaustive
 async def test_observe_mode_decides_but_drains_no_member() -> None:
     async with fleet(4, OBSERVING, load=350) as group:
         await seconds_until(lambda: all(x.labels == SERVING for x in group.members.values()))
@@ -46,6 +47,7 @@ async def test_switching_observe_mode_requires_a_restart(
             await member.controller.reload(after)
 
 
+@pytest.mark.exhaustive
 async def test_drain_all_keeps_members_ready_while_they_hold_state() -> None:
     """Every member leaves Target at once, and Ready with its state; at least one replica stays expected."""
 
@@ -68,6 +70,7 @@ async def test_drain_all_keeps_members_ready_while_they_hold_state() -> None:
         assert status.expect >= 1
 
 
+@pytest.mark.exhaustive
 async def test_leaving_member_serves_until_its_state_has_moved() -> None:
     """Seen by others, it is no Target, and still Ready."""
 

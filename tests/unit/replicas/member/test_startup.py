@@ -113,6 +113,7 @@ async def test_peers_are_visible_once_synced():
         assert len(controller.snapshot().members) == 3
 
 
+@pytest.mark.exhaustive
 async def test_discovery_suggests_no_scale_down_from_a_partial_total():
     async with fleet(3, load=250) as group:
         await asyncio.sleep(80)

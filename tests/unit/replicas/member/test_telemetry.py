@@ -4,6 +4,7 @@ import subprocess
 import sys
 from typing import Any, Final
 
+import pytest
 from msgspec.structs import replace
 from opentelemetry.sdk.metrics import MeterProvider
 from opentelemetry.sdk.metrics.export import InMemoryMetricReader
@@ -81,6 +82,7 @@ def test_a_reload_adds_instruments_and_makes_none_twice() -> None:
     assert [point.value for point in collected(reader)["players"].data.data_points] == [3]
 
 
+@pytest.mark.exhaustive
 def test_missing_otel_extra_error_names_what_to_install() -> None:
     process = subprocess.run(
         [sys.executable, "-c", SCRIPT_WITHOUT_OTEL], check=True, capture_output=True, text=True

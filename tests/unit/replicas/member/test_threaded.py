@@ -43,6 +43,7 @@ async def opened(
     yield controller
 
 
+@pytest.mark.exhaustive
 def test_threaded_controller_snapshots_stops_and_drains_without_a_loop() -> None:
     holding, notified, threads = threading.Event(), threading.Event(), []
     holding.set()

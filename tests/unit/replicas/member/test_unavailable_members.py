@@ -27,6 +27,7 @@ def decision(group: MemberFleet) -> tuple[int, str]:
     return status.expect, group.members[leader].controller.snapshot().why
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("fault", ["lease expires", "pod crash-loops", "after a store outage"])
 async def test_member_that_stays_down_keeps_the_others_only_until_the_timeout(fault):
     async with fleet(5, QUICK, load=450) as group:
@@ -57,6 +58,7 @@ async def test_member_that_stays_down_keeps_the_others_only_until_the_timeout(fa
         assert 2 in group.backend.records
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("finishes", [True, False], ids=["loads", "never loads"])
 async def test_loading_member_is_not_removed_before_it_serves_or_times_out(finishes):
     async with fleet(2, QUICK, load=250) as group:
@@ -85,6 +87,7 @@ async def test_observe_mode_computes_a_count_before_the_application_has_a_ready_
         assert not any(member.labels[1] for member in group.members.values())
 
 
+@pytest.mark.exhaustive
 async def test_loading_members_without_samples_do_not_block_a_scale_up():
     async with fleet(1, QUICK, load=350) as group:
         await until(group, 4)
@@ -99,6 +102,7 @@ async def test_loading_members_without_samples_do_not_block_a_scale_up():
         assert group.members["chat-3"].labels == (True, False)
 
 
+@pytest.mark.exhaustive
 async def test_member_reports_a_duplicate_of_its_ordinal_once():
     async with fleet(2, QUICK, load=150) as group:
         await asyncio.sleep(80)

@@ -110,6 +110,7 @@ def test_value_key_is_escaped_to_a_valid_config_map_key(key: ValueKey, name: str
     assert read_values(patched(EMPTY, value_data(key, "8"), "42"), key.folder) == {key.subkey: "8"}
 
 
+@pytest.mark.exhaustive
 @given(st.dictionaries(st.text(max_size=20), st.text(min_size=1, max_size=5), max_size=6))
 def test_values_round_trip_within_their_folder(texts: dict[str, str]) -> None:
     folder, other_folder = ValueFolder(name="rooms"), ValueFolder(name="rooms2")

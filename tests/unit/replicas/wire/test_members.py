@@ -52,6 +52,7 @@ def test_member_round_trips(member: Member) -> None:
     assert read_member(write_member(member, CHAT, type_id=65)) == member
 
 
+@pytest.mark.exhaustive
 @given(st.builds(ProtectionRecord, member=st.text(), boot=st.text(), at_ms=st.integers(0, 2**53)))
 def test_record_round_trips(record: ProtectionRecord) -> None:
     assert read_record(write_record(record)) == record

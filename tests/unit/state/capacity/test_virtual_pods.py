@@ -66,6 +66,7 @@ def test_template_passes_the_admission_plugins_and_the_device_webhook():
     assert (amounts(container.requests)["cpu"], amounts(container.limits)[GPU]) == (3000, 1)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("spec", "size"),
     [

@@ -24,6 +24,7 @@ def device_info(suffix, text):
     return json.dumps({"DeviceInfo": {"DeviceList": {ASCEND_910 + suffix: text}}})
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "text",
     [
@@ -116,6 +117,7 @@ def test_a_malformed_aggregate_falls_back_to_the_per_node_reports():
     assert [problem.object for problem in gang_input.problems] == [f"ConfigMap/mindx-dl/{name}"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("job", "message"),
     [

@@ -45,6 +45,7 @@ def test_min_resources_that_are_free_leave_the_plan_complete():
     assert plan(cluster).fits
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("api", "spec", "status", "warning"),
     [

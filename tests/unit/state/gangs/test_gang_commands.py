@@ -45,6 +45,7 @@ def gang_of(count):
     return pod_group("scheduling.k8s.io/v1beta1", spec)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("jobs", "unplaced"),
     [
@@ -72,6 +73,7 @@ def test_gang_that_is_short_takes_no_capacity_from_other_new_pods():
     assert [(len(entry.pods), entry.fits) for entry in why.pods] == [(4, False), (3, True)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("policy", "minimum", "others", "starts"),
     [
@@ -110,6 +112,7 @@ def min_resources_reports(version, spec, phase):
     return reports(gpu_cluster("a", 4), pod_group(version, spec, phase), manifest)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("version", "spec", "phase"),
     [
@@ -124,6 +127,7 @@ def test_min_resources_that_cannot_hold_a_gang_back_are_not_reported(version, sp
     assert_all(min_resources_reports(version, spec, phase), fits=True)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("version", "spec", "phase", "is_free"),
     [

@@ -29,6 +29,7 @@ def placed(cluster):
     return nodes
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("minimum", "tasks", "workers", "starts"),
     [
@@ -58,6 +59,7 @@ def test_elastic_job_loses_only_its_surplus_pods():
     assert [eviction.pod for eviction in gang_plan.evictions] == ["default/worker-3"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("gpus", "sizes"),
     [(8, [2, 2, 6, 6]), (2, [1, 1, 2]), (10, [5, 4, 3, 3, 3, 2])],
@@ -94,6 +96,7 @@ def cliques(*busy):
     return cluster
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("sizes", [[8, 8], [2, 2, 6, 6]])
 @pytest.mark.parametrize("minimum", [1, None])
 @pytest.mark.parametrize("priority", [0, 100])

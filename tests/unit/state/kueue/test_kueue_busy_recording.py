@@ -5,6 +5,7 @@ import pytest
 from tests.support.harness import busy_answers
 
 
+@pytest.mark.exhaustive
 def test_verdicts_victims_and_latest_starts_agree_with_kueue(sample):
     # Half of the cases keep `make exhaustive` short.
     score = busy_answers.score(sample(busy_answers.read_recordings()[::2]))

@@ -36,6 +36,7 @@ def plan(decoded, **request):
     return msgspec.to_builtins(report)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("namespace", ["", "ml", "other"])
 @pytest.mark.parametrize(
     "objects",

@@ -198,6 +198,7 @@ BROKEN = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("problem", BROKEN)
 def test_malformed_object_is_named_and_affects_only_the_jobs_that_depend_on_it(
     decide, read, problem
@@ -240,6 +241,7 @@ def node(pool):
     return {"kind": "Node", "metadata": {"name": pool, "labels": labels}, "status": status}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("is_anonymized", [False, True])
 def test_flavor_decides_which_group_grows_also_in_a_snapshot(tmp_path, capsys, is_anonymized):
     doubled = {"transformations": [{"input": "cpu", "strategy": "Replace", "outputs": {GPU: 8}}]}

@@ -78,6 +78,7 @@ def test_queue_status_stands_in_for_workloads_that_are_not_in_the_input(decide):
     assert admission["j"].shortfalls[0].missing == 1
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("own", "other", "most"),
     [
@@ -237,6 +238,7 @@ def test_job_with_a_minimum_is_admitted_with_as_many_pods_as_fit(decide):
     assert (outcome(admission), len(admission.pods)) == ("a", 5)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("objects", "remedy"),
     [

@@ -42,6 +42,7 @@ def check_reports(reports: list[ScenarioReport], *, minimum: int) -> None:
     assert sum(report.reproduced for report in reports) >= minimum
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("shard", sampled(range(SHARDS), SHARDS))
 def test_replay_reproduces_hami_decisions(recording: list[Json], shard: int) -> None:
     reports = [replay(scenario, configs()) for scenario in recording[shard::SHARDS]]
@@ -58,6 +59,7 @@ def test_replay_reproduces_hami_decisions_with_several_families(sample, *, is_st
     check_reports(reports, minimum=sample.minimum(MIXED_REPRODUCED_MIN))
 
 
+@pytest.mark.exhaustive
 def test_replay_reproduces_hami_decisions_in_strict_mode(recording: list[Json], sample) -> None:
     topology = [item for item in recording if item["id"].startswith(("nvidia-mig", "nvidia-topo"))]
 

@@ -109,6 +109,7 @@ def test_error_on_one_device_does_not_affect_the_next() -> None:
     assert matches
 
 
+@pytest.mark.exhaustive
 def test_the_library_is_not_loaded_before_the_first_expression() -> None:
     script = (
         "import sys; from springtide.wire.cel import CelEvaluator; CelEvaluator();"
@@ -120,6 +121,7 @@ def test_the_library_is_not_loaded_before_the_first_expression() -> None:
     assert process.stdout.decode().strip() == "False"
 
 
+@pytest.mark.exhaustive
 def test_invalid_pattern_writes_nothing_to_stderr() -> None:
     script = (
         "from springtide.wire.cel import CelEvaluator;"

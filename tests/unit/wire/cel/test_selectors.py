@@ -366,6 +366,7 @@ NOT_COMPILING = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("expression", MATCHING)
 def test_an_expression_that_holds_matches(expression: str) -> None:
     matches = CelEvaluator().matches(expression, DEVICE)
@@ -373,6 +374,7 @@ def test_an_expression_that_holds_matches(expression: str) -> None:
     assert matches
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("expression", NOT_MATCHING)
 def test_an_expression_that_does_not_hold_does_not_match(expression: str) -> None:
     matches = CelEvaluator().matches(expression, DEVICE)
@@ -390,6 +392,7 @@ def test_runtime_failure_raises_with_its_reason(expression: str, reason: str) ->
     assert str(caught.value) == reason
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("expression", "reason"), NOT_COMPILING.items())
 def test_compile_error_has_the_position_and_the_reason(expression: str, reason: str) -> None:
     evaluator = CelEvaluator()
@@ -401,6 +404,7 @@ def test_compile_error_has_the_position_and_the_reason(expression: str, reason: 
         evaluator.matches(expression, DEVICE)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("expression", [*MATCHING, *NOT_MATCHING, *FAILING])
 def test_valid_expression_has_no_compile_error(expression: str) -> None:
     error = CelEvaluator().compile_error(expression)

@@ -75,6 +75,7 @@ def test_malformed_file_is_rejected_with_its_line(text, message):
     assert message in str(raised.value)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "text",
     [

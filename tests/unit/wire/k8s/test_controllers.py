@@ -74,6 +74,7 @@ def blocking(decoded):
     return [problem.field for problem in decoded.problems if problem.is_blocking]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("kind", KINDS)
 def test_every_kind_expands_to_its_pods(kind, load):
     decoded = load(MANIFESTS[kind], *RUNTIMES)
@@ -90,6 +91,7 @@ def test_volcano_and_batch_jobs_of_one_name_are_distinct():
     assert gpus_by_pod(read(MANIFESTS["Job"], batch, master)) == {"w-0": 3, **WORKERS}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("kind", "owner", "labels", "missing"),
     [
@@ -127,6 +129,7 @@ def test_existing_pods_count_towards_their_role(kind, owner, labels, missing, lo
     assert gpus(load(MANIFESTS[kind], *RUNTIMES, pod("p", owner, labels))) == missing
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("cluster", ["w-raycluster-x7k2p", "w-x7k2p"])
 def test_ray_pods_are_found_without_their_cluster_object(cluster, load):
     head = pod("p", f"RayCluster/{cluster}", {"ray.io/group": "headgroup"})
@@ -166,6 +169,7 @@ def test_an_ownership_cycle_drops_nothing():
     assert gpus(read(stored(first, "Deployment/b"), stored(second, "Deployment/a"))) == [2, 2]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("kind", "status"),
     [
@@ -219,6 +223,7 @@ def test_generated_names_are_distinct_and_ignore_input_order(load):
     assert gpus_by_pod(read(second, first)) == {"run-new": 1, "run-new2": 2}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("kind", "path", "value", "expected"),
     [
@@ -274,6 +279,7 @@ def test_an_mpi_launcher_is_one_of_the_nodes_and_patches_apply(load):
     assert [len(replica.spec.node_selector) for replica in decoded.manifests] == [1, 1, 0]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("backend", "per_worker", "expected"),
     [("ray", 0, [1] * 4), ("ray", 3, [1, 3]), ("mp", 0, [2, 2])],
@@ -380,6 +386,7 @@ def slots(value):
         yield from slots(value[key])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_wrong_type_anywhere_gives_pods_or_a_blocking_problem(kind):
     value = copy.deepcopy(MANIFESTS[kind])
@@ -395,6 +402,7 @@ def test_the_pod_limit_applies_before_expansion():
         read(*(deployment(100_000, name=f"w{number}") for number in range(60)))
 
 
+@pytest.mark.exhaustive
 def test_the_node_limit():
     with pytest.raises(InvalidDocumentError, match="limit of 30,000 nodes"):
         read(*({"kind": "Node", "metadata": {"name": f"n{n}"}} for n in range(NODES_MAX + 1)))

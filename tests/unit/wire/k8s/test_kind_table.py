@@ -46,6 +46,7 @@ def test_each_kind_has_one_row() -> None:
     assert [key for key, count in counts.items() if count > 1] == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", API_KINDS, ids=row_id)
 def test_row_is_complete(kind: ApiKind) -> None:
     assert kind.field in DecodedInput.__struct_fields__
@@ -57,11 +58,13 @@ def test_row_is_complete(kind: ApiKind) -> None:
         assert kind.field in {*JSON_FIELDS, "kueue"} or kind.name in JSON_KINDS
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", API_KINDS, ids=row_id)
 def test_kinds_of_one_name_have_one_scope(kind: ApiKind) -> None:
     assert {row.is_namespaced for row in API_KINDS if row.name == kind.name} == {kind.is_namespaced}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", TYPED, ids=row_id)
 def test_schema_agrees_with_its_rows(kind: ApiKind) -> None:
     assert kind.schema is not None

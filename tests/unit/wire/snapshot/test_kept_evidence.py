@@ -110,6 +110,7 @@ CASES = {
 }  # fmt: skip
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("case", CASES)
 def test_the_result_and_its_cause_survive(case, tmp_path, capsys):
     command, objects, code, cause = CASES[case]

@@ -100,6 +100,7 @@ def test_network_levels_still_name_the_labels_of_nodes():
     assert level.label in decode([InputSource("input", data)]).nodes[0].labels
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("parameter", _PARAMETERS)
 def test_every_volcano_parameter_is_kept(parameter):
     cluster = GangCluster()

@@ -35,6 +35,7 @@ def error_of(text: str | bytes) -> str:
     return str(caught.value)
 
 
+@pytest.mark.exhaustive
 def test_the_public_trace_is_read_whole() -> None:
     lists = {name: openb_pods(name) for name in ("default", "multigpu50", "gpuspec33")}
 
@@ -141,6 +142,7 @@ def test_a_recorded_replay_is_read() -> None:
     }
 
 
+@pytest.mark.exhaustive
 def test_the_recorded_placements_of_the_public_trace_are_read_whole() -> None:
     placements = openb_placements("default", "gpu_packing")
 

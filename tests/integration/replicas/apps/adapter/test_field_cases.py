@@ -97,6 +97,7 @@ def test_missing_samples_are_never_published_as_zero(tmp_path: Path) -> None:
     with_adapter(tmp_path, work, served=(ServedMetric(metric=replace(EXPECTED, refresh_s=0.0)),))
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("second", "value"), [(5, "5"), (6, "6")])
 def test_several_reporters_are_never_summed(tmp_path: Path, second: int, value: str) -> None:
     async def work(adapter: Adapter, api: FakePrometheus, _auth_api: FakeAuthApi) -> None:
@@ -111,6 +112,7 @@ def test_several_reporters_are_never_summed(tmp_path: Path, second: int, value: 
     with_adapter(tmp_path, work)
 
 
+@pytest.mark.exhaustive
 def test_selector_and_namespace_restrict_the_result(tmp_path: Path) -> None:
     async def work(adapter: Adapter, api: FakePrometheus, _auth_api: FakeAuthApi) -> None:
         for namespace, queue, depth in (
@@ -135,6 +137,7 @@ def test_selector_and_namespace_restrict_the_result(tmp_path: Path) -> None:
     with_adapter(tmp_path, work, served=(QUEUES,))
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("index", "expected_floor", "replicas"), [((1, 2, 0, 4), "4", 4), ((1, 2, 0, 0), "2", 2)]
 )

@@ -154,6 +154,7 @@ def test_concurrent_requests_share_one_query(tmp_path: Path) -> None:
         run(work(api))
 
 
+@pytest.mark.exhaustive
 def test_stale_cache_queries_one_workload_and_refreshes_all_in_the_background(
     tmp_path: Path,
 ) -> None:
@@ -209,6 +210,7 @@ def test_falls_back_to_per_workload_queries_when_the_bulk_query_is_too_large(
         run(work(api))
 
 
+@pytest.mark.exhaustive
 def test_identical_requests_on_a_stale_cache_share_one_query(tmp_path: Path) -> None:
     served = [replace(entry, metric=replace(entry.metric, refresh_s=0.05)) for entry in SERVED]
 
@@ -229,6 +231,7 @@ def test_identical_requests_on_a_stale_cache_share_one_query(tmp_path: Path) -> 
         run(work(api))
 
 
+@pytest.mark.exhaustive
 def test_requests_do_not_queue_behind_a_hanging_prometheus(tmp_path: Path) -> None:
     class Hanging(FakePrometheus):
         """Times out on every query."""
@@ -255,6 +258,7 @@ def test_requests_do_not_queue_behind_a_hanging_prometheus(tmp_path: Path) -> No
         run(work(api))
 
 
+@pytest.mark.exhaustive
 def test_ambiguous_series_fail_for_both_bulk_and_per_workload_queries(tmp_path: Path) -> None:
     served = [replace(entry, metric=replace(entry.metric, refresh_s=0.05)) for entry in SERVED]
 
@@ -272,6 +276,7 @@ def test_ambiguous_series_fail_for_both_bulk_and_per_workload_queries(tmp_path: 
         run(work(api))
 
 
+@pytest.mark.exhaustive
 def test_index_requires_samples_from_all_members(tmp_path: Path) -> None:
     auth_api = FakeAuthApi()
     auth_api.scale("chat", replicas=4, running=4)
@@ -335,6 +340,7 @@ def test_protection_records_substitute_for_members_without_samples(tmp_path: Pat
         run(work(api))
 
 
+@pytest.mark.exhaustive
 def test_forbidden_records_are_not_read_on_every_request(tmp_path: Path) -> None:
     auth_api = FakeAuthApi()
     index = replace(SERVED[1], metric=replace(SERVED[1].metric, counts_records=True))
@@ -406,6 +412,7 @@ def test_prometheus_failure_returns_503_for_the_metric_and_keeps_readiness(tmp_p
         run(work(api))
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("path", ["/nothing", f"{ROOT}/namespaces", f"{ROOT}/namespaces/game/no"])
 def test_unknown_paths_and_methods_get_a_kubernetes_status(tmp_path: Path, path: str) -> None:
     async def work(api: FakePrometheus) -> None:
@@ -422,6 +429,7 @@ def test_unknown_paths_and_methods_get_a_kubernetes_status(tmp_path: Path, path:
         run(work(api))
 
 
+@pytest.mark.exhaustive
 def test_renewed_front_proxy_ca_applies_without_a_restart(
     tmp_path: Path,
 ) -> None:
@@ -443,6 +451,7 @@ def test_renewed_front_proxy_ca_applies_without_a_restart(
         run(work(api))
 
 
+@pytest.mark.exhaustive
 def test_other_metrics_are_passed_through(tmp_path: Path) -> None:
     auth_api = FakeAuthApi()
     listed = {"kind": "ExternalMetricValueList", "items": []}
@@ -502,6 +511,7 @@ def test_custom_metrics_describe_an_object(tmp_path: Path) -> None:
         run(work(api))
 
 
+@pytest.mark.exhaustive
 def test_adapter_metrics_name_only_configured_metrics(tmp_path: Path) -> None:
     async def work(api: FakePrometheus) -> None:
         api.put_member(E, 7, member="chat-0")

@@ -28,6 +28,7 @@ def corrupt(path: str) -> None:
     Path(path).write_text("no key", encoding="utf-8")
 
 
+@pytest.mark.exhaustive
 def test_denies_a_scale_down_that_removes_state_and_names_what_to_wait_for(tmp_path: Path) -> None:
     auth_api = FakeAuthApi()
     workload(auth_api, "chat", replicas=3)
@@ -113,6 +114,7 @@ def test_denies_an_hpa_maximum_that_would_remove_replicas_with_state(tmp_path: P
         run(work(api))
 
 
+@pytest.mark.exhaustive
 def test_unknown_floor_denies_scale_down_and_allows_scale_up(tmp_path: Path) -> None:
     auth_api = FakeAuthApi()
     workload(auth_api, "chat", replicas=3)
@@ -133,6 +135,7 @@ def test_unknown_floor_denies_scale_down_and_allows_scale_up(tmp_path: Path) -> 
         run(work(api))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("marks", "reason"),
     [

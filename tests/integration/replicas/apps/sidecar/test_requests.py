@@ -37,6 +37,7 @@ async def test_loading_server_has_no_requests_and_is_not_ready(host):
             await requests.require_gauges()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("reply", "message"),
     [
@@ -99,6 +100,7 @@ IDLE = ScriptedReply(body=f"{RUNNING} 0\n{WAITING} 0\n".encode())
 BOTH_PAGES = pytest.mark.parametrize("is_multiprocess", [False, True], ids=["single", "multi"])
 
 
+@pytest.mark.exhaustive
 @BOTH_PAGES
 async def test_server_is_ready_and_idle_before_its_first_request(is_multiprocess):
     with closing(
@@ -194,6 +196,7 @@ async def test_member_is_unavailable_while_its_health_check_fails(monkeypatch):
     assert (while_failing, afterwards) == (False, True)
 
 
+@pytest.mark.exhaustive
 async def test_ready_check_names_the_url_that_timed_out():
     replies, controller = {"/metrics": IDLE, "/health": ScriptedReply(hangs=True)}, Mock()
     with scripted_server(lambda path, _: replies[path]) as server:
@@ -217,6 +220,7 @@ class DrainedController:
         pass
 
 
+@pytest.mark.exhaustive
 @BOTH_PAGES
 async def test_prestop_of_a_drained_member_waits_for_a_late_request(is_multiprocess):
     with closing(

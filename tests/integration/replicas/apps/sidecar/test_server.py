@@ -215,6 +215,7 @@ async def test_status_shows_labels_round_and_inputs() -> None:
         assert configuration == {"kind": "ReplicasConfiguration"}
 
 
+@pytest.mark.exhaustive
 async def test_metrics_reflect_the_current_snapshot() -> None:
     async with running() as member:
         await until(lambda: member.controller.snapshot().expected is not None)
@@ -259,6 +260,7 @@ async def test_only_the_leader_accepts_an_override() -> None:
         assert cleared[0] == 200
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("path", "body", "field"),
     [
@@ -308,6 +310,7 @@ async def test_prestop_hook_waits_for_the_drain() -> None:
         assert wrong[0] == 400
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "reply",
     [
@@ -328,6 +331,7 @@ async def test_invalid_stateful_response_keeps_the_member_protected(reply: Scrip
         assert member.controller.is_ready()
 
 
+@pytest.mark.exhaustive
 async def test_failed_event_delivery_is_retried_with_the_latest_event_of_each_kind() -> None:
     app = FakeApplication()
     app.stateful = ScriptedReply(body=b"false")

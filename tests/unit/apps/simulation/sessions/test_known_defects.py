@@ -105,6 +105,7 @@ def test_earlier_requests_do_not_change_responses() -> None:
     assert forward == backward[::-1] == alone
 
 
+@pytest.mark.exhaustive
 def test_accepts_thousands_of_nodes_and_reports_the_limit() -> None:
     nodes = [node(f"n{index}", card()) for index in range(2_000)]
 

@@ -141,6 +141,7 @@ NO_FOO: Mapping[str, str] = {}
 TWO_USABLE = ("a", "y")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("pod", "cluster", "others", "codes"),
     [

@@ -24,7 +24,7 @@ def topics() -> list[str]:
 
 
 @pytest.mark.parametrize("topic", TOPICS)
-@pytest.mark.sampled
+@pytest.mark.exhaustive
 def test_results_match_the_recording(topic: str, sample) -> None:
     mismatches = {
         case["id"]: differences
@@ -39,6 +39,7 @@ def test_every_topic_is_replayed() -> None:
     assert set(topics()) == {*TOPICS, MIXED}
 
 
+@pytest.mark.exhaustive
 def test_mixed_cases_match_the_recording(sample) -> None:
     mismatches = {
         case["id"]: differences

@@ -48,6 +48,7 @@ async def test_desired_count_comes_from_the_status_and_the_floor_from_the_record
         assert desired.ready == frozenset({1, 2, 3})
 
 
+@pytest.mark.exhaustive
 async def test_killed_member_keeps_the_floor() -> None:
     """The record outlives it."""
 
@@ -63,6 +64,7 @@ async def test_killed_member_keeps_the_floor() -> None:
         assert desired.floor == 3
 
 
+@pytest.mark.exhaustive
 async def test_desired_state_is_unknown_after_the_store_is_unavailable_too_long() -> None:
     async with fleet(2, load=150) as group:
         source, store = source_of(group)
@@ -80,6 +82,7 @@ async def test_desired_state_is_unknown_after_the_store_is_unavailable_too_long(
         assert late.why.startswith("the store is unavailable")
 
 
+@pytest.mark.exhaustive
 async def test_a_damaged_status_keeps_the_last_good_one() -> None:
     async with fleet(2, load=150) as group:
         source, _ = source_of(group)

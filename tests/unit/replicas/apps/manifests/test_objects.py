@@ -48,6 +48,7 @@ def scaler(**fields: Any) -> Any:
     return composed(resolved_options(**fields))["HorizontalPodAutoscaler"]["spec"]
 
 
+@pytest.mark.exhaustive
 @given(
     st.integers(1, REPLICAS_MAX),
     st.tuples(st.just(1), st.integers(0, 60)),

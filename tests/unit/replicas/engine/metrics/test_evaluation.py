@@ -225,6 +225,7 @@ def test_negative_non_finite_and_malformed_values_are_rejected(text: str) -> Non
     assert outcome(PLAIN, (text, 5)).startswith("503")
 
 
+@pytest.mark.exhaustive
 @given(
     st.lists(
         st.tuples(st.sampled_from(["NaN", "0", "0.4", "3", "17", "-2", "1e30"]), st.floats(0, 200)),

@@ -25,6 +25,7 @@ def values_map() -> ValuesMap:
     return ValuesMap(KubeCluster(DirectTransport(KubeApi(ObjectStore())), waiting=timing), TARGET)
 
 
+@pytest.mark.exhaustive
 async def test_all_values_together_fit_into_one_object() -> None:
     values, text = values_map(), "x" * VALUE_BYTES_MAX
     capacity = MAP_BYTES_MAX // VALUE_BYTES_MAX - 1

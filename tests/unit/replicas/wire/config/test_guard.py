@@ -62,6 +62,7 @@ def test_validation_error_names_the_field(text: str, field: str) -> None:
     assert caught.value.field == field
 
 
+@pytest.mark.exhaustive
 def test_too_many_workloads_or_exempt_users_are_rejected() -> None:
     workloads = ", ".join(f"{{namespace: a, name: b{index}}}" for index in range(10_001))
     users = ", ".join(f"u{index}" for index in range(1001))
