@@ -23,6 +23,7 @@ from tests.e2e.support.kubelet.node import KUBELET_USER, REPOSITORY
 from tests.e2e.support.kubelet.outcomes import without_own_devices
 from tests.e2e.support.node_fleet import BackgroundLoop
 from tests.e2e.support.objects import PODS, a_pod
+from tests.e2e.support.replicas.autoscaling import stateful_set
 from tests.support.harness.polling import eventually
 
 ARCHIVE = os.environ.get("SPRINGTIDE_IMAGE_ARCHIVE", "")
@@ -114,12 +115,22 @@ def test_installed_extender_serves_pods_before_and_after_its_leader_is_deleted(
 
 
 def test_every_component_becomes_ready_without_a_restart(node: GpuNode) -> None:
-    others = ("simulation", "autoscaler", "gang", "replicasAdapter", "replicasGuard")
+    others = (
+        "simulation",
+        "autoscaler",
+        "gang",
+        "replicasAdapter",
+        "replicasGuard",
+        "replicasExecutor",
+    )
+    node.plane.create("/apis/apps/v1/namespaces/default/statefulsets", stateful_set("chat", 1))
 
     install(
         node.plane,
         *(f"--set={name}.enabled=true" for name in others),
         "--set=common.replicas=1,autoscaler.cloudProvider=kwok",
+        '--set-json=replicasExecutor.workloads.chat={"namespace": "default", "bounds": {"max": 2}}',
+        "--set=replicasExecutor.config.source.prometheus.url=http://127.0.0.1:9090",
         f"--set-file=autoscaler.groups={REPOSITORY}/examples/sandbox/autoscaler.yaml",
     )
 
