@@ -71,7 +71,7 @@ test: setup ## Run the quick tests, in parallel (ARGS="tests/unit -k memory" sel
 
 .PHONY: exhaustive
 exhaustive: setup ## Run the slower tests that need no cluster, and all the cases of which `make test` runs a sample
-	$(PYTEST) -n $(JOBS) --dist=worksteal -m exhaustive $(ARGS)
+	$(PYTEST) -n $(JOBS) --dist=worksteal -m "exhaustive and not e2e and not soak" $(ARGS)
 
 .PHONY: coverage
 coverage: setup ## Run the tests and report branch coverage
