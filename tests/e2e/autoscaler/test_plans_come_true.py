@@ -32,23 +32,40 @@ def create_pod(sandbox, name, gpus, **spec):
     sandbox.plane.request("POST", PODS, a_pod(name, limits=({GPU: str(gpus)},), **spec))
 
 
-def wait_for_statuses(sandbox, field, count):
+def wait_until_tried(sandbox, count):
     eventually(
-        lambda: sum(field in pod["status"] for pod in sandbox.plane.request("GET", PODS)["items"]),
-        lambda actual: actual == count,
+        lambda: [pod["status"] for pod in sandbox.plane.request("GET", PODS)["items"]],
+        lambda statuses: sum("conditions" in status for status in statuses) == count,
         timeout_s=WAIT_S,
     )
+
+
+def wait_for_nomination(sandbox, pod, *, after=""):
+    """Return the node that the pod is nominated to, once the scheduler's message has `after`."""
+    return eventually(
+        lambda: sandbox.plane.request("GET", f"{PODS}/{pod}")["status"],
+        lambda status: "nominatedNodeName" in status and after in str(status["conditions"]),
+        timeout_s=WAIT_S,
+    )["nominatedNodeName"]
+
+
+def start_node(sandbox, name):
+    merge(sandbox.plane, f"{NODES}/{name}", {"spec": {"taints": None}})
 
 
 def test_small_pods_leave_whole_nodes_to_large_ones(sandbox):
     for index, gpus in enumerate([1] * 16 + [8] * 2):
         create_pod(sandbox, f"pod-{index}", gpus)
-    wait_for_statuses(sandbox, "conditions", 18)
+    wait_until_tried(sandbox, 18)
     start_autoscaler(sandbox, taints=[{"key": STARTUP_TAINT, "effect": "NoSchedule"}])
-    wait_for_statuses(sandbox, "nominatedNodeName", 2)
+    wait_for_nomination(sandbox, "pod-17")
 
+    start_node(sandbox, wait_for_nomination(sandbox, "pod-16"))
+    # That makes kube-scheduler retry pod-17 and clear its nomination. Its room is open to the
+    # small pods until the autoscaler has renewed it, so its node starts only then.
+    start_node(sandbox, wait_for_nomination(sandbox, "pod-17", after=f"Insufficient {GPU}"))
     for name in sandbox.nodes():
-        merge(sandbox.plane, f"{NODES}/{name}", {"spec": {"taints": None}})
+        start_node(sandbox, name)
     sandbox.wait_for_pods(18)
 
     assert len(sandbox.created) == 4
