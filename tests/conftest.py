@@ -76,9 +76,13 @@ def pytest_itemcollected(item):
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
-    """Leave two in three cases of each test marked `sampled` to `make exhaustive`."""
+    """Leave two in three cases of each test marked `sampled` to `make exhaustive`.
+
+    Both targets must choose alike. So this runs before `-k` and `-m` deselect anything, and
+    ignores the order of the items, which pytest-randomly has already shuffled.
+    """
     counters = defaultdict(count)
-    for item in items:
+    for item in sorted(items, key=lambda item: item.nodeid):
         is_quick = item.get_closest_marker("sampled") and not item.get_closest_marker("exhaustive")
         if is_quick and next(counters[item.path, item.originalname]) % 3:
             item.add_marker("exhaustive")
