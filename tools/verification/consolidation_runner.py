@@ -20,7 +20,7 @@ from tools.verification.karpenter_runner import CASES_PER_PLANE, Answer, running
 from tools.verification.runner import COMMAND_TIMEOUT_S, GO_ENVIRONMENT, Options
 
 CONTROLLERS = ("--controllers=daemonset,replicaset,disruption",)
-LISTED_REASONS = {"NotReplicated", "DependsOnSchedulingOrder"}
+LISTED_REASONS = {"NotReplicated", "DependsOnSchedulingOrder", "ScaleDownDisabledAnnotation"}
 """Why `consolidate` keeps nodes that Karpenter removes, by docs/reference/differences.md."""
 
 

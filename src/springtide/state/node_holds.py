@@ -17,8 +17,9 @@ from springtide.engine.scaledown import (
     Unremovable,
     UnremovableReason,
 )
-from springtide.engine.scaledown.drainability import DrainRules, is_workload
+from springtide.engine.scaledown.drainability import DO_NOT_DISRUPT, DrainRules, is_workload
 from springtide.engine.scaledown.eligibility import EligibilityChecker
+from springtide.engine.scaledown.inputs import Manager
 from springtide.engine.scaledown.rescheduler import classify_replacements
 from springtide.engine.scaledown.results import BlockingReason, Rule
 from springtide.engine.scaleup.device_causes import DeviceCauses
@@ -119,6 +120,15 @@ class NodeHolds:
         return (
             Unremovable(UnremovableReason.NOT_EVALUATED, detail=problem.object) if problem else None
         )
+
+    def may_karpenter_remove(self, name: str) -> bool:
+        """Return whether Karpenter manages a node, and neither its pool nor do-not-disrupt keeps it."""
+        if self._rules.options_of(name).manager is not Manager.KARPENTER:
+            return False
+        node = self._ledger.nodes[self._ledger.rows[name]]
+        if node.annotations.get(DO_NOT_DISRUPT) == "true" or any(self._pool_obstacles(name)):
+            return False
+        return not any(map(self._rules.is_undisruptable, self._cluster.pods_on(name)))
 
     def problems(self, unremovable: Mapping[str, Unremovable]) -> list[InputProblem]:
         """Return the problems of the input, and those on which the fate of a kept node depends."""

@@ -3,6 +3,7 @@
 import pytest
 
 from springtide.engine.scaledown.drainability import DO_NOT_DISRUPT, SAFE_TO_EVICT
+from springtide.engine.scaledown.eligibility import DISABLED_ANNOTATION
 from tests.support.builders.gpu_clusters import GPU, node_groups, plain_node
 from tests.support.builders.manifests import api_object
 from tests.support.builders.scale_down import budget, report_of, running_pod
@@ -49,7 +50,6 @@ def outcome(objects, *flags):
         ([web(gpus=7)], "NotUnderutilized", REMOVED),
         ([web(owner="Rollout")], "NotReplicated", REMOVED),
         ([web(meta={"namespace": "kube-system"})], "UnmovableKubeSystemPod", REMOVED),
-        ([annotated(SAFE_TO_EVICT, "false")], "NotSafeToEvictAnnotation", REMOVED),
         ([web(tolerations=[{"operator": "Exists"}])], "ToleratesDrain", REMOVED),
         ([web(), web("web-2"), budget(1)], "NotEnoughPdb", REMOVED),
         ([web(), budget(0)], "NotEnoughPdb", "NotEnoughPdb"),
@@ -61,6 +61,57 @@ def outcome(objects, *flags):
 def test_a_node_follows_the_rules_of_its_manager(objects, cluster_autoscaler, karpenter):
     assert outcome(cluster({}, *objects)) == cluster_autoscaler
     assert outcome(cluster(KARPENTER, *objects)) == karpenter
+
+
+def protected(labels, on_node, on_pod, *objects):
+    """Return the cluster with these annotations on a-1 and on its pod."""
+    objects = cluster(labels, web(meta={"annotations": on_pod}), *objects)
+    objects[1]["metadata"]["annotations"] = on_node
+    return objects
+
+
+@pytest.mark.parametrize("labels", [{}, KARPENTER], ids=["other", "karpenter"])
+@pytest.mark.parametrize(
+    ("on_node", "on_pod", "reason"),
+    [
+        ({DISABLED_ANNOTATION: "true"}, {}, "ScaleDownDisabledAnnotation"),
+        ({DO_NOT_DISRUPT: "true"}, {}, "DoNotDisruptAnnotation"),
+        ({}, {SAFE_TO_EVICT: "false"}, "NotSafeToEvictAnnotation"),
+        ({}, {SAFE_TO_EVICT: "on-completion"}, "BlockedByOnCompletionPod"),
+        ({}, {DO_NOT_DISRUPT: "true"}, "NotSafeToEvictAnnotation"),
+    ],
+)
+def test_a_protection_keeps_the_node_whoever_manages_it(labels, on_node, on_pod, reason):
+    report = report_of("consolidate", protected(labels, on_node, on_pod))
+
+    assert (report["removable"], report["kept"][0]["reason"]) == ([], reason)
+    is_ignored_by_karpenter = bool(labels) and DO_NOT_DISRUPT not in on_node | on_pod
+    assert has_karpenter_note(report) == is_ignored_by_karpenter
+
+
+def has_karpenter_note(report):
+    return any(DO_NOT_DISRUPT in note and "a-1" in note for note in report["input"]["notes"])
+
+
+@pytest.mark.parametrize(
+    ("on_node", "other"),
+    [
+        ({DISABLED_ANNOTATION: "true", DO_NOT_DISRUPT: "true"}, web("web-2")),
+        ({}, annotated(DO_NOT_DISRUPT, "true", name="web-2")),
+        ({}, node_pool(consolidationPolicy="WhenEmpty")),
+    ],
+    ids=["node", "pod", "pool"],
+)
+def test_no_note_asks_for_karpenters_annotation_if_it_keeps_the_node_anyway(on_node, other):
+    objects = protected(KARPENTER, on_node, {SAFE_TO_EVICT: "false"}, other)
+
+    assert not has_karpenter_note(report_of("consolidate", objects))
+
+
+def test_the_budget_of_a_daemon_keeps_a_karpenter_node_whatever_its_annotation():
+    daemon = annotated(SAFE_TO_EVICT, "on-completion", owner="DaemonSet")
+
+    assert outcome(cluster(KARPENTER, daemon, budget(0))) == "NotEnoughPdb"
 
 
 def test_karpenter_keeps_a_node_until_it_is_initialized():

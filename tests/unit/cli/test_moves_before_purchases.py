@@ -5,7 +5,8 @@ import json
 import pytest
 
 from springtide.cli.main import run
-from springtide.engine.scaledown.drainability import DO_NOT_DISRUPT
+from springtide.engine.scaledown.drainability import DO_NOT_DISRUPT, SAFE_TO_EVICT
+from springtide.engine.scaledown.eligibility import DISABLED_ANNOTATION
 from tests.support.builders import dra_manifests, queued_jobs
 from tests.support.builders.gpu_clusters import (
     GPU,
@@ -147,6 +148,28 @@ def test_the_size_limits_of_a_group_do_not_prevent_moves(group):
     ids=["bare", "protected", "budget", "unknown-job", "no-room"],
 )
 def test_no_pod_moves_that_consolidate_would_leave(objects):
+    assert "moves" not in report_of("plan", [*objects, WAITING])
+
+
+@pytest.mark.parametrize("command", ["plan", "why", "consolidate"])
+@pytest.mark.parametrize("safety", ["false", "on-completion"])
+def test_no_report_moves_a_protected_pod_off_a_karpenter_node(command, safety):
+    meta = {"annotations": {SAFE_TO_EVICT: safety}}
+    objects = [*fragmented(labels={"karpenter.sh/nodepool": "a"}, meta=meta), WAITING]
+
+    output = invoke(command, objects, "-o", "json").stdout
+
+    assert '"evicted"' not in output
+    assert "MovePods" not in output
+
+
+@pytest.mark.parametrize("labels", [{}, {"karpenter.sh/nodepool": "a"}])
+@pytest.mark.parametrize("key", [DISABLED_ANNOTATION, DO_NOT_DISRUPT])
+def test_plan_empties_no_protected_node(labels, key):
+    objects = fragmented(labels=labels)
+    for node in objects[1:4]:
+        node["metadata"]["annotations"] = {key: "true"}
+
     assert "moves" not in report_of("plan", [*objects, WAITING])
 
 

@@ -25,6 +25,7 @@ from springtide.engine.scaledown import (
     UnremovableReason,
 )
 from springtide.engine.scaledown.consolidation import Consolidation, consolidate
+from springtide.engine.scaledown.drainability import DO_NOT_DISRUPT
 from springtide.engine.scaledown.further_savings import FurtherSavings, further_savings
 from springtide.engine.scaledown.holders import held_nodes
 from springtide.engine.scaledown.removal import RemovalSimulator
@@ -37,11 +38,14 @@ from springtide.state.registry import PlacementPolicies
 from springtide.state.reporting.prices import Price, PriceList, explain_unknown, price_sources
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
 from springtide.state.reporting.sections import not_evaluated
-from springtide.state.reporting.text import format_hourly
+from springtide.state.reporting.text import abridge, format_hourly
 from springtide.state.scale_down import scale_down_input
 from springtide.wire.documents import DecodedInput
 
 _DEFAULTS: Final = ScaleDownOptions()
+_ANNOTATED: Final = frozenset(
+    {UnremovableReason.DISABLED, UnremovableReason.ON_COMPLETION, BlockingReason.NOT_SAFE_TO_EVICT}
+)
 _CUT_SHORT: Final = (
     "Only the most expensive nodes were tried for a cheaper type; run again after replacing them."
 )
@@ -136,6 +140,7 @@ def run(
     )
     notes = (
         *_notes(decoded, result, holds, has_reused=bool(pending.emptied)),
+        *_karpenter_notes(result, holds),
         *search_notes,
         *([_CUT_SHORT] if further.is_cut_short else []),
         *prices.notes(),
@@ -276,3 +281,17 @@ def _notes(
         )
     if obstacle := result.replacement_obstacle:
         yield f"Cheaper nodes could hold the pods, but are not proposed: {obstacle.message}."
+
+
+def _karpenter_notes(result: Consolidation, holds: NodeHolds) -> Iterator[str]:
+    """Name the nodes that stay for an annotation which Karpenter itself does not read."""
+    exposed = [
+        name
+        for name, unremovable in result.unremovable.items()
+        if unremovable.rule in _ANNOTATED and holds.may_karpenter_remove(name)
+    ]
+    if exposed:
+        yield (
+            f"Karpenter ignores Cluster Autoscaler's annotations, and may remove {abridge(exposed)}. "
+            f"It needs {DO_NOT_DISRUPT}=true."
+        )

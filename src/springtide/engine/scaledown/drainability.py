@@ -164,7 +164,7 @@ class DrainRules:
                 daemons.append(pod)
             elif pod.is_finished:
                 moved.append(pod)
-            elif self._safety(pod) == "on-completion":
+            elif pod.annotations.get(SAFE_TO_EVICT) == "on-completion":
                 awaited.append(pod)
             else:
                 is_expendable = pod.spec.priority < self.priority_cutoff
@@ -239,22 +239,20 @@ class DrainRules:
         is_timed = pod.namespace == "kube-system" or DO_NOT_DISRUPT in pod.annotations
         return is_timed or bool(self._denials or pod.spec.volumes)
 
-    def _safety(self, pod: Pod) -> str | None:
-        """Return the safe-to-evict annotation. It keeps no node that Karpenter manages."""
-        safety = pod.annotations.get(SAFE_TO_EVICT)
-        if safety and self.options_of(pod.node_name).manager is Manager.KARPENTER:
-            return safety if safety == "true" else None
-        return safety
-
     def _obstacle(self, pod: Pod) -> Unremovable | None:
-        options, safety = self.options_of(pod.node_name), self._safety(pod)
+        # Karpenter ignores this annotation, but a user who drains its nodes by a report must not.
+        safety = pod.annotations.get(SAFE_TO_EVICT)
+        options = self.options_of(pod.node_name)
         for reason in self._reasons(pod, options, safety):
             if reason not in self._lifted:
                 return _blocked_by(pod, reason, self._detail(pod, reason))
-        if not self.allowed or pod.is_mirror or pod.is_finished or safety == "on-completion":
+        if not self.allowed or pod.is_mirror or pod.is_finished:
             return None
-        evicts_daemon = options.manager is Manager.KARPENTER and not tolerates_drain(pod.spec)
-        return self.overdraft([pod]) if evicts_daemon or not pod.is_daemon else None
+        if pod.is_daemon:
+            is_evicted = options.manager is Manager.KARPENTER and not tolerates_drain(pod.spec)
+        else:
+            is_evicted = safety != "on-completion"
+        return self.overdraft([pod]) if is_evicted else None
 
     def _detail(self, pod: Pod, reason: BlockingReason) -> str:
         if reason is BlockingReason.LOCAL_STORAGE:
@@ -266,7 +264,7 @@ class DrainRules:
     ) -> Iterator[BlockingReason]:
         """Yield every rule that keeps a pod, apart from budgets."""
         # Karpenter has no exception for daemons, static pods or those that are safe to evict.
-        if options.manager is Manager.KARPENTER and self._is_undisruptable(pod):
+        if options.manager is Manager.KARPENTER and self.is_undisruptable(pod):
             yield BlockingReason.NOT_SAFE_TO_EVICT
         if pod.is_mirror:
             return
@@ -276,7 +274,7 @@ class DrainRules:
             return
         if safety != "true" and pod.spec.priority >= self.priority_cutoff:
             yield from self._default_reasons(pod, options, safety)
-        elif safety != "true" and (safety == "false" or self._is_undisruptable(pod)):
+        elif safety != "true" and (safety == "false" or self.is_undisruptable(pod)):
             yield BlockingReason.NOT_SAFE_TO_EVICT
         if pod.owner is None or pod.is_terminating:
             return
@@ -307,7 +305,7 @@ class DrainRules:
         owner = pod.owner
         if owner is None or (options.skips_custom_controllers and owner.kind not in _BUILT_IN):
             yield BlockingReason.NOT_REPLICATED
-        if self._is_undisruptable(pod):
+        if self.is_undisruptable(pod):
             yield BlockingReason.NOT_SAFE_TO_EVICT
         is_system = pod.namespace == "kube-system" and options.skips_system_pods
         if is_timed := is_system and not self.budgets.matching(pod):
@@ -355,7 +353,7 @@ class DrainRules:
             if key in self.allowed:
                 yield key
 
-    def _is_undisruptable(self, pod: Pod) -> bool:
+    def is_undisruptable(self, pod: Pod) -> bool:
         """Apply Karpenter's annotation: "true", or a duration from the pod's start."""
         if DO_NOT_DISRUPT not in pod.annotations or pod.is_finished:
             return False

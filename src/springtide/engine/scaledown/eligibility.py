@@ -17,7 +17,7 @@ from springtide.engine.scaledown.drainability import (
     is_long_terminating,
     is_workload,
 )
-from springtide.engine.scaledown.inputs import Manager, ScaleDownInput, ScaleDownOptions
+from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.results import UnremovableReason
 from springtide.engine.scheduler.dra.cards import cards_by_node
 from springtide.engine.templates.builder import is_node_ready
@@ -43,13 +43,12 @@ class Utilization(msgspec.Struct, frozen=True, order=True, gc=False):
     has_devices: bool = True
 
 
-def annotated_reasons(node: Node, manager: Manager) -> Iterator[UnremovableReason]:
-    """Yield the reasons of the annotations that forbid removing the node."""
+def annotated_reasons(node: Node, _manager: object = None) -> Iterator[UnremovableReason]:
+    """Yield the reasons of the annotations that forbid removing the node, whoever manages it."""
     for key, reason in _PROTECTIONS if node.annotations else ():
-        is_read = key == DO_NOT_DISRUPT or manager is not Manager.KARPENTER
         # What a companion has added is meant for the other autoscaler.
         is_own = node.annotations.get(PROTECTED_WITH) == key
-        if node.annotations.get(key) == "true" and is_read and not is_own:
+        if node.annotations.get(key) == "true" and not is_own:
             yield reason
 
 
@@ -94,7 +93,7 @@ class EligibilityChecker:
         node, options = self._ledger.nodes[self._ledger.rows[name]], self._options_of(name)
         if name in self._cluster.deleting or self._has_recent_deletion_taint(node):
             yield UnremovableReason.BEING_DELETED
-        yield from annotated_reasons(node, options.manager)
+        yield from annotated_reasons(node)
         if self._cluster.group_of.get(name) not in self.options:
             yield UnremovableReason.NOT_AUTOSCALED
         if not options.is_enabled:
