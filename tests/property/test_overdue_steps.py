@@ -190,9 +190,8 @@ def reports(tmp_path, capsys):
     return Reports(tmp_path, capsys)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize("actor", ACTORS)
-@pytest.mark.parametrize("seeds", [range(2), exhaustive(range(2, 40))])
+@pytest.mark.parametrize("seeds", [range(1), exhaustive(range(1, 40))])
 def test_the_answer_names_the_actor_whose_step_is_overdue(reports, actor, seeds):
     kind, build, prediction = ACTORS[actor]
     labels = {"karpenter.sh/nodepool": "gpu"} if actor == "Karpenter" else {}
@@ -211,6 +210,120 @@ def test_the_answer_names_the_actor_whose_step_is_overdue(reports, actor, seeds)
         assert actor in " ".join(bare.split()), seed
         assert (late["overdue"]["since"], late["provisional"]) == (since, None), seed
         assert (early["verdict"], early["overdue"]) == (prediction, None), seed
+
+
+def built_by(actor):
+    return ACTORS[actor][1]
+
+
+def still_gated(since):
+    admitted = workload(LONG_AGO, kueue.running("w", "q", "gpu", 1, 8))
+    for condition in admitted["status"]["conditions"]:
+        condition["lastTransitionTime"] = since
+    _, pod = job_with_pod(LONG_AGO, schedulingGates=[{"name": "kueue.x-k8s.io/topology"}])
+    return [*KUEUE, job(LONG_AGO, active=1, **QUEUED), pod, admitted]
+
+
+def evicted_with_grace_until(since):
+    pod = running("victim-0", "n0", 0, ownerReferences=owned_by("victim"), deletionTimestamp=since)
+    return [*evicted(at(-60)), pod]
+
+
+def unknown_scheduler(since):
+    return job_with_pod(since, schedulerName="mine")
+
+
+def scheduler_last_active(since):
+    older = running("older", "n0", 0)
+    older["status"]["startTime"] = since
+    return [older, *job_with_pod(at(-60))]
+
+
+def rejected_with_room(since):
+    owner, pod = job_with_pod(since, is_rejected=True)
+    pod["status"]["conditions"][0]["message"] = "0/9 nodes are available: 9 Insufficient cpu."
+    return [owner, pod]
+
+
+def node_requested(since):
+    owner, pod = job_with_pod(at(-60), is_rejected=True)
+    event = warning(pod, "TriggeredScaleUp", "gpu 2->3", component="cluster-autoscaler")
+    event["metadata"]["namespace"] = "ml"
+    event |= {"type": "Normal", "lastTimestamp": since}
+    return [FULL, gpu_pool(20), AUTOSCALER, owner, pod, event]
+
+
+# The minutes that a step may take, the job's objects, and what the answer says once they are over.
+LIMITS = {
+    "create pods": (2, built_by("kube-controller-manager"), "has not created its pods"),
+    "admit": (2, queued, "Kueue has not admitted it"),
+    "enqueue": (2, not_enqueued, "Volcano's scheduler has not admitted it"),
+    "admission check": (15, unchecked, "has not passed it"),
+    "resume": (2, still_gated, "Kueue has not resumed it"),
+    "free quota": (15, evicted, "Job ml/victim has not stopped"),
+    "free quota after the grace period": (15, evicted_with_grace_until, "has not stopped"),
+    "free room": (15, built_by("pod ml/holder"), "pod ml/holder has not stopped"),
+    "create volume": (5, unprovisioned, "has not created its volume"),
+    "schedule": (2, job_with_pod, "has not scheduled it"),
+    "schedule by an unknown scheduler": (2, unknown_scheduler, "has not scheduled it"),
+    "schedule after older pods": (2, scheduler_last_active, "has not scheduled it"),
+    "try again": (6, rejected_with_room, "has not scheduled it"),
+    "request node": (5, built_by("the autoscaler"), "has not added a node"),
+    "deliver node": (15, node_requested, "has not delivered a usable node"),
+    "start": (5, built_by("the kubelet of node free"), "has not started it"),
+}
+
+
+@pytest.mark.parametrize(("minutes", "build", "complaint"), LIMITS.values(), ids=LIMITS)
+def test_a_step_is_overdue_just_after_its_limit_and_not_before(reports, minutes, build, complaint):
+    name = "vcjob/w" if build is not_enqueued else "job/w"
+    below, above = (
+        [*cluster(Random(0)), *build(at(-minutes + seconds / 60))] for seconds in (1, -1)
+    )
+
+    early = reports.job(below, "-n", "ml", name)
+    code, late = reports.json("why", above, "-n", "ml", name, *ALLOW_ALL)
+
+    assert early["overdue"] is None
+    assert complaint in late["jobs"][0]["answer"]
+    assert (code, late["jobs"][0]["overdue"] is not None) == (1, True)
+
+
+@pytest.mark.parametrize(("seconds", "is_named"), [(899, False), (901, True)])
+def test_a_holder_of_quota_is_blamed_after_15_minutes_without_a_node(reports, seconds, is_named):
+    _, pod = job_with_pod(at(-seconds / 60), is_rejected=True, nodeSelector={"rack": "none"})
+    pod["metadata"] |= {"name": "other-0", "ownerReferences": owned_by("other")}
+
+    answer = reports.job([*cluster(Random(0)), *holding_quota(NOON), pod], "-n", "ml", "job/w")
+
+    assert answer["verdict"] == "WaitsForQuota"
+    assert ("does not run" in answer["answer"]) == is_named
+
+
+@pytest.mark.parametrize(("seconds", "is_promised"), [(899, True), (901, False)])
+def test_a_holders_time_limit_is_trusted_for_15_minutes_after_it(reports, seconds, is_promised):
+    *objects, holder = holding_quota(NOON)
+    holder["spec"]["maximumExecutionTimeSeconds"] = 3600
+    for condition in holder["status"]["conditions"]:
+        condition["lastTransitionTime"] = at(-60 - seconds / 60)
+
+    answer = reports.job([*cluster(Random(0)), *objects, holder], "-n", "ml", "job/w")
+
+    assert (answer["verdict"], bool(answer["latestStart"])) == ("WaitsForQuota", is_promised)
+
+
+@pytest.mark.parametrize(("minutes", "code"), [(14, 0), (16, 1)])
+def test_no_flag_accepts_a_job_that_is_held_up_only_as_a_whole(reports, minutes, code):
+    owner, first = job_with_pod(NOON, is_rejected=True)
+    owner["spec"]["parallelism"] = owner["status"]["active"] = 2
+    second = first | {"metadata": first["metadata"] | {"name": "w-1", "uid": "uid-w-1"}}
+    holder = running("holder", "held", 8, deletionTimestamp=at(-minutes))
+    objects = [*cluster(Random(0)), gpu_node("held"), holder, owner, first, second]
+
+    result, report = reports.json("why", objects, "-n", "ml", "job/w", *ALLOW_ALL)
+
+    assert not any(pod["overdue"] for pod in report["pods"])
+    assert (report["jobs"][0]["verdict"], result) == ("WaitsForNodes", code)
 
 
 CRASHING = running("my-scheduler-5d8f-x", "n0", 0)
@@ -236,12 +349,23 @@ def test_an_actor_that_has_failed_gets_no_time(reports, objects, kind, word):
     assert (code, word in report["jobs"][0]["overdue"]["message"]) == (1, True)
 
 
+@pytest.mark.parametrize("failing", [{"a"}, {"b"}, {"a", "b"}], ids=["first", "second", "both"])
+def test_a_controller_is_down_only_if_all_its_replicas_fail(reports, failing):
+    replicas = {name: running(f"my-scheduler-5d8f-{name}", "n0", 0) for name in "ab"}
+    for name in failing:
+        replicas[name]["status"] = CRASHING["status"]
+    waiting = job_with_pod(NOON, schedulerName="my-scheduler")
+
+    answer = reports.job([*cluster(Random(0)), *replicas.values(), *waiting], "-n", "ml", "job/w")
+
+    assert (answer["overdue"] is not None) == (len(failing) == 2)
+
+
 def holding_quota(since):
     holder = workload(LONG_AGO, kueue.running("other", "q", "gpu", 1, 8))
     return [*queued(since, kueue.rejected("no quota")), holder]
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("build", "verdict"),
     [
@@ -268,7 +392,6 @@ def test_a_long_wait_that_is_no_actors_fault_is_not_overdue(reports, build, verd
     assert not any("for the autoscaler" in item["text"] for item in answer["advice"])
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize("seeds", [range(15), exhaustive(range(15, 500))])
 def test_bare_why_is_no_success_beside_a_row_that_waits(reports, seeds):
     outcomes = set()

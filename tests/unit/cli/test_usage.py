@@ -152,6 +152,17 @@ def test_pods_are_charged_to_their_workload(usage, owner, labels, expected):
     ]
 
 
+@pytest.mark.parametrize(
+    ("created", "kind"), [("2026-01-30T23:59:59Z", "CronJob"), ("2026-01-31T00:00:01Z", "Job")]
+)
+def test_a_job_is_a_cron_jobs_run_for_30_days_after_the_minute_in_its_name(usage, created, kind):
+    pod = running(ownerReferences=owned_by("Job", "etl-29453760"), creationTimestamp=created)
+
+    (row,) = usage(manifests.node(**{GPU: "1"}), pod)["workloads"]
+
+    assert row["name"].startswith(f"{kind}/")
+
+
 def test_pods_are_charged_to_the_queue_of_their_pod_group(usage):
     version = "scheduling.volcano.sh/v1beta1"
     group = manifests.api_object("PodGroup", "job", version=version, namespace="shop")

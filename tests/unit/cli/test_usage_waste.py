@@ -67,20 +67,19 @@ def test_unready_pod_whose_device_container_runs_is_no_waste(states):
     assert (report["waste"], report["summary"]) == ([], "Running pods hold all 8 devices.")
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("reason", "started", "heartbeat", "is_waste"),
     [
-        ("ContainerCreating", "11:50", "12:00", False),
-        ("ContainerCreating", "12:03", "12:00", False),
-        ("ContainerCreating", "11:40", "12:00", True),
-        ("ContainerCreating", "11:50", None, True),
-        ("ImagePullBackOff", "11:50", "12:00", True),
+        ("ContainerCreating", "11:45:01", "12:00", False),
+        ("ContainerCreating", "12:03:00", "12:00", False),
+        ("ContainerCreating", "11:44:59", "12:00", True),
+        ("ContainerCreating", "11:50:00", None, True),
+        ("ImagePullBackOff", "11:50:00", "12:00", True),
     ],
 )
 def test_a_pod_has_time_to_start_unless_it_fails(reason, started, heartbeat, is_waste):
     node, pod = cloud_node("a", P5, 8), holder("p", "a", 8, main=waiting(reason))
-    pod["status"] |= {"phase": "Pending", "startTime": f"2026-05-01T{started}:00Z"}
+    pod["status"] |= {"phase": "Pending", "startTime": f"2026-05-01T{started}Z"}
     beat = {"lastHeartbeatTime": f"2026-05-01T{heartbeat}:00Z"} if heartbeat else {}
     node["status"]["conditions"] = [{"type": "Ready", "status": "True", **beat}]
 

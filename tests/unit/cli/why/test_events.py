@@ -49,7 +49,6 @@ def test_only_the_latest_event_of_a_reason_is_quoted(reports):
         assert "hub-token" not in text
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     "change",
     [
@@ -65,6 +64,13 @@ def test_an_old_foreign_or_malformed_event_is_ignored(reports, change):
 
     assert "hub-token" not in report["pods"][0]["answer"]
     assert report["problems"] == []
+
+
+@pytest.mark.parametrize(("seconds", "is_quoted"), [(35 * 60 - 1, True), (35 * 60 + 1, False)])
+def test_a_warning_counts_for_35_minutes(reports, seconds, is_quoted):
+    event = MOUNT | {"lastTimestamp": at(-seconds / 60)}
+
+    assert ("hub-token" in answer(reports, STARTING, event)) == is_quoted
 
 
 def test_a_pod_that_is_being_prepared_gets_its_last_step(reports):

@@ -296,6 +296,61 @@ def test_an_autoscaler_that_will_not_act_fails_a_manifest_too(reports, status, p
     assert fact in why["jobs"][0]["answer"]
 
 
+def refusal(minutes):
+    event = warning(PENDING, "NotTriggerScaleUp", "max total nodes reached", minutes=minutes)
+    return event | {"type": "Normal"}
+
+
+def uninitialized(minutes):
+    state = {"Launched": True, "Initialized": "ResourceNotRegistered"}
+    return [node("b", minutes, gpus=False), claim("gpu-x7k2p", minutes, node_name="b", **state)]
+
+
+WAITS, BUYS, FAILS, BUYS_IN_DOUBT = (0, 0), (0, 1), (1, 0), (1, 1)
+# The minutes for which evidence counts, and plan's exit code and new nodes before and after that.
+LIMITS = {
+    "new node": (15, lambda minutes: [node("b", minutes, gpus=False)], WAITS, BUYS),
+    "launched claim": (
+        15,
+        lambda minutes: [claim("gpu-x7k2p", minutes, Launched=True, Registered="NodeNotFound")],
+        WAITS,
+        BUYS,
+    ),
+    "registered claim": (15, uninitialized, WAITS, FAILS),
+    "stock-out": (3, lambda minutes: [STOCK_OUT | {"lastTimestamp": at(minutes)}], FAILS, BUYS),
+    "refusal": (10, lambda minutes: [refusal(minutes)], BUYS_IN_DOUBT, BUYS),
+    "raised target": (
+        5,
+        lambda minutes: [autoscaler({"status": "InProgress"}, 2, minutes=minutes)],
+        WAITS,
+        BUYS,
+    ),
+}
+
+
+def at_noon(value):
+    value["status"]["conditions"][0]["lastHeartbeatTime"] = at(0)
+    return value
+
+
+@pytest.mark.parametrize(("minutes", "build", "before", "after"), LIMITS.values(), ids=LIMITS)
+def test_evidence_of_a_scale_up_counts_until_its_limit(reports, minutes, build, before, after):
+    cluster = [at_noon(node("a")), BUSY, gpu_pool(4), PENDING]
+
+    for seconds, expected in ((1, before), (-1, after)):
+        code, plan = reports.json("plan", [*cluster, *build(-minutes + seconds / 60)])
+
+        assert (code, added(plan)) == expected
+
+
+@pytest.mark.parametrize(("seconds", "code"), [(299, 0), (301, 1)])
+def test_an_autoscaler_is_down_once_its_status_is_five_minutes_old(reports, seconds, code):
+    status = autoscaler({}, minutes=-seconds / 60)
+    objects = [at_noon(unlabelled(node("a"))), BUSY, gpu_pool(4), status, batch_job("train", 1)]
+
+    assert reports.json("why", objects, "--allow-scale-up")[0] == code
+
+
 def test_a_young_claim_does_not_hide_that_the_nodes_of_its_pool_never_join(reports):
     objects = [*CLUSTER, FAILURES["registration"][0], LAUNCHED, batch_job("train", 1)]
 
