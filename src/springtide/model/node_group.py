@@ -88,6 +88,8 @@ class NodeGroup(msgspec.Struct, frozen=True, kw_only=True):
     stated: Node | None = None
     """The part of `template` that was written out, without defaults and the instance type's part."""
     dra_driver: str = ""
+    former_template: Node | None = None
+    """`template` as earlier releases built it from the same settings. Stored hashes may cover it."""
 
 
 def tpu_slice_hosts(topology: str, chips_per_host: int) -> int:

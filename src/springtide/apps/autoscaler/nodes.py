@@ -347,6 +347,7 @@ class NodeTracker:
         overrides = {name: value for name in _CONFIGURABLE if (value := getattr(entry, name, None))}
         if entry is not None:
             overrides["template"] = merge_template(group, entry)
+            overrides["former_template"] = entry.template or group.former_template
         if entry is not None and entry.price is not None:
             overrides["price"] = entry.price
         group = replace(group, selector=None, provider_id_pattern="", **overrides)

@@ -8,12 +8,16 @@ Each is the first 12 hex digits of the SHA-256 of compact JSON, in which maps ar
 | a mismatch's source, `v2-…` | the same, and the taints that the user has the group ignore |
 | a workload | the namespace, the owner's kind and name without its last digits, and the pod's spec |
 
-Release 0.2.0 wrote sources without a prefix, which covered every profile with its status. They are
-accepted, and the caller stores the current hash instead.
+Two earlier forms of a source are accepted, and the caller stores the current hash instead:
+
+- Release 0.2.0 wrote sources without a prefix, which covered every profile with its status.
+- Before 0.3.0, a NodeGroups entry replaced the provider's template instead of extending it. Such a
+  source covers the group's `former_template`. Set that whenever the same settings come to give
+  another template.
 """
 
 import hashlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
 from typing import Final
 
@@ -102,7 +106,22 @@ def mismatch_source(group: NodeGroup, profiles: Sequence[DeviceProfile]) -> str:
 
 
 def is_template_source(stored: str, group: NodeGroup, profiles: Sequence[DeviceProfile]) -> bool:
-    """Return whether a stored hash, of any version, is that of today's description."""
+    """Return whether a stored hash, of any release, is that of today's settings."""
+    return any(_is_template_source(stored, form, profiles) for form in _forms(group))
+
+
+def is_mismatch_source(stored: str, group: NodeGroup, profiles: Sequence[DeviceProfile]) -> bool:
+    """Return whether a stored hash, of any release, is that of today's settings."""
+    return any(_is_mismatch_source(stored, form, profiles) for form in _forms(group))
+
+
+def _forms(group: NodeGroup) -> Iterator[NodeGroup]:
+    yield group
+    if group.former_template is not None:
+        yield replace(group, template=group.former_template)
+
+
+def _is_template_source(stored: str, group: NodeGroup, profiles: Sequence[DeviceProfile]) -> bool:
     if stored.startswith(_VERSION_PREFIX):
         return stored == template_source(group, profiles)
     node = group.template
@@ -110,8 +129,7 @@ def is_template_source(stored: str, group: NodeGroup, profiles: Sequence[DeviceP
     return stored == _hash(described, group.instance_type, group.profile, profiles)
 
 
-def is_mismatch_source(stored: str, group: NodeGroup, profiles: Sequence[DeviceProfile]) -> bool:
-    """Return whether a stored hash, of any version, is that of today's description."""
+def _is_mismatch_source(stored: str, group: NodeGroup, profiles: Sequence[DeviceProfile]) -> bool:
     if stored.startswith(_VERSION_PREFIX):
         return stored == mismatch_source(group, profiles)
     node = group.template

@@ -140,6 +140,10 @@ def to_group(
         group = describe_group(asg.name, sizes, template, instance_type=instance_type)
     except InvalidDocumentError as error:
         group, template_error = describe_group(asg.name, sizes, TemplateEntry()), str(error)
+    if stated and group.template and f"{_TEMPLATE}label/{_EBS_ZONE}" not in tags:
+        # Earlier releases gave the volumes the group's first zone, whatever the tag said.
+        labels = {**group.template.labels, _EBS_ZONE: next(iter(asg.availability_zones), stated)}
+        group = replace(group, former_template=replace(group.template, labels=labels))
     return ProviderGroup(
         group=group,
         template_error=template_error,

@@ -47,8 +47,9 @@ def extend_template(
 ) -> NodeGroup:
     """Return the group with the labels and taints that its cloud sets, which take precedence."""
     added = Node(name="", labels=labels, taints=tuple(taints))
-    template, stated = (node and _overlay(node, added) for node in (group.template, group.stated))
-    return replace(group, template=template, stated=stated)
+    nodes = group.template, group.stated, group.former_template
+    template, stated, former = (node and _overlay(node, added) for node in nodes)
+    return replace(group, template=template, stated=stated, former_template=former)
 
 
 def merge_template(group: NodeGroup, entry: NodeGroup) -> Node | None:
