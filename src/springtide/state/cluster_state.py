@@ -32,6 +32,7 @@ from springtide.state.reporting.reporter import NULL_REPORTER, Reporter, describ
 from springtide.state.schedulers import ClaimObjects, SchedulerFrameworks, build_schedulers
 from springtide.state.snapshot import ClusterSnapshot
 from springtide.state.validation import (
+    ignored_config_keys,
     missing_geometries,
     validate_device_selectors,
     validate_input,
@@ -158,6 +159,7 @@ class StateBuilder:
             ),
             problems=(
                 *problems,
+                *ignored_config_keys(decoded),
                 *missing_geometries(decoded, snapshot.ledger),
                 *snapshot.problems,
                 *frameworks.problems,

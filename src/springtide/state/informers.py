@@ -38,6 +38,7 @@ from springtide.model.config_map import ConfigMap
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.state.cache import ClusterCache
+from springtide.state.devices.config_keys import ignored_keys
 from springtide.state.extenders.classification import classify_extenders
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.ascend.keys import is_health_config_map
@@ -156,6 +157,8 @@ class ClusterInformers:
         self._decoded: dict[str, DecodedInput] = {}
         self._decode_cache, self._decodes = DecodeCache(with_preferences=with_preferences), 0
         self._reports: dict[str, ConfigMap] = {}
+        self._device_config: Mapping[str, object] | None = None
+        self._warn_of_ignored_keys()
 
     @property
     def is_stale(self) -> bool:
@@ -272,12 +275,21 @@ class ClusterInformers:
             self._mark_unreadable(section, str(error))
             return
         self._decoded = decoded
+        self._warn_of_ignored_keys()
         blocking = (
             f"{problem.object}: {problem.message}"
             for problem in section_input.problems
             if problem.is_blocking
         )
         self._mark_unreadable(section, next(blocking, ""))
+
+    def _warn_of_ignored_keys(self) -> None:
+        """Log them once for each device configuration."""
+        config = self.cache.objects.device_config
+        if config != self._device_config:
+            self._device_config = config
+            for key in ignored_keys(config):
+                self._log("configuration", level="warning", message=key.warning)
 
     def _mark_unreadable(self, name: str, reason: str) -> None:
         if reason not in {self._unreadable.pop(name, ""), ""}:

@@ -11,6 +11,7 @@ from springtide.engine.devices.standard import StandardFamily
 from springtide.engine.placement.policy import PlacementPolicy, PolicyTable
 from springtide.model.device_model import DeviceModelOption
 from springtide.policies import fragmentation
+from springtide.state.devices.config_keys import without_invalid_keys
 from springtide.vendors import (
     amd,
     ascend,
@@ -115,7 +116,8 @@ def build_families(
     config: DeviceConfig | None, policies: PlacementPolicies
 ) -> dict[str, DeviceFamily]:
     """Return every family, set up from HAMi's device configuration or with its defaults."""
-    return {name: make(config or {}, policies) for name, make in FAMILIES.items()}
+    usable = without_invalid_keys(config or {})
+    return {name: make(usable, policies) for name, make in FAMILIES.items()}
 
 
 def policy_table(families: Mapping[str, DeviceFamily], policies: PlacementPolicies) -> PolicyTable:

@@ -7,6 +7,7 @@ and remedy, once for identical pods.
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
 from typing import Final
 
 from springtide.base.formatting import join_truncated
@@ -16,10 +17,11 @@ from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.resource_claims import ClaimContent, ExactRequest
 from springtide.model.storage import WAIT_FOR_FIRST_CONSUMER, StorageObjects, VolumeClaim
+from springtide.state.devices.config_keys import ignored_keys_in_use
 from springtide.vendors.nvidia import geometries, mig
 from springtide.vendors.nvidia.config import FAMILY_NAME
 from springtide.wire.cel import CelEvaluator
-from springtide.wire.documents import DecodedInput
+from springtide.wire.documents import DEVICE_CONFIG, DecodedInput
 from springtide.wire.k8s.spec_validation import (
     FieldProblem,
     check_node_terms,
@@ -158,6 +160,15 @@ def missing_geometries(decoded: DecodedInput, ledger: Ledger) -> Iterator[InputP
             message=f"{geometries.MISSING}. Add it to the input to evaluate {join_truncated(names)}.",
             is_blocking=True,
         )
+
+
+def ignored_config_keys(decoded: DecodedInput) -> Iterator[InputProblem]:
+    """Warn of the keys that stop no pod. An unknown vendor is reported with the pods that need it."""
+    pods = chain(decoded.pods, decoded.manifests)
+    for key in ignored_keys_in_use(decoded.device_config, decoded.nodes, pods):
+        if not key.is_vendor:
+            source = decoded.sources.get(DEVICE_CONFIG, "")
+            yield InputProblem(source=source, object=DEVICE_CONFIG, message=key.warning)
 
 
 def validate_device_selectors(

@@ -43,6 +43,8 @@ from springtide.wire.hami.numbers import parse_bool
 
 NUMA_BIND: Final = "amd.com/numa-bind"
 LINK_BIND: Final = "amd.com/link-bind"
+_FOREIGN_KEYS: Final = ("commonWord", "memoryFactor")
+"""The fields of `ChipConfig` that HAMi does not read for AMD."""
 
 
 class AmdChip(ChipConfig, frozen=True, kw_only=True, cache_hash=True):
@@ -132,7 +134,10 @@ class AmdGpu(StandardFamily):
 
     @classmethod
     def read_chips(cls, section: object) -> Sequence[ChipConfig]:
-        chip = read_section(section, AmdChip, name=cls.section)
+        values = read_section(section, dict[str, object], name=cls.section)
+        # HAMi takes an empty value for an absent one.
+        own = {key: value for key, value in values.items() if value and key not in _FOREIGN_KEYS}
+        chip = read_section(own, AmdChip, name=cls.section)
         return (replace(chip, common_word=cls.name),) if any(chip.resource_names) else ()
 
     @classmethod

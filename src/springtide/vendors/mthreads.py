@@ -57,7 +57,9 @@ class MooreThreadsChip(ChipConfig, frozen=True, kw_only=True, cache_hash=True):
         return sorted({*powers, *self.card_sizes})
 
 
-class _Section(msgspec.Struct, frozen=True, rename="camel"):
+class MooreThreadsSection(msgspec.Struct, frozen=True, rename="camel"):
+    """The keys of the section beside the resource names."""
+
     memory_per_card: tuple[Annotated[int, msgspec.Meta(ge=1, le=2**20)], ...] | None = None
 
 
@@ -90,7 +92,7 @@ class MooreThreadsGpu(StandardFamily):
     @classmethod
     def read_chips(cls, section: object) -> Sequence[ChipConfig]:
         chips = super().read_chips(section)
-        sizes = read_section(section, _Section, name=cls.section).memory_per_card
+        sizes = read_section(section, MooreThreadsSection, name=cls.section).memory_per_card
         return [replace(chip, card_sizes=tuple({*sizes})) for chip in chips] if sizes else chips
 
     def claims(self, container: Container, chip: ChipConfig) -> bool:

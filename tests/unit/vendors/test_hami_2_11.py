@@ -6,17 +6,13 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from springtide.apps.doctor.device_checks import check_devices
 from springtide.cli.main import run
-from springtide.engine.devices.config import DeviceConfigError
 from springtide.engine.placement.admission import admit_pod
 from springtide.model.rejection import Rejection
 from springtide.model.resources import amounts
-from springtide.state.devices.config_keys import unknown_keys, unsupported_resources
+from springtide.state.devices.config_keys import ignored_keys
 from springtide.state.registry import PlacementPolicies, build_families, default_device_config
 from springtide.wire import yaml
-from springtide.wire.documents import decode
-from springtide.wire.source import InputSource
 from tests.support.builders import records
 from tests.support.builders.families import SAMPLES
 from tests.support.harness.device_scheduler import SchedulerCluster, gpu_node, stored
@@ -199,11 +195,6 @@ def test_moore_threads_sizes_follow_the_configured_cards(sizes, size, memory):
         assert amounts(pod.spec.containers[0].limits).get("mthreads.com/sgpu-memory") == memory
 
 
-def test_invalid_card_size_names_its_field():
-    with pytest.raises(DeviceConfigError, match=r"mthreads.memoryPerCard\[0\]"):
-        with_keys("mthreads", memoryPerCard=[0])
-
-
 @pytest.mark.parametrize(
     ("mode", "annotations", "expected"),
     [
@@ -292,29 +283,13 @@ def test_anonymized_snapshot_keeps_the_answer(tmp_path, capsys, *, node, pod, co
 def test_configurations_of_hami_have_no_unknown_key():
     recorded = (yaml.load_documents(text.encode(), "")[0].value for text in RECORDED.values())
 
-    assert [key for config in (DEFAULTS, *recorded) for key in unknown_keys(config)] == []
-
-
-@pytest.mark.parametrize(
-    ("config", "resource", "path"),
-    [
-        ({"nvidia": {"later": 1}}, "nvidia.com/gpu", "nvidia.later"),
-        ({"vnpus": {"later": 1, "configs": [{"resourceName": "a/b"}]}}, "a/b", "vnpus.later"),
-        ({"vnpus": {"configs": [{"resourceName": "a/b", "x": 1}]}}, "a/b", "vnpus.configs[0].x"),
-        ({"remotegpu": {"resourceCountName": "a/b"}}, "a/b", "remotegpu"),
-    ],
-)
-def test_unknown_key_affects_only_the_resources_beside_it(config, resource, path):
-    unsupported = unsupported_resources({"amd": DEFAULTS["amd"], **config})
-
-    assert unsupported[resource] == path
-    assert "amd.com/gpu" not in unsupported
+    assert [key for config in (DEFAULTS, *recorded) for key in ignored_keys(config)] == []
 
 
 @pytest.mark.parametrize(
     ("config", "message"),
     [
-        ({"hygon": DEFAULTS["hcu"] | {"later": 1}}, "the unknown key hygon.later"),
+        ({"nvidia": {}, "later": DEFAULTS["hcu"]}, "the unknown key later"),
         ({"hygon": DEFAULTS["hygon"]}, "hami.io/node-hcu-register registers devices"),
     ],
 )
@@ -329,14 +304,3 @@ def test_why_is_incomplete_only_for_devices_that_it_does_not_understand(
     assert message in output
     assert message not in other
     assert (bool(code), other_code) == (True, 0)
-
-
-def test_doctor_lists_only_the_unknown_keys_of_vendors_in_use():
-    config = {"nvidia": {"later": 1}, "amd": DEFAULTS["amd"] | {"later": 1}}
-    text = "\n---\n".join(map(json.dumps, (NVIDIA.node_object("n"), config)))
-    decoded = decode([InputSource(name="cluster.yaml", data=text.encode())])
-
-    findings = check_devices(decoded, families(**config), 0.0)
-
-    (message,) = [finding.message for finding in findings if finding.check == "vendors"]
-    assert message.startswith("The key nvidia.later of the device configuration is not known")

@@ -1,7 +1,6 @@
 """Checks of device registrations, allocations, node locks and kube-scheduler's configuration."""
 
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import chain
 from typing import Final
 
 from springtide.apps.doctor.report import Finding
@@ -14,7 +13,7 @@ from springtide.model.ledger import Ledger
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.state.assemble import assemble
-from springtide.state.devices.config_keys import REMEDY, unknown_keys
+from springtide.state.devices.config_keys import REMEDY, ignored_keys_in_use
 from springtide.state.validation import missing_geometries
 from springtide.wire.documents import DEVICE_CONFIG, DecodedInput
 
@@ -30,7 +29,9 @@ def check_devices(decoded: DecodedInput, families: Families, now_s: float) -> It
     for problem in decoded.problems:
         message = ": ".join(filter(None, (problem.source, problem.field, problem.message)))
         yield Finding("configuration", problem.object, message, "Correct or delete the object.")
-    yield from _check_config_keys(decoded)
+    for ignored in ignored_keys_in_use(decoded.device_config, decoded.nodes, decoded.pods):
+        if ignored.is_vendor:
+            yield Finding("vendors", DEVICE_CONFIG, ignored.text, REMEDY)
     bound = {f"Pod/{pod.key}" for pod in decoded.pods if pod.node_name}
     for problem in (*snapshot.problems, *missing_geometries(decoded, snapshot.ledger)):
         if problem.kind == "Node":
@@ -53,13 +54,11 @@ def check_devices(decoded: DecodedInput, families: Families, now_s: float) -> It
     yield from _check_scheduler(decoded, families)
 
 
-def _check_config_keys(decoded: DecodedInput) -> Iterator[Finding]:
-    """Report unknown keys of the vendors in use; HAMi's chart configures all the others too."""
-    for key in unknown_keys(decoded.device_config):
-        advertised = (name for node in decoded.nodes for name, _ in node.allocatable)
-        requested = (name for pod in decoded.pods for name in resource_names(pod.spec))
-        if not key.resources or not set(key.resources).isdisjoint(chain(advertised, requested)):
-            yield Finding("vendors", DEVICE_CONFIG, key.text, REMEDY)
+def config_notes(decoded: DecodedInput) -> Iterator[str]:
+    """Yield the keys of the device configuration that are ignored, and stop no pod."""
+    for key in ignored_keys_in_use(decoded.device_config, decoded.nodes, decoded.pods):
+        if not key.is_vendor:
+            yield key.warning
 
 
 def registered_resources(decoded: DecodedInput, families: Families) -> list[str]:

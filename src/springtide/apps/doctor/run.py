@@ -6,7 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.doctor import installation_checks as checks
-from springtide.apps.doctor.device_checks import check_devices, registered_resources
+from springtide.apps.doctor.device_checks import check_devices, config_notes, registered_resources
 from springtide.apps.doctor.pending_checks import check_pending
 from springtide.apps.doctor.plugin_checks import check_plugins
 from springtide.apps.doctor.pod_checks import check_plugin_pods
@@ -103,6 +103,7 @@ async def _check_devices(
         decoded = _with_nodes_and_pods(DecodedInput(), cluster)
         families = families_of(decoded, PlacementPolicies())
     probes.findings += check_devices(decoded, families, now_s)
+    notes += config_notes(decoded)
     probes.findings += check_plugins(decoded, families, notes)
     return decoded, registered_resources(decoded, families)
 

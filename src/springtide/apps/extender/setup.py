@@ -17,7 +17,7 @@ from springtide.base.errors import SpringtideError
 from springtide.engine.devices.config import DeviceConfigError
 from springtide.engine.extender import DeviceScheduler, DeviceSchedulerSettings
 from springtide.runtime.leader_election import LeaderElectionConfig
-from springtide.state.devices.config_keys import REMEDY, unknown_keys, unsupported_resources
+from springtide.state.devices.config_keys import ignored_keys, unsupported_resources
 from springtide.state.registry import (
     POLICIES,
     PlacementPolicies,
@@ -181,8 +181,8 @@ def startup_warnings(
                 "Set --access-mode=restricted."
             ),
         )
-    for key in unknown_keys(settings.choosing.device_config):
-        yield "deviceConfig", f"{key.text} {REMEDY}"
+    for key in ignored_keys(settings.choosing.device_config):
+        yield "deviceConfig", key.warning
     if document.enable_ascend is None and (settings.choosing.device_config or {}).get("vnpus"):
         yield (
             "enableAscend",

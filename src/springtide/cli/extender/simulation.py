@@ -26,6 +26,7 @@ from springtide.engine.devices.config import DeviceConfigError
 from springtide.engine.extender import DeviceScheduler
 from springtide.model.device_profile import DeviceProfile
 from springtide.runtime.service import open_listeners, shutdown_event
+from springtide.state.devices.config_keys import ignored_keys
 from springtide.wire import documents
 from springtide.wire.config.extender import ExtenderDocument, parse_timeouts
 from springtide.wire.config.simulation import SimulationEntry, check_simulation
@@ -49,6 +50,7 @@ class SimulationSetup(NamedTuple):
     certificates: ServerCertificates
     connection_options: kube.ConnectionOptions | None
     scheduler: DeviceScheduler | None = None
+    warnings: tuple[str, ...] = ()
 
 
 def prepare(
@@ -91,8 +93,16 @@ def prepare(
         )
     tls = entry.tls
     certificates = load_certificates(tls.cert_file, tls.key_file, tls.client_ca_file)
+    warnings = tuple(key.warning for key in ignored_keys(config[0]))
     return SimulationSetup(
-        entry, settings, new_context, profiles, certificates, connection_options, scheduler
+        entry,
+        settings,
+        new_context,
+        profiles,
+        certificates,
+        connection_options,
+        scheduler,
+        warnings,
     )
 
 
@@ -121,6 +131,10 @@ def serve(prepared: SimulationSetup, *, parent: int | None) -> None:
 
 
 async def _serve(prepared: SimulationSetup, parent: int | None, log: Log) -> None:
+    # A parent has the same configuration, and logs these itself.
+    if parent is None:
+        for message in prepared.warnings:
+            log("configuration", level="warning", field="deviceConfig", message=message)
     stop = shutdown_event()
     clock, wall_clock = MachineClock(), MachineWallClock()
     async with AsyncExitStack() as stack:

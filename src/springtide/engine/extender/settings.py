@@ -24,7 +24,7 @@ class DeviceSchedulerSettings(msgspec.Struct, frozen=True, kw_only=True):
     - `utc_offset_s`: offset of the local time in which handshakes are written.
     - `leaves_choice`: filter returns all feasible nodes, and bind makes the reservation.
     - `evicts`: evict lower-priority pods to free devices.
-    - `unsupported_resources`: resources that are not allocated, each with its unknown configuration key.
+    - `unsupported_resources`: resources that are not allocated, each with the section of its unknown vendor.
     """
 
     scheduler_name: str = ""

@@ -23,7 +23,7 @@ from springtide.model.resources import lookup
 from springtide.state.checks.gap import Gap
 from springtide.state.checks.scheduler_activity import SchedulerActivity
 from springtide.state.checks.volumes import VolumeChecks
-from springtide.state.devices.config_keys import REMEDY, UnknownKey, unknown_keys
+from springtide.state.devices.config_keys import REMEDY, unsupported_resources
 from springtide.state.extenders.classification import classify_extenders
 from springtide.state.gangs.definition import GangDefinition, define_gangs
 from springtide.state.pod_owners import PodOwners
@@ -146,10 +146,10 @@ class PodChecks:
 
     def _unknown_device_gap(self, pod: Pod, requested: set[str]) -> Gap | None:
         """Return the part of HAMi's input that is not understood and bears on these resources."""
-        for key in self._unknown_keys:
-            if requested & {*key.resources} and not self._state.device_models.select(pod).is_plain:
+        for resource, section in self._unsupported_resources.items():
+            if resource in requested and not self._state.device_models.select(pod).is_plain:
                 return Gap(
-                    f"its devices depend on the unknown key {key.path} of HAMi's device configuration.",
+                    f"its devices depend on the unknown key {section} of HAMi's device configuration.",
                     remedy=REMEDY,
                 )
         extended = [name for name in sorted(requested) if "/" in name]
@@ -162,8 +162,8 @@ class PodChecks:
         return None
 
     @cached_property
-    def _unknown_keys(self) -> list[UnknownKey]:
-        return list(unknown_keys(self._decoded.device_config))
+    def _unsupported_resources(self) -> dict[str, str]:
+        return unsupported_resources(self._decoded.device_config)
 
     @cached_property
     def _unknown_registrations(self) -> dict[str, str]:
