@@ -17,6 +17,8 @@ class InputProblem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     vendor that is not modelled. Commands print these after the result and do not exit with 0.
     `lacks_objects` means that the remedy is to add objects to the input. One that only
     `hides_more_pods` of a workload does not matter if those that are known can never start.
+    One that `prevents_pods` of a stored workload changes no count, so it blocks only a question
+    about that workload.
     """
 
     source: str
@@ -26,6 +28,7 @@ class InputProblem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     is_blocking: bool = False
     lacks_objects: bool = False
     hides_more_pods: bool = False
+    prevents_pods: bool = False
 
     @property
     def kind(self) -> str:

@@ -44,9 +44,15 @@ class Scope(msgspec.Struct, frozen=True, kw_only=True):
 def scoped_problems(
     decoded: DecodedInput, problems: tuple[InputProblem, ...], scope: Scope
 ) -> Iterator[InputProblem]:
-    """Yield the problems. Those that cannot change the result for the scope become warnings."""
+    """Yield the problems. Those that cannot change the result for the scope become warnings.
+
+    What prevents the pods of a workload blocks if the scope names it.
+    """
     workloads = _WORKLOADS | {item.resource.kind for item in decoded.custom_objects}
     for problem in problems:
+        if problem.prevents_pods and scope.is_named(problem.object):
+            yield replace(problem, is_blocking=True)
+            continue
         if not problem.namespace:
             # A malformed queue blocks through the jobs that depend on it.
             matters = not malformed_queue(problem)

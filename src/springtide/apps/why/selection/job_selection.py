@@ -34,7 +34,8 @@ class UnknownJobError(SpringtideError):
 class SelectedJob(msgspec.Struct, frozen=True, kw_only=True):
     """A workload, or a PodGroup, with its unfinished pods and those that it would create.
 
-    One that `is_left_out` is a manifest, or of an unknown kind, and its pods are not known.
+    One that `is_left_out` is a manifest, of an unknown kind or without its runtime, and its pods
+    are not known.
     """
 
     kind: str
@@ -71,7 +72,9 @@ def find_job(decoded: DecodedInput, name: str, namespace: str) -> SelectedJob | 
         return custom_job(decoded, entry)
     if not matches:
         raise UnknownJobError(_not_found(decoded, kind, namespace, rest[-1]))
-    return SelectedJob(kind=kind, namespace=namespace, name=rest[-1], pods=_active(matches[0]))
+    job = SelectedJob(kind=kind, namespace=namespace, name=rest[-1], pods=_active(matches[0]))
+    is_prevented = any(item.prevents_pods and item.object == job.label for item in decoded.problems)
+    return replace(job, is_left_out=is_prevented and not job.pods)
 
 
 def custom_job(decoded: DecodedInput, entry: WorkloadEntry) -> SelectedJob:

@@ -31,12 +31,13 @@ class WorkloadRole(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Caveat(msgspec.Struct, frozen=True):
-    """A reason why the planned pods may differ from the real ones."""
+    """A reason why the planned pods may differ from the real ones. The flags are `InputProblem`'s."""
 
     field: str
     message: str
     is_blocking: bool = True
     hides_more_pods: bool = False
+    prevents_pods: bool = False
 
 
 class DesiredState(msgspec.Struct, frozen=True, kw_only=True):
@@ -68,7 +69,7 @@ def missing_runtime(
     if name and others:
         similar = closest_match(name, others)
         remedy = f"Did you mean {similar}?" if similar else "Create it, or correct the name."
-        return Caveat(field, f"its runtime {name} does not exist. {remedy}")
+        return Caveat(field, f"its runtime {name} does not exist. {remedy}", prevents_pods=True)
     effect = (
         "only the workload's own resources and constraints are used"
         if has_resources

@@ -113,7 +113,11 @@ def find_missing(
         except MalformedObjectError as error:
             caveats = [Caveat(error.field, f"{error.reason} The object is skipped.")]
         else:
-            if roles:
+            obstacles = [caveat for caveat in state.caveats if caveat.prevents_pods]
+            if roles and obstacles and not entry.is_manifest:
+                # Its operator creates nothing, so the reports are complete without these pods.
+                caveats = [replace(caveat, is_blocking=False) for caveat in obstacles]
+            elif roles:
                 caveats.extend(state.caveats)
                 yield MissingPods(entry, state, roles, existing, rollout)
         problems.extend(
