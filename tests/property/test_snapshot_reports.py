@@ -23,7 +23,6 @@ def exit_codes(path):
 
 
 @pytest.mark.parametrize("folder", sampled(FOLDERS), ids=lambda path: path.name)
-@pytest.mark.exhaustive
 def test_a_snapshot_keeps_every_exit_code(folder, tmp_path):
     expected = exit_codes(folder)
     saved = tmp_path / "saved.json"

@@ -269,7 +269,6 @@ def test_missing_kubeconfig_is_explained(flags: list[str], message: bytes, tmp_p
     assert message in done.stderr
 
 
-@pytest.mark.exhaustive
 def test_interrupt_while_reading_exits_with_130(tmp_path: Path) -> None:
     with api_server([NODE]) as server:
         server.scripted[PATHS["Node"]] = [ListReply(hangs=True)]
@@ -352,7 +351,6 @@ def test_unread_kinds_are_listed_in_the_input_notes(tmp_path: Path, capsys: Capt
     ]
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("reply", "code", "message"),
     [

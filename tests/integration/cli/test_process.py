@@ -84,7 +84,6 @@ def test_empty_stdin_is_an_input_error() -> None:
     assert done.stderr.startswith(b"Error: standard input: ")
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "arguments",
     [["plan", str(EXAMPLE), "-o", "json"], ["--help"], ["plan", "--help"], ["completion", "zsh"]],
@@ -101,7 +100,6 @@ def test_broken_pipe_exits_silently_with_141(arguments: list[str]) -> None:
     assert (done.returncode, done.stderr) == (141, b"")
 
 
-@pytest.mark.exhaustive
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="There is no full device here.")
 @pytest.mark.parametrize("arguments", [["version"], ["plan", str(EXAMPLE)]])
 def test_full_disk_prints_a_one_line_error(arguments: list[str]) -> None:
@@ -142,7 +140,6 @@ def terminal_text(master: int) -> str:
     return b"".join(parts).decode()
 
 
-@pytest.mark.exhaustive
 def test_interrupt_exits_with_130() -> None:
     with subprocess.Popen(
         [sys.executable, "-c", INTERRUPTIBLE_MAIN, "plan", "-"],

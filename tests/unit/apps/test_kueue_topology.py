@@ -53,7 +53,6 @@ def blocking(report):
     return " ".join(problem.message for problem in report.problems if problem.is_blocking)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("annotations", "fits"),
     [
@@ -147,7 +146,6 @@ def test_a_job_for_which_any_of_several_flavors_might_grow_is_incomplete():
     assert "Kueue may try another flavor" in blocking(reports(cluster)[0])
 
 
-@pytest.mark.exhaustive
 @each_assignment
 def test_an_assignment_holds_its_nodes_before_its_pods_exist(assignment):
     cluster = with_kueue(assigned(assignment), job(2, required_topology=RACK), a=2, b=1)

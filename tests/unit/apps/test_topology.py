@@ -60,7 +60,6 @@ def test_a_gang_takes_the_smallest_rack_that_holds_it(add_job):
     assert why.pods[0].gang.domains == plan.gangs[0].domains
 
 
-@pytest.mark.exhaustive
 @each_api
 def test_a_gang_that_fits_no_rack_is_told_the_best_one(add_job):
     cluster = Racks(a=1, b=2, c=1)
@@ -187,7 +186,6 @@ def test_cost_optimization_keeps_a_gang_in_its_rack():
     assert (plan.is_satisfied, added(plan)) == (True, {"a": 1})
 
 
-@pytest.mark.exhaustive
 @each_api
 def test_running_pods_fix_the_rack(add_job):
     cluster = Racks(a=2, b=4)
@@ -200,7 +198,6 @@ def test_running_pods_fix_the_rack(add_job):
     assert "its own, a, has room for 2" in plan.gangs[0].why
 
 
-@pytest.mark.exhaustive
 @each_api
 def test_running_pods_in_two_racks_are_an_obstacle(add_job):
     cluster = Racks(a=3, b=3)
@@ -269,7 +266,6 @@ def test_unequal_pods_that_may_start_in_a_smaller_rack_are_incomplete():
     assert "holds only 2 of its unequal pods" in blocking(plan)
 
 
-@pytest.mark.exhaustive
 def test_a_packing_that_kube_scheduler_may_miss_is_incomplete():
     cluster = Racks(a=2)
     cluster.add_kubernetes_job("j", 3, chips=[4, 4, 8])
@@ -346,7 +342,6 @@ def two_tiers(**sizes):
     return cluster
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("network", "fits"),
     [

@@ -78,7 +78,6 @@ def test_request_gets_all_its_nodes_or_none():
     assert plan([*cluster(1, size_max=3), WHOLE, request(4)]) == (1, 1)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize("ending", ["Failed", "BookingExpired", "CapacityRevoked"])
 def test_ended_request_needs_and_holds_nothing(ending):
     objects = [*cluster(1), WHOLE, request(4, met=(*BOOKED, ending))]
@@ -88,7 +87,6 @@ def test_ended_request_needs_and_holds_nothing(ending):
     assert (verdict, ending in answer) == ("Never", True)
 
 
-@pytest.mark.exhaustive
 def test_booked_capacity_is_neither_promised_again_nor_removed():
     objects = [*cluster(3), WHOLE, request(2, met=BOOKED, **STORED)]
     others = [manifest(name, {GPU: 8}) for name in ("one", "two")]
@@ -154,7 +152,6 @@ def queued_job(*met, with_job=True, with_workload=True):
     ]
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize("with_job", [True, False])
 def test_job_that_waits_for_an_accepted_request_counts_once_and_is_complete(with_job):
     job = queued_job("Accepted", with_job=with_job)
@@ -194,7 +191,6 @@ def test_job_whose_request_has_failed_gets_no_node():
     assert "its ProvisioningRequest train has ended" in why(objects, "job/ml/train")[1]
 
 
-@pytest.mark.exhaustive
 def test_booking_of_a_job_that_kueue_has_yet_to_admit_counts_once():
     objects = [*cluster(5), *queued_job(*BOOKED)]
 
@@ -244,7 +240,6 @@ def test_buffer_gets_nodes_only_after_real_pods():
     assert [item["pods"] for item in report["stuck"]] == [["default/spare:buffer-0"]]
 
 
-@pytest.mark.exhaustive
 def test_room_of_a_buffer_is_free_for_real_pods():
     spare = buffer(replicas=1)
     spare["metadata"] |= STORED

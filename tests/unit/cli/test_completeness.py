@@ -219,7 +219,6 @@ def page(objects):
     return {name: msgspec.json.decode(raw) for name, raw in sections.items()}
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize("gap", GAPS)
 @pytest.mark.parametrize("report", REPORTS)
 def test_report_is_incomplete_if_it_depends_on_a_gap(cli, tmp_path, report, gap):
@@ -265,7 +264,6 @@ def test_report_is_complete_beside_unrelated_operators_and_running_pods(cli, rep
     assert (code, blocking(result)) == (0, "")
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize("report", REPORTS[:-1])
 def test_allow_incomplete_exits_with_zero_and_still_reports(cli, report):
     objects = [*CLUSTER, pod(), pod("odd", gpus="lots")]
@@ -275,7 +273,6 @@ def test_allow_incomplete_exits_with_zero_and_still_reports(cli, report):
     assert (code, "is not a quantity" in blocking(result)) == (0, True)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize("report", ["plan", "why", "gang plan"])
 def test_allow_incomplete_does_not_hide_a_pod_that_cannot_run(cli, report):
     objects = [*CLUSTER, pod(gpus=9), pod("odd", gpus="lots")]
@@ -329,7 +326,6 @@ def volcano_job(pods, minimum):
     return api_object("batch.volcano.sh/v1alpha1", "Job", "train", spec)
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("objects", "expected"),
     [
@@ -371,7 +367,6 @@ def test_elastic_job_gets_nodes_only_up_to_its_queue_capability(cli):
     assert (len(report["fitting"]), added(report), len(report["apart"])) == (1, 1, 2)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("queues", "expected"),
     [
@@ -459,7 +454,6 @@ def test_status_that_contradicts_the_prediction_is_quoted(cli, report, objects, 
 LATER_POD = pod("new", node_name="gpu-2", patch=READY | created(LATE, schedulerName="volcano"))
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("objects", "expected"),
     [
@@ -477,7 +471,6 @@ def test_a_missing_step_fails_why_and_is_repeated_by_plan(cli, objects, expected
     assert expected in " ".join(plan["input"]["notes"])
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "objects",
     [
@@ -512,7 +505,6 @@ def waiting(reason, phase="Pending"):
     return {"status": {"phase": phase, "containerStatuses": [status]}}
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("patch", "code", "state", "expected"),
     [
@@ -562,7 +554,6 @@ def test_status_that_confirms_a_denial_is_quoted_in_a_complete_result(cli, repor
     assert "denied by a webhook" in json.dumps(result.get("apart") or result["pods"])
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(("pods", "unplaced"), [(3, 0), (5, 2)])
 def test_replicas_of_a_manifest_must_fit_together(cli, pods, unplaced):
     code, report = cli("why", [*CLUSTER, job(pods, 3)])
@@ -571,7 +562,6 @@ def test_replicas_of_a_manifest_must_fit_together(cli, pods, unplaced):
     assert (code, len(pending), blocking(report)) == (min(unplaced, 1), unplaced, "")
 
 
-@pytest.mark.exhaustive
 def test_new_pods_that_fit_only_in_some_orders_need_the_spare_nodes_of_the_plan(cli):
     large = merge(job(1, 8), {"metadata": {"name": "large"}})
 
@@ -634,7 +624,6 @@ SSD = api_object("storage.k8s.io/v1", "StorageClass", "ssd", uid="uid-ssd") | {
 MOUNTS = GAPS["volume"][0]
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("mode", "gpus", "is_incomplete"),
     [("ReadWriteOnce", 1, True), ("ReadWriteMany", 1, False), ("ReadWriteOnce", 4, False)],
@@ -648,7 +637,6 @@ def test_pods_that_share_a_disk_must_stay_on_one_node(cli, report, mode, gpus, i
     assert (code, "with ml/first on node gpu-1" in blocking(result)) == (is_incomplete,) * 2
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("hard", "is_denied"),
     [

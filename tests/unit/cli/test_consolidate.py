@@ -41,7 +41,6 @@ def test_free_memory_on_two_cards_does_not_add_up():
     assert by_node == {"a-1": "NoPlaceToMovePods", "a-2": "NotUnderutilized"}
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("objects", "kept_count", "reason"),
     [
@@ -58,7 +57,6 @@ def test_limits_apply_to_all_removals_together(objects, kept_count, reason):
     assert reason in by_node.values()
 
 
-@pytest.mark.exhaustive
 def test_the_flags_of_the_autoscaler_apply():
     objects = [*lightly_used(), running_pod(volumes=[{"name": "cache", "emptyDir": {}}])]
 

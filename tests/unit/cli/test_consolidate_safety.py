@@ -115,7 +115,6 @@ UNEVALUATED = {
 }
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize("name", UNEVALUATED)
 def test_node_that_depends_on_unevaluated_input_is_kept_and_incomplete(name):
     objects, remedy = UNEVALUATED[name]
@@ -134,7 +133,6 @@ def test_allow_incomplete_names_the_evaluated_nodes():
     assert names(objects, "--allow-incomplete") == (0, ["node/a-3"])
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     "item",
     [
@@ -173,7 +171,6 @@ def test_do_not_disrupt_annotation_keeps_the_node():
     assert outcome(objects) == "DoNotDisruptAnnotation"
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("entry", "pods", "expected"),
     [
@@ -219,7 +216,6 @@ def test_node_without_its_device_plugin_stays_while_a_pod_waits(pending, expecte
     assert outcome(two_nodes(busy("a-1"), broken, pending), node="a-3") == expected
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("source", "target", "expected"),
     [
@@ -318,7 +314,6 @@ def with_gaps(free, *pods):
     return [node_groups(a={}), gpu_node("a-1"), *pods, *others]
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(("free", "needs_order"), [((3, 1), True), ((1, 3), True), ((3, 3), False)])
 def test_removal_that_needs_an_order_says_so_and_is_not_named(free, needs_order):
     objects = with_gaps(free, web("small"), web("wide", 3))
@@ -394,7 +389,6 @@ def test_budget_must_cover_all_pods_of_a_node():
     assert outcome(two_nodes(web("x"), web("y"), budget(2))) == REMOVED
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("owner", "expected"),
     [

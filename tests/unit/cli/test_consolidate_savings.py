@@ -29,7 +29,6 @@ def costs(objects, *flags):
     return {rule["reason"]: (rule["nodes"], round(rule["monthlyCost"])) for rule in rules}
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("objects", "reason"),
     [
@@ -76,7 +75,6 @@ def test_busy_nodes_beyond_the_limit_are_named_as_not_tried(monkeypatch):
     assert report["kept"][0]["reason"] == "NotTried"
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("objects", "expected"),
     [

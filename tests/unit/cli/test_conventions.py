@@ -194,7 +194,6 @@ def test_a_boolean_leaves_other_arguments_alone(
     assert parse(name, *line.split())[key] == value
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("line", "message"),
     [

@@ -92,7 +92,6 @@ def ladder(headroom):
     return {entry["device"]: entry["more"] for entry in headroom["asks"] if entry["portion"] == "1"}
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("case", "fitting", "scale_up", "headroom"),
     [
@@ -112,7 +111,6 @@ def test_gpus_of_a_stock_plugin_are_extended_resources(cli, case, fitting, scale
     assert cli("headroom", case, "--ask", "gpu=1")["asks"][0]["more"] == headroom
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize("command", ["plan", "why", "headroom"])
 @pytest.mark.parametrize(
     ("case", "vendor"),
@@ -174,7 +172,6 @@ def test_a_running_pod_without_an_allocation_is_reported(cli, command):
     assert "without a HAMi allocation" in problem["message"]
 
 
-@pytest.mark.exhaustive
 def test_devices_of_a_stopped_plugin_are_unusable(cli):
     case = "plugin-down-stale-registration"
     why = cli("why", case)
@@ -208,7 +205,6 @@ def test_devices_that_were_never_counted_last_until_the_handshake_times_out(cli,
     assert cli("why", [node, pod])["exit"] == code
 
 
-@pytest.mark.exhaustive
 def test_a_pod_that_missed_the_webhook_must_be_recreated(cli):
     why, plan = cli("why", "missed-webhook"), cli("plan", "missed-webhook")
 
@@ -234,7 +230,6 @@ def test_the_pods_condition_shows_a_missing_extender(cli, cluster, remedy):
     assert remedy in cli("why", [*cluster, pod])["pods"][0]["remedy"]
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("objects", "option", "nodes"),
     [
@@ -460,7 +455,6 @@ def test_annotation_that_a_vendor_ignores_is_noted(cli) -> None:
     assert any("use-mlutype has no effect on Pod/default/p" in note for note in notes)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(("allocatable", "more"), [(3, 3), (10, 10), (20, 10)])
 def test_plan_and_headroom_stop_at_the_kubelets_count(cli, allocatable: int, more: int) -> None:
     node = hami_node("hami-1", 1)

@@ -67,7 +67,6 @@ def test_a_resource_of_the_extender_does_not_exclude_the_group(capsys: Captured)
     assert report.is_satisfied
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize("expander", ["least-waste", "price", "most-pods", "least-nodes"])
 def test_total_memory_does_not_substitute_for_memory_per_card(
     expander: str, capsys: Captured
@@ -103,7 +102,6 @@ def test_each_profile_sends_its_pods_to_its_own_group(capsys: Captured) -> None:
     assert report.is_satisfied
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("job", "verdict", "codes"),
     [

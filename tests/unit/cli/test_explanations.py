@@ -104,7 +104,6 @@ def test_the_row_of_a_group_names_its_taint(capsys, why):
     assert why("taint-not-named")[1]["groups"][0]["detail"] == cause
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("constraint", "cause"),
     [
@@ -183,7 +182,6 @@ def test_a_gang_goes_to_the_zone_that_takes_all_of_it(plan, why):
     assert why("gang-in-one-zone")[0] == 0
 
 
-@pytest.mark.exhaustive
 def test_a_gang_that_fits_no_zone_is_measured_in_the_best_one(plan, why, edited):
     case = edited("gang-in-one-zone", {"replicas: 3": "replicas: 5"})
 

@@ -11,7 +11,6 @@ from springtide.cli.main import main, run
 CASES = Path(__file__).parents[2] / "cases"
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize("command", ["plan", "why", "headroom"])
 @pytest.mark.parametrize(
     ("case", "cause"), [("no-cluster-read", "No node and no pod"), ("broken-manifest", "16GB")]

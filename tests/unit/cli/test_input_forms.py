@@ -103,7 +103,6 @@ SUSPECTS = {
 }
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize("name", SUSPECTS)
 def test_a_skipped_file_that_may_hold_a_workload_blocks_the_result(name, folder, capsys):
     (folder / name).write_text(SUSPECTS[name])
@@ -123,7 +122,6 @@ def test_a_linked_directory_blocks_the_result_unless_it_is_named(folder, tmp_pat
     assert not decode(files.read([str(folder), str(folder / "jobs")], io.BytesIO())).problems
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize("command", ["plan", "snapshot"])
 @pytest.mark.parametrize(
     ("name", "data", "message"),
@@ -275,7 +273,6 @@ EVENTS = {"kind": "EventList", "apiVersion": "v1", "items": [{"involvedObject": 
 OWNED = "metadata:\n  uid: u\n  ownerReferences:\n  - apiVersion: v1\n    kind: Node\nspec: {}\n"
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("text", "kind"),
     [
@@ -294,7 +291,6 @@ def test_a_broken_file_of_an_unused_kind_is_skipped_only_in_a_directory(text, ki
     assert run(["plan", str(folder), str(path)]) == 2
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "text",
     [

@@ -90,7 +90,6 @@ def test_invalid_argument_is_rejected_with_a_suggestion(
     assert printed.out == ""
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize("chain", ["price,price", "random,price"])
 def test_rejects_an_invalid_expander_chain(chain: str, capsys: Captured) -> None:
     code = run(["plan", str(EXAMPLES / "card-memory"), "--expander", chain])
@@ -175,7 +174,6 @@ def test_problems_are_counted_and_listed_with_the_warnings_flag(
     assert full.err.startswith(f"Warning: {nodes}: Node/gpu-7, ")
 
 
-@pytest.mark.exhaustive
 def test_cluster_wide_limits_are_enforced(capsys: Captured) -> None:
     code = run(["plan", str(EXAMPLES / "cold-zero"), "--max-nodes-total", "2"])
 
@@ -183,7 +181,6 @@ def test_cluster_wide_limits_are_enforced(capsys: Captured) -> None:
     assert "Adding 1 node to h100" in capsys.readouterr().out
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("limits", "resources"),
     [

@@ -413,7 +413,6 @@ GANGS: Mapping[str, tuple[Sequence[Json], str]] = {
 }
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("documents", "expected"),
     [
@@ -440,7 +439,6 @@ def test_invalid_object_is_reported_with_its_file_and_field(
     assert rest.startswith(expected)
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("document", "expected"),
     [pytest.param(*row, id=name) for name, row in CONFIGURATIONS.items()],

@@ -12,7 +12,6 @@ def reports(tmp_path, capsys):
     return Reports(tmp_path, capsys)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("kind", "spec", "status", "code"),
     [
@@ -49,7 +48,6 @@ def test_jupyterhubs_scheduler_is_a_kube_scheduler(reports, component, expected)
     assert reports.job([gpu_node("a"), scheduler, job])["verdict"] == expected
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(("gpus", "expected"), [(8, "Unknown"), (16, "Never")])
 def test_the_number_of_pods_does_not_matter_if_one_never_starts(reports, gpus, expected):
     server = api_object(

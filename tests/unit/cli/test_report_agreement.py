@@ -32,7 +32,6 @@ def volcano_jobs(quota):
     return [queued_jobs.queue("team", quota), *jobs]
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize("jobs", [kueue_jobs, volcano_jobs])
 @pytest.mark.parametrize("quota", [0, 1, 2])
 def test_only_pods_that_their_queue_admits_keep_a_node(report, jobs, quota):
@@ -55,7 +54,6 @@ def test_cards_that_are_now_shared_are_neither_unhealthy_nor_bought(report):
     assert not report("plan", *objects)["isSatisfied"]
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("healthy", "by_plugin", "by_claim", "status"),
     [
@@ -91,7 +89,6 @@ def test_pool_of_dra_cards_is_named_after_them(report):
     assert pool["name"] == pool["devices"][0]["type"]
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize("command", ["usage", "headroom", "plan", "why", "consolidate"])
 def test_pod_whose_allocation_names_cards_of_another_node_is_reported(report, command):
     pod = stored("moved", {GPU: 1}, nodeName="gpu-1", schedulerName=HAMI)

@@ -59,7 +59,6 @@ def test_strict_mode_packs_the_mig_instances_of_a_pod_on_one_card(
     assert [entry["pod"] for entry in report["fitting"]] == placed
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize("command", [["why", "team/b-whole", "-f"], ["headroom"]])
 def test_why_and_headroom_accept_the_flag(
     cluster: str, command: list[str], capsys: Captured

@@ -45,7 +45,6 @@ def states(report):
     return tuple(report["total"][name] for name in STATES)
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("spec", "ready", "status", "expected"),
     [
@@ -130,7 +129,6 @@ def test_neuron_chip_is_allocated_once_a_pod_has_one_of_its_cores(usage):
     assert states(usage(node, running(count=3, resource=cores))) == (2, 2, 0)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("owner", "labels", "expected"),
     [
@@ -255,7 +253,6 @@ def test_csv_does_not_start_a_formula(usage):
     assert output.splitlines()[1].startswith("'=1+1,1,1.0,")
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "example", ["eks-gpu", "warm-group", "device-claims", "super-pod", "tidal"]
 )
@@ -274,7 +271,6 @@ def test_device_counts_equal_those_of_headroom(example, capsys):
     ]
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("flags", "devices"),
     [(["-n", "a"], 3), (["-l", "team=x"], 5), (["-n", "a", "-l", "team=x"], 1), (["-n", "c"], 0)],

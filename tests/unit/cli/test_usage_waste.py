@@ -38,7 +38,6 @@ def waste(report):
     return [(item["kind"], item["owner"], item["cost"]["devices"]) for item in report["waste"]]
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("states", "problem", "remedy"),
     [
@@ -123,7 +122,6 @@ def test_claim_that_no_pod_uses_is_waste():
     assert waste(report) == [("NotRunning", "ResourceClaim/default/p", 1)]
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("node", "devices", "unavailable"),
     [

@@ -172,7 +172,6 @@ def test_replayed_order_matches_its_recorded_placements(capsys: Captured) -> Non
     assert checks["invariants on default"] == "passed"
 
 
-@pytest.mark.exhaustive
 def test_failed_check_exits_with_1(tmp_path: Path, capsys: Captured) -> None:
     for name in ("arrivals", "noderank", "placements"):
         golden = OPENB / "golden" / f"default_t13_s42_{name}.csv"

@@ -135,7 +135,6 @@ def test_same_anonymise_key_gives_the_same_names() -> None:
     assert b"gpu-a100-1" not in first
 
 
-@pytest.mark.exhaustive
 def test_forbidden_optional_kind_warns_and_forbidden_nodes_fail(
     tmp_path: Path, capsys: Captured
 ) -> None:
@@ -152,7 +151,6 @@ def test_forbidden_optional_kind_warns_and_forbidden_nodes_fail(
     assert stderr.startswith("Warning: Not read, because listing them cluster-wide is forbidden")
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

@@ -205,7 +205,6 @@ def test_names_in_the_cluster_and_in_results_never_reach_a_query(tmp_path):
     assert not any("marker" in query for query in api.queries)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("reply", "message"),
     [

@@ -48,7 +48,6 @@ def why(tmp_path, capsys, monkeypatch):
     return execute
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "flags", [[], ["-n", "ml"], ["job/train"], ["job/ml/train"], ["ml/train-0"], ["train-0"]]
 )
@@ -90,7 +89,6 @@ def test_a_manifest_is_never_said_to_start(why):
     assert [(job["verdict"], job["provisional"]) for job in report["jobs"]] == [("Unknown", None)]
 
 
-@pytest.mark.exhaustive
 def test_several_jobs_are_listed(why):
     code, text = why([pending("a-0", "too big", owner="a"), pending("b-0", "tainted", owner="b")])
 

@@ -64,7 +64,6 @@ def test_spare_nodes_make_up_for_spreading_and_count_in_the_price(options: PlanR
     assert "placement hints" not in text(report)
 
 
-@pytest.mark.exhaustive
 @REQUESTS
 def test_a_plan_fails_if_the_group_has_no_room_for_spare_nodes(options: PlanRequest) -> None:
     report = plan(node_groups(gpu_group("four", 4, max_size=5)), *MIXED, options=options)
@@ -79,7 +78,6 @@ def test_a_plan_fails_if_the_group_has_no_room_for_spare_nodes(options: PlanRequ
     assert "placement hints" not in text(report)
 
 
-@pytest.mark.exhaustive
 def test_spare_nodes_respect_the_cluster_limit() -> None:
     def limited(nodes: int) -> PlanReport:
         return plan(FOUR, *MIXED, options=PlanRequest(bounds=ScaleUpLimits(nodes_total_max=nodes)))
@@ -95,7 +93,6 @@ def test_a_bin_packing_profile_needs_no_spare_nodes() -> None:
     assert scheduling(report).message == ""
 
 
-@pytest.mark.exhaustive
 def test_plan_is_incomplete_if_spare_nodes_would_more_than_double_it() -> None:
     workloads = (deployment("small", 16, 1), deployment("large", 2, 8))
 
@@ -158,7 +155,6 @@ def test_pods_of_another_scheduler_keep_their_packed_plan() -> None:
     assert (sizes(report), report.scheduling) == ({"four": 3}, UNSET)
 
 
-@pytest.mark.exhaustive
 def test_pods_of_another_scheduler_keep_their_room() -> None:
     report = plan(FOUR, *MIXED, deployment("train", 2, 4, schedulerName="volcano"))
 

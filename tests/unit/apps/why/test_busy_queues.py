@@ -167,7 +167,6 @@ def test_preemption_for_room_evicts_only_jobs_of_the_rack_that_it_frees(ask):
     assert (job["verdict"], victims(job)) == ("StartsAfterPreemption", ["Job/ml/on-b0"])
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("pools", "verdict"), [([], "WaitsForNodes"), ([gpu_pool(3)], "StartsAfterScaleUp")]
 )
@@ -287,7 +286,6 @@ def test_the_deadline_of_a_job_is_a_time_limit(ask, seconds, expected):
     assert job["latestStart"] == expected
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize("is_evicted", [False, True])
 @pytest.mark.parametrize(("now", "has_time"), [("10:10", True), ("12:00", False)])
 def test_no_time_is_given_behind_a_job_that_is_long_overdue(ask, is_evicted, now, has_time):

@@ -74,7 +74,6 @@ def test_a_repair_that_would_not_make_the_pod_fit_is_not_advised(faulty, others)
     assert changes(explained([faulty], pod(gpu=8), *others), ChangeKind.RESTORE_NODE) == []
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("resource", "label", "plugin"),
     [
@@ -153,7 +152,6 @@ def test_dra_node_is_not_reported_as_lacking_a_plugin():
     assert result.changes == ()
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("requested", "offered"),
     [
@@ -190,7 +188,6 @@ BOUND = storage.bound_claim("data", "pv")
 UNBOUND = storage.unbound_claim("data")
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("objects", "expected"),
     [

@@ -36,7 +36,6 @@ def test_one_move_is_advised_before_stopping_a_pod():
     assert (changes[0].text, changes[0].node) == ("move default/web from a to b", "a")
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     "fields",
     [
@@ -122,7 +121,6 @@ def test_the_table_gives_the_steps_of_a_chain_in_order():
     ) in " ".join(result.stdout.split())
 
 
-@pytest.mark.exhaustive
 def test_the_one_node_that_can_be_cleared_is_found_among_more_than_are_tried():
     names = [f"n{index}" for index in range(2 * search.PASS_TRIALS_MAX)]
     nodes = [plain_node(name, {GPU: 4}) for name in (*names, "z")]

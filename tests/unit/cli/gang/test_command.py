@@ -235,7 +235,6 @@ def test_the_seed_decides_the_simulation_and_its_plot(gang, tmp_path):
     assert len(ET.fromstring(plots[0]).findall(".//{*}polyline")) == 8
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("arguments", "code", "message"),
     [
@@ -255,7 +254,6 @@ def test_simulate_explains_unusable_input(gang, arguments, code, message):
     assert message in err
 
 
-@pytest.mark.exhaustive
 def test_simulate_is_incomplete_if_a_job_never_starts(gang):
     code, out, _ = gang("simulate", tidal_cluster(size=3))
 

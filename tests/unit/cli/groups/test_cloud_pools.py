@@ -363,7 +363,6 @@ def test_pod_limit_decides_the_number_of_nodes(report, definitions):
     assert added(report("plan", [*definitions, *tolerant(9, {"cpu": "1m"})])) == {"gpu": 2}
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("pool", "phrase"),
     [
@@ -411,7 +410,6 @@ def test_what_a_definition_does_not_say_is_reported(report, objects, selector, p
     assert phrase in problems(result)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "objects",
     [

@@ -218,7 +218,6 @@ def test_node_pool_offers_memory_optimized_types(plan):
     assert added(plan([pool, *pods(1, {"memory": "600Gi"})])) == {"gpu-r5.24xlarge": 1}
 
 
-@pytest.mark.exhaustive
 def test_node_pool_limits_hold_in_plan_and_why(cli, plan):
     full = [
         node("a", {KARPENTER_POOL: "gpu", INSTANCE_TYPE: "g5.2xlarge"}),
@@ -295,7 +294,6 @@ def test_gke_has_a_maximum_for_each_zone(plan):
     assert added(plan([*nodes, status, *pods(9)])) == {"gpu-a": 1, "gpu-b": 3}
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("broken", "phrase"),
     [

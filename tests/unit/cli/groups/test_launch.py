@@ -236,7 +236,6 @@ NFD_LABEL = {"feature.node.kubernetes.io/pci-10de.present": "true"}
 NEEDS_NFD = daemon_set(PLUGIN, tolerations=ANY_TAINT, nodeSelector=NFD_LABEL)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("objects", "phrase"),
     [

@@ -85,7 +85,6 @@ def openshift_node(machine):
     return node("a", {}, annotations={"machine.openshift.io/machine": f"machines/{machine}"})
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("definitions", "phrase"),
     [
@@ -110,7 +109,6 @@ def test_condition_of_an_older_generation_is_ignored(plan):
     assert added(plan([SYSTEM, pool, *pods(1)])) == {"gpu": 1}
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("definition", "phrase"),
     [
@@ -126,7 +124,6 @@ def test_paused_or_failed_machine_deployment_gets_no_node(plan, definition, phra
     assert phrase in result["groups"][0]["why"]
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize("status", [yaml_status, text_status])
 @pytest.mark.parametrize(
     ("state", "phrase"), [("Backoff", "in backoff"), ("Unhealthy", "as unhealthy")]
@@ -138,7 +135,6 @@ def test_failing_scale_up_moves_the_plan_to_another_group(plan, status, state, p
     assert f"the autoscaler reports a {phrase}" in notes(result)
 
 
-@pytest.mark.exhaustive
 def test_backoff_blocks_only_its_own_zone_and_quotes_the_error(plan):
     url = "https://www.googleapis.com/compute/v1/projects/p/zones/z/instanceGroups/gke-{}1-grp"
     health = {"cloudProviderTarget": 1, "minSize": 0, "maxSize": 5}
@@ -308,7 +304,6 @@ def typed_group(instance_type):
     return node_groups({"name": "gpu", "maxSize": 4, "instanceType": instance_type})
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("definition", "pending", "phrase"),
     [

@@ -265,7 +265,6 @@ def test_manifest_flag_reports_headroom_for_its_pods(capsys: Captured, tmp_path:
     assert result["input"]["pods"] == 30
 
 
-@pytest.mark.exhaustive
 def test_svg_flag_writes_the_chart_to_a_file(capsys: Captured, tmp_path: Path) -> None:
     path = tmp_path / "chart.svg"
 
@@ -276,7 +275,6 @@ def test_svg_flag_writes_the_chart_to_a_file(capsys: Captured, tmp_path: Path) -
     assert capsys.readouterr().err == ""
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

@@ -132,7 +132,6 @@ def by_class(operator):
     }
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("limit", "admitted"),
     [
@@ -174,7 +173,6 @@ def test_older_pods_go_first(fitting):
     assert fitting(*(document.value for document in documents)) == ["train-2", "train-3"]
 
 
-@pytest.mark.exhaustive
 def test_workloads_go_by_priority_then_age_then_size_then_name(fitting):
     first, second, queued = (job(name, gpus=8) for name in "abc")
     queued["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"

@@ -99,7 +99,6 @@ def test_exit_code_is_1_only_if_placements_differ(capsys: Captured) -> None:
     assert "do not differ" in capsys.readouterr().out
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

@@ -239,7 +239,6 @@ INVALID_USAGE: dict[str, tuple[list[str], dict[str, Any], str]] = {
 }
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("arguments", "fields", "message"), INVALID_USAGE.values(), ids=INVALID_USAGE
 )

@@ -58,7 +58,6 @@ def asking(gpus=1, **resources):
     return result
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("objects", "kind", "text"),
     [
@@ -288,7 +287,6 @@ def test_without_a_name_the_waiting_jobs_are_listed_most_urgent_first(reports):
     ]
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize("output", ["table", "wide", "json", "name"])
 def test_a_row_that_waits_is_no_success_although_each_pod_fits(reports, output):
     assert reports.text("why", [node("a"), pod("x", 8), pod("y", 8)], "-o", output)[0] == 1

@@ -50,7 +50,6 @@ def test_a_field_is_removed_only_if_it_was_applied_last(field, old, last, new, e
     assert three_way_merge(old, last, new, field=field) == expected
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("replicas", "only_stored", "kind"),
     [
@@ -69,7 +68,6 @@ def test_a_setting_that_only_the_stored_object_has_stays(reports, replicas, only
     assert reports.run("plan", cluster, update)[0] == (kind != "HasRoom")
 
 
-@pytest.mark.exhaustive
 def test_what_another_tool_has_added_is_no_change_but_a_removal_is(reports):
     annotated = service()
     annotated["spec"]["template"]["metadata"]["annotations"] = {"example.com/reloaded": "1"}
@@ -80,7 +78,6 @@ def test_what_another_tool_has_added_is_no_change_but_a_removal_is(reports):
     assert (kept["verdict"], removed["cause"]["kind"]) == ("Scheduled", "Rollout")
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("kind", "gpus", "before", "after", "starts"),
     [
@@ -114,7 +111,6 @@ def with_claim():
     return service(kind="StatefulSet", volumeClaimTemplates=[CLAIM])
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("last", "new", "field"),
     [
@@ -156,7 +152,6 @@ def agent(gpus, **spec):
     return value
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("cluster", "new", "code"),
     [
@@ -171,7 +166,6 @@ def test_a_daemon_set_that_starts_pods_on_existing_nodes_is_no_success(reports, 
         assert reports.run(command, [node("a"), *cluster], [new, job(name="j")])[0] == code
 
 
-@pytest.mark.exhaustive
 def test_a_manifest_without_a_verdict_does_not_pass_on_another_job(reports, tmp_path, capsys):
     cluster = [node("a"), *running(job(), [""])]
     (tmp_path / "empty.yaml").write_text("# Nothing was rendered.\n")
@@ -182,7 +176,6 @@ def test_a_manifest_without_a_verdict_does_not_pass_on_another_job(reports, tmp_
     assert "has no object" in capsys.readouterr().out
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(("gpus", "code"), [(4, 0), (8, 1)])
 def test_a_pod_that_names_its_node_is_checked_against_that_node(reports, gpus, code):
     pods = template(gpus, nodeName="a", restartPolicy="Never")

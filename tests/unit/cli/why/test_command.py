@@ -32,7 +32,6 @@ def test_running_pod_exits_with_0(capsys: Captured) -> None:
     assert capsys.readouterr().out.startswith("Pod team-b/embed-0 is on node gpu-")
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

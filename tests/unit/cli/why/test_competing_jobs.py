@@ -71,7 +71,6 @@ def why(tmp_path, capsys):
     return execute
 
 
-@pytest.mark.exhaustive
 def test_spare_nodes_are_charged_to_the_job_that_needs_them(why):
     # The tainted new node is an empty domain of the spread, which allows one pod per node.
     spread = {
@@ -128,7 +127,6 @@ def test_a_pod_whose_room_an_earlier_one_takes_is_not_said_to_fit(why):
     assert not pods["default/new-0"]["fits"]
 
 
-@pytest.mark.exhaustive
 def test_waiting_jobs_share_one_idle_cluster(why, monkeypatch):
     built, build = [], idle_cluster.build_cluster_state
     monkeypatch.setattr(
@@ -146,7 +144,6 @@ def test_waiting_jobs_share_one_idle_cluster(why, monkeypatch):
     assert len(built) == 1
 
 
-@pytest.mark.exhaustive
 def test_the_running_pods_of_another_job_do_not_make_a_job_impossible(why):
     def with_running_pod(name, cpu):
         pod = running(f"{name}-old", cpu, "a")

@@ -81,7 +81,6 @@ def answer(case, names, capsys):
     return capsys.readouterr().out
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize("case", CAUSES)
 def test_the_first_sentence_names_the_cause(case, capsys):
     names, facts = CAUSES[case]
@@ -91,7 +90,6 @@ def test_the_first_sentence_names_the_cause(case, capsys):
     assert [fact for fact in facts if fact not in first] == [], first
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("case", "names", "said", "unsaid"),
     [

@@ -52,7 +52,6 @@ def added(report):
     return sum(group["sizeAfter"] - group["sizeBefore"] for group in report["groups"])
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("sizes", "expected", "nodes"),
     [
@@ -78,7 +77,6 @@ def test_verdict_exit_codes_and_plan_agree(command, verdict, sizes, expected, no
     assert command("why", objects, "--allow-waiting")[0] == (expected == "Never")
 
 
-@pytest.mark.exhaustive
 def test_a_waiting_job_names_the_missing_quota_and_its_holders(command, verdict):
     objects = [*ETL, *stored_gang("eval", ["b"], 2), queue("team", 16), volcano_job("train", 1)]
 
@@ -146,7 +144,6 @@ def test_a_job_stays_in_the_node_groups_of_its_queue(verdict):
     assert verdict(*objects, volcano_job("train", 2))["verdict"] == "Never"
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("objects", "remedy"),
     [
@@ -221,7 +218,6 @@ def test_a_pod_that_is_no_job_still_fails_the_check(command):
     assert command("why", [bare, batch_job("train", 1)], "--allow-waiting")[0] == 1
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("name", "expected"),
     [
@@ -370,7 +366,6 @@ def test_min_resources_cause_a_scale_up_only_for_pods_that_exist(
     assert not report["stuck"]
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("queues", "text"),
     [
@@ -416,7 +411,6 @@ def test_volcano_removes_its_gate_when_the_queue_has_room(verdict, capability, o
     assert job["verdict"] == expected
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(("gpus", "expected"), [(8, "WaitsForNodes"), (9, "Never")])
 def test_an_elastic_job_may_run_its_pods_in_turns_if_each_fits(verdict, gpus, expected):
     job = volcano_job("train", 3, minimum=1)
@@ -458,7 +452,6 @@ def topology_queue(*levels, **flavor):
     return [topology, *kueue_queue(64, topologyName="t", **flavor)]
 
 
-@pytest.mark.exhaustive
 def test_a_job_that_fits_no_domain_gets_the_smallest_change_and_one_explanation(command):
     pod = {"metadata": {"annotations": {f"{kueue.GROUP}/podset-required-topology": "rack"}}}
     racks = [gpu_node(name, rack=name[0]) for name in ("r1", "r2", "s1")]
@@ -471,7 +464,6 @@ def test_a_job_that_fits_no_domain_gets_the_smallest_change_and_one_explanation(
     assert text.count("has room for 2") == 1
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("level", "tolerations", "expected"),
     [
@@ -535,7 +527,6 @@ def train_job(queue_name, tier):
     ]
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize("workload", [ray_cluster, train_job])
 @pytest.mark.parametrize(
     ("capability", "tier", "text"),

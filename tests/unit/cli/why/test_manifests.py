@@ -37,7 +37,6 @@ def cron_job(gpus, **spec):
     )
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(("gpus", "expected"), [(8, "StartsNow"), (9, "Never")])
 def test_a_pod_and_a_cron_job_get_verdicts(reports, gpus, expected):
     pod = reports.verdict(NODES, [manifest("v1", "Pod", template(gpus)["spec"])])
@@ -81,7 +80,6 @@ def edited(value, change):
     return value
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("change", "expected"),
     [
@@ -107,7 +105,6 @@ def test_a_field_that_kubectl_rejects_is_named_and_never_passes(reports, change,
     assert reports.run("plan", NODES, misspelt)[0] == 1
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "rejected",
     [
@@ -170,7 +167,6 @@ def test_the_quota_of_the_flags_namespace_applies(reports):
     assert reports.run("plan", cluster, [job(4)], "-n", "team")[0] == 1
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "value",
     [
@@ -281,7 +277,6 @@ def test_kueue_rejects_a_ray_job_that_keeps_its_cluster(reports, shuts_down, is_
     assert ("shutdownAfterJobFinishes" in reports.verdict(KUEUE, [value])["answer"]) == is_rejected
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("kind", "label"),
     [("JobSet", "jobset.sigs.k8s.io/job-key"), ("RayCluster", "ray.io/node-type")],
@@ -316,7 +311,6 @@ def job_with(**fields):
     return edited(job(), lambda spec, _: (spec.pop("completions", None), spec.update(fields)))
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("invalid", "field"),
     [
@@ -347,7 +341,6 @@ def volume_claim(size="2Gi", mode="ReadWriteOnce", **spec):
     return manifest("v1", "PersistentVolumeClaim", spec)
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("update", "code"),
     [

@@ -23,7 +23,6 @@ def verdicts(report):
     return {item["job"].rpartition("/")[2]: item["verdict"] for item in report["jobs"]}
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("case", "expected"),
     [

@@ -22,7 +22,6 @@ def reports(tmp_path, capsys):
     return Reports(tmp_path, capsys)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(("pods", "victims"), [(1, [SPARE]), (2, [SWEEP, SPARE])])
 @pytest.mark.parametrize("groups", [[], [gpu_pool(9)]])
 def test_the_pods_of_lowest_priority_are_preempted_before_any_scale_up(
@@ -34,7 +33,6 @@ def test_the_pods_of_lowest_priority_are_preempted_before_any_scale_up(
     assert job["victims"] == victims
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("pods", "options", "code"),
     [

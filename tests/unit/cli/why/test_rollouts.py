@@ -32,7 +32,6 @@ def full(replicas, spare=0, kind="Deployment", gpus=1):
     return [*(node(name, gpus, pool="gpu") for name in names), *running(workload, names[:replicas])]
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("replicas", "spare", "strategy", "expected"),
     [
@@ -82,7 +81,6 @@ def test_every_new_pod_must_fit_in_the_end(reports):
     assert (verdict["verdict"], "rollout" in verdict["answer"]) == ("Never", False)
 
 
-@pytest.mark.exhaustive
 def test_the_surge_is_planned_and_uses_quota(reports):
     hard = {f"requests.{GPU}": "2"}
     quota = stored(manifest("v1", "ResourceQuota", {"hard": hard}), {"hard": hard, "used": hard})
@@ -118,7 +116,6 @@ def test_a_manifest_without_replicas_keeps_their_number(reports):
     assert len(reports.verdict(full(3, 1), [update])["pending"]) == 3
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("gpus", "strategy", "expected"),
     [
@@ -181,7 +178,6 @@ def other_selector():
     return value
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("cluster", "update", "field"),
     [

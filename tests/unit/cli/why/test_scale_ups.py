@@ -88,7 +88,6 @@ def added(report):
     return sum(group["sizeAfter"] - group["sizeBefore"] for group in report["groups"])
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(("evidence", "name"), UPCOMING.values(), ids=UPCOMING)
 def test_an_upcoming_node_is_waited_for(reports, evidence, name):
     objects = [*CLUSTER, evidence, batch_job("train", 1)]
@@ -116,7 +115,6 @@ def test_only_the_nodes_beyond_an_upcoming_one_are_added(reports, evidence, opti
     assert reports.job(objects)["scaleUp"] == [{"group": "gpu", "nodes": 2}]
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     "evidence",
     [
@@ -187,7 +185,6 @@ FAILURES = {
 }
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(("evidence", "fact"), FAILURES.values(), ids=FAILURES)
 def test_a_failed_scale_up_is_a_wait_with_its_cause(reports, evidence, fact):
     objects = [*CLUSTER, PENDING, evidence]
@@ -201,7 +198,6 @@ def test_a_failed_scale_up_is_a_wait_with_its_cause(reports, evidence, fact):
     assert reports.json("plan", objects)[0] == 1
 
 
-@pytest.mark.exhaustive
 def test_a_backoff_of_an_empty_pool_is_not_never(reports):
     group = {"name": "gpu", "maxSize": 2, "instanceType": "p4d.24xlarge"}
     objects = [
@@ -233,7 +229,6 @@ def test_karpenters_refusal_contradicts_a_scale_up(reports):
     assert "no known values" in plan["problems"][0]["message"]
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(("minutes", "fact"), [(0, "starting"), (-60, "ResourceNotRegistered")])
 def test_the_answer_tells_a_starting_node_from_a_stuck_one(reports, minutes, fact):
     awaited = claim(
@@ -277,7 +272,6 @@ def unlabelled(value):
 UNHEALTHY_CLUSTER = {"health": {"status": "Unhealthy", "lastProbeTime": at(1)}}
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("status", "priority", "fact"),
     [

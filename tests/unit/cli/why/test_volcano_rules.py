@@ -54,7 +54,6 @@ def verdict(report):
     return lambda *objects: report("why", *objects)["jobs"][0]
 
 
-@pytest.mark.exhaustive
 def test_all_reports_hold_a_job_behind_an_enqueued_gang_that_fits_nowhere(report, verdict):
     objects = [*QUEUES, *HALF_FULL, *stuck(), volcano_job("new", 1, 1)]
 
@@ -142,7 +141,6 @@ def test_other_autoscalers_add_no_node_for_a_job_that_is_not_enqueued(
     assert ("creates no pod" in job["answer"]) == (expected == "Unknown")
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("action", "owner", "spec", "expected"),
     [
@@ -167,7 +165,6 @@ def test_a_waiting_job_is_told_if_volcano_may_evict_for_it(verdict, action, owne
     assert read_rules(json.dumps(anonymous_rules(text))) == read_rules(text)
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("objects", "limit"),
     [
@@ -204,7 +201,6 @@ def test_the_jobs_of_other_schedulers_are_not_held(verdict):
     assert job["verdict"] == "StartsNow"
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("text", "expected"),
     [

@@ -42,7 +42,6 @@ def volume(**metadata):
     return api_object("v1", "PersistentVolume", "disk-1", spec, **metadata)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("objects", "fact"),
     [
@@ -61,7 +60,6 @@ def test_a_claim_that_its_provisioner_refuses_never_starts(reports, objects, fac
     assert reports.json("plan", [*objects, JOB])[0] == 1
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     "objects",
     [
@@ -135,7 +133,6 @@ def test_a_claim_of_an_unknown_class_is_told_the_classes_that_exist(reports):
     assert advice["text"].endswith("one that exists: disk.")
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("key", "value", "verdict"),
     [(ZONE, "b", "Unknown"), ("kubernetes.io/hostname", "cpu", "Never")],
@@ -172,7 +169,6 @@ def test_a_rollout_that_its_disk_blocks_names_the_claim(reports):
     assert "ReadWriteOnce" in verdict["answer"]
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("disk", "machines", "expected"),
     [

@@ -45,7 +45,6 @@ def gang_of(count):
     return pod_group("scheduling.k8s.io/v1beta1", spec)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("jobs", "unplaced"),
     [
@@ -127,7 +126,6 @@ def test_min_resources_that_cannot_hold_a_gang_back_are_not_reported(version, sp
     assert_all(min_resources_reports(version, spec, phase), fits=True)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("version", "spec", "phase", "is_free"),
     [
