@@ -71,6 +71,14 @@ def test_a_job_that_may_not_preempt_waits(reports, spec):
     assert (job["verdict"], job["victims"]) == ("WaitsForNodes", [])
 
 
+def test_a_job_that_may_not_preempt_is_not_charged_with_anothers_victim(reports):
+    meek = batch_job("second", 1, 4, priority=5, preemptionPolicy="Never")
+
+    _, report = reports.json("why", [*CLUSTER, batch_job("first", 1, 4, priority=9), meek])
+
+    assert [job["victims"] for job in report["jobs"]] == [[SPARE], []]
+
+
 def test_two_jobs_do_not_count_on_the_same_victim(reports):
     jobs = [batch_job("first", 1, priority=9), batch_job("second", 1, priority=5)]
 

@@ -81,6 +81,23 @@ def test_every_new_pod_must_fit_in_the_end(reports):
     assert (verdict["verdict"], "rollout" in verdict["answer"]) == ("Never", False)
 
 
+@pytest.mark.parametrize(("gpus", "expected"), [(4, "Never"), (5, "StartsNow")])
+def test_the_last_old_pod_runs_beside_all_new_ones(reports, gpus, expected):
+    cluster = [node("a", gpus), *running(service(2), ["a", "a"])]
+
+    assert reports.verdict(cluster, [service(2, template(2))])["verdict"] == expected
+
+
+@pytest.mark.parametrize(("nodes", "expected"), [(["a", "b"], "Never"), (["b", "a"], "StartsNow")])
+def test_a_stateful_set_replaces_its_highest_ordinal_first(reports, nodes, expected):
+    old = running(service(2, template(3), "StatefulSet"), nodes)
+    update = service(2, template(2, nodeSelector={"pool": "new"}), "StatefulSet")
+
+    verdict = reports.verdict([node("a", 4, pool="new"), node("b", 3), *old], [update])
+
+    assert verdict["verdict"] == expected
+
+
 def test_the_surge_is_planned_and_uses_quota(reports):
     hard = {f"requests.{GPU}": "2"}
     quota = stored(manifest("v1", "ResourceQuota", {"hard": hard}), {"hard": hard, "used": hard})
