@@ -337,7 +337,7 @@ def test_aws_removes_its_protection_after_a_crash(aws, monkeypatch, denied):
 
 
 @e2e
-def test_aws_adopts_a_late_launch_that_is_protected_before_it_releases_others(aws, monkeypatch):
+def test_aws_lists_a_protected_late_launch_and_releases_others_once_it_is_covered(aws, monkeypatch):
     (busy,) = stall_after_launching(aws, 1)
     late = aws.asg.instances[1].id
     aws.asg.instances[1].is_protected = True
@@ -345,9 +345,11 @@ def test_aws_adopts_a_late_launch_that_is_protected_before_it_releases_others(aw
     aws.cloud.skip(LAG_S)
     monkeypatch.setattr("springtide.edge.providers.aws_protection.HOLD_S", 0)
 
-    assert aws.group().target == 2
+    assert (aws.group().target, aws.group().late) == (1, 1)
     assert scale_in_protection(aws) == {busy: True, late: True}
-    aws.group()
+    aws.call("increase_size", 1)
+
+    assert (aws.group().target, aws.group().late) == (2, 0)
     assert scale_in_protection(aws) == {busy: False, late: True}
 
 

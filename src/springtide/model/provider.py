@@ -86,8 +86,16 @@ class ProviderGroup(msgspec.Struct, frozen=True, kw_only=True):
     problems: tuple[GroupProblem, ...] = ()
     is_frozen: bool = False
     """The group could not be read, so it must not be changed. The provider knows only its name."""
+    late: int = 0
+    """Instances beyond the target that started after their launch was cancelled. Unless the target
+    is raised for them, the cloud will terminate others."""
 
     @property
     def name(self) -> str:
         """Return the name of the group."""
         return self.group.name
+
+    @property
+    def alive(self) -> set[str]:
+        """Return the IDs of the instances that are not being deleted."""
+        return {item.id for item in self.instances if item.state is not InstanceState.DELETING}

@@ -170,13 +170,13 @@ class AwsAccount:
         if group.next_launch_s is None or self.now_s < group.next_launch_s:
             return
         while len(group.alive) < min(wanted, group.stock):
-            self._launch(group)
+            self.launch(group)
         group.next_launch_s = None
         if len(group.alive) < wanted:
             self._record(group, "Launching a new EC2 instance.", *group.failure)
             group.next_launch_s = self.now_s + group.retry_s
 
-    def _launch(self, group):
+    def launch(self, group):
         instance = group.warm.pop(0) if group.warm else self.new_instance(group)
         instance.state, instance.until_s = "Pending:Wait", self.now_s + group.launch_hook_s
         instance.listed_s = self.now_s + group.listing_lag_s

@@ -25,10 +25,14 @@ _session = cache(create_session)
 
 
 class AwsCloud(AwsProvider):
-    """An instance becomes a `new_node` after `boot_s`. The node of a stopped one stays."""
+    """An instance becomes a `new_node` after `boot_s`. The node of a stopped one stays.
+
+    `sizes` are the ranges of `--nodes`.
+    """
 
     def __init__(self, cluster, new_node):
-        super().__init__(_session(), GroupSelection({}, [{"test": ""}]), lambda _: None)
+        self.sizes = {}
+        super().__init__(_session(), GroupSelection(self.sizes, [{"test": ""}]), lambda _: None)
         self.boot_s = BOOT_S
         self._cluster, self._new_node = cluster, new_node
         self._started_s, self._running = {}, set()

@@ -11,8 +11,10 @@ from msgspec.structs import replace
 from springtide.apps.autoscaler.metrics import AutoscalerMetrics
 from springtide.apps.autoscaler.settings import AutoscalerSettings
 from springtide.base.clock import Clock, Rng, WallClock
+from springtide.base.errors import SpringtideError
 from springtide.edge.cluster import Cluster, ClusterError
-from springtide.edge.json_log import Log
+from springtide.edge.json_log import Log, log_exception
+from springtide.edge.providers.port import ProviderError
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.model.capacity_request import CapacityObject
 from springtide.model.event import RecordEvent
@@ -69,6 +71,18 @@ class AutoscalerContext(msgspec.Struct, frozen=True, kw_only=True):
     def may_remove(self) -> bool:
         """Return whether it also knows enough to evict a pod or delete an instance."""
         return self.may_write and not self.informers.is_stale and not self.informers.unreadable
+
+    def report(self, error: Exception) -> str:
+        """Log and count an error, and return its message."""
+        if not isinstance(error, SpringtideError):
+            self.metrics.errors.labels("internalError").inc()
+            log_exception(self.log, "autoscaler", error)
+            return f"Internal error: {error!r}"
+        kind = "apiCallError" if isinstance(error, ClusterError) else "configurationError"
+        kind = "cloudProviderError" if isinstance(error, ProviderError) else kind
+        self.metrics.errors.labels(kind).inc()
+        self.log("autoscaler_error", is_fault=True, type=kind, message=str(error))
+        return str(error)
 
 
 class AutoscalerEvents:

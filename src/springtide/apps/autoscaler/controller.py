@@ -5,24 +5,24 @@ ConfigMap are enough to continue.
 """
 
 import asyncio
-from collections.abc import Awaitable, Collection, Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.capacity_buffers import CapacityBuffers
 from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
 from springtide.apps.autoscaler.gang_release import GangRelease
-from springtide.apps.autoscaler.group_errors import RETRY_S_MAX, GroupErrors, Write
 from springtide.apps.autoscaler.group_publisher import GroupPublisher
 from springtide.apps.autoscaler.limit_check import LimitCheck
 from springtide.apps.autoscaler.marks import write_marks
 from springtide.apps.autoscaler.nodes import NodeTracker
 from springtide.apps.autoscaler.other_autoscaler import OtherAutoscalerGuard
 from springtide.apps.autoscaler.provisioning_requests import ProvisioningRequests
-from springtide.apps.autoscaler.scale_down import OUTAGE_S_MAX, ScaleDownActuator
+from springtide.apps.autoscaler.resizer import GroupResizer, call_provider
+from springtide.apps.autoscaler.scale_down import ScaleDownActuator
 from springtide.apps.autoscaler.simulation import (
     GroupIncrease,
     Simulation,
@@ -33,36 +33,25 @@ from springtide.apps.autoscaler.simulation import (
 from springtide.apps.autoscaler.status import StatusPublisher
 from springtide.apps.autoscaler.steering import Nominator, write_hints
 from springtide.apps.autoscaler.volcano_jobs import VolcanoJobs
-from springtide.base.errors import SpringtideError
-from springtide.edge.cluster import ClusterError
-from springtide.edge.json_log import log_exception
 from springtide.edge.providers.placeholder import PlaceholderProvider
 from springtide.edge.providers.port import (
     CompanionProvider,
     NodeGroupProvider,
-    ProviderError,
-    RequestAwareProvider,
     StatefulProvider,
     classify,
 )
-from springtide.engine.autoscaler.recent_writes import RecentWrites
-from springtide.engine.autoscaler.registry import TIMEOUT, ClusterRegistry, GroupState
-from springtide.engine.scaleup.decision import GroupScaleUp
-from springtide.engine.scaleup.events import NOT_TRIGGERED, TRIGGERED, triggered_message
+from springtide.engine.autoscaler.registry import ClusterRegistry
+from springtide.engine.scaleup.events import NOT_TRIGGERED
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scaleup.unschedulable import LIMIT
-from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.capacity_request import consumed_request
 from springtide.model.pod import Pod
-from springtide.model.provider import ErrorClass, ProviderGroup, ScaleUpFailure
+from springtide.model.provider import ErrorClass, ProviderGroup
 from springtide.model.rejection import Rejection
 from springtide.wire.autoscaler_status import Problem, Scope
 from springtide.wire.k8s.api_resources import CAPACITY_BUFFERS, PROVISIONING_REQUESTS, ApiResource
 from springtide.wire.k8s.pool_kinds import COMPANION_STATUS_CONFIG_MAP, STATUS_CONFIG_MAP
 
-T = TypeVar("T")
-
-PROVIDER_TIMEOUT_S: Final = 120.0
 QUIET_S: Final = 0.1
 """A loop starts once its triggers pause for this long, so that a workload is planned as a whole."""
 BATCH_S: Final = 0.5
@@ -123,9 +112,15 @@ class AutoscalerController:
         self._guard = OtherAutoscalerGuard(
             context, self._events, status_name, is_companion=self._companion is not None
         )
-        self._writes = RecentWrites()
-        self._errors = GroupErrors(context, self._events)
-        self._unanswered: dict[str, ProviderError] = {}
+        self._resizer = GroupResizer(
+            context,
+            provider,
+            self._events,
+            registry=self._registry,
+            nodes=self._nodes,
+            actuator=self._actuator,
+            wake=self._wake.set,
+        )
         self._would_add: dict[str, int] = {}
 
     async def run(self) -> None:
@@ -170,7 +165,7 @@ class AutoscalerController:
             try:
                 paused = await self._reconcile()
             except Exception as error:  # noqa: BLE001 - the next loop may succeed
-                paused = _pause(classify(error), self._report(error))
+                paused = _pause(classify(error), context.report(error))
             self._actuator.pause(paused.message if paused else "")
             if paused:
                 if self._now_s() > self._active_s + PAUSE_S_MAX:
@@ -184,7 +179,7 @@ class AutoscalerController:
                 paused = self._buffers.unknown
             problems = [
                 *filter(None, [paused]),
-                *self._errors.problems(),
+                *self._resizer.errors.problems(),
                 *self._buffers.problems(),
             ]
             try:
@@ -199,7 +194,7 @@ class AutoscalerController:
                     problems=problems,
                 )
             except Exception as error:  # noqa: BLE001 - scaling goes on without a status
-                self._report(error)
+                context.report(error)
 
     async def _reconcile(self) -> Problem | None:
         """Return why autoscaling is paused, if it is."""
@@ -227,7 +222,7 @@ class AutoscalerController:
         #    they count against the maximum sizes and limits that pending pods need.
         if not context.may_remove:
             self._actuator.cancel(self._actuator.drains, "the cluster state is incomplete")
-        elif any([await self._lower_target(state) for state in self._registry.groups.values()]):
+        elif await self._lower_targets():
             await self._observe()
 
         # 4. Untaint the nodes of abandoned drains, also in an unhealthy cluster. Planning has to
@@ -259,6 +254,7 @@ class AutoscalerController:
         await write_hints(context, self._simulation.hints)
         released = await self._release.reconcile(self._simulation, self._nodes.statuses)
         await self._scale_up(self._simulation.increases)
+        await self._resizer.correct(self._simulation.corrections)
         await self._nominator.reconcile(self._simulator.nominations)
 
         # 8. Scale down late, and not in a loop that scales up: the plan did not see those nodes.
@@ -283,14 +279,8 @@ class AutoscalerController:
 
     async def _observe(self) -> None:
         metrics, registry = self._context.metrics, self._registry
-        with metrics.duration.labels("cloudProviderRefresh").time():
-            listed = await _call(self._provider.groups(self._cache.nodes))
+        groups = await self._resizer.list_groups()
         now_s = self._now_s()
-        groups, unchanged = self._writes.apply(listed, now_s)
-        for name in unchanged:
-            lost = ProviderError("the provider has not kept the new target")
-            self._fail_scale_up(name, self._unanswered.pop(name, lost))
-        self._errors.observe(groups)
         for mismatch in self._simulator.checker.mismatches:
             # The group may have been repaired, which only another node can show.
             if mismatch.until <= now_s:
@@ -311,54 +301,10 @@ class AutoscalerController:
         registry.adopt_scale_ups(now_s)
         self._actuator.drop_departed(statuses)
 
-    async def _lower_target(self, state: GroupState) -> bool:
-        """Make at most one call that lowers a group's target, and return whether there was one."""
-        group, name = state.provider_group, state.provider_group.name
-        if group.is_frozen:
-            if self._errors.frozen[name] > OUTAGE_S_MAX:
-                drains = self._actuator.drains
-                waiting = [node for node in drains if drains[node].removal.group == name]
-                self._actuator.cancel(waiting, "its group cannot be read")
-            return False
-        spare = max(0, group.target - group.group.min_size)
-        nodes = self._cache.nodes.values() if state.failed else ()
-        failed = sorted(state.failed.keys() - {node.provider_id for node in nodes})
-        broken = self._nodes.deletable(name, [*failed, *state.overdue])[:spare]
-        if kept := self._nodes.kept[name]:
-            self._events.record("DeleteUnregisteredFailed", kept, is_warning=True)
-        configured = self._nodes.groups[name].group
-        drained = self._actuator.drained(configured, group.target, spare - len(broken))
-        ids = [*broken, *(drain.node.provider_id for drain in drained)]
-        unfulfilled = self._registry.unfulfilled(name)
-        is_due = bool(drained) or self._errors.is_due(name, Write.DECREASE)
-        if not ((ids or unfulfilled) and is_due and self._context.may_remove):
-            return False
-        try:
-            await _call(
-                self._provider.delete_instances(group, ids)
-                if ids
-                else self._provider.decrease_target(group, unfulfilled)
-            )
-        except ProviderError as error:
-            message, failing_s = self._report(error), self._errors.fail(name, Write.DECREASE, error)
-            # A throttled deletion was not applied, so it is repeated whatever the target is then.
-            if error.kind is not ErrorClass.THROTTLED or failing_s > OUTAGE_S_MAX:
-                self._actuator.retry_deletion(drained, group.target, message)
-            if not drained:
-                reason = "DeleteUnregisteredFailed" if ids else "FailedToRevertScaleUp"
-                self._events.record(reason, f"Group {name}: {error}", is_warning=True)
-            return True
-        self._errors.clear(name, Write.DECREASE)
-        self._context.log("target_lowered", group=name, count=len(ids) or unfulfilled)
-        self._writes.record_decrease(group, ids, self._now_s())
-        self._actuator.finish(drained)
-        if broken and not self._registry.backoff(name, self._now_s()):
-            timeout = ScaleUpFailure(code=TIMEOUT, message=f"{broken[0]} did not register in time")
-            self._registry.back_off(name, state.failed.get(broken[0], timeout), self._now_s())
-        for key in broken:
-            self._events.record("DeleteUnregistered", f"Removed unregistered node {key}")
-        self._context.metrics.unregistered_removed.inc(len(broken))
-        return True
+    async def _lower_targets(self) -> bool:
+        """Return whether the provider was called for any group."""
+        states = self._registry.groups.values()
+        return any([await self._resizer.lower_target(state) for state in states])
 
     def _simulation_input(self) -> SimulationInput:
         groups, nodes = self._registry.groups, self._nodes.statuses.values()
@@ -418,73 +364,23 @@ class AutoscalerController:
                 )
             # After a failure, the rest of the plan would serve only a part of its gangs.
             may_add = self._context.may_write and incomplete.isdisjoint(increase.gangs)
-            if not (may_add and await self._increase(increase)):
+            if not (may_add and await self._resizer.increase(increase)):
                 incomplete.update(increase.gangs)
         self._would_add = {increase.group: increase.count for increase in increases}
-
-    async def _increase(self, increase: GroupIncrease) -> bool:
-        """Return whether the nodes are expected."""
-        name, metrics = increase.group, self._context.metrics
-        group = self._registry.groups[name].provider_group
-        size, size_max = group.target + increase.count, group.group.max_size
-        try:
-            if isinstance(self._provider, RequestAwareProvider):
-                requests = [pod_requests(pod.spec) for pod in increase.pods]
-                await _call(self._provider.increase_size_for(group, increase.count, requests))
-            else:
-                await _call(self._provider.increase_size(group, increase.count))
-        except ProviderError as error:
-            if not error.is_unanswered:
-                self._retry_or_fail(name, error)
-                return False
-            # A listing will show whether it was applied. Until then, nothing may be bought instead.
-            self._report(error)
-            self._unanswered[name] = error
-        else:
-            self._unanswered.pop(name, None)
-        self._wake.set()
-        self._errors.clear(name, Write.INCREASE)
-        self._writes.record_increase(group, increase.count, self._now_s())
-        self._nodes.record_increase(group, increase.count, self._now_s())
-        self._registry.register_scale_up(name, increase.count, self._now_s())
-        self._actuator.delay(self._settings.delay_after_add_s, name)
-        metrics.scaled_up.inc(increase.count)
-        self._events.record(
-            "ScaledUpGroup",
-            f"Scale-up: group {name} size set to {size} instead of {group.target} (max: {size_max})",
-        )
-        step = GroupScaleUp(name=name, size_before=group.target, size_after=size)
-        self._events.record_pods(TRIGGERED, triggered_message([(step, size_max)]), increase.pods)
-        return True
 
     async def _scale_down(self, inputs: SimulationInput, released: Collection[str]) -> None:
         context, planner = self._context, self._simulator.scale_down
         if self._companion is not None and context.may_write:
             protected = self._actuator.unfinished.union(self._simulation.protected)
-            await _call(self._companion.protect(self._cache.nodes, protected))
+            await call_provider(self._companion.protect(self._cache.nodes, protected))
         if not self._buffers.unknown and (
             self._settings.is_dry_run or not self._simulation.increases
         ):
             self._actuator.start(
-                planner, self._now_s(), inputs.provided, released, self._errors.frozen
+                planner, self._now_s(), inputs.provided, released, self._resizer.errors.frozen
             )
         if context.may_write and self._companion is None:
             await self._actuator.mark_candidates(inputs.group_of, planner.unneeded)
-
-    def _retry_or_fail(self, name: str, error: ProviderError) -> None:
-        """Leave a transient error to the next scan: it says nothing about the group's stock."""
-        if error.kind.is_transient and self._errors.fail(name, Write.INCREASE, error) < RETRY_S_MAX:
-            self._report(error)
-        else:
-            self._fail_scale_up(name, error)
-
-    def _fail_scale_up(self, name: str, error: ProviderError) -> None:
-        self._wake.set()
-        self._errors.clear(name, Write.INCREASE)
-        self._registry.back_off(name, error.failure, self._now_s())
-        self._context.metrics.failed_scale_ups.labels(error.failure.code).inc()
-        message = f"Scale-up failed for group {name}: {self._report(error)}"
-        self._events.record("FailedToScaleUpGroup", message, is_warning=True)
 
     def _on_pod(self, pod: Pod) -> None:
         self._actuator.on_pod(pod)
@@ -502,18 +398,6 @@ class AutoscalerController:
         if resource is PROVISIONING_REQUESTS or resource is CAPACITY_BUFFERS:
             self._wake.set()
 
-    def _report(self, error: Exception) -> str:
-        """Log and count an error, and return its message."""
-        if not isinstance(error, SpringtideError):
-            self._context.metrics.errors.labels("internalError").inc()
-            log_exception(self._context.log, "autoscaler", error)
-            return f"Internal error: {error!r}"
-        kind = "apiCallError" if isinstance(error, ClusterError) else "configurationError"
-        kind = "cloudProviderError" if isinstance(error, ProviderError) else kind
-        self._context.metrics.errors.labels(kind).inc()
-        self._context.log("autoscaler_error", is_fault=True, type=kind, message=str(error))
-        return str(error)
-
     def _now_s(self) -> float:
         return self._context.wall_clock.unix_s()
 
@@ -530,18 +414,3 @@ def _with_template_cause(sized: SizedGroup, provided: ProviderGroup) -> SizedGro
 
 def _pause(kind: ErrorClass, message: str, scope: Scope = Scope.CLUSTER) -> Problem:
     return Problem(scope=scope, error_class=kind, message=message)
-
-
-async def _call(request: Awaitable[T]) -> T:
-    """Await a provider call. Raises `ProviderError`."""
-    try:
-        async with asyncio.timeout(PROVIDER_TIMEOUT_S):
-            return await request
-    except TimeoutError as error:
-        message = f"The provider did not respond in {PROVIDER_TIMEOUT_S:g} s."
-        raise ProviderError(message, kind=ErrorClass.UNAVAILABLE, is_unanswered=True) from error
-    except ClusterError as error:
-        kind = classify(error)
-        raise ProviderError(
-            str(error), kind=kind, code="apiCallError", is_unanswered=kind is ErrorClass.UNAVAILABLE
-        ) from error

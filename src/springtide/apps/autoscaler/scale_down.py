@@ -10,6 +10,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Final
 
+import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
@@ -32,11 +33,27 @@ from springtide.engine.scaledown.drainability import HANDOVER_TAINT
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.pod import Pod
+from springtide.model.provider import ProviderGroup
 
 OUTAGE_S_MAX: Final = 60.0
 """Drains wait this long for the provider or the API server, and are then cancelled."""
 
 _ALL_GROUPS: Final = ""
+
+
+class _FailedDeletion(msgspec.Struct, frozen=True, kw_only=True):
+    """A call for the instances `ids` at this `target`. No call has made progress `since_s`."""
+
+    target: int
+    ids: frozenset[str]
+    since_s: float
+
+    def may_repeat(self, group: ProviderGroup) -> bool:
+        """Return whether the instances that have gone explain the group's target.
+
+        Otherwise the call may have been applied to all of them. Another would lower it again.
+        """
+        return self.target - len(self.ids - group.alive) <= group.target <= self.target
 
 
 class ScaleDownActuator:
@@ -59,8 +76,7 @@ class ScaleDownActuator:
         self._taint_key = HANDOVER_TAINT if is_companion else DELETION_TAINT
         self._cooldowns_until_s: dict[str, float] = {}
         self._paused_s: float | None = None
-        # By node: the group's target at its first failed deletion, and when that was.
-        self._failed_deletions: dict[str, tuple[int, float]] = {}
+        self._failed_deletions: dict[str, _FailedDeletion] = {}
         self._unwritten_backoffs: dict[str, tuple[Node, DrainBackoff]] = {}
         self._had_leftover = False
         self._is_restored = False
@@ -121,20 +137,18 @@ class ScaleDownActuator:
                 )
         self._logged = {removal.node for removal in removals}
 
-    def drained(self, group: NodeGroup, target: int, spare: int) -> list[NodeDrain]:
+    def drained(self, group: NodeGroup, listed: ProviderGroup, spare: int) -> list[NodeDrain]:
         """Return at most `spare` nodes of a group to delete, and give up the drains that failed."""
         names = [name for name, drain in self.drains.items() if drain.removal.group == group.name]
         done: list[NodeDrain] = []
         for name in (name for name in names if self._tasks[name].done()):
             drain = self.drains[name]
             error = self._tasks[name].result() or drain.late_blocker() or self._twin_reason(drain)
-            if name in self._failed_deletions:
-                failed_target, failed_s = self._failed_deletions[name]
-                # A lower target may mean that the call was applied. Another would lower it again.
-                if not error and target != failed_target:
-                    if self._context.wall_clock.unix_s() <= failed_s + OUTAGE_S_MAX:
-                        continue
-                    error = "its deletion failed, and the size of its group has changed since"
+            failed = self._failed_deletions.get(name)
+            if failed and not error and not failed.may_repeat(listed):
+                if self._context.wall_clock.unix_s() <= failed.since_s + OUTAGE_S_MAX:
+                    continue
+                error = "its deletion failed, and the size of its group has changed since"
             if len(done) >= spare:
                 error = error or "its group has reached the minimum size"
             if error and group.is_zero_or_max:
@@ -146,11 +160,17 @@ class ScaleDownActuator:
                 done.append(drain)
         return [] if group.is_zero_or_max and len(done) < len(names) else done
 
-    def retry_deletion(self, drains: Iterable[NodeDrain], target: int, reason: str) -> None:
+    def retry_deletion(
+        self, drains: Iterable[NodeDrain], target: int, ids: Iterable[str], reason: str
+    ) -> None:
         """Keep drained nodes for another attempt, unless their deletion has failed for too long."""
         now_s = self._context.wall_clock.unix_s()
+        failed = _FailedDeletion(target=target, ids=frozenset(ids), since_s=now_s)
         for name in (drain.node.name for drain in drains):
-            if now_s > self._failed_deletions.setdefault(name, (target, now_s))[1] + OUTAGE_S_MAX:
+            last = self._failed_deletions.get(name, failed)
+            since_s = now_s if target < last.target else last.since_s
+            self._failed_deletions[name] = replace(failed, since_s=since_s)
+            if now_s > since_s + OUTAGE_S_MAX:
                 self.fail([name], reason)
 
     def finish(self, drains: Iterable[NodeDrain]) -> None:

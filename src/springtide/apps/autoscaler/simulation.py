@@ -30,6 +30,7 @@ from springtide.base.durations import SECOND_NS, MalformedDurationError, parse_d
 from springtide.base.formatting import join_truncated
 from springtide.base.timestamps import format_timestamp
 from springtide.engine.autoscaler.hints import HintTracker
+from springtide.engine.autoscaler.late_instances import Correction, plan_corrections
 from springtide.engine.autoscaler.nominations import hold_nominated, largest_first, plan_nominations
 from springtide.engine.autoscaler.provisioning import Verdict
 from springtide.engine.autoscaler.request_limits import never_fits
@@ -126,6 +127,7 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     increases: Sequence[GroupIncrease] = ()
+    corrections: Sequence[Correction] = ()
     unhelped: Reasons = ()
     hints: Sequence[tuple[Pod, str | None]] = ()
     unneeded: Mapping[str, str] = {}
@@ -246,6 +248,8 @@ class Simulator:
             ]
             simulation = self._describe(loop, result, unhelped, displaced)
             simulation = replace(simulation, groups=check.groups)
+            if not simulation.increases:  # Or both would draw on the same limits.
+                simulation = replace(simulation, corrections=self._plan_corrections(loop))
 
             # 6. Look for unneeded nodes last, in what is left by arriving pods, then by requests
             #    that only check for capacity, and then by buffers.
@@ -505,26 +509,42 @@ class Simulator:
         if not pending and not settings.scale_up.raises_to_minimum:
             return _NO_PLAN
         uids = {pod.uid for pod in pending} if state.snapshot.gangs else set()
-        plan_input = PlanInput(
-            tables=state.tables,
-            classifier=state.classifier,
-            pending=pending,
-            gangs=[gang for gang in state.snapshot.gangs if gang.pending[0].pod.uid in uids],
-            groups=inputs.groups,
-            clock=self._context.clock,
-            bounds=settings.limits,
-            options=settings.scale_up,
-            reserved_uids=frozenset(self._hints.hints),
-        )
+        gangs = [gang for gang in state.snapshot.gangs if gang.pending[0].pod.uid in uids]
         prices = PriceModel(cluster_size=ledger.count)
+        with self._plan_input(state, inputs, overlay) as empty:
+            plan_input = replace(empty, pending=pending, gangs=gangs)
+            chain = build_expanders(settings.expanders, prices=prices, rng=self._context.rng)
+            return self._apply_policies(state, plan_input, partial(self._solve, chain))
+
+    def _plan_corrections(self, loop: _Loop) -> Sequence[Correction]:
+        late = {name: group.late for name, group in loop.inputs.provided.items() if group.late}
+        if not late:
+            return ()
+        with self._plan_input(loop.state, loop.inputs, loop.overlay) as empty:
+            return plan_corrections(empty, late)
+
+    @contextmanager
+    def _plan_input(
+        self, state: ClusterState, inputs: SimulationInput, overlay: Overlay
+    ) -> Iterator[PlanInput]:
+        """Yield the input of a plan without pods."""
+        settings, ledger = self._context.settings, overlay.ledger
         with overlay.trial():
             # Upcoming copies of the template stand in for the nodes that are still starting.
             for name in inputs.starting | inputs.deleted:
                 pods = self._cache.pods_on(name)
                 overlay.release_all([pod.uid for pod in pods if pod.uid in ledger.holdings])
                 overlay.vacate(ledger.rows[name])
-            chain = build_expanders(settings.expanders, prices=prices, rng=self._context.rng)
-            return self._apply_policies(state, plan_input, partial(self._solve, chain))
+            yield PlanInput(
+                tables=state.tables,
+                classifier=state.classifier,
+                pending=(),
+                groups=inputs.groups,
+                clock=self._context.clock,
+                bounds=settings.limits,
+                options=settings.scale_up,
+                reserved_uids=frozenset(self._hints.hints),
+            )
 
     def _fit_existing(
         self, inputs: SimulationInput, overlay: Overlay, state: ClusterState, pods: Sequence[Pod]

@@ -4,6 +4,7 @@ import asyncio
 import math
 import os
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 import boto3
@@ -96,9 +97,16 @@ class AwsProvider:
     async def increase_size(self, group: ProviderGroup, count: int) -> None:
         check_increase(group, count)
         self._listed_s = -math.inf
+        if group.late:
+            async with self._protection.covering(group.name):
+                await self._raise_capacity(group, count)
+        else:
+            await self._raise_capacity(group, count)
+
+    async def _raise_capacity(self, group: ProviderGroup, count: int) -> None:
         await self._launches.expect(group.name, group.target + count)
         asg = await self._api.read(group.name)
-        if asg.is_launch_suspended:
+        if asg.is_launch_suspended and count > group.late:
             raise ProviderError(
                 f"The Launch process of {asg.name} is suspended. "
                 "Resume it with aws autoscaling resume-processes.",
@@ -119,14 +127,9 @@ class AwsProvider:
         if not launched:
             await self._cancel(await self._api.read(group.name), group.target, len(ids))
             return
-        if sum(item.state is not InstanceState.DELETING for item in group.instances) > group.target:
-            _check_no_surplus(await self._api.read(group.name), launched)
-        for instance_id in launched:
-            await self._api.call(
-                "terminate_instance_in_auto_scaling_group",
-                InstanceId=instance_id.rpartition("/")[2],
-                ShouldDecrementDesiredCapacity=True,
-            )
+        # The listing may be a minute old, and AWS launches ahead at any time.
+        _check_no_surplus(await self._api.read(group.name), launched)
+        await self._terminate(group, launched)
         target = group.target - len(launched)
         try:
             asg = await self._api.settle(group.name, lambda asg: asg.desired_capacity == target)
@@ -136,10 +139,27 @@ class AwsProvider:
             # An error would put the terminated nodes back into service. The rest is listed again.
             self._warn(str(error))
 
+    async def _terminate(self, group: ProviderGroup, ids: Sequence[str]) -> None:
+        target = group.target
+        try:
+            for instance_id in ids:
+                await self._api.call(
+                    "terminate_instance_in_auto_scaling_group",
+                    InstanceId=instance_id.rpartition("/")[2],
+                    ShouldDecrementDesiredCapacity=True,
+                )
+                target -= 1
+        except ProviderError:
+            # The next listing has to show how far the batch got.
+            if target < group.target:
+                with suppress(ProviderError):
+                    await self._api.settle(group.name, lambda asg: asg.desired_capacity <= target)
+            raise
+
     async def _cancel(self, asg: AutoScalingGroup, target: int, count: int) -> None:
         """Lower the capacity from `target` by `count` instances that have not been launched."""
         _check_unchanged(asg, target, unlaunched=count)
-        _check_unchanged(await self._protection.protect(asg), target, unlaunched=count)
+        _check_unchanged(await self._protection.protect(asg, count), target, unlaunched=count)
         await self._api.set_capacity(asg.name, target - count)
 
     async def _list(self) -> list[ProviderGroup]:
@@ -188,7 +208,12 @@ class AwsProvider:
             )
             for index in range(asg.unlaunched if failure else 0)
         )
-        return replace(group, instances=(*group.instances, *failed), problems=tuple(problems))
+        return replace(
+            group,
+            instances=(*group.instances, *failed),
+            problems=tuple(problems),
+            late=self._protection.late(asg),
+        )
 
     async def _describe_nodes(self, asg: AutoScalingGroup) -> ProviderGroup:
         """Convert a group, with the labels and taints that EKS gives to its nodes."""
@@ -266,7 +291,7 @@ def _is_launching(group: ProviderGroup) -> bool:
 def _check_no_surplus(asg: AutoScalingGroup, ids: Sequence[str]) -> None:
     # A surplus outlasts a termination that lowers the capacity. AWS then ends a node undrained.
     others = asg.unprotected - {id_.rpartition("/")[2] for id_ in ids}
-    if others and len(asg.alive) > asg.desired_capacity:
+    if others and asg.surplus:
         raise ProviderError(
             f"{asg.name} has more instances than its desired capacity, as during an instance "
             "refresh or a rebalancing. None is terminated until that ends.",

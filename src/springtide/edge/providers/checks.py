@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from springtide.edge.providers.port import ProviderError
-from springtide.model.provider import InstanceState, ProviderGroup
+from springtide.model.provider import ProviderGroup
 
 
 def check_increase(group: ProviderGroup, count: int) -> None:
@@ -17,7 +17,7 @@ def check_increase(group: ProviderGroup, count: int) -> None:
 
 def check_decrease(group: ProviderGroup, count: int) -> None:
     """Reject a decrease that would make the cloud choose an instance to delete."""
-    alive = len(_alive(group))
+    alive = len(group.alive)
     if not 0 < count <= group.target - alive:
         raise ProviderError(
             f"Cannot lower the target of {group.name} by {count}: "
@@ -27,14 +27,10 @@ def check_decrease(group: ProviderGroup, count: int) -> None:
 
 def check_delete(group: ProviderGroup, ids: Sequence[str]) -> None:
     """Reject the deletion of unknown instances, a repeated one, and one below the minimum size."""
-    if unknown := set(ids) - _alive(group):
+    if unknown := set(ids) - group.alive:
         raise ProviderError(f"{min(unknown)} is not an active instance of {group.name}.")
     if group.target - len(ids) < group.group.min_size:
         raise ProviderError(
             f"Cannot remove {len(ids)} nodes from {group.name}: "
             f"it has {group.target} and needs {group.group.min_size}."
         )
-
-
-def _alive(group: ProviderGroup) -> set[str]:
-    return {i.id for i in group.instances if i.state is not InstanceState.DELETING}

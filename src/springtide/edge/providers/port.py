@@ -3,7 +3,8 @@
 The autoscaler makes one call at a time, with a timeout. Each write receives the group as the latest
 `groups` call returned it, and the next `groups` call must reflect the write. State that matters
 after a crash goes into a `ProviderStore`. Every method raises `ProviderError` or `ClusterError`,
-but not after a write was accepted, and `groups` not for an error that concerns one group.
+but not after a whole write was accepted, and `groups` not for an error that concerns one group.
+A listing never changes a group's size, because only the autoscaler knows the limits.
 """
 
 from collections.abc import Collection, Mapping, Sequence

@@ -97,6 +97,11 @@ class AutoScalingGroup(msgspec.Struct, frozen=True, rename="pascal", kw_only=Tru
         return max(0, self.desired_capacity - len(self.alive))
 
     @property
+    def surplus(self) -> int:
+        """Return the number of instances beyond the desired capacity."""
+        return max(0, len(self.alive) - self.desired_capacity)
+
+    @property
     def eks_owner(self) -> tuple[str, str] | None:
         """Return the EKS cluster and the managed node group that own this group."""
         tags = {tag.key: tag.value for tag in self.tags}
