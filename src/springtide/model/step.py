@@ -22,6 +22,7 @@ class Step(Enum):
     ADD_NODE = "Provisioner", "add a node", "added a node", 5
     # Karpenter and Cluster Autoscaler both give a new node this long.
     JOIN = "Provisioner", "deliver a usable node", "delivered a usable node", 15
+    LABEL = "Provisioner", "label a node for it", "labelled a node for it", 2
     START = "Kubelet", "start it", "started it", 5
 
     def __init__(self, role: str, action: str, done: str, minutes: int) -> None:

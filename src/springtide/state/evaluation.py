@@ -17,6 +17,7 @@ from springtide.model.capacity_request import CapacityObject, virtual_owner
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
+from springtide.state.booking_labels import with_owed_labels
 from springtide.state.capacity.bookings import (
     booked_requests,
     with_virtual_pods,
@@ -114,6 +115,8 @@ def evaluate(
 
             if (named := with_named_nodes(counted, state)) is not counted:
                 counted, state = named, build(named)
+        if scope and (unpinned := with_owed_labels(counted, state)) is not counted:
+            counted, state = unpinned, build(unpinned)
         if demand is Demand.BOOKED:
             # The bookings whose nodes have not all joined take what there is.
             state = _with_placed(state, {p.uid for p in state.snapshot.pending if virtual_owner(p)})

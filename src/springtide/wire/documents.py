@@ -130,6 +130,8 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     held_jobs: "tuple[HeldJob, ...]" = ()
     suspended_pods: frozenset[str] = frozenset()
     """The keys of the pods that suspended workloads would create."""
+    owed_labels: Mapping[str, str] = {}
+    """The booking that each of these pods really selects, by key. No node with it has room."""
     rollouts: "tuple[Rollout, ...]" = ()
     """The updates that replace pods. Both the old and the new ones are in this input."""
     empty_files: tuple[str, ...] = ()

@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from tests.e2e.support.autoscaler.churn.bookings import generate_with_bookings
+from tests.e2e.support.autoscaler.churn.bookings import GUIDED, generate_with_bookings
 from tests.e2e.support.autoscaler.churn.checker import violations
 from tests.e2e.support.autoscaler.churn.runner import run, run_with_kueue, start_springtide
 from tests.e2e.support.autoscaler.churn.workload import generate
@@ -25,8 +25,9 @@ def test_churn_runs_every_pod_without_useless_nodes_or_evictions(seed, tmp_path)
 
 @pytest.mark.soak
 @pytest.mark.parametrize("seed", SEEDS_WITH_KUEUE)
-def test_churn_with_kueue_a_buffer_and_a_failing_group_keeps_every_promise(seed, tmp_path):
-    history = run_with_kueue(generate_with_bookings(seed), tmp_path)
+@pytest.mark.parametrize("queue", ["", GUIDED], ids=["mixed", GUIDED])
+def test_churn_with_kueue_a_buffer_and_a_failing_group_keeps_every_promise(seed, queue, tmp_path):
+    history = run_with_kueue(generate_with_bookings(seed, queue), tmp_path)
 
     assert violations(history) == [], f"the history and the logs are in {tmp_path}"
     log = (tmp_path / "logs" / "autoscaler.log").read_text()

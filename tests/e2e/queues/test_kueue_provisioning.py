@@ -3,13 +3,10 @@
 Kueue's objects are those of the guide. Every node has one L4, which two pods can share.
 """
 
-import re
-from pathlib import Path
-
 import pytest
-import yaml
 
 from tests.e2e.support.autoscaler.addons import addon, by_name
+from tests.e2e.support.autoscaler.churn.bookings import guide_objects
 from tests.e2e.support.autoscaler.karpenter import CLAIMS, create_node_pool, start_karpenter
 from tests.e2e.support.autoscaler.requests import ZONE, zonal_kwok_flags
 from tests.e2e.support.autoscaler.sandbox import running_sandbox, simulated_plugins
@@ -20,7 +17,6 @@ from tests.support.harness.polling import eventually
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(600)]
 
-GUIDE = Path(__file__).parents[3] / "docs" / "guides" / "provisioning-requests.md"
 PODS = "/api/v1/namespaces/ml/pods"
 JOBS = "/apis/batch/v1/namespaces/ml/jobs"
 REQUESTS = "/apis/autoscaling.x-k8s.io/v1/namespaces/ml/provisioningrequests"
@@ -35,8 +31,7 @@ def shared_sandbox(tmp_path_factory):
     with running_sandbox(tmp_path_factory.mktemp("sandbox"), stages=stages) as sandbox:
         start_kueue(sandbox.plane, with_provisioning=True, is_lean=True)
         sandbox.plane.create("/api/v1/namespaces", {"metadata": {"name": "ml"}})
-        blocks = re.findall(r"```yaml\n(.*?)```", GUIDE.read_text(), re.DOTALL)
-        for obj in yaml.safe_load_all(next(text for text in blocks if "ClusterQueue" in text)):
+        for obj in guide_objects():
             sandbox.plane.create(collection(obj), obj)
         yield sandbox
 

@@ -169,7 +169,7 @@ async def test_replacement_that_aws_has_launched_ahead_is_not_removed_as_empty()
         cluster.start(**EAGER)
         await cluster.run(60)
         assert (cluster.targets, len(cluster.account.groups["a"].alive)) == ({"a": 1}, 2)
-        assert "instance refresh" in cluster.status.problems[0].message
+        assert (cluster.tainted, cluster.events("ScaleDownEmpty")) == (set(), [])
 
         cluster.account.groups["a"].surge = 0
         cluster.deploy("web", 0)

@@ -86,7 +86,6 @@ async def test_two_provisioned_jobs_of_different_sizes_both_start(order):
     cluster.start()
     await cluster.run(60)
     assert all(map(cluster.is_provisioned, shapes))
-    assert "not steered: no AdmissionCheck" in cluster.condition("small")["message"]
 
     for name in order:
         cluster.consume(name, *shapes[name])
@@ -131,7 +130,7 @@ async def test_a_request_waits_for_the_pods_whose_room_it_could_take_and_says_so
     await cluster.run(400)
     message = cluster.condition("small")["message"]
     assert "waits for the pods of default/large" in message
-    assert f"ProvisioningRequestConfig {UNSTEERED} lacks {BOOKING_LABEL}" in message
+    assert "steered" not in message
 
     cluster.consume("large", 3, 8)
     await cluster.run(6)
@@ -275,6 +274,82 @@ async def test_a_node_keeps_its_label_for_its_pods_and_still_takes_another_job()
     (node,), (pod,) = cluster.view.nodes.values(), cluster.pods_of("first")
     assert node["metadata"]["labels"][BOOKING_LABEL] == pod["spec"]["nodeSelector"][BOOKING_LABEL]
     assert (cluster.running, cluster.bought) == (3, 0)
+    assert "not steered: one of its nodes has the label" in str(cluster.view.requests)
+
+
+CORDONED = {
+    "spec": {"taints": [{"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}]}
+}
+UNREADY = CORDONED | {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}
+
+
+def lose_pod(cluster, job):
+    pod = cluster.pods_of(job)[0]
+    cluster.merge(cluster.view.nodes[node_of(pod)], CORDONED)
+    cluster.delete(pod)
+
+
+@pytest.mark.parametrize("cause", ["provider", "unready nodes"])
+async def test_the_label_follows_a_replacement_while_the_autoscaler_is_paused(cause):
+    cluster = Cluster(max_size=8, idle=8)
+    cluster.create(queued_job("train", STEERED, 1, 8), queued_job("other", STEERED, 1, 1))
+    cluster.start()
+    await cluster.run(30)
+    own, other = (node_of(cluster.pods_of(job)[0]) for job in ("train", "other"))
+    if cause == "provider":
+        cluster.cloud.is_down = True
+    else:
+        for name in [own, *sorted(cluster.view.nodes.keys() - {own, other})[:3]]:
+            cluster.merge(cluster.view.nodes[name], UNREADY)
+    await cluster.run(20)
+
+    lose_pod(cluster, "train")
+    await cluster.run(20)
+
+    assert (cluster.running, bool(cluster.status.message)) == (2, True)
+    assert cluster.labelled == {own, other, node_of(cluster.pods_of("train")[0])}
+
+
+@pytest.mark.parametrize(
+    ("max_size", "spec", "is_labelled"),
+    [
+        (2, {"priority": 1000}, True),
+        (2, {"priority": 0}, False),
+        (2, {"priority": 1000, "preemptionPolicy": "Never"}, False),
+        (3, {"priority": 1000}, False),
+    ],
+    ids=["higher", "equal", "never preempts", "gets a new node"],
+)
+async def test_a_replacement_that_gets_no_node_may_preempt(max_size, spec, is_labelled):
+    cluster, job = Cluster(max_size=max_size, idle=2), queued_job("train", STEERED, 1, 8)
+    cluster.create(job)
+    cluster.start()
+    await cluster.run(20)
+    cluster.merge(job, {"spec": {"template": {"spec": spec}}})
+    cluster.create(deployment("low", 1, pod_spec("gpu", 8)))
+    cluster.cloud.pools["gpu-a"].boot_s = 60
+    await cluster.run(4)
+
+    lose_pod(cluster, "train")
+    await cluster.run(24)
+
+    assert (node_of(cluster.pods_of("low")[0]) in cluster.labelled) == is_labelled
+
+
+async def test_without_the_label_four_replacements_share_one_new_node():
+    cluster = Cluster(max_size=12, idle=4)
+    for index in range(4):
+        cluster.create(queued_job(f"job-{index}", UNSTEERED, 1, 1))
+    cluster.start()
+    await cluster.run(20)
+
+    for node in list(cluster.view.nodes.values()):
+        cluster.merge(node, CORDONED)
+    for index in range(4):
+        lose_pod(cluster, f"job-{index}")
+    await cluster.run(20)
+
+    assert (cluster.running, cluster.bought) == (4, 1)
 
 
 async def test_marks_survive_a_crash_and_go_if_their_request_went_meanwhile():
@@ -329,6 +404,20 @@ async def test_small_pods_leave_the_node_of_a_large_buffer_alone():
     cluster.create(deployment("large", 1, pod_spec("gpu", 8)))
     await cluster.run(2)
     assert cluster.running == 6
+
+
+async def test_no_pod_is_moved_onto_the_node_that_a_buffer_waits_for():
+    cluster = Cluster(max_size=12, idle=2)
+    pool = cluster.cloud.pools["gpu-a"]
+    cluster.create(deployment("web", 2, pod_spec("gpu", 1)))
+    await cluster.run(2)
+    pool.min_size, pool.boot_s = 0, 24
+    cluster.create(*buffer(8))
+    cluster.start()
+
+    await cluster.run(160)
+
+    assert (cluster.bought, len(cluster.view.nodes), cluster.running) == (1, 2, 2)
 
 
 @pytest.mark.exhaustive

@@ -191,6 +191,16 @@ async def test_no_instance_is_terminated_during_a_launch_ahead_that_is_not_liste
         assert TERMINATE not in cluster.account.calls
 
 
+async def test_our_own_protection_lets_no_replacement_be_removed_as_empty():
+    with sold_out() as cluster:
+        group = await cancel_launches(cluster, scan_s=10, scales_down=True, **EAGER)
+
+        group.surge = 1
+        await cluster.run(80)
+
+        assert (group.desired, TERMINATE in cluster.account.calls) == (2, False)
+
+
 def delete_only_the_first(cloud):
     """Like a gRPC server that works through a batch, and does not say how far it got."""
     delete = cloud.delete_instances

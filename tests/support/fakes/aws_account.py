@@ -37,6 +37,8 @@ class Ec2Instance:
     listed_s: float = 0
     ordered_s: float = inf
     is_protected: bool = False
+    is_replacement: bool = False
+    in_service_s: float = inf
     activity: dict = field(default_factory=dict)
 
     @property
@@ -56,6 +58,9 @@ class Group:
     Lifecycle hooks hold an instance for `launch_hook_s` and `termination_hook_s`. Launches use the
     `warm` instances first, and with `reuses_instances`, a scale-in returns them there.
     An instance refresh or a rebalancing keeps `surge` instances beyond the desired capacity.
+
+    It replaces the `outdated` instances in turn: it launches one ahead, and terminates the old one
+    when the new one has been in service for `warmup_s`. It waits for a protected one.
     """
 
     name: str
@@ -75,6 +80,8 @@ class Group:
     reuses_instances: bool = False
     suspended: tuple = ()
     surge: int = 0
+    warmup_s: float = 30
+    outdated: list = field(default_factory=list)
     warm: list = field(default_factory=list)
     instances: list = field(default_factory=list)
     activities: list = field(default_factory=list)
@@ -106,6 +113,7 @@ class AwsAccount:
         self.groups, self.node_groups = {}, {}
         self.calls, self.launched, self.faults = [], [], []
         self.page_size = 100
+        self.on_growth = self.on_replaced = lambda _: None
         self.lock = threading.RLock()
         self._clock, self._skipped_s = clock, 0
         self._numbers = itertools.count(1)
@@ -159,7 +167,8 @@ class AwsAccount:
         return None
 
     def _scale(self, group):
-        wanted = group.desired + group.surge
+        self._replace(group)
+        wanted = group.desired + group.surge + bool(group.outdated)
         unprotected = [instance for instance in group.alive if not instance.is_protected]
         for instance in unprotected[: max(0, len(group.alive) - wanted)]:
             self._terminate(group, instance)
@@ -176,12 +185,22 @@ class AwsAccount:
             self._record(group, "Launching a new EC2 instance.", *group.failure)
             group.next_launch_s = self.now_s + group.retry_s
 
+    def _replace(self, group):
+        group.outdated = [instance for instance in group.outdated if instance.is_alive]
+        if not group.outdated or group.outdated[0].is_protected:
+            return
+        warm = [item for item in group.alive if self.now_s >= item.in_service_s + group.warmup_s]
+        if len(warm) > group.desired:
+            self.on_replaced(group.outdated[0])
+            self._terminate(group, group.outdated.pop(0))
+
     def launch(self, group):
         instance = group.warm.pop(0) if group.warm else self.new_instance(group)
         instance.state, instance.until_s = "Pending:Wait", self.now_s + group.launch_hook_s
         instance.listed_s = self.now_s + group.listing_lag_s
         instance.is_protected, instance.ordered_s = group.protects_new, group.raised_s
         instance.activity = self._record(group, f"Launching a new EC2 instance: {instance.id}")
+        instance.is_replacement = len(group.alive) >= group.desired
         group.instances.append(instance)
         self.launched.append(group.name)
 
@@ -195,7 +214,7 @@ class AwsAccount:
         for instance in [item for item in group.instances if item.until_s <= self.now_s]:
             instance.activity["StatusCode"], instance.until_s = "Successful", inf
             if instance.is_alive:
-                instance.state = "InService"
+                instance.state, instance.in_service_s = "InService", self.now_s
                 continue
             group.instances.remove(instance)
             if group.reuses_instances:
@@ -266,6 +285,7 @@ class AwsAccount:
             raise AwsError("ValidationError", f"{capacity} is outside the group's size range.")
         if capacity > group.desired:
             group.raised_s = self.now_s
+            self.on_growth(group.name)
         group.desired = capacity
         return {}
 

@@ -62,6 +62,7 @@ class FakeCloud:
     def __init__(self, store, wall_clock, pools):
         self.pools, self.calls = pools, []
         self.is_down = False
+        self.on_growth = lambda _group: None
         self._store, self._wall_clock = store, wall_clock
         self._numbers = itertools.count(1)
 
@@ -103,6 +104,8 @@ class FakeCloud:
         assert group.target == pool.target, "the write is based on an old listing"
         pool.target += delta
         self.calls.append((group.name, delta))
+        if delta > 0:
+            self.on_growth(group.name)
         for key in deleted:
             if pool.machines.pop(key).state is InstanceState.RUNNING:
                 self._store.delete(NODES, "", key, {})

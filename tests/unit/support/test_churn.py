@@ -14,10 +14,13 @@ from tests.e2e.support.autoscaler.churn.history import (
     DRAIN_TAINT,
     HELD_TAINT,
     ORDERED,
+    REPLACEMENT,
+    RETIRED_TAINT,
     Event,
     in_commit_order,
     phase_end,
     replay,
+    scale_up,
 )
 from tests.e2e.support.autoscaler.churn.workload import (
     BOOKING_LABEL,
@@ -275,6 +278,7 @@ def test_costs_integrate_excess_nodes_and_pending_pods(script):
 def provision(script, name):
     status = {"conditions": [{"type": "Provisioned", "status": "True"}]}
     request = {"kind": "ProvisioningRequest", "metadata": {"name": name}, "status": status}
+    request["spec"] = {"podSets": []}
     script.emit("ADDED", request)
 
 
@@ -295,6 +299,36 @@ def test_node_for_a_job_that_had_room_is_reported(script):
     script.buy("c")
     script.create("train-1", 7, on="c")
     assert script.finish() == ["phase p bought 1 GPU nodes where 0 are enough"]
+
+
+GROWTH = "group gpu-a grew at 3 without a pending pod, request or buffer"
+
+
+@pytest.mark.parametrize(("waited_s", "is_reported"), [(1, False), (3, True)])
+def test_growth_after_the_last_pod_was_bound_is_reported(script, waited_s, is_reported):
+    script.create("web-3")
+    script.bind("web-3", "a")
+    script.history.append(scale_up("gpu-a", waited_s, 0))
+    assert script.finish() == [GROWTH] * is_reported
+
+
+@pytest.mark.parametrize("scale_ups", [1, 2])
+def test_pod_that_fits_no_new_node_excuses_one_trial(script, scale_ups):
+    script.change("a", "metadata", "labels", **{RESERVED: "true"})
+    script.create("picky-1", 8, selector={RESERVED: "true"})
+    script.history += [scale_up("gpu-a", 3, 0)] * scale_ups
+    assert script.finish() == [GROWTH] * (scale_ups - 1)
+
+
+@pytest.mark.parametrize("is_early", [False, True])
+def test_replacement_that_is_drained_before_its_time_is_reported(script, is_early):
+    node = deepcopy(script.objects["a"])
+    node["metadata"] |= {"name": "c", "annotations": {REPLACEMENT: "true"}}
+    script.emit("ADDED", node)
+    if not is_early:
+        script.change("a", "spec", taints=[{"key": RETIRED_TAINT}])
+    script.change("c", "spec", taints=[{"key": DRAIN_TAINT}])
+    assert script.finish() == ["node c was drained before it had replaced another"] * is_early
 
 
 def test_marks_that_nothing_needs_are_reported(script):

@@ -19,13 +19,22 @@ T = TypeVar("T")
 AGE_S_MAX: Final = 60.0
 """A check is read again after this long."""
 READS_PER_LOOP_MAX: Final = 16
-_UNKNOWN: Final = "no AdmissionCheck is known for it"
+
+
+class Steering(msgspec.Struct, frozen=True, kw_only=True):
+    """Whether the pods of a request would select its label.
+
+    Only if its user may have asked for that in vain is there an `obstacle`.
+    """
+
+    selects_label: bool = False
+    obstacle: str = ""
 
 
 class AdmissionChecks:
     def __init__(self, context: AutoscalerContext) -> None:
         self._context = context
-        self._known: dict[str, tuple[str, float]] = {}
+        self._known: dict[str, tuple[Steering, float]] = {}
 
     async def sync(self, requests: Iterable[ProvisioningRequest], now_s: float) -> None:
         """Read the checks of these requests."""
@@ -38,19 +47,17 @@ class AdmissionChecks:
         for name in sorted(names - self._known.keys())[:READS_PER_LOOP_MAX]:
             self._known[name] = await self._inspect(name), now_s
 
-    def obstacle(self, request: ProvisioningRequest) -> str:
-        """Return why the pods of a request would not select its label, or ''."""
-        return self._known.get(_check_name(request), (_UNKNOWN,))[0]
+    def steering(self, request: ProvisioningRequest) -> Steering:
+        known = self._known.get(_check_name(request))
+        return known[0] if known else Steering()
 
-    async def _inspect(self, check: str) -> str:
+    async def _inspect(self, check: str) -> Steering:
         try:
             config = await self._read("AdmissionCheck", check, config_name)
             selected = await self._read("ProvisioningRequestConfig", config, selected_details)
         except SpringtideError as error:
-            return f"its AdmissionCheck cannot be read ({error})"
-        if selected.get(BOOKING_LABEL) == BOOKING_LABEL:
-            return ""
-        return f"ProvisioningRequestConfig {config} lacks {BOOKING_LABEL} in podSetUpdates"
+            return Steering(obstacle=f"its AdmissionCheck cannot be read ({error})")
+        return Steering(selects_label=selected.get(BOOKING_LABEL) == BOOKING_LABEL)
 
     async def _read(self, kind: str, name: str, decode: Callable[[msgspec.Raw], T]) -> T:
         def resource(version: str) -> TypedResource[T]:

@@ -66,6 +66,7 @@ class BufferPlanner:
         """The pods for which nodes may be added."""
         self.avoided: set[str] = set()
         """The nodes on which a small pod would spoil the room of a large one."""
+        self.awaits_nodes = False
         self._buffers = buffers
         self._cache = cache
         self._unusable = unusable
@@ -109,6 +110,8 @@ class BufferPlanner:
         if not self.pods:
             return plan
         self._planned = [(pod, node) for pod, node in plan.on_existing if is_spare(pod)]
+        new_nodes = (node for step in plan.steps for node in step.nodes)
+        self.awaits_nodes = any(is_spare(pod) for node in new_nodes for pod in node.pods)
         real = tuple((pod, node) for pod, node in plan.on_existing if not is_spare(pod))
         return replace(plan, on_existing=real)
 

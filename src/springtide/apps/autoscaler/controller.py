@@ -48,6 +48,7 @@ from springtide.model.capacity_request import consumed_request
 from springtide.model.pod import Pod
 from springtide.model.provider import ErrorClass, ProviderGroup
 from springtide.model.rejection import Rejection
+from springtide.state.booking_labels import selected_label
 from springtide.wire.autoscaler_status import Problem, Scope
 from springtide.wire.k8s.api_resources import CAPACITY_BUFFERS, PROVISIONING_REQUESTS, ApiResource
 from springtide.wire.k8s.pool_kinds import COMPANION_STATUS_CONFIG_MAP, STATUS_CONFIG_MAP
@@ -171,6 +172,7 @@ class AutoscalerController:
                 if self._now_s() > self._active_s + PAUSE_S_MAX:
                     self._simulator.scale_down.reset()
                 self._input, self._simulation = None, Simulation()
+                await self._follow_pods()
             elif unreadable := context.informers.unreadable:
                 name = min(unreadable)
                 message = f"No node is removed while {name} cannot be read: {unreadable[name]}"
@@ -267,6 +269,16 @@ class AutoscalerController:
         self._active_s = self._now_s()
         context.metrics.last_activity.labels("autoscaling").set(self._active_s)
         return None
+
+    async def _follow_pods(self) -> None:
+        """Keep labelling nodes during a pause, or a steered job could not replace a pod."""
+        context = self._context
+        if context.informers.is_stale or not any(map(selected_label, self._cache.unbound.values())):
+            return
+        try:
+            await write_marks(context, await context.offload(self._simulator.labels_only))
+        except Exception as error:  # noqa: BLE001 - the status still has to name the pause
+            context.report(error)
 
     async def _restore(self) -> None:
         await self._status.restore()
@@ -377,7 +389,12 @@ class AutoscalerController:
             self._settings.is_dry_run or not self._simulation.increases
         ):
             self._actuator.start(
-                planner, self._now_s(), inputs.provided, released, self._resizer.errors.frozen
+                planner,
+                self._now_s(),
+                inputs.provided,
+                released,
+                self._resizer.errors.frozen,
+                may_evict=self._simulation.may_evict,
             )
         if context.may_write and self._companion is None:
             await self._actuator.mark_candidates(inputs.group_of, planner.unneeded)

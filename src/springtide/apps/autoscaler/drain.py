@@ -143,8 +143,7 @@ class NodeDrain:
 
     def _protection_reason(self) -> str:
         node = self._context.informers.cache.nodes.get(self.node.name, self.node)
-        reasons = annotated_reasons(node, self._context.settings.scale_down.manager)
-        return "scale-down was disabled for it" if any(reasons) else ""
+        return "scale-down was disabled for it" if any(annotated_reasons(node)) else ""
 
     async def _taint(self, key: str) -> None:
         since = str(int(self._context.wall_clock.unix_s()))

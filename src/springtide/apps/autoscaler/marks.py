@@ -1,8 +1,7 @@
 """Holds promised room in the cluster: a label steers a job to it, and a soft taint keeps others off.
 
-Each simulation derives all marks anew, which also cleans up after a crash. A label outlasts its
-booking on the nodes where pods select it, because a kubelet that restarts would reject them. A pod
-that selects it later, such as a replacement, is planned without it, and the label follows the plan.
+Each simulation derives all marks anew, which also cleans up after a crash. A pod that selects a label
+is planned without it, and the label follows the plan.
 """
 
 import asyncio
@@ -15,7 +14,6 @@ from msgspec.structs import replace
 from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.steering import WRITERS
 from springtide.base.annotations import BOOKING_LABEL
-from springtide.base.selectors import NodeSelectorRequirement, NodeSelectorTerm
 from springtide.base.taints import HELD_TAINT, Taint
 from springtide.edge.cluster import (
     ClusterError,
@@ -26,9 +24,11 @@ from springtide.edge.cluster import (
     node_ref,
 )
 from springtide.engine.placement.schedulable import fill_nodes
+from springtide.engine.scaleup.plan_types import ScaleUpPlan
 from springtide.model.capacity_request import ProvisioningRequest
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
+from springtide.state.booking_labels import labels_in_use, node_labels, selected_label, unpinned
 from springtide.state.cache import ClusterCache
 from springtide.state.cluster_state import ClusterState
 
@@ -60,12 +60,11 @@ class MarkPlanner:
         self.held: set[str] = set()
         self._cache = cache
         self._followers: dict[str, str] = {}
-        self._current = {
-            name: node.labels[BOOKING_LABEL]
-            for name, node in cache.nodes.items()
-            if BOOKING_LABEL in node.labels
-        }
-        self.labels = self._labels_in_use() if self._current else {}
+        self._current = node_labels(cache.nodes.values())
+        self.labels: dict[str, str] = {}
+        if self._current:
+            requests, unbound = cache.objects.provisioning_requests, cache.unbound.values()
+            self.labels = labels_in_use(self._current, unbound, requests, cache.pods_on)
 
     def keep(self, label: str, nodes: Iterable[str]) -> None:
         self.labels |= {name: label for name in nodes if name in self._cache.nodes}
@@ -74,13 +73,13 @@ class MarkPlanner:
         """Return the state in which a pod that selects a label fits any node that can get it."""
         snapshot, pods = state.snapshot, {}
         for pod in snapshot.pending:
-            if pod.spec.node_selector and (label := _selected(pod)):
+            if label := selected_label(pod):
                 self._followers[pod.uid] = label
                 pods[pod.uid] = pod
         if not pods:
             return state
         taken = set(self.labels.values())
-        pods = {uid: _unpinned(pod, taken - {self._followers[uid]}) for uid, pod in pods.items()}
+        pods = {uid: unpinned(pod, taken) for uid, pod in pods.items()}
         gangs = tuple(
             replace(
                 gang,
@@ -91,14 +90,17 @@ class MarkPlanner:
         pending = tuple(pods.get(pod.uid, pod) for pod in snapshot.pending)
         return replace(state, snapshot=replace(snapshot, pending=pending, gangs=gangs))
 
-    def follow(
-        self, planned: Iterable[tuple[Pod, str]], state: ClusterState, overlay: Overlay
-    ) -> None:
-        """Label a node for each unpinned pod that has room, also if it may cause no scale-up."""
+    def follow(self, plan: ScaleUpPlan | None, state: ClusterState, overlay: Overlay) -> None:
+        """Label a node for each unpinned pod that has room, also if it may cause no scale-up.
+
+        A pod that gets neither room nor a new node gets one on which its scheduler can preempt.
+        """
         if not self._followers:
             return
         ledger = overlay.ledger
-        nodes = {pod.uid: node for pod, node in planned}
+        nodes = {pod.uid: node for pod, node in plan.on_existing} if plan else {}
+        steps = plan.steps if plan else ()
+        served = {pod.uid for step in steps for node in step.nodes for pod in node.pods}
         pods = [
             pod
             for pod in state.snapshot.pending
@@ -106,12 +108,24 @@ class MarkPlanner:
         ]
         with overlay.trial():
             unheld = [pod for pod in pods if pod.uid not in ledger.holdings]
-            fill_nodes(unheld, state.tables, overlay, state.classifier)
+            unplaced = fill_nodes(unheld, state.tables, overlay, state.classifier).unplaced
+            rejected = (pod for pod in unplaced if pod.scheduled_reason and pod.uid not in served)
+            stuck = [pod for pod in rejected if pod.spec.may_preempt]
+            self._place_over_lower(stuck, state, overlay)
             held = (pod.uid for pod in pods if pod.uid in ledger.holdings)
             nodes |= {uid: ledger.names[ledger.holdings[uid].row] for uid in held}
         for uid, label in self._followers.items():
             if nodes.get(uid) in self._cache.nodes:
                 self.labels.setdefault(nodes[uid], label)
+
+    def _place_over_lower(self, pods: Sequence[Pod], state: ClusterState, overlay: Overlay) -> None:
+        """Place pods where those of a lower priority run. The scheduler chooses the victims."""
+        # From the lowest up, so that no pod counts on the room of one that it cannot preempt.
+        for priority in sorted({pod.spec.priority for pod in pods}):
+            lower = (pod.uid for pod in self._cache.pods_below(priority) if pod.node_name)
+            overlay.release_all([uid for uid in lower if uid in overlay.ledger.holdings])
+            alike = [pod for pod in pods if pod.spec.priority == priority]
+            fill_nodes(alike, state.tables, overlay, state.classifier)
 
     def changes(self) -> list[MarkChange]:
         nodes = self._cache.nodes
@@ -137,16 +151,15 @@ class MarkPlanner:
         ]
         return [*labels, *[*removed, *added][:TAINTS_PER_LOOP_MAX]]
 
-    def _labels_in_use(self) -> dict[str, str]:
-        cache = self._cache
-        awaited = set(map(_selected, cache.unbound.values()))
-        requests = cache.objects.provisioning_requests
-        awaited.update(item.details.get(BOOKING_LABEL, "") for item in requests if item.is_open)
-        return {
-            name: label
-            for name, label in self._current.items()
-            if label and (label in awaited or label in map(_selected, cache.pods_on(name)))
-        }
+
+def follow_pods(cache: ClusterCache, state: ClusterState) -> list[MarkChange]:
+    """Return the labels that pending pods need on the nodes that exist, without any plan.
+
+    Nothing is removed, because only a whole simulation knows which marks the bookings need.
+    """
+    marks, overlay = MarkPlanner(cache, (), may_taint=False), Overlay(state.snapshot.ledger)
+    marks.follow(None, marks.unpin(state), overlay)
+    return [change for change in marks.changes() if change.label]
 
 
 async def write_marks(context: AutoscalerContext, changes: Sequence[MarkChange]) -> dict[str, str]:
@@ -179,20 +192,3 @@ async def _write(context: AutoscalerContext, change: MarkChange) -> None:
     else:
         patch = MetadataPatch(labels={BOOKING_LABEL: change.label or None})
         await context.cluster.patch(change.node, patch)
-
-
-def _selected(pod: Pod) -> str:
-    return next((value for key, value in pod.spec.node_selector if key == BOOKING_LABEL), "")
-
-
-def _unpinned(pod: Pod, taken: Collection[str]) -> Pod:
-    spec, terms = pod.spec, pod.spec.required_node_terms
-    if taken:
-        values = tuple(sorted(taken))
-        free = NodeSelectorRequirement(key=BOOKING_LABEL, operator="NotIn", values=values)
-        terms = tuple(
-            replace(term, expressions=(*term.expressions, free))
-            for term in ((NodeSelectorTerm(),) if terms is None else terms)
-        )
-    selector = tuple(pair for pair in spec.node_selector if pair[0] != BOOKING_LABEL)
-    return replace(pod, spec=replace(spec, node_selector=selector, required_node_terms=terms))

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
+from springtide.apps.autoscaler.admission_checks import Steering
 from springtide.apps.autoscaler.marks import MarkPlanner, label_for
 from springtide.base.annotations import BOOKING_LABEL
 from springtide.base.formatting import join_truncated, pluralize
@@ -27,14 +28,13 @@ from springtide.state.cluster_state import ClusterState
 class Promise(msgspec.Struct, frozen=True, kw_only=True):
     """The room that a request has on existing nodes.
 
-    With an `outcome`, it is all that a pending request needs. `unsteered` is why its pods would
-    not select a label.
+    With an `outcome`, it is all that a pending request needs.
     """
 
     request: ProvisioningRequest
     placed: Sequence[tuple[Pod, str]]
     outcome: GangResult | None = None
-    unsteered: str = ""
+    steering: Steering = Steering()
 
     @property
     def nodes(self) -> set[str]:
@@ -88,7 +88,7 @@ def _rooms(
         room.labelled = labelled.get(domain.pop(BOOKING_LABEL, ""), ())
         if item.outcome:
             domain = {k: v for part in item.outcome.domains for k, v in part.node_labels.items()}
-            if not item.unsteered and taken.isdisjoint(item.nodes):
+            if item.steering.selects_label and taken.isdisjoint(item.nodes):
                 room.labelled = item.nodes
                 taken |= item.nodes
         # Kueue adds one selector to all pod sets, so only a domain that all share can be named.
@@ -133,5 +133,7 @@ def _provisioned(item: Promise, room: Room, *, is_sure: bool) -> Verdict:
 
 
 def _steering(item: Promise, room: Room) -> str:
-    cause = item.unsteered or "one of its nodes has the label of another job"
-    return "" if room.labelled else f" Its pods are not steered: {cause}."
+    cause = item.steering.obstacle
+    if item.steering.selects_label and not room.labelled:
+        cause = "one of its nodes has the label of another job"
+    return f" Its pods are not steered: {cause}." if cause else ""

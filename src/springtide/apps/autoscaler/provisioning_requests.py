@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from springtide.apps.autoscaler.admission_checks import AdmissionChecks
+from springtide.apps.autoscaler.admission_checks import AdmissionChecks, Steering
 from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents, stored_input
 from springtide.apps.autoscaler.metrics import set_all
 from springtide.apps.autoscaler.request_planner import OpenRequest
@@ -44,7 +44,7 @@ RENEW_S: Final = 300.0
 """The pods of a waiting request are admitted again after this long, since the cluster changes."""
 RENEWALS_PER_LOOP_MAX: Final = 16
 WRITES_PER_LOOP_MAX: Final = 64
-_BESIDE: Final = "the other autoscaler would not understand the label"
+_BESIDE: Final = Steering(obstacle="the other autoscaler would not understand the label")
 
 
 class _Projection(msgspec.Struct, frozen=True, kw_only=True):
@@ -105,11 +105,12 @@ class ProvisioningRequests:
         for request in current:
             virtual = self._projections[request.uid].virtual
             if virtual.gang is not None:
+                steering = self._checks.steering(request)
                 item = OpenRequest(
                     request=request,
                     gang=virtual.gang,
                     is_ours=request.uid in self._ours,
-                    unsteered=_BESIDE if self._is_companion else self._checks.obstacle(request),
+                    steering=_BESIDE if self._is_companion and steering.selects_label else steering,
                 )
                 opened.append(item)
             elif virtual.error is not None:

@@ -12,6 +12,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from springtide.apps.autoscaler.admission_checks import Steering
 from springtide.apps.autoscaler.marks import MarkPlanner
 from springtide.apps.autoscaler.promises import Promise, keep_promises
 from springtide.base import kueue_keys
@@ -50,15 +51,12 @@ FitExisting = Callable[[ClusterState, Sequence[Pod]], ScaleUpPlan]
 
 
 class OpenRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """A request with its virtual pods, which are in the cache. Another controller's is a booking.
-
-    `unsteered` is why its real pods would not select the label of its nodes.
-    """
+    """A request with its virtual pods, which are in the cache. Another controller's is a booking."""
 
     request: ProvisioningRequest
     gang: Gang
     is_ours: bool
-    unsteered: str = ""
+    steering: Steering = Steering()
 
     @property
     def is_booked(self) -> bool:
@@ -355,7 +353,7 @@ class RequestPlanner:
         self, item: OpenRequest, placed: Placements, outcome: GangResult | None = None
     ) -> None:
         promise = Promise(
-            request=item.request, placed=placed, outcome=outcome, unsteered=item.unsteered
+            request=item.request, placed=placed, outcome=outcome, steering=item.steering
         )
         self._promises.append(promise)
         if outcome or item.is_booked:

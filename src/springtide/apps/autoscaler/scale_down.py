@@ -112,6 +112,8 @@ class ScaleDownActuator:
         groups: Iterable[str] = (),
         released: Collection[str] = (),
         frozen: Iterable[str] = (),
+        *,
+        may_evict: bool = True,
     ) -> None:
         """Start to drain the unneeded nodes that have waited for long enough or are `released`."""
         context = self._context
@@ -128,6 +130,10 @@ class ScaleDownActuator:
             for drain in self.drains.values()
         ]
         removals = planner.deletable(now_s, in_progress, paused, released)
+        if not may_evict:
+            # The nodes of an atomic group go together or not at all.
+            busy = {item.group for item in removals if item.pods and item.is_atomic}
+            removals = [item for item in removals if not item.pods and item.group not in busy]
         for removal in removals:
             if context.may_remove and removal.node not in self._unwritten_backoffs:
                 self._start(removal)

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from springtide.apps.autoscaler.buffer_planner import BufferPlanner, BufferRoom, OpenBuffer
 from springtide.apps.autoscaler.context import AutoscalerContext
-from springtide.apps.autoscaler.marks import MarkChange, MarkPlanner
+from springtide.apps.autoscaler.marks import MarkChange, MarkPlanner, follow_pods
 from springtide.apps.autoscaler.nodes import SAMPLES_MAX, is_used
 from springtide.apps.autoscaler.request_planner import (
     UNSCHEDULABLE,
@@ -67,6 +67,7 @@ from springtide.model.rejection import Rejection
 from springtide.policies.expanders.price import PriceModel
 from springtide.policies.expanders.registry import build_expanders
 from springtide.state.cluster_state import ClusterState
+from springtide.state.extenders.call_budget import ExtenderCallOptions
 from springtide.state.gang_policies.gang_fit import find_policy_jobs
 from springtide.state.gang_policies.policy_planning import plan_with_policies
 from springtide.state.prediction import scoring_input
@@ -145,6 +146,9 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     """The next state of ProvisioningRequests, by UID."""
     rooms: Mapping[str, BufferRoom] = {}
     """What each CapacityBuffer has got, by label."""
+    may_evict: bool = True
+    """False while a buffer waits for a node. The scheduler would move pods there, as it is empty,
+    and the buffer would need another."""
     marks: Sequence[MarkChange] = ()
 
 
@@ -256,7 +260,7 @@ class Simulator:
             with context.metrics.duration.labels("findUnneeded").time():
                 remaining = self._reserve(loop, result, unseen=unseen, displaced=displaced)
                 remaining = self._keep_doubted(remaining, check.doubted)
-                loop.marks.follow(result.on_existing, loop.state, loop.overlay)
+                loop.marks.follow(result, loop.state, loop.overlay)
                 loop.requests.decide_checks(loop.state, loop.overlay, fit)
                 loop.requests.release(loop.state, loop.overlay, loop.marks)
                 remaining = loop.requests.keep_booked(remaining)
@@ -270,17 +274,27 @@ class Simulator:
             simulation,
             verdicts=loop.requests.verdicts,
             rooms=loop.buffers.rooms(unhelped),
+            may_evict=not loop.buffers.awaits_nodes,
             marks=loop.marks.changes(),
             # A booking may also lie on nodes that only the other autoscaler manages.
             protected=loop.requests.booked.union(simulation.protected),
             expires_s=min(simulation.expires_s, loop.requests.retry_s),
         )
 
+    def labels_only(self) -> list[MarkChange]:
+        """Return the labels for pending pods. They need neither the provider nor a healthy cluster."""
+        with self._cache.open(clock=self._context.clock, groups=(), calls=self._calls) as state:
+            return follow_pods(self._cache, state)
+
+    @property
+    def _calls(self) -> ExtenderCallOptions | None:
+        context = self._context
+        return context.settings.extender_calls if context.informers.keeps_raws else None
+
     @contextmanager
     def _open(self, inputs: SimulationInput, now_s: float) -> Iterator[_Loop]:
         """Yield a new loop. Afterwards, revert what it holds and report its problems."""
-        context, cache = self._context, self._cache
-        calls = context.settings.extender_calls if context.informers.keeps_raws else None
+        context, cache, calls = self._context, self._cache, self._calls
         self._request_memory.refresh(inputs.requests, inputs.groups, now_s)
         # What is free on a node with an unreadable pod is unknown.
         unusable = inputs.unusable.union(context.informers.unreadable_pods.values())

@@ -11,7 +11,7 @@ from typing import Final
 from springtide.model.pod import Pod
 from springtide.model.resource_claims import DraObjects, ExactRequest
 from springtide.state.checks.completeness import unevaluated_pods
-from springtide.state.checks.evidence import contradictions, scheduler_rejections, stalled_binds
+from springtide.state.checks.evidence import contradictions, obstacles_to_fit, stalled_binds
 from springtide.state.checks.snapshot_losses import read_markers, snapshot_problems, workload_key
 from springtide.state.checks.steps.pods import Prediction
 from springtide.state.evaluation import Demand, evaluate
@@ -72,7 +72,7 @@ class _Evaluation:
             *(pod for pod, _ in (*snapshot.blocked, *snapshot.denied)),
             *(pod for pod, _ in contradictions(decoded, state, snapshot.pending)),
             *(pod for pod in snapshot.pending if evaluation.steps.stall(pod, Prediction())),
-            *(pod for pod, _ in scheduler_rejections(state, snapshot.pending)),
+            *(pod for pod, _ in obstacles_to_fit(evaluation.decoded, state, snapshot.pending)),
             *(pod for pod, _ in stalled_binds(decoded, state)),
             *state.held_pods(),
         )

@@ -128,7 +128,8 @@ class AwsProvider:
             await self._cancel(await self._api.read(group.name), group.target, len(ids))
             return
         # The listing may be a minute old, and AWS launches ahead at any time.
-        _check_no_surplus(await self._api.read(group.name), launched)
+        asg = await self._api.read(group.name)
+        _check_no_surplus(asg, self._protection.exposed(asg), launched)
         await self._terminate(group, launched)
         target = group.target - len(launched)
         try:
@@ -196,6 +197,11 @@ class AwsProvider:
         if low < asg.min_size or high > asg.max_size:
             self._warn(f"--nodes: AWS limits {asg.name} to {asg.min_size}:{asg.max_size}.")
         asg = replace(asg, min_size=max(low, asg.min_size), max_size=min(high, asg.max_size))
+        if asg.surplus and self._protection.exposed(asg):
+            # No instance can be terminated now, and an empty one is about to replace a busy one.
+            self._warn(f"{asg.name} is not scaled down while it exceeds its desired capacity.")
+            size = min(asg.desired_capacity, asg.max_size)
+            asg = replace(asg, min_size=max(asg.min_size, size))
         group = await self._describe_nodes(asg)
         problems, failure = [*self._permissions.missing.get(asg.name, ())], None
         try:
@@ -288,9 +294,9 @@ def _is_launching(group: ProviderGroup) -> bool:
     return group.target > sum(item.state is InstanceState.RUNNING for item in group.instances)
 
 
-def _check_no_surplus(asg: AutoScalingGroup, ids: Sequence[str]) -> None:
+def _check_no_surplus(asg: AutoScalingGroup, exposed: frozenset[str], ids: Sequence[str]) -> None:
     # A surplus outlasts a termination that lowers the capacity. AWS then ends a node undrained.
-    others = asg.unprotected - {id_.rpartition("/")[2] for id_ in ids}
+    others = exposed - {id_.rpartition("/")[2] for id_ in ids}
     if others and asg.surplus:
         raise ProviderError(
             f"{asg.name} has more instances than its desired capacity, as during an instance "

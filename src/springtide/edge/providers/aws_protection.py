@@ -136,6 +136,11 @@ class ScaleInProtection:
             self._warn(f"Cannot remove the scale-in protection in {asg.name} yet: {error}")
         return asg
 
+    def exposed(self, asg: AutoScalingGroup) -> frozenset[str]:
+        """Return the instances that a scale-in may terminate, now or once our protection ends."""
+        hold = self.holds.get(asg.name)
+        return asg.unprotected | (hold.added & asg.alive) if hold else asg.unprotected
+
     def late(self, asg: AutoScalingGroup) -> int:
         """Return by how much to raise the capacity, once all late launches have had time to show."""
         hold, timer = self.holds.get(asg.name), self._timers.get(asg.name)

@@ -6,6 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from springtide.base.annotations import BOOKING_LABEL
 from springtide.base.selectors import NodeSelectorRequirement, NodeSelectorTerm
 from springtide.engine.devices.reducible_requests import edit_containers
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange
@@ -32,6 +33,8 @@ def suggest_relaxations(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
         *_annotations(pod, trial),
         *_ports(pod),
     ):
+        if BOOKING_LABEL in subject:
+            continue  # Kueue and the autoscaler set it, so the job's owner has nothing to drop.
         row = trial.row(changed)
         if row is not None:
             yield SuggestedChange(

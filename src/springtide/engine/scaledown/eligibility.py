@@ -43,7 +43,7 @@ class Utilization(msgspec.Struct, frozen=True, order=True, gc=False):
     has_devices: bool = True
 
 
-def annotated_reasons(node: Node, _manager: object = None) -> Iterator[UnremovableReason]:
+def annotated_reasons(node: Node) -> Iterator[UnremovableReason]:
     """Yield the reasons of the annotations that forbid removing the node, whoever manages it."""
     for key, reason in _PROTECTIONS if node.annotations else ():
         # What a companion has added is meant for the other autoscaler.

@@ -18,7 +18,7 @@ from springtide.model.problem import InputProblem
 from springtide.state.checks.devices import webhook_remedy
 from springtide.state.checks.evidence import (
     contradictions,
-    scheduler_rejections,
+    obstacles_to_fit,
     stalled_binds,
 )
 from springtide.state.checks.gap import Gap
@@ -72,7 +72,7 @@ def pending_problems(
 ) -> Iterator[InputProblem]:
     """Yield the problems of a prediction for pending `pods`, of which `fitting` need no new node."""
     yield from missing_cluster(decoded)
-    yield from _problems(decoded, scheduler_rejections(state, fitting))
+    yield from _problems(decoded, obstacles_to_fit(decoded, state, fitting))
     yield from _problems(decoded, contradictions(decoded, state, pods))
     yield from (
         group.problem for group in unevaluated_pods(decoded, state, pods, with_certain=with_certain)

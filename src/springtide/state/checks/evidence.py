@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.base.annotations import NODE_LOCK
+from springtide.base.annotations import BOOKING_LABEL, NODE_LOCK
 from springtide.base.patterns import lazy_pattern
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.placement.classes import PodClass
@@ -111,10 +111,15 @@ def with_quoted_denials(decoded: DecodedInput, snapshot: ClusterSnapshot) -> Clu
     return replace(snapshot, denied=tuple(denied))
 
 
-def scheduler_rejections(state: ClusterState, fitting: Iterable[Pod]) -> Iterator[tuple[Pod, str]]:
-    """Yield those pods that fit an existing node although their scheduler has rejected them."""
+def obstacles_to_fit(
+    decoded: DecodedInput, state: ClusterState, fitting: Iterable[Pod]
+) -> Iterator[tuple[Pod, str]]:
+    """Yield those pods that fit an existing node, but lack a label there or have been rejected."""
     is_in_error = cache(partial(is_rejected_in_error, state))
     for pod in fitting:
+        if label := decoded.owed_labels.get(pod.key):
+            yield pod, f"the autoscaler has yet to put {BOOKING_LABEL}={label} on a node for it."
+            continue
         # Schedulers always give a message. Without one, the condition only says "pending".
         if not pod.scheduled_message or pod.nominated_node:
             continue

@@ -14,6 +14,7 @@ from springtide.engine.gang_planning.allocation import allocate_gangs
 from springtide.engine.gang_planning.target import ExistingNodes, trial
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
+from springtide.state.booking_labels import on_any_label
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_fit import find_policy_jobs
@@ -130,6 +131,7 @@ def _as_admitted(job: Sequence[Pod], busy: Evaluation) -> Iterator[Pod]:
 def _idle_input(decoded: DecodedInput, job: Sequence[Pod]) -> DecodedInput:
     """Return the input with these pods, what they depend on, and the pods that every node has."""
     own = {pod.key: replace(pod, nominated_node="", scheduled_reason="") for pod in job}
+    own |= {key: on_any_label(pod) for key, pod in own.items() if key in decoded.owed_labels}
     gangs = _gang_sizes(job)
     terms = {term for pod in job for term in pod.spec.neighbours.affinity}
     selectors = [compile_selector(term.selector) for term in terms if term.selector is not None]

@@ -1,8 +1,10 @@
-"""The steps of a node autoscaler: to request a node, and to deliver it."""
+"""The steps of a node autoscaler: to request a node, to deliver it, and to label it."""
 
+from collections.abc import Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
+from springtide.base.annotations import BOOKING_LABEL
 from springtide.base.formatting import format_age
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.scaleup.device_causes import DeviceCauses
@@ -10,6 +12,7 @@ from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.accelerators import accelerator_family
 from springtide.model.event import InputEvent
+from springtide.model.node import Node
 from springtide.model.node_labels import KARPENTER_POOL
 from springtide.model.pod import Pod
 from springtide.model.scale_up_status import ScaleUpStatus
@@ -112,6 +115,21 @@ class AutoscalerSteps:
         since_s = parse_timestamp(ledger.nodes[row].created)
         return self._actors.stall(
             Step.JOIN, KARPENTER, since_s, word=word, has_failed=True, remedy=remedy
+        )
+
+    def labelled(self, pod: Pod, fitting: Sequence[Node]) -> Stall | None:
+        """Return the step for a pod that fits these nodes, one of which needs its booking's label."""
+        label = f"{BOOKING_LABEL}={self._decoded.owed_labels[pod.key]}"
+        since_s = parse_timestamp(pod.scheduled_since or pod.created)
+        # Nothing was due while the pod waited for a new node.
+        ready_s = min((parse_timestamp(n.ready_since or n.created) for n in fitting), default=0)
+        return self._actors.stall(
+            Step.LABEL,
+            AUTOSCALER,
+            max(since_s, ready_s) if since_s else 0,
+            word=f"it selects {label}",
+            controller=_PODS[AUTOSCALER],
+            remedy="Check that Springtide's autoscaler runs, or put that label on a node with room.",
         )
 
     def _last_event(self, pod: Pod, actor: str) -> tuple[str, InputEvent | None]:

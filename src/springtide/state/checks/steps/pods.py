@@ -10,6 +10,7 @@ from springtide.base.timestamps import parse_timestamp
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.gang import GangApi, PodGroup
+from springtide.model.node import Node
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.step import Stall, Step
@@ -104,6 +105,8 @@ class PodSteps:
                 stall = self.operators.stall(
                     entry, released_s, "it has no PodGroup" * self._lacks_group(pod)
                 )
+            elif prediction.fits and pod.key in self._decoded.owed_labels:
+                stall = self.autoscalers.labelled(pod, self._fitting_nodes(pod))
             elif not self._due_claims(pod):
                 stall = self._scheduler(pod, group, prediction)
         stall = stall or self._volume(pod)
@@ -140,6 +143,11 @@ class PodSteps:
             controller=controller,
             remedy=remedy,
         )
+
+    def _fitting_nodes(self, pod: Pod) -> list[Node]:
+        state = self._state
+        rows = state.tables.candidates(state.classifier.classify(pod))
+        return [state.snapshot.ledger.nodes[row] for row in rows.tolist()]
 
     def _is_rejected_in_error(self, pod: Pod) -> bool:
         condition = pod.scheduled_reason, pod.scheduled_message, pod.scheduled_since

@@ -1,6 +1,11 @@
 """Generates the phases with Kueue's jobs, a buffer and a group whose provider fails."""
 
+import re
+from functools import cache
+from pathlib import Path
 from random import Random
+
+import yaml
 
 from tests.e2e.support.autoscaler.churn.workload import (
     BOOKING_LABEL,
@@ -18,17 +23,20 @@ from tests.support.builders.kueue import GROUP, kueue_object, queue
 from tools.verification.api import Object, new_object
 
 QUEUE_LABEL = f"{GROUP}/queue-name"
-STEERED, UNSTEERED = "steered", "unsteered"
-"""Two queues, and their checks. Only the first passes a booking's label on to the pods."""
+STEERED, UNSTEERED, GUIDED = "steered", "unsteered", "guided"
+"""Queues and their checks. The first passes a booking's label on, and the last is the guide's."""
+GUIDE = Path(__file__).parents[5] / "docs" / "guides" / "provisioning-requests.md"
 ENDLESS_LABEL = "example.com/endless"
 """A job that ended by itself would make room for one that has lost its own."""
 
 
-def generate_with_bookings(seed: int) -> list[Phase]:
+def generate_with_bookings(seed: int, only_queue: str = "") -> list[Phase]:
     """Return the phases of `generate`, and the others before its last."""
     *phases, end = generate(seed)
     rng = Random(f"bookings-{seed}")
     queues = rng.choice(([STEERED], [UNSTEERED], [STEERED, UNSTEERED]))
+    if only_queue:
+        queues = [only_queue]
 
     def jobs(prefix: str, sizes: list[int]) -> tuple[Object, ...]:
         return tuple(
@@ -62,11 +70,20 @@ def buffer(size: int) -> tuple[Object, Object]:
     return template, capacity.buffer(replicas=1)
 
 
+@cache
+def guide_objects() -> list[Object]:
+    """Return Kueue's objects as the guide recommends them, the ProvisioningRequestConfig first."""
+    blocks = re.findall(r"```yaml\n(.*?)```", GUIDE.read_text(), re.DOTALL)
+    return list(yaml.safe_load_all(next(text for text in blocks if "ClusterQueue" in text)))
+
+
 def kueue_objects() -> list[Object]:
     objects = [kueue_object("ResourceFlavor", "any")]
-    for name in (STEERED, UNSTEERED):
+    for name in (STEERED, UNSTEERED, GUIDED):
         config = {"provisioningClassName": "atomic-scale-up.springtide.io"}
-        if name == STEERED:
+        if name == GUIDED:
+            config = guide_objects()[0]["spec"]
+        elif name == STEERED:
             selector = {"key": BOOKING_LABEL, "valueFromProvisioningClassDetail": BOOKING_LABEL}
             config["podSetUpdates"] = {"nodeSelector": [selector]}
         check = {

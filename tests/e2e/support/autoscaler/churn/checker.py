@@ -8,11 +8,14 @@ from tests.e2e.support.autoscaler.churn.history import (
     DRAIN_TAINT,
     HELD_TAINT,
     ORDERED,
+    RETIRED_TAINT,
     Cluster,
     Event,
     consumed,
     evictions,
+    is_bought,
     is_provisioned,
+    is_replacement,
     node_of,
     replay,
     requests,
@@ -29,14 +32,22 @@ from tests.e2e.support.autoscaler.churn.workload import (
 from tools.verification.api import Object, name_of
 
 History = Sequence[Event]
+LOOP_S = 2
+"""A loop may act on what was true this long before."""
+RETRY_S = 30 * 60
+"""A group whose new node did not help is tried again after this long."""
+LAUNCH_S = 60
+"""The longest that a launch takes to become a node."""
 
 
 def violations(history: History) -> list[str]:
     checks = (
         _waiting_pods,
+        _unprompted_growth,
         _excess_useless_nodes,
         _futile_evictions,
         _repurchases,
+        _drained_replacements,
         _broken_promises,
         _double_purchases,
         _leftover_marks,
@@ -46,16 +57,21 @@ def violations(history: History) -> list[str]:
 
 
 def useless_nodes(history: History) -> list[Object]:
-    """Return the nodes that got no pod in the phase in which they were bought, nor a buffer's."""
-    useless, unused = [], {}
+    """Return the nodes that got no pod in the phase in which they were bought, nor a buffer's.
+
+    Each node that the cloud launches ahead may take the pods of one that was bought.
+    """
+    useless, unused, replacements = [], {}, 0
     for event, cluster in replay(history):
-        if event.is_a("Node", "ADDED"):
+        if is_bought(event):
             unused[name_of(event.object)] = event.object
+        elif is_replacement(event):
+            replacements += 1
         elif event.is_a("Pod"):
             unused.pop(node_of(event.object), None)
         elif event.is_a("Phase"):
-            useless += list(unused.values())[len(cluster.spare()) :]
-            unused.clear()
+            useless += list(unused.values())[len(cluster.spare()) + replacements :]
+            unused, replacements = {}, 0
     return useless
 
 
@@ -75,14 +91,56 @@ def _waiting_pods(history: History) -> Iterator[str]:
             yield f"a buffer has no room {when}"
 
 
+def _unprompted_growth(history: History) -> Iterator[str]:
+    """No group grows without a pending pod, a request or a buffer. No group here has a minimum.
+
+    Some pods fit only a node with a difference, and stay pending to the end. Each such workload
+    excuses one trial in that group for each `RETRY_S`, or nothing could fail this check after it.
+    """
+    scale_ups = [event for event in history if event.is_a("ScaleUp")]
+    wanted_s, tried_s = dict.fromkeys(TEMPLATES, -inf), {}
+    wanted, fitted = set(), set()
+    for event, cluster in replay(history):
+        if event.is_a("Pod", "ADDED"):
+            nodes = (node for node in cluster.nodes.values() if cluster.fits(event.object, node))
+            fitted.update((_group(node), _owner(event.object)) for node in nodes)
+        # The groups that were wanted before this event have been so until now.
+        wanted_s |= dict.fromkeys(wanted, event.time_s)
+        is_near = any(0 <= other.time_s - event.time_s <= LOOP_S for other in scale_ups)
+        wanted = _wanted_groups(cluster) if is_near else set()
+        group = name_of(event.object)
+        if not event.is_a("ScaleUp") or group in wanted:
+            continue
+        if event.time_s - wanted_s[group] <= LOOP_S:
+            continue
+        pending = (pod for pod in cluster.pods.values() if not node_of(pod))
+        trials = {(group, _owner(pod)) for pod in pending} & fitted
+        due = [key for key in trials if event.time_s >= tried_s.get(key, -inf) + RETRY_S]
+        if not due:
+            yield f"group {group} grew at {event.time_s:.0f} without a pending pod, request or buffer"
+        tried_s |= dict.fromkeys(due, event.time_s)
+
+
+def _wanted_groups(cluster: Cluster) -> set[str]:
+    """Return the groups whose new node something could use."""
+    pods = [pod for pod in cluster.pods.values() if not node_of(pod)]
+    pods += cluster.spare() if cluster.lacks_spare_room() else ()
+    for request in cluster.requests.values():
+        names = (item["podTemplateRef"]["name"] for item in request["spec"]["podSets"])
+        if not is_provisioned(request):
+            pods += (cluster.templates[n]["template"] for n in names if n in cluster.templates)
+    return {name for name, node in TEMPLATES.items() if any(cluster.fits(p, node) for p in pods)}
+
+
 def _excess_useless_nodes(history: History) -> Iterator[str]:
     """A group may buy one useless node once one of its nodes has something that new nodes lack.
 
     If that node takes the pods of a slower one of its pool, the slower one counts as its group's.
     """
     useless = set(map(name_of, useless_nodes(history)))
-    initial_labels, wrong_groups, excused, earlier = {}, set(), {}, []
+    initial_labels, wrong_groups, excused, excused_s, earlier = {}, set(), {}, {}, []
     for event in history:
+        excused = {key: n for key, n in excused.items() if event.time_s < excused_s[key] + RETRY_S}
         if event.is_a("Phase"):
             earlier.clear()
         if not event.is_a("Node"):
@@ -104,12 +162,16 @@ def _excess_useless_nodes(history: History) -> Iterator[str]:
             elif group in excused:
                 yield f"node {name} is useless, like {excused[group]} before it"
             else:
-                excused[group] = name
+                excused[group], excused_s[group] = name, event.time_s
 
 
 def _futile_evictions(history: History) -> Iterator[str]:
-    """Every node goes in the end, so an eviction counts only if its node stays closed until then."""
+    """Every node goes in the end, so an eviction counts only if its node stays closed until then.
+
+    No instance can be terminated once the cloud has begun to replace one of its group.
+    """
     evicted, draining = evictions(history), defaultdict(list)
+    replacements = list(filter(is_replacement, history))
     for index, (event, cluster) in enumerate(replay(history)):
         if index in evicted:
             draining[node_of(event.object)].append(name_of(event.object))
@@ -118,7 +180,12 @@ def _futile_evictions(history: History) -> Iterator[str]:
             if node is None:
                 del draining[name]
             elif DRAIN_TAINT not in taints(node) or index == len(history) - 1:
-                yield f"node {name} stayed after the eviction of {', '.join(draining.pop(name))}"
+                pods, group = draining.pop(name), _group(node)
+                if not any(
+                    _group(other.object) == group and 0 <= other.time_s - event.time_s <= LAUNCH_S
+                    for other in replacements
+                ):
+                    yield f"node {name} stayed after the eviction of {', '.join(pods)}"
 
 
 def _repurchases(history: History) -> Iterator[str]:
@@ -138,7 +205,7 @@ def _repurchases(history: History) -> Iterator[str]:
             unreplaced.clear()
         elif event.is_a("Node", "ADDED"):
             bought[name] = index, float(item["metadata"].get("annotations", {}).get(ORDERED, inf))
-        elif event.is_a("Node", "DELETED"):
+        elif event.is_a("Node", "DELETED") and RETIRED_TAINT not in taints(item):
             displaced = {
                 name_of(pod): (index, name)
                 for pod in cluster.pods.values()
@@ -151,6 +218,19 @@ def _repurchases(history: History) -> Iterator[str]:
             arrived, ordered_s = bought[node_of(item)]
             if arrived > since and ordered_s >= drains.get(removed, {}).get(name, -inf):
                 yield f"node {removed} was drained, and then {node_of(item)} was bought for {name}"
+
+
+def _drained_replacements(history: History) -> Iterator[str]:
+    """A node that the cloud has launched ahead stays open until the old one has been retired."""
+    ahead = {}
+    for event in history:
+        node, name = event.object, name_of(event.object)
+        if is_replacement(event):
+            ahead[_group(node)] = name
+        elif event.is_a("Node", "MODIFIED") and _is_retired(node):
+            ahead.pop(_group(node), None)
+        elif event.is_a("Node") and DRAIN_TAINT in taints(node) and ahead.get(_group(node)) == name:
+            yield f"node {ahead.pop(_group(node))} was drained before it had replaced another"
 
 
 def _drain_starts(history: History) -> dict[str, dict[str, float]]:
@@ -168,13 +248,20 @@ def _drain_starts(history: History) -> dict[str, dict[str, float]]:
 
 
 def _broken_promises(history: History) -> Iterator[str]:
-    """No pod of a provisioned request waits for a node that did not exist by then."""
-    promised, rejected, late = {}, set(), {}
+    """No pod of a provisioned request waits for a node that did not exist by then.
+
+    The promise does not cover the replacements of pods whose node the cloud has retired.
+    """
+    promised, rejected, late, disturbed = {}, set(), {}, set()
     for event, cluster in replay(history):
         item, name = event.object, name_of(event.object)
         if event.is_a("ProvisioningRequest") and is_provisioned(item):
             promised.setdefault(name, set(cluster.nodes))
         if not (event.is_a("Pod") and (request := consumed(item))):
+            continue
+        if event.type == "DELETED" and _is_retired(cluster.nodes.get(node_of(item))):
+            disturbed.add(request)
+        if request in disturbed:
             continue
         if any(c.get("reason") == "Unschedulable" for c in item["status"].get("conditions", ())):
             rejected.add(name)
@@ -188,22 +275,25 @@ def _double_purchases(history: History) -> Iterator[str]:
     """With requests or a buffer, a phase buys at most the GPU nodes that its new pods need.
 
     That is what first fit needs beyond the free room, with the largest pods first or last.
+    The pods of a node that the cloud replaces may spread, and spoil the room of one more.
     """
-    free, sizes, bought, is_booked = [], [], 0, False
+    free, sizes, bought, replaced, is_booked = [], [], 0, 0, False
     for event, cluster in replay(history):
         item = event.object
         if event.is_a("Pod", "ADDED"):
             sizes.append(requests(item)[GPU])
-        elif event.is_a("Node", "ADDED"):
+        elif is_bought(event):
             bought += item["metadata"]["labels"][POOL] == "gpu"
+        elif is_replacement(event):
+            replaced += item["metadata"]["labels"][POOL] == "gpu"
         elif event.is_a("ProvisioningRequest", "ADDED"):
             is_booked = True
         elif event.is_a("Phase"):
             sizes = sorted(filter(None, sizes + [requests(pod)[GPU] for pod in cluster.spare()]))
             needed = max(_new_nodes(order, free) for order in (sizes, sizes[::-1]))
-            if (is_booked or cluster.buffers) and bought > needed:
+            if (is_booked or cluster.buffers) and bought > needed + replaced:
                 yield f"phase {name_of(item)} bought {bought} GPU nodes where {needed} are enough"
-            free, sizes, bought, is_booked = _free_gpus(cluster), [], 0, False
+            free, sizes, bought, replaced, is_booked = _free_gpus(cluster), [], 0, 0, False
 
 
 def _free_gpus(cluster: Cluster) -> list[int]:
@@ -241,6 +331,14 @@ def _leftover_nodes(history: History) -> Iterator[str]:
     *_, (_, cluster) = replay(history)
     for name in cluster.nodes:
         yield f"node {name} is left at the end"
+
+
+def _is_retired(node: Object | None) -> bool:
+    return node is not None and RETIRED_TAINT in taints(node)
+
+
+def _group(node: Object) -> str:
+    return node["metadata"]["labels"][GROUP]
 
 
 def _owner(pod: Object) -> str:

@@ -15,14 +15,18 @@ from tools.verification.api import Object, name_of
 KINDS = ("Node", "Pod", "PersistentVolume")
 BOOKING_KINDS = ("Job", "ProvisioningRequest", "CapacityBuffer", "PodTemplate")
 DRAIN_TAINT = "ToBeDeletedByClusterAutoscaler"
+RETIRED_TAINT = "aws-node-termination-handler/asg-lifecycle-termination"
+"""The cloud is replacing the node, whose pods are deleted."""
 HELD_TAINT = "springtide.io/held"
 CONSUME = "autoscaling.x-k8s.io/consume-provisioning-request"
 ORDERED = "example.com/ordered-at"
 """A node annotation with the time at which the cloud was asked for it, where that is known."""
+REPLACEMENT = "example.com/replacement"
+"""An annotation of the nodes that the cloud has launched by itself, to replace another."""
 
 
 class Event(NamedTuple):
-    """A watch event, or the end of a phase, whose object has the kind `Phase`."""
+    """A watch event, the end of a `Phase`, or a `ScaleUp` that a group's provider has accepted."""
 
     time_s: float
     type: str
@@ -122,8 +126,9 @@ class Cluster:
         ]
 
     def lacks_spare_room(self) -> bool:
+        nodes = [node for node in self.nodes.values() if RETIRED_TAINT not in taints(node)]
         return any(
-            not any(self.fits(pod, node, self.pods_on(node)) for node in self.nodes.values())
+            not any(self.fits(pod, node, self.pods_on(node)) for node in nodes)
             for pod in self.spare()
         )
 
@@ -145,6 +150,11 @@ def phase_end(phase: Phase, time_s: float, version: int) -> Event:
     metadata = {"name": phase.name, "resourceVersion": version}
     marker = {"kind": "Phase", "metadata": metadata, "failingGroup": phase.failing_group}
     return Event(time_s, "ENDED", marker)
+
+
+def scale_up(group: str, time_s: float, version: int) -> Event:
+    metadata = {"name": group, "resourceVersion": version}
+    return Event(time_s, "ADDED", {"kind": "ScaleUp", "metadata": metadata})
 
 
 def replay(history: Iterable[Event]) -> Iterator[tuple[Event, Cluster]]:
@@ -176,6 +186,16 @@ def evictions(history: Iterable[Event]) -> dict[int, Object]:
 
 def node_of(pod: Object) -> str | None:
     return pod["spec"].get("nodeName")
+
+
+def is_bought(event: Event) -> bool:
+    """Return whether an event is the arrival of a node that the autoscaler has asked for."""
+    annotations = event.object["metadata"].get("annotations", {})
+    return event.is_a("Node", "ADDED") and REPLACEMENT not in annotations
+
+
+def is_replacement(event: Event) -> bool:
+    return event.is_a("Node", "ADDED") and not is_bought(event)
 
 
 def consumed(pod: Object) -> str | None:

@@ -22,6 +22,7 @@ from tests.e2e.support.autoscaler.churn.history import (
     in_commit_order,
     node_of,
     phase_end,
+    scale_up,
 )
 from tests.e2e.support.autoscaler.churn.workload import (
     GPU_LABEL,
@@ -194,6 +195,9 @@ class _Driver:
                     return
             else:
                 assert event.type != "ERROR", event.object
+                if event.is_a("Node", "ADDED"):  # kwok's providers create a node at once.
+                    group = event.object["metadata"]["labels"][GROUP]
+                    self.events.append(scale_up(group, event.time_s, event.version))
                 self.events.append(event)
                 self.cluster.apply(event)
                 self._changed_s = max(self._changed_s, event.time_s)

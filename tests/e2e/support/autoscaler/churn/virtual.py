@@ -27,6 +27,7 @@ from tests.e2e.support.autoscaler.churn.history import (
     node_of,
     phase_end,
     requests,
+    scale_up,
 )
 from tests.e2e.support.autoscaler.churn.workload import (
     GPU,
@@ -72,7 +73,7 @@ def new_node(name):
 class VirtualCluster(AutoscaledCluster):
     """`history` has what the watches would report, and `view` the cluster after it.
 
-    Another provider replaces `cloud` and overrides `set_failing`.
+    Another provider replaces `cloud` and overrides `set_failing`, and calls `record_scale_up`.
     """
 
     def __init__(self, seed=0, max_size=MAX_SIZE):
@@ -98,6 +99,7 @@ class VirtualCluster(AutoscaledCluster):
         self.workloads, self._ends_s, self._changed_s = [], {}, 0.0
         self.store.listeners.append(self._record)
         self.cluster.evict = self._evict
+        self.cloud.on_growth = self.record_scale_up
         for item in kueue_objects():
             if item["kind"] in RESOURCES:
                 self.create(item)
@@ -109,6 +111,13 @@ class VirtualCluster(AutoscaledCluster):
         """Let the provider fail all launches of this group, and of no other."""
         for name, pool in self.cloud.pools.items():
             pool.available = len(pool.machines) if name == group else inf
+
+    def tick(self):
+        """Let the cloud act."""
+        self.cloud.tick()
+
+    def record_scale_up(self, group):
+        self.history.append(scale_up(group, self._now_s(), self.store.version))
 
     async def run_phases(self, phases):
         """Run each phase until the cluster has settled, and return the history."""
@@ -136,7 +145,7 @@ class VirtualCluster(AutoscaledCluster):
 
     async def run(self, seconds):
         for _ in range(seconds // TICK_S):
-            self.cloud.tick()
+            self.tick()
             for name in [name for name, end_s in self._ends_s.items() if end_s <= self._now_s()]:
                 del self._ends_s[name]
                 if name in self.view.pods:
@@ -260,6 +269,7 @@ class VirtualCluster(AutoscaledCluster):
             template = {"template": job["spec"]["template"], "metadata": metadata}
             pod_set = {"count": job["spec"]["parallelism"], "podTemplateRef": {"name": name}}
             spec = {"provisioningClassName": config["provisioningClassName"], "podSets": [pod_set]}
+            spec["parameters"] = config.get("parameters", {})
             request = {"metadata": metadata | {"ownerReferences": [owner]}, "spec": spec}
             self.create(
                 {"apiVersion": "v1", "kind": "PodTemplate", **template},

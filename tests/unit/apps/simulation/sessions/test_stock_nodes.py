@@ -63,6 +63,8 @@ def test_malformed_count_is_an_error_of_the_request():
 
 
 def test_pod_that_the_extender_would_not_place_fits_no_template():
-    context = build_context({"nvidia": {"later": 1}})
+    context = build_context({"later": {"resourceCountName": "nvidia.com/gpu"}})
 
-    assert "nvidia.later" in reasons(simulate_filter(pod(gpu=1), stock(), context=context))["t"]
+    assert (
+        "does not know later" in reasons(simulate_filter(pod(gpu=1), stock(), context=context))["t"]
+    )
