@@ -148,6 +148,7 @@ async def test_a_resource_of_one_node_is_tried_unless_a_newer_node_lacks_it(equi
     await cluster.run(600)
 
     assert cluster.purchases == purchases
+    assert ("it has 0 example.com/nic, not 1" in notes(cluster)) == bool(purchases)
 
 
 @pytest.mark.exhaustive

@@ -287,7 +287,10 @@ class ScaleUpChecker:
             pending[key][0],
         )
         assert template is not None
-        correction = compare_node(template, started.node)
+        pod_class = inputs.classifier.classify(pod)
+        # The amounts of a pod that shares devices include some that no kubelet lists.
+        counted = () if pod_class.device_requests else dict(pod_class.amounts)
+        correction = compare_node(template, started.node, counted)
         selected = repr((pod.spec.node_selector, pod.spec.required_node_terms))
         relevant = sorted(correction.labels.items(), key=lambda pair: pair[0] not in selected)
         differences = describe_differences(

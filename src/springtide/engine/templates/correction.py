@@ -1,6 +1,6 @@
 """Compares a real node with the template that stood for it, and corrects the template."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from typing import Final
 
 from msgspec.structs import replace
@@ -17,8 +17,13 @@ from springtide.model.template_mismatch import TemplateCorrection
 _NANO_PER_MILLI: Final = 10**6
 
 
-def compare_node(template: NodeTemplate, node: Node) -> TemplateCorrection:
-    """Return what the template promised and the node does not keep."""
+def compare_node(
+    template: NodeTemplate, node: Node, counted: Container[str] = ()
+) -> TemplateCorrection:
+    """Return what the template promised and the node does not keep.
+
+    The scheduler is known to count the `counted` resources, so a node that omits one has none.
+    """
     expected = template.node
     actual = sanitize_node(node, expected.name, ignored_taints=template.group.ignored_taints)
     amounts = {name: amount.nano for name, amount in actual.allocatable}
@@ -33,7 +38,8 @@ def compare_node(template: NodeTemplate, node: Node) -> TemplateCorrection:
             name: amounts.get(name, 0) // _NANO_PER_MILLI
             for name, amount in expected.allocatable
             # A template may list the memory and cores of shared devices, which no kubelet does.
-            if (name in amounts or accelerator_family(name)) and amounts.get(name, 0) < amount.nano
+            if (name in amounts or name in counted or accelerator_family(name))
+            and amounts.get(name, 0) < amount.nano
         },
     )
 
