@@ -21,8 +21,8 @@ from springtide.model.node_group import NodeGroup
 from springtide.model.node_labels import INSTANCE_TYPE, KARPENTER_POOL
 from springtide.model.scale_up_status import NodeClaim, ScaleUpStatus
 from springtide.model.step import Step
-from springtide.state.checks.events import present_s
 from springtide.state.checks.scale_ups import autoscaler_statuses
+from springtide.state.present import present_s
 from springtide.wire.documents import DecodedInput
 
 if TYPE_CHECKING:

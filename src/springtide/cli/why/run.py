@@ -140,7 +140,7 @@ def _evaluate(
         stopwatch.end_reading()
         return explain_own_objects(decoded, _request(flags)), MachineWallClock().unix_s()
     from springtide.apps.why.run import run  # noqa: PLC0415 - see _ENGINE
-    from springtide.state.checks.events import present_s  # noqa: PLC0415 - as above
+    from springtide.state.present import present_s  # noqa: PLC0415 - as above
 
     if cluster and cluster.fallback_for and decoded.is_live:
         flags = _with_default_namespace(flags, cluster)

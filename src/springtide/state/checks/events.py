@@ -2,38 +2,22 @@
 
 from collections.abc import Collection, Iterable, Iterator
 from functools import cached_property
-from itertools import chain
-from operator import attrgetter
 from typing import Final
 
-from springtide.base.timestamps import parse_timestamp
 from springtide.model.event import InputEvent
 from springtide.model.pod import Pod
 from springtide.model.storage import VolumeClaim
 from springtide.model.volumes import ClaimVolume, DiskVolume
 from springtide.state.pod_owners import PodOwners
+from springtide.state.present import present_s
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.workloads import WorkloadEntry
 
-_WORKLOAD_CREATED: Final = attrgetter("workload.metadata.creation_timestamp")
 FAILED_SCALE_UP: Final = "FailedScaleUp"
 NO_SCALE_UP: Final = "NotTriggerScaleUp"
 """Cluster Autoscaler's refusal, which has the type Normal."""
 RECENT_S: Final = 35 * 60
 """Controllers repeat a lasting error sooner. The longest backoff, Cluster Autoscaler's, is 30 minutes."""
-
-
-def present_s(decoded: DecodedInput) -> float:
-    """Return when the cluster was read. For files, that is the latest time that they show."""
-    workloads = decoded.kueue.workloads if decoded.kueue else ()
-    created = (
-        *map(attrgetter("created"), chain(decoded.nodes, decoded.pods)),
-        *filter(None, map(_WORKLOAD_CREATED, decoded.workloads.values())),
-        *chain.from_iterable(map(attrgetter("queued", "admitted_at", "evicted_at"), workloads)),
-    )
-    seen = (events[0].seen_s for events in decoded.events.values())
-    claimed = (claim.created_s for claim in decoded.node_claims)
-    return max(decoded.read_at_s, parse_timestamp(max(created, default="")), *seen, *claimed)
 
 
 def event_subjects(decoded: DecodedInput, namespaces: Collection[str]) -> Iterator[tuple[str, str]]:
