@@ -13,7 +13,7 @@ from springtide.cli.access_error import ClusterWideError
 from springtide.cli.exit_codes import DENIED, UNREACHABLE, USAGE, CommandError
 from springtide.cli.options import ClusterOptions
 from springtide.edge import kube
-from springtide.edge.machine import MachineWallClock, SeededRng, random_seed
+from springtide.edge.machine import SeededRng, random_seed
 from springtide.model.assumption import Assumption
 from springtide.model.problem import InputProblem
 from springtide.state.checks.events import event_subjects
@@ -127,7 +127,7 @@ def as_live(
     decoded = replace(
         decoded,
         is_live=True,
-        read_at_s=MachineWallClock().unix_s(),
+        read_at_s=dump.read_at_s,
         listed_kinds=decoded.listed_kinds | {resource.kind for resource in dump.listed},
         notes=(*decoded.notes, *notes(dump)),
         assumptions={**decoded.assumptions, **dict.fromkeys(_unserved_notes(dump), Assumption())},
@@ -161,8 +161,7 @@ def add_events(
 
 def add_published_groups(decoded: DecodedInput, cluster: ClusterOptions) -> DecodedInput:
     """Return live input with the node groups of its running autoscaler."""
-    now_s = MachineWallClock().unix_s()
-    return published.with_published_groups(decoded, cluster.autoscaler_namespace, now_s)
+    return published.with_published_groups(decoded, cluster.autoscaler_namespace, decoded.read_at_s)
 
 
 def published_sources(
@@ -173,9 +172,7 @@ def published_sources(
     pages = [source for source in dump.sources if source.name.endswith(", configmaps")]
     if not any(b'"%b"' % KEY.encode() in page.data for page in pages):
         return sources, []
-    groups = published.read_published_groups(
-        decode(sources), namespace, MachineWallClock().unix_s()
-    )
+    groups = published.read_published_groups(decode(sources), namespace, dump.read_at_s)
     if groups.documents:
         sources = [
             _without_foreign_status(source, namespace) if source in pages else source

@@ -14,7 +14,7 @@ from springtide.cli.options import ClusterOptions, is_piped, resolve_inputs
 from springtide.cli.output.progress import READING, reading_message
 from springtide.edge.files import read_lazily
 from springtide.edge.kubeconfig_paths import default_kubeconfigs
-from springtide.edge.machine import MachineClock
+from springtide.edge.machine import MachineClock, MachineWallClock
 from springtide.state.reporting.reporter import Reporter
 from springtide.wire.documents import DecodedInput, InputDecoder, admit, in_listed_order
 from springtide.wire.source import InputSource
@@ -138,6 +138,11 @@ def read_input(
         seconds=round(clock.monotonic_s() - started_s, 3),
     )
     return decoded if keeps_order else in_listed_order(decoded)
+
+
+def current_time_s(decoded: DecodedInput) -> float:
+    """Return the time at which a report's advice would be taken: a live cluster's, or this machine's."""
+    return decoded.read_at_s if decoded.is_live else MachineWallClock().unix_s()
 
 
 def admit_to(

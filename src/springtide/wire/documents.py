@@ -36,7 +36,7 @@ from springtide.model.scale_up_status import NodeClaim, ScaleUpStatus
 from springtide.model.storage import StorageObjects
 from springtide.model.topology import HyperNode
 from springtide.model.workload import DaemonSet
-from springtide.wire import configurations, priorities, yaml
+from springtide.wire import configurations, priorities, snapshot_marker, yaml
 from springtide.wire.ascend.keys import is_gang_config_map
 from springtide.wire.custom_resources import GROUP, KINDS, CustomResourceCollector
 from springtide.wire.errors import MalformedDocumentError, MalformedObjectError
@@ -146,7 +146,9 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     scale_down_settings: Mapping[str, ScaleDownSettings] = {}
     """By node group, for the groups whose nodes Springtide's autoscaler removes."""
     read_at_s: float = 0.0
-    """When a live cluster was read, or else the latest heartbeat of a node, in Unix seconds."""
+    """When the cluster was read, in Unix seconds; 0 for a dump. See `present_s`."""
+    heartbeats: Mapping[str, float] = {}
+    """The latest heartbeat of each node that has one, by that node's clock."""
 
     @property
     def capacity_objects(self) -> tuple[ProvisioningRequest | CapacityBuffer, ...]:
@@ -249,6 +251,7 @@ class InputDecoder:
         self._priorities: PriorityRules | None = None
         self._listed_kinds: set[str] = set()
         self._events: dict[str, tuple[InputEvent, ...]] = {}
+        self._read_at_s = 0.0
 
     @property
     def has_objects(self) -> bool:
@@ -321,7 +324,8 @@ class InputDecoder:
             ignored=dict(sorted(objects.ignored.items())),
             listed_kinds=frozenset(self._listed_kinds - {""}),
             events=self._events,
-            read_at_s=parse_timestamp(objects.last_heartbeat),
+            read_at_s=self._read_at_s,
+            heartbeats={name: parse_timestamp(at) for name, at in objects.heartbeats.items()},
         )
         return admit(decoded)
 
@@ -409,6 +413,9 @@ class InputDecoder:
 
                 self._objects.read_counts[kind] += 1
                 add_event(self._events, data)
+            case snapshot_marker.GROUP, snapshot_marker.TIME_KIND:
+                read_at_s = snapshot_marker.read_time(decode_untyped(data))
+                self._read_at_s = max(self._read_at_s, read_at_s)
             case _ if pool_kinds.is_pool_kind(group, kind):
                 self._objects.read_counts[kind] += 1
                 self._pool_objects.append((kind, decode_untyped(data), origin.with_json_lines()))

@@ -1,14 +1,17 @@
-"""The object in which a snapshot records what it has lost.
+"""The objects in which a snapshot records what it has lost, and the time of its source.
 
-It is a custom resource, so the snapshot stays a `List` that any release can read.
+They are custom resources, so the snapshot stays a `List` that any release can read.
 """
 
 from typing import Any, Final, Literal
 
 import msgspec
 
+from springtide.base.timestamps import format_timestamp, parse_timestamp
+
 GROUP: Final = "snapshot.springtide.io"
 KIND: Final = "SnapshotLosses"
+TIME_KIND: Final = "SnapshotTime"
 
 
 class Losses(msgspec.Struct, frozen=True, kw_only=True, rename="camel", forbid_unknown_fields=True):
@@ -32,6 +35,19 @@ def to_object(losses: Losses) -> dict[str, Any]:
         "metadata": {"name": "losses"},
         "status": msgspec.to_builtins(losses),
     }
+
+
+def time_object(unix_s: float) -> dict[str, Any]:
+    metadata = {"name": "time", "creationTimestamp": format_timestamp(unix_s)}
+    return {"apiVersion": f"{GROUP}/v1", "kind": TIME_KIND, "metadata": metadata}
+
+
+def read_time(value: Any) -> float:
+    """Return the time of a `time_object`, or 0 if it has none."""
+    try:
+        return max(0.0, parse_timestamp(value["metadata"]["creationTimestamp"]))
+    except (KeyError, TypeError):
+        return 0.0
 
 
 def read_losses(status: object) -> Losses:

@@ -72,6 +72,7 @@ def test_live_cluster_and_its_dump_give_the_same_report(
     node = next(item for item in objects if item["kind"] == "Node")
     node["metadata"]["creationTimestamp"] = "2100-01-01T00:00:00Z"
     with api_server(objects, page_size=50) as server:
+        server.date = "Fri, 01 Jan 2100 00:00:00 GMT"
         path = kubeconfig(tmp_path / "c", server.url)
         live_code = run([command, "--kubeconfig", path, "-o", "json"])
     live = report(capsys.readouterr().out)
@@ -85,8 +86,8 @@ def test_live_cluster_and_its_dump_give_the_same_report(
 def test_usage_is_the_same_without_the_kinds_that_it_skips(tmp_path, capsys):
     objects = recorded_objects()
     # The dump must be as old as the cluster, or its pods still have time to start.
-    node = next(item for item in objects if item["kind"] == "Node")
-    node["status"]["conditions"][0]["lastHeartbeatTime"] = "2100-01-01T00:00:00Z"
+    for node in (item for item in objects if item["kind"] == "Node"):
+        node["status"]["conditions"][-1]["lastHeartbeatTime"] = "2100-01-01T00:00:00Z"
     for kind, version, fields in (
         ("CSIDriver", STORAGE, {"spec": {"storageCapacity": True}}),
         ("CSIStorageCapacity", STORAGE, {"storageClassName": "fast", "capacity": "0"}),

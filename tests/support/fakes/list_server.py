@@ -66,6 +66,8 @@ class ApiServer:
             self.lists.setdefault(PATHS[obj["kind"]], (obj["kind"], []))[1].append(obj)
         self.scripted: dict[str, list[ListReply]] = defaultdict(list)
         self.requests: list[ListRequest] = []
+        self.date: str | None = None
+        """The `Date` header, if it is not this machine's time."""
         self.closed = threading.Event()
         self.has_hung = threading.Event()
         self._page_size = page_size
@@ -78,6 +80,12 @@ class ApiServer:
         self.url = f"{scheme}://127.0.0.1:{self._server.server_port}"
         self._thread = threading.Thread(target=self._server.serve_forever, args=(0.01,))
         self._thread.start()
+
+    def serve_namespace(self, namespace: str) -> None:
+        """Serve every list in this namespace too, whichever its objects name."""
+        for path, listed in list(self.lists.items()):
+            root, _, plural = path.rpartition("/")
+            self.lists[f"{root}/namespaces/{namespace}/{plural}"] = listed
 
     def reply(self, request: ListRequest) -> ListReply:
         self.requests.append(request)
@@ -187,7 +195,8 @@ class _Handler(BaseHTTPRequestHandler):
         if reply.hangs or reply.aborts:
             self.close_connection = True
             return
-        self.send_response(reply.status)
+        self.send_response_only(reply.status)
+        self.send_header("Date", self.date_time_string() if api.date is None else api.date)
         for name, value in reply.headers:
             self.send_header(name, value)
         self.send_header("Content-Length", str(len(reply.body)))

@@ -27,6 +27,7 @@ from springtide.apps.why.report import JobWhy
 from springtide.apps.why.run import explain
 from springtide.apps.why.selection.job_selection import new_jobs
 from springtide.apps.why.selection.pod_names import PodSelection
+from springtide.base.clock import WallClock
 from springtide.base.escaping import escape_json_controls
 from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng
 from springtide.model.prices import PriceSettings
@@ -126,6 +127,8 @@ class ReportBuilder:
     ) -> None:
         self.policies = policies
         self.measurement: Measurement | None = None
+        self.wall_clock: WallClock = MachineWallClock()
+        """For a live cluster, its API server's."""
         self._label = group_by_label
         self._prices = prices
         self._gangs = GangTracker(previous, policies)
@@ -160,7 +163,7 @@ class ReportBuilder:
         evaluation = Evaluation(decoded, state, self.policies, scope=None, queues=Queues.NONE)
         devices = self._devices.devices(decoded, state)
         self._gangs.observe(decoded, state)
-        now_s = MachineWallClock().unix_s()
+        now_s = self.wall_clock.unix_s()
         usage = self._usage.report(evaluation, devices, self.measurement)
         return {
             "usage": usage,
@@ -174,7 +177,7 @@ class ReportBuilder:
 
     def simulate(self, name: str, decoded: DecodedInput) -> object:
         """Return one of `SIMULATED`. The verdicts reuse the plan of the same input."""
-        policies, clock, now_s = self.policies, self._clock, MachineWallClock().unix_s()
+        policies, clock, now_s = self.policies, self._clock, self.wall_clock.unix_s()
         match name:
             case "plan":
                 self._planned = self._plan(decoded)
@@ -207,14 +210,14 @@ class ReportBuilder:
         return ManifestResult(planned.report, [job for job in verdicts if job.job not in earlier])
 
     def _plan(self, decoded: DecodedInput) -> _Planned:
-        request = plan.PlanRequest(policies=self.policies, now_s=MachineWallClock().unix_s())
+        request = plan.PlanRequest(policies=self.policies, now_s=self.wall_clock.unix_s())
         result = report_and_plan(decoded, request, clock=self._clock, rng=SeededRng(0))
         return _Planned(decoded, *result)
 
     def _why(
         self, decoded: DecodedInput, request: why.WhyRequest, planned: _Planned | None
     ) -> why.WhyReport:
-        request = replace(request, policies=self.policies, now_s=MachineWallClock().unix_s())
+        request = replace(request, policies=self.policies, now_s=self.wall_clock.unix_s())
         if planned and planned.decoded is decoded:
             moves = planned.report.moves
             request = replace(request, reused=moves.nodes if moves else ())

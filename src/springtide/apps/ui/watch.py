@@ -62,17 +62,17 @@ class ClusterWatcher:
             with suppress(TimeoutError):
                 async with asyncio.timeout(RECHECK_S):
                     await informers.changed.wait()
-            read_s = MachineWallClock().unix_s()
+            read_s, now_s = MachineWallClock().unix_s(), feed.builder.wall_clock.unix_s()
             decoded, stale = self._read(), informers.stale_reason
             has_status = any(kind == "ConfigMap" for kind, _, _ in decoded.pool_objects)
             has_scale_ups = self._grouped is not None and bool(self._grouped[1].scale_ups)
-            period = (has_status or has_scale_ups) and read_s // RECHECK_S
+            period = (has_status or has_scale_ups) and now_s // RECHECK_S
             current = decoded, period, feed.builder.measurement
             if informers.synced.is_set() and current != counted:
                 try:
-                    decoded, counts = await asyncio.to_thread(self._count, decoded, read_s, period)
+                    decoded, counts = await asyncio.to_thread(self._count, decoded, now_s, period)
                     essence = (
-                        _without_status(decoded),
+                        _without_times(decoded),
                         counts["autoscaler"] and counts["autoscaler"].activity,
                     )
                     feed.update(decoded, counts, read_s=read_s, is_new=essence != simulated)
@@ -103,6 +103,7 @@ class ClusterWatcher:
             notes=self._files.notes,
             problems=(*decoded.problems, *unreadable),
             has_all_kinds=False,
+            is_live=True,
         )
 
     def _queued_pods(self, decoded: DecodedInput) -> Sequence[Pod]:
@@ -123,17 +124,15 @@ class ClusterWatcher:
         basis = replace(decoded, pods=unbound if _chooses_types(decoded) else ()), period
         if self._grouped is None or self._grouped[0] != basis:
             published = with_published_groups(decoded, self._namespace, now_s)
-            grouped = builder.with_groups(replace(published, read_at_s=now_s))
-            # The passing of time alone is no reason to simulate again.
-            self._grouped = basis, replace(grouped, read_at_s=0.0)
-        decoded = replace(self._grouped[1], pods=decoded.pods)
+            self._grouped = basis, builder.with_groups(replace(published, read_at_s=now_s))
+        decoded = replace(self._grouped[1], pods=decoded.pods, read_at_s=now_s)
         groups = [
             SizedGroup(group=group, size=0, template=_NO_TEMPLATE) for group in decoded.groups
         ]
         with self._informers.cache.open(clock=MachineClock(), groups=groups) as state:
             problems = tuple(dict.fromkeys((*decoded.problems, *state.problems)))
             return decoded, builder.count(
-                replace(decoded, read_at_s=now_s),
+                decoded,
                 replace(state, problems=problems),
                 autoscaler_namespace=self._namespace,
             )
@@ -143,7 +142,10 @@ def _chooses_types(decoded: DecodedInput) -> bool:
     return any(kind != "ConfigMap" for kind, _, _ in decoded.pool_objects)
 
 
-def _without_status(decoded: DecodedInput) -> DecodedInput:
-    """Drop the autoscaler's ConfigMap, whose times change in every loop. Its groups remain."""
+def _without_times(decoded: DecodedInput) -> DecodedInput:
+    """Drop the present, and the autoscaler's ConfigMap, whose times change in every loop.
+
+    The passing of time alone is no reason to simulate again. The ConfigMap's groups remain.
+    """
     objects = tuple(entry for entry in decoded.pool_objects if entry[0] != "ConfigMap")
-    return replace(decoded, pool_objects=objects)
+    return replace(decoded, pool_objects=objects, read_at_s=0.0)

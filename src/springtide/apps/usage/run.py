@@ -39,6 +39,7 @@ from springtide.model.node_labels import POOL_LABELS
 from springtide.model.pod import Pod
 from springtide.state.checks.completeness import headroom_problems
 from springtide.state.evaluation import Demand, Evaluation, evaluate
+from springtide.state.present import present_s
 from springtide.state.queues.admission import Queues
 from springtide.state.registry import PlacementPolicies
 from springtide.state.reporting.prices import Price, PriceList, explain_unknown, price_sources
@@ -133,12 +134,15 @@ class UsageCounter:
         count, accounts = partial(node_account, selection=selection), []
         prices: dict[tuple[str, Price], None] = {}
         self._accounts.advance()
+        # Without either, the newest pod would set the present, and always seem to be starting.
+        is_dated = evaluation.decoded.read_at_s or evaluation.decoded.heartbeats
+        now_s = present_s(evaluation.decoded) if is_dated else 0.0
         for row, cells in enumerate(devices.nodes):
             if not cells.devices and cells.status is not NodeStatus.DEGRADED:
                 continue
             node, group = snapshot.ledger.nodes[row], groups.get(cells.group)
             price, pods = price_list.node_price(node, group), snapshot.evictable.residents.on(row)
-            pool, new = _pool(node, group), new_pods(pods, evaluation.decoded.read_at_s)
+            pool, new = _pool(node, group), new_pods(pods, now_s)
             account = self._accounts.get(node.name, count, cells, pool, pods, new, price.hourly)
             accounts.append(account)
             if selection is None or account.holders:

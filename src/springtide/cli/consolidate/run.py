@@ -12,12 +12,11 @@ from springtide.base.escaping import escape_controls
 from springtide.cli.autoscaler.flags import ScaleDownFlags
 from springtide.cli.consolidate.table import render
 from springtide.cli.flags import Flags, PolicyFlags
-from springtide.cli.input import InputFlags, read_input
+from springtide.cli.input import InputFlags, current_time_s, read_input
 from springtide.cli.output.formats import DisplayFlags, print_report
 from springtide.cli.output.progress import Stopwatch, open_reporter
 from springtide.cli.output.warning import print_problems
 from springtide.cli.prices import PriceFlags
-from springtide.edge.machine import MachineWallClock
 
 
 class ConsolidateFlags(Flags, frozen=True):
@@ -41,7 +40,7 @@ def execute(flags: ConsolidateFlags, given: Container[str]) -> ConsolidationRepo
             decoded,
             flags.scale_down.overrides(given),
             flags.policy.to_policies(),
-            now_s=MachineWallClock().unix_s(),
+            now_s=current_time_s(decoded),
             clock=stopwatch.clock,
             optimize_s=flags.optimize_s,
             reporter=reporter,

@@ -5,12 +5,11 @@ from springtide.apps.gang.report import GangPlanReport, GangSimulationReport
 from springtide.apps.gang.simulation import SimulationOptions, simulate
 from springtide.cli.flags import Flags, PolicyFlags
 from springtide.cli.gang import plot, table
-from springtide.cli.input import InputFlags, read_input
+from springtide.cli.input import InputFlags, current_time_s, read_input
 from springtide.cli.output.formats import DisplayFlags, print_report
 from springtide.cli.output.progress import open_reporter
 from springtide.cli.output.warning import print_problems, warn
 from springtide.edge.files import write
-from springtide.edge.machine import MachineWallClock
 from springtide.wire.ascend.values import parse_bandwidth
 
 
@@ -46,7 +45,7 @@ def print_plan(flags: GangPlanFlags) -> GangPlanReport:
             with_preferences=True,
         )
         previous = read_input(flags.previous, None, reporter=reporter, with_preferences=True)
-        policies, now_s = flags.policy.to_policies(), MachineWallClock().unix_s()
+        policies, now_s = flags.policy.to_policies(), current_time_s(decoded)
         report = plan_gangs(decoded, previous=previous, policies=policies, now_s=now_s)
     _print(report, flags.display)
     return report

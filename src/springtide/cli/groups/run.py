@@ -16,7 +16,6 @@ from springtide.cli.output.progress import open_reporter
 from springtide.cli.output.stderr import write_error
 from springtide.cli.output.terminal import standard_output
 from springtide.cli.output.warning import warn
-from springtide.edge.machine import MachineWallClock
 from springtide.state.reporting.sections import problem_reports
 
 _COMMENT_WIDTH: Final = 98
@@ -35,7 +34,7 @@ def print_groups(flags: GroupsFlags) -> None:
         decoded = read_input(paths, cluster, reporter=reporter, with_published_groups=False)
         label, published = flags.input.group_by_label, AutoscalerGroups()
         if cluster is not None and decoded.is_live and not label:
-            now_s = MachineWallClock().unix_s()
+            now_s = decoded.read_at_s
             published = read_published_groups(decoded, cluster.autoscaler_namespace, now_s)
         discovery = (
             DiscoveredGroups(document=published.documents[0], notes=published.notes)

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from springtide.apps.groups import resolve_groups
 from springtide.apps.plan import PlanReport, PlanRequest, run
 from springtide.cli.flags import Flags, PolicyFlags
-from springtide.cli.input import InputFlags, read_input
+from springtide.cli.input import InputFlags, current_time_s, read_input
 from springtide.cli.limits import CapacityRange
 from springtide.cli.output.formats import DisplayFlags, print_report
 from springtide.cli.output.progress import Stopwatch, open_reporter
@@ -15,7 +15,7 @@ from springtide.cli.output.stderr import write_error
 from springtide.cli.output.warning import print_problems
 from springtide.cli.plan.table import as_names, render
 from springtide.cli.prices import PriceFlags
-from springtide.edge.machine import MachineWallClock, SeededRng
+from springtide.edge.machine import SeededRng
 from springtide.engine.scaleup.inputs import ScaleUpLimits, ScaleUpOptions
 from springtide.engine.scaleup.quotas import CapacityQuota
 from springtide.engine.scaleup.similarity import GroupSimilarity
@@ -61,7 +61,13 @@ def execute(flags: PlanFlags) -> PlanReport:
         decoded = resolve_groups(replace(decoded, prices=prices), label=flags.input.group_by_label)
         stopwatch.end_reading()
         rng = SeededRng(flags.seed)
-        report = run(decoded, _request(flags), clock=stopwatch.clock, rng=rng, onlooker=reporter)
+        report = run(
+            decoded,
+            _request(flags, current_time_s(decoded)),
+            clock=stopwatch.clock,
+            rng=rng,
+            onlooker=reporter,
+        )
     table = partial(render, report, stopwatch.stop())
     print_report(report, flags.display, table=table, names=partial(as_names, report))
     print_problems(report.problems, flags.display)
@@ -71,7 +77,7 @@ def execute(flags: PlanFlags) -> PlanReport:
     return report
 
 
-def _request(flags: PlanFlags) -> PlanRequest:
+def _request(flags: PlanFlags, now_s: float) -> PlanRequest:
     similarity = GroupSimilarity(ignored_labels=frozenset(flags.balancing_ignore_label))
     calls = ExtenderCallOptions(
         budget_s=flags.extender_budget,
@@ -93,7 +99,7 @@ def _request(flags: PlanFlags) -> PlanRequest:
             similarity=similarity if flags.balance_similar_node_groups else None,
         ),
         calls=calls if flags.call_extenders else None,
-        now_s=MachineWallClock().unix_s(),
+        now_s=now_s,
     )
 
 

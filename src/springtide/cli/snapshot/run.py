@@ -3,11 +3,12 @@
 import gzip
 import os
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from springtide.apps.snapshot import SnapshotOptions, SnapshotResult, run
 from springtide.base.escaping import escape_lines
@@ -20,7 +21,9 @@ from springtide.cli.output.progress import open_reporter
 from springtide.cli.output.stderr import write_error
 from springtide.edge.files import read, write
 from springtide.edge.machine import random_bytes
-from springtide.wire.documents import InputDecoder
+from springtide.state.present import present_s
+from springtide.wire import snapshot_marker
+from springtide.wire.documents import InputDecoder, decode
 from springtide.wire.k8s.api_resources import RESOURCES
 from springtide.wire.source import InputSource
 
@@ -74,7 +77,7 @@ def _sources(flags: SnapshotFlags) -> tuple[list[InputSource], bool]:
     else:
         files = load(paths)
     if cluster is None:
-        return files, False
+        return [*files, *_time_of_files(files)], False
     # Imported late: the Kubernetes client is slow to load.
     from springtide.cli import cluster_input  # noqa: PLC0415
 
@@ -83,7 +86,21 @@ def _sources(flags: SnapshotFlags) -> tuple[list[InputSource], bool]:
     sources, warnings = cluster_input.published_sources(files, dump, cluster)
     for note in (*cluster_input.notes(dump), *warnings):
         write_error(f"Warning: {note}")
-    return sources, any(cluster_input.problems(dump))
+    return [*sources, _time_source(dump.read_at_s)], any(cluster_input.problems(dump))
+
+
+def _time_of_files(files: Sequence[InputSource]) -> list[InputSource]:
+    """Return the present of a dump if its events set it, because a snapshot drops some or all."""
+    try:
+        decoded = decode(files)
+    except Exception:  # noqa: BLE001 - a snapshot is how users report a crash
+        return []
+    now_s = present_s(decoded)
+    return [] if now_s == present_s(replace(decoded, events={})) else [_time_source(now_s)]
+
+
+def _time_source(unix_s: float) -> InputSource:
+    return InputSource("time", msgspec.json.encode(snapshot_marker.time_object(unix_s)))
 
 
 def _key() -> bytes:

@@ -54,9 +54,10 @@ def serve_cluster(
     )
 
     async def main(log: Log) -> None:
-        async with kube.open_cluster(options) as client:
+        async with await kube.connect(options) as connection:
+            builder.wall_clock = connection.clock
             informers = ClusterInformers(
-                client,
+                kube.KubeCluster(connection, waiting=kube.machine_timing()),
                 files,
                 log=log,
                 policies=builder.policies,

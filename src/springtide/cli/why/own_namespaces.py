@@ -14,7 +14,6 @@ from springtide.cli import cluster_input
 from springtide.cli.access_error import ClusterWideError
 from springtide.cli.exit_codes import DENIED, CommandError
 from springtide.edge import kube
-from springtide.edge.machine import MachineWallClock
 from springtide.model.problem import InputProblem
 from springtide.state.reporting.reporter import Reporter
 from springtide.state.reporting.text import join_words
@@ -51,7 +50,7 @@ def read_own_namespaces(
                 continue
             pages = (page for dump in dumps for page in dump.sources)
             decoded = decode([*error.files, *pages], namespace=current)
-            decoded = replace(decoded, is_live=True, read_at_s=MachineWallClock().unix_s())
+            decoded = replace(decoded, is_live=True, read_at_s=dumps[-1].read_at_s)
             with_events = cluster_input.add_events(decoded, session, set(namespaces) - {_ALL})
             has_events = with_events.notes == decoded.notes
             problem = _unseen(namespaces, dumps, has_events=has_events)

@@ -14,7 +14,7 @@ from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.base.escaping import escape_controls
 from springtide.cli.access_error import ClusterWideError
 from springtide.cli.flags import Flags, PolicyFlags
-from springtide.cli.input import InputFlags, default_namespace, read_input
+from springtide.cli.input import InputFlags, current_time_s, default_namespace, read_input
 from springtide.cli.options import ClusterOptions, is_piped
 from springtide.cli.output.formats import DisplayFlags, print_report
 from springtide.cli.output.layout import ROWS_MAX
@@ -24,6 +24,7 @@ from springtide.cli.why import remote
 from springtide.cli.why.table import render
 from springtide.edge.machine import MachineWallClock
 from springtide.state.reporting.reporter import Reporter
+from springtide.wire.documents import DecodedInput
 
 if TYPE_CHECKING:
     from springtide.apps.why.run import WhyRequest
@@ -82,6 +83,7 @@ def execute(flags: WhyFlags, *, queries_extender: bool) -> WhyReport:
             session = stack.enter_context(cluster_input.open_session(cluster, reporter))
             if queries_extender and not has_jobs:
                 report = _query_extender(flags, session, reporter)
+                now_s = session.now_s()
         stopwatch.end_reading()
         if report is None:
             report, now_s = _evaluate(flags, source, session, stopwatch, reporter)
@@ -138,7 +140,7 @@ def _evaluate(
         with open_session(cluster, reporter, reused=session) as opened:
             decoded = read_own_namespaces(error, opened, flags.selection, current, reporter)
         stopwatch.end_reading()
-        return explain_own_objects(decoded, _request(flags)), MachineWallClock().unix_s()
+        return explain_own_objects(decoded, _request(flags, decoded)), decoded.read_at_s
     from springtide.apps.why.run import run  # noqa: PLC0415 - see _ENGINE
     from springtide.state.present import present_s  # noqa: PLC0415 - as above
 
@@ -146,12 +148,11 @@ def _evaluate(
         flags = _with_default_namespace(flags, cluster)
     decoded = resolve_groups(decoded, label=flags.input.group_by_label)
     stopwatch.end_reading()
-    return run(decoded, _request(flags), clock=stopwatch.clock, onlooker=reporter), present_s(
-        decoded
-    )
+    report = run(decoded, _request(flags, decoded), clock=stopwatch.clock, onlooker=reporter)
+    return report, present_s(decoded)
 
 
-def _request(flags: WhyFlags) -> "WhyRequest":
+def _request(flags: WhyFlags, decoded: DecodedInput) -> "WhyRequest":
     from springtide.apps.why.run import WhyRequest  # noqa: PLC0415 - see _ENGINE
 
     return WhyRequest(
@@ -160,7 +161,7 @@ def _request(flags: WhyFlags) -> "WhyRequest":
         tells_all_nodes=flags.all_nodes,
         waiting_max=_WAITING_MAX.get(flags.display.output, _LISTED_MAX),
         is_brief=flags.display.output in {"table", "name"} and not flags.all_nodes,
-        now_s=MachineWallClock().unix_s(),
+        now_s=current_time_s(decoded),
     )
 
 

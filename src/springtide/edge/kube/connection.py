@@ -35,7 +35,9 @@ from springtide.edge.kube.http_connection import (
 from springtide.edge.kube.impersonation import Impersonation
 from springtide.edge.kube.kubeconfig import load_kubeconfig
 from springtide.edge.kube.pool import ConnectionPool
+from springtide.edge.kube.server_clock import ServerClock
 from springtide.edge.kube.transport import JSON, ApiRequest, ApiResponse, Query
+from springtide.edge.machine import MachineWallClock
 from springtide.edge.timeouts import SharedTimeout
 
 RESPONSE_BYTES_MAX: Final = 1 << 30
@@ -82,6 +84,7 @@ class KubeConnection:
 
     def __init__(self, credentials: Credentials, options: ConnectionOptions, renew: Renew) -> None:
         self.name = credentials.context
+        self.clock = ServerClock(MachineWallClock())
         self._credentials = credentials
         self._options = options
         self._timeout_s = options.timeout_s or NO_TIMEOUT_S
@@ -136,6 +139,7 @@ class KubeConnection:
         except OSError as error:
             self._expire_after_tls_failure(error)
             raise self._cluster_error(error, request.method) from error
+        self.clock.observe(response.date)
         if self._options.log.hears(LogLevel.REQUEST):
             self._log_request(request.path, response.status, len(response.body), request.method)
         return response
@@ -155,6 +159,7 @@ class KubeConnection:
             except OSError as error:
                 self._expire_after_tls_failure(error)
                 raise self._cluster_error(error) from error
+            self.clock.observe(response.header(b"date"))
             self._log_request(path, response.status, 0, "WATCH")
             yield ResponseStream(response, self._cluster_error, self._options.watch_pause_s)
 

@@ -44,9 +44,13 @@ _NULL_LOGGER: Final = NullLogger()
 
 
 class ClusterDump(msgspec.Struct, frozen=True, kw_only=True):
-    """The list pages in resource order, and which resources could or could not be listed."""
+    """The list pages in resource order, and which resources could or could not be listed.
+
+    `read_at_s` is the API server's time at the end, in Unix seconds.
+    """
 
     name: str
+    read_at_s: float = 0.0
     sources: tuple[InputSource, ...] = ()
     denied: tuple[ApiResource, ...] = ()
     unserved: tuple[ApiResource, ...] = ()
@@ -127,7 +131,7 @@ class _Lister:
         except ExceptionGroup as errors:
             first = errors.exceptions[0]
             raise first from first.__cause__
-        return _collect(name, resources, [task.result() for task in tasks])
+        return _collect(self._connection, resources, [task.result() for task in tasks])
 
     async def _list(
         self,
@@ -186,13 +190,14 @@ def _essential_message(resource: ApiResource, error: ForbiddenError) -> str:
 
 
 def _collect(
-    name: str, resources: Sequence[ApiResource], outcomes: Sequence[_Outcome]
+    connection: KubeConnection, resources: Sequence[ApiResource], outcomes: Sequence[_Outcome]
 ) -> ClusterDump:
     pairs = list(zip(resources, outcomes, strict=True))
     return ClusterDump(
-        name=name,
+        name=connection.name,
+        read_at_s=connection.clock.unix_s(),
         sources=tuple(
-            _source(name, resource, page)
+            _source(connection.name, resource, page)
             for resource, outcome in pairs
             if not isinstance(outcome, ClusterError)
             for page in outcome

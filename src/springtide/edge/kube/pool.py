@@ -68,7 +68,10 @@ class ConnectionPool:
         if _encoding(connection):
             content = _decompress(content, _encoding(connection), bytes_max)
         return ApiResponse(
-            status=connection.status, body=content, retry_after=connection.header(b"retry-after")
+            status=connection.status,
+            body=content,
+            retry_after=connection.header(b"retry-after"),
+            date=connection.header(b"date"),
         )
 
     async def open_stream(self, target: str, headers: Headers) -> HttpConnection:

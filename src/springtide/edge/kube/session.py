@@ -12,6 +12,7 @@ from types import FrameType
 from typing import TypeVar
 
 from springtide.edge.kube.connection import ConnectionOptions, KubeConnection, connect
+from springtide.edge.machine import MachineWallClock
 
 T = TypeVar("T")
 
@@ -39,6 +40,10 @@ class ClusterSession:
 
         self._runner.run(main())
         return results.pop()
+
+    def now_s(self) -> float:
+        """Return the API server's time, or this machine's before the first response."""
+        return (self._connection.clock if self._connection else MachineWallClock()).unix_s()
 
     def close(self) -> None:
         with self._runner:

@@ -16,6 +16,7 @@ class ApiResponse(msgspec.Struct, frozen=True, kw_only=True):
     status: int
     body: bytes
     retry_after: str = ""
+    date: str = ""
 
 
 class ApiRequest(msgspec.Struct, frozen=True, kw_only=True):

@@ -140,7 +140,7 @@ class ObjectCollector:
         self.sources: dict[str, str] = {}
         self.problems: list[InputProblem] = []
         self.notes: list[str] = []
-        self.last_heartbeat = ""
+        self.heartbeats: dict[str, str] = {}
         self.read_counts: Counter[str] = Counter()
         self.ignored: Counter[str] = Counter()
         self._storage = StorageCollector(self.rejections)
@@ -609,8 +609,8 @@ class ObjectCollector:
             self._admission.add_quota(obj.metadata, source)
         elif kind.schema is StorageClass:
             self._admission.record_kind(kind.name, obj.metadata, source)
-        elif kind.schema is schema.Node:
-            self.last_heartbeat = max(self.last_heartbeat, obj.status.last_heartbeat)
+        elif kind.schema is schema.Node and obj.status.last_heartbeat:
+            self.heartbeats.setdefault(obj.metadata.name, obj.status.last_heartbeat)
         if kind.convert is not None:
             record, name = kind.convert(obj, self.cache), obj.metadata.name
             key = f"{namespace_of(obj.metadata)}/{name}" if kind.is_namespaced else name

@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from springtide.model.prices import CAPACITY_LABELS
-from springtide.wire import catalog, priorities, yaml
+from springtide.wire import catalog, priorities, snapshot_marker, yaml
 from springtide.wire.ascend.keys import VOLCANO_CONFIG_KEY, is_gang_config_map
 from springtide.wire.catalog.prices import list_price
 from springtide.wire.configurations import DEVICE_CONFIG_KEY
@@ -134,6 +134,8 @@ class _Anonymizer:
 
     def rewrite(self, value: Object) -> Object:
         """Return one anonymised object."""
+        if value.get("kind") == snapshot_marker.TIME_KIND:
+            return snapshot_marker.time_object(snapshot_marker.read_time(value))
         return self._config_map(value) if value.get("kind") == "ConfigMap" else self._map(value)
 
     def _map(self, value: Object, field: str = "") -> Object:

@@ -45,7 +45,7 @@ def test_snapshot_gives_the_same_plan_as_the_live_cluster(tmp_path: Path, capsys
         live = run(["plan", "--kubeconfig", path, "-o", "json"]), capsys.readouterr().out
     again = run(["plan", str(target), "-o", "json"]), capsys.readouterr().out
 
-    assert (code, stderr) == (0, f"Saved 2 objects to {target}.\n")
+    assert (code, stderr) == (0, f"Saved 3 objects to {target}.\n")
     assert again == live
     assert b"the secret" not in target.read_bytes()
     assert saved(target)[1]["spec"]["containers"][0]["env"] == [{"name": "TOKEN"}]

@@ -31,9 +31,7 @@ def why(tmp_path, capsys, monkeypatch):
 
     def execute(objects, *flags, denied=()):
         with api_server(objects) as server:
-            for path, listed in list(server.lists.items()):
-                root, _, plural = path.rpartition("/")
-                server.lists[f"{root}/namespaces/ml/{plural}"] = listed
+            server.serve_namespace("ml")
             other = "/api/v1/namespaces/other/pods"
             for path in (PATHS["Node"], PATHS["Pod"], other, *denied):
                 server.scripted[path] = [status(403, "it is forbidden")] * 3

@@ -3,6 +3,7 @@
 import asyncio
 import json
 from contextlib import aclosing, asynccontextmanager
+from types import SimpleNamespace
 
 import pytest
 
@@ -12,6 +13,7 @@ from springtide.apps.ui.reports import PageStatus, ReportBuilder
 from springtide.apps.ui.watch import ClusterWatcher
 from springtide.apps.usage.measured.history import Measurement
 from springtide.state.informers import ClusterInformers, watched_resources
+from springtide.state.present import present_s
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import DecodedInput, decode
 from springtide.wire.k8s.api_resources import KUEUE_RESOURCES
@@ -113,6 +115,12 @@ async def test_change_runs_only_the_simulations_of_the_open_view(live, section, 
         live.browser.cancel()
         live.cordon(is_cordoned=False)
         assert await live.computed() == ["counts"]
+
+
+async def test_simulations_are_at_the_servers_time(live):
+    live.builder.wall_clock = SimpleNamespace(unix_s=lambda: 1000.0)
+    async with live.showing("usage"):
+        assert await live.feed.what_if(present_s) == 1000
 
 
 async def test_handshakes_and_node_locks_are_dropped_before_the_cache(live):
