@@ -8,6 +8,8 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.groups import published
+from springtide.apps.why.selection.job_names import deployment_namespaces
+from springtide.base.patterns import lazy_pattern
 from springtide.base.progress import ProgressReporter
 from springtide.cli.access_error import ClusterWideError
 from springtide.cli.exit_codes import DENIED, UNREACHABLE, USAGE, CommandError
@@ -26,6 +28,7 @@ from springtide.wire.published_groups import KEY
 from springtide.wire.source import InputSource
 
 DRY_RUNS_MAX: Final = 1000
+_NAMESPACE: Final = lazy_pattern(r"[a-z0-9][-a-z0-9]{0,62}")
 
 
 def open_session(
@@ -60,15 +63,18 @@ def decode_cluster(
     new_decoder: Callable[[], InputDecoder],
     *,
     skipped_kinds: Collection[str],
+    optional: Sequence[ApiResource],
     preload: Sequence[str],
     reporter: Reporter,
 ) -> tuple[InputDecoder, kube.ClusterDump]:
     """Return a decoder that has read `files`, as `decoder` has, and then the cluster.
 
-    Raises `CommandError`.
+    The `optional` resources are not missed if they cannot be listed. Raises `CommandError`.
     """
     resources = [item for item in planning_resources() if item.kind not in skipped_kinds]
     resources += (replace(DEPLOYMENTS, namespace=name) for name in decoder.deployment_namespaces)
+    optional = [item for item in optional if item not in resources]
+    resources += optional
     # A long file is read in parts, and only once.
     can_start_over = all(source.rest is None for source in files)
     with translate_errors():
@@ -88,7 +94,20 @@ def decode_cluster(
                 raise
             raise ClusterWideError(str(error), files) from error
     decoder.reader.read(dump.sources)
-    return decoder, replace(dump, sources=())
+    denied = tuple(item for item in dump.denied if item not in optional)
+    unserved = tuple(item for item in dump.unserved if item not in optional)
+    return decoder, replace(dump, sources=(), denied=denied, unserved=unserved)
+
+
+def named_deployments(names: Collection[str], namespace: str) -> list[ApiResource]:
+    """Return the lists that have the Deployments among these names. `namespace` is their default."""
+    namespaces = filter(is_namespace, deployment_namespaces(names, namespace))
+    return [replace(DEPLOYMENTS, namespace=name) for name in sorted(namespaces)]
+
+
+def is_namespace(name: str) -> bool:
+    """Anything else is from a file or an argument, and must not become part of a request."""
+    return _NAMESPACE.fullmatch(name) is not None
 
 
 def list_resources(

@@ -83,6 +83,7 @@ def read_input(
     with_held_pods: bool = True,
     skipped_kinds: Collection[str] = (),
     events_in: Collection[str] | None = None,
+    named: Collection[str] = (),
     session: "ClusterSession | None" = None,
     preload: Sequence[str] = (),
 ) -> DecodedInput:
@@ -92,6 +93,7 @@ def read_input(
     A manifest that names no namespace is in `namespace`, or else in a live cluster's default one.
     `skipped_kinds` are not listed in a cluster, so they must not matter to the caller's answer.
     With `events_in`, a cluster is asked for events in those namespaces, or if there are none, in all.
+    It is asked for the Deployments of the namespaces of those that are `named`, as in `deploy/chat`.
     The modules in `preload` are imported while a cluster responds.
     """
     clock = MachineClock()
@@ -121,6 +123,9 @@ def read_input(
                 files,
                 new_decoder,
                 skipped_kinds=skipped_kinds,
+                optional=cluster_input.named_deployments(
+                    named, (namespace or default_namespace(cluster)) if named else ""
+                ),
                 preload=preload,
                 reporter=reporter,
             )

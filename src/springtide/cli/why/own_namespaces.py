@@ -1,13 +1,13 @@
 """Reads what the owner of a job may read, after a cluster-wide list was forbidden."""
 
-import re
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
 
 from springtide.apps.why.selection.job_names import is_job_name, job_label
-from springtide.apps.why.selection.job_selection import new_pods
+from springtide.apps.why.selection.job_selection import new_pods, owner_kind
 from springtide.apps.why.selection.pod_names import DEFAULT_NAMESPACE, PodSelection, key_of
 from springtide.base import kueue_keys
 from springtide.cli import cluster_input
@@ -19,8 +19,8 @@ from springtide.state.reporting.reporter import Reporter
 from springtide.state.reporting.text import join_words
 from springtide.wire.documents import DecodedInput, decode, in_listed_order
 from springtide.wire.k8s.api_resources import own_resources
+from springtide.wire.source import InputSource
 
-_NAMESPACE: Final = re.compile(r"[a-z0-9][-a-z0-9]{0,62}")
 _ALL: Final = ""
 
 
@@ -35,28 +35,51 @@ def read_own_namespaces(
 
     Raises `CommandError` if the user may not list the pods either.
     """
-    files = decode(error.files, namespace=current)
+    files, default = decode(error.files, namespace=current), current or DEFAULT_NAMESPACE
+    read = partial(_read, error.files, session, selection, current, reporter)
+    decoded = None
     with cluster_input.translate_errors():
-        for namespaces in _candidates(selection, files, current or DEFAULT_NAMESPACE):
-            # Anything else is from a file or an argument, and must not become part of a request.
-            if not all(name == _ALL or _NAMESPACE.fullmatch(name) for name in namespaces):
-                continue
-            try:
-                dumps = [
-                    cluster_input.list_resources(session, own_resources(name), reporter)
-                    for name in namespaces
-                ]
-            except kube.ForbiddenError:
-                continue
-            pages = (page for dump in dumps for page in dump.sources)
-            decoded = decode([*error.files, *pages], namespace=current)
-            decoded = replace(decoded, is_live=True, read_at_s=dumps[-1].read_at_s)
-            with_events = cluster_input.add_events(decoded, session, set(namespaces) - {_ALL})
-            has_events = with_events.notes == decoded.notes
-            problem = _unseen(namespaces, dumps, has_events=has_events)
-            decoded = replace(with_events, problems=(*decoded.problems, problem))
-            return in_listed_order(decoded)
-    raise CommandError(f"{error} Nor may you list the pods in {join_words(namespaces)}.", DENIED)
+        for namespaces in _candidates(selection, files, default):
+            if decoded := read(namespaces):
+                break
+        # In `a/b`, `a` was taken for a namespace, but may be a kind that is not modelled.
+        doubtful = [name for name in selection.pods if name.count("/") == 1]
+        doubtful = [name for name in doubtful if not is_job_name(name)]
+        if doubtful and not (decoded and decoded.pods):
+            own = read([default])
+            if own and all(owner_kind(own, name) for name in doubtful):
+                return own
+    if decoded is None:
+        message = f"{error} Nor may you list the pods in {join_words(namespaces)}."
+        raise CommandError(message, DENIED)
+    return decoded
+
+
+def _read(  # noqa: PLR0917 - all but the last are bound once
+    files: Sequence[InputSource],
+    session: kube.ClusterSession,
+    selection: PodSelection,
+    current: str,
+    reporter: Reporter,
+    namespaces: Sequence[str],
+) -> DecodedInput | None:
+    """Return the files with the objects of these namespaces, or None if their pods are forbidden."""
+    if not all(name == _ALL or cluster_input.is_namespace(name) for name in namespaces):
+        return None
+    deployments = cluster_input.named_deployments(selection.pods, selection.namespace)
+    dumps = []
+    for name in namespaces:
+        resources = own_resources(name) + [item for item in deployments if item.namespace == name]
+        try:
+            dumps.append(cluster_input.list_resources(session, resources, reporter))
+        except kube.ForbiddenError:
+            return None
+    pages = (page for dump in dumps for page in dump.sources)
+    decoded = decode([*files, *pages], namespace=current)
+    decoded = replace(decoded, is_live=True, read_at_s=dumps[-1].read_at_s)
+    with_events = cluster_input.add_events(decoded, session, set(namespaces) - {_ALL})
+    problem = _unseen(namespaces, dumps, has_events=with_events.notes == decoded.notes)
+    return in_listed_order(replace(with_events, problems=(*decoded.problems, problem)))
 
 
 def _candidates(selection: PodSelection, files: DecodedInput, current: str) -> Iterator[list[str]]:

@@ -127,6 +127,7 @@ def _evaluate(
             reporter=reporter,
             namespace=source.cluster.namespace,
             events_in=flags.selection.namespaces,
+            named=flags.pods,
             session=session,
             preload=[_ENGINE],
         )

@@ -79,7 +79,7 @@ API_KINDS: Final = (
     ApiKind("", "ResourceQuota", "quotas", ResourceQuota, to_quota),
     ApiKind("", "Service", "pod_selectors", schema.Service),
     ApiKind("", "ReplicationController", "workloads", schema.ReplicationController),
-    # In a live cluster, its ReplicaSets represent a Deployment, unless a manifest may update it.
+    # In a live cluster, its ReplicaSets represent a Deployment, unless it is named or updated.
     ApiKind("apps", "Deployment", "workloads", schema.Deployment, listing="never"),
     ApiKind("apps", "ReplicaSet", "workloads", schema.ReplicaSet),
     ApiKind("apps", "StatefulSet", "workloads", schema.StatefulSet),

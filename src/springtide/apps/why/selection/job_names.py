@@ -1,5 +1,6 @@
 """Names of the form `KIND/[NAMESPACE/]NAME`, which can be parsed before any input is read."""
 
+from collections.abc import Iterable
 from functools import cache
 from typing import Final
 
@@ -37,6 +38,16 @@ def job_label(name: str, namespace: str) -> str:
     kind, _ = parse_kind(name) or (prefix.partition(".")[0], "")
     namespace = "/".join(rest[:-1]) or namespace or DEFAULT_NAMESPACE
     return f"{kind}/{namespace}/{rest[-1]}".lower()
+
+
+def deployment_namespaces(names: Iterable[str], default: str) -> set[str]:
+    """Return the namespaces of the Deployments among these names."""
+    namespaces = set()
+    for name in filter(is_job_name, names):
+        kind, namespace, _ = job_label(name, default).split("/", 2)
+        if kind == "deployment":
+            namespaces.add(namespace)
+    return namespaces
 
 
 @cache

@@ -12,6 +12,7 @@ from springtide.apps.why.selection.custom_jobs import custom_entry, descendant_p
 from springtide.apps.why.selection.job_names import POD_GROUP, parse_kind
 from springtide.base import kueue_keys
 from springtide.base.errors import SpringtideError
+from springtide.base.formatting import join_truncated
 from springtide.base.suggestions import closest_match
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.pod import Pod
@@ -55,10 +56,10 @@ def find_job(decoded: DecodedInput, name: str, namespace: str) -> SelectedJob | 
 
     Raises `UnknownJobError`.
     """
-    prefix, *rest = name.split("/")
+    _, *rest = name.split("/")
     if not rest:
         return None
-    kind, group = parse_kind(name) or (_owner_kind(decoded, prefix), "")
+    kind, group = parse_kind(name) or (owner_kind(decoded, name), "")
     if not kind:
         return None
     namespace = "/".join(rest[:-1]) or namespace or DEFAULT_NAMESPACE
@@ -70,6 +71,8 @@ def find_job(decoded: DecodedInput, name: str, namespace: str) -> SelectedJob | 
         )
     if not matches and (entry := custom_entry(decoded, kind, namespace, rest[-1])):
         return custom_job(decoded, entry)
+    if not matches and not parse_kind(name):
+        raise UnknownJobError(_not_modelled(decoded, kind, namespace, rest[-1]))
     if not matches:
         raise UnknownJobError(_not_found(decoded, kind, namespace, rest[-1]))
     job = SelectedJob(kind=kind, namespace=namespace, name=rest[-1], pods=_active(matches[0]))
@@ -176,12 +179,14 @@ def _active(pods: Sequence[Pod]) -> tuple[Pod, ...]:
     return tuple(pod for pod in pods if not (pod.is_finished or pod.is_terminating))
 
 
-def _owner_kind(decoded: DecodedInput, prefix: str) -> str:
-    """Return the kind of this name that is not modelled, but is in the input; or ''."""
+def owner_kind(decoded: DecodedInput, name: str) -> str:
+    """Return the kind of `KIND/NAME` if it is not modelled, but the input shows it; or ''."""
     kinds = {pod.owner.kind for pod in (*decoded.pods, *decoded.manifests) if pod.owner}
     kinds.update(item.resource.kind for item in decoded.custom_objects)
-    name = prefix.partition(".")[0].lower()
-    return next((kind for kind in kinds if name in {kind.lower(), f"{kind.lower()}s"}), "")
+    for entry in decoded.workloads.values():
+        kinds.update(owner.kind for owner in entry.workload.metadata.owner_references)
+    prefix = name.partition("/")[0].partition(".")[0].lower()
+    return next((kind for kind in kinds if prefix in {kind.lower(), f"{kind.lower()}s"}), "")
 
 
 def _matches(
@@ -200,13 +205,32 @@ def _matches(
 
 
 def _jobs_of(pod: Pod) -> Iterator[tuple[str, str]]:
-    """Yield the kinds and names that a pod itself shows. A live cluster's Deployments are not read."""
+    """Yield the kinds and names that a pod itself shows. Its Deployment may not have been read."""
     yield from ((POD_GROUP, link.name) for link in pod.gang_links)
     if group := pod.labels.get(kueue_keys.POD_GROUP_LABEL):
         yield POD_GROUP, group
     if pod.owner:
         yield pod.owner.kind, pod.owner.name
         yield from implied_owners(pod.owner, pod.labels)
+
+
+def _not_modelled(decoded: DecodedInput, kind: str, namespace: str, name: str) -> str:
+    """Describe a missing object of a kind that is not modelled, by the workloads that it owns."""
+    children = sorted(
+        f"{key.kind.lower()}/{key.name}"
+        for key, entry in decoded.workloads.items()
+        for owner in entry.workload.metadata.owner_references
+        if (owner.kind, key.namespace, owner.name) == (kind, namespace, name)
+    )
+    if decoded.is_live:
+        text = f"The kind {kind} is not read from a cluster."
+    elif children:
+        text = f"There is no {kind} {namespace}/{name} in the input."
+    else:
+        return _not_found(decoded, kind, namespace, name)
+    if not children:
+        return f"{text} Nothing shows that {namespace}/{name} exists; pass it with -f."
+    return f"{text} Ask about what {namespace}/{name} owns: {join_truncated(children, limit=5)}."
 
 
 def _not_found(decoded: DecodedInput, kind: str, namespace: str, name: str) -> str:

@@ -69,7 +69,7 @@ def select_pods(
     """
     by_key = _index_pods(decoded, snapshot)
     if selection.pods or jobs:
-        named = [_find_by_name(name, selection.namespace, by_key) for name in selection.pods]
+        named = [_find_by_name(decoded, n, selection.namespace, by_key) for n in selection.pods]
         named += [by_key[pod.key] for job in jobs for pod in job.pods]
         return list({selected.pod.key: selected for selected in named}.values())
     in_namespace = [
@@ -129,12 +129,20 @@ def _placed(pod: Pod, snapshot: ClusterSnapshot) -> SelectedPod:
     return SelectedPod(pod=pod, state=state if pod.node_name else State.RESERVED, node=node)
 
 
-def _find_by_name(name: str, namespace: str, by_key: Mapping[str, SelectedPod]) -> SelectedPod:
+def _find_by_name(
+    decoded: DecodedInput, name: str, namespace: str, by_key: Mapping[str, SelectedPod]
+) -> SelectedPod:
     keys = list(candidate_keys(name, namespace))
     key = next((candidate for candidate in keys if candidate in by_key), None)
-    if key is None:
-        raise UnknownPodError(_not_found_message(keys[-1], by_key))
-    return by_key[key]
+    if key is not None:
+        return by_key[key]
+    prefix, message = keys[-1].partition("/")[0], _not_found_message(keys[-1], by_key)
+    namespaces = {*decoded.namespaces, *(pod.namespace for pod in decoded.pods)}
+    if decoded.is_live and name.startswith(f"{prefix}/") and prefix not in namespaces:
+        message += (
+            f" If {prefix} is a kind, it is not read from a cluster; pass the object with -f."
+        )
+    raise UnknownPodError(message)
 
 
 def _not_found_message(key: str, by_key: Mapping[str, SelectedPod]) -> str:
