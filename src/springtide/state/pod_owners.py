@@ -9,6 +9,7 @@ from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.ownership import implied_owners
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 from springtide.wire.k8s.custom_objects import conditions_of
+from springtide.wire.k8s.job_owners import marked_job
 from springtide.wire.k8s.workloads import WorkloadEntry
 
 _ENDED: Final = frozenset({"Complete", "Completed", "Succeeded", "Failed"})
@@ -21,7 +22,9 @@ _PARENT_LABELS: Final = {
 
 
 def workload_name(pod: Pod) -> str:
-    """Return `Kind/namespace/name` of the workload that the pod itself shows, or of the pod."""
+    """Return `Kind/namespace/name` of the pod's job as its owner named it, or of the pod."""
+    if job := marked_job(pod):
+        return f"{job[0]}/{pod.namespace}/{job[1]}"
     owner, labels = pod.owner, pod.labels
     if owner is None:
         group = labels.get(POD_GROUP_LABEL) or next((link.name for link in pod.gang_links), "")

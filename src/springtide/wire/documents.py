@@ -45,6 +45,7 @@ from springtide.wire.k8s.admission_input import ApiAdmission, DryRunResult, Mani
 from springtide.wire.k8s.config_maps import decode_config_map
 from springtide.wire.k8s.custom_objects import CustomObject
 from springtide.wire.k8s.decode_cache import decode_untyped, is_present
+from springtide.wire.k8s.job_owners import find_jobs, with_marks
 from springtide.wire.k8s.kinds import group_of, is_supported_kind, list_decoder, raw_object_name
 from springtide.wire.k8s.manifest_objects import ManifestCollector
 from springtide.wire.k8s.objects import ObjectCollector
@@ -212,6 +213,14 @@ def admit(
     return replace(decoded, manifests=manifests, admission=admission, storage=storage)
 
 
+def _with_jobs(decoded: DecodedInput) -> DecodedInput:
+    jobs = find_jobs(decoded.workloads, (*decoded.pods, *decoded.manifests))
+    if not jobs:
+        return decoded
+    pods, manifests = with_marks(decoded.pods, jobs), with_marks(decoded.manifests, jobs)
+    return replace(decoded, pods=pods, manifests=manifests)
+
+
 class _Header(msgspec.Struct, frozen=True, rename="camel"):
     """The fields needed to dispatch an object."""
 
@@ -327,7 +336,7 @@ class InputDecoder:
             read_at_s=self._read_at_s,
             heartbeats={name: parse_timestamp(at) for name, at in objects.heartbeats.items()},
         )
-        return admit(decoded)
+        return _with_jobs(admit(decoded))
 
     def _add_document(self, data: bytes, origin: Origin) -> int:
         """Decode a list in one pass if possible, else dispatch by kind. Return its item count."""

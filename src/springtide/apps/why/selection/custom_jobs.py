@@ -41,12 +41,10 @@ def descendant_pods(decoded: DecodedInput, entry: WorkloadEntry) -> list[Pod]:
     """Return the pods that an object owns at any depth, with those that its children lack."""
     objects = [item.workload.metadata for item in decoded.workloads.values()]
     objects += (item.resource.metadata for item in decoded.custom_objects)
+    links = [(owner.uid, item.uid) for item in objects for owner in item.owner_references]
+    links += ((pod.owner.uid, pod.uid) for pod in decoded.pods if pod.owner)
     uids = {entry.uid}
-    while children := {
-        item.uid
-        for item in objects
-        if item.uid not in uids and any(owner.uid in uids for owner in item.owner_references)
-    }:
+    while children := {uid for owner, uid in links if owner in uids and uid not in uids}:
         uids |= children
     return [
         pod for pod in (*decoded.pods, *decoded.manifests) if pod.owner and pod.owner.uid in uids

@@ -21,6 +21,7 @@ from springtide.state.pod_owners import PodOwners, workload_name
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.admission_input import ManifestObject, object_of, submitted_labels
 from springtide.wire.k8s.controllers.ownership import Ownership, implied_owners
+from springtide.wire.k8s.job_owners import marked_job
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
 from springtide.wire.k8s.workloads import WorkloadEntry
 
@@ -69,9 +70,15 @@ def find_job(decoded: DecodedInput, name: str, namespace: str) -> SelectedJob | 
             f"Both Kubernetes and Volcano have a Job {namespace}/{rest[-1]}. "
             f"Use job.batch/{rest[-1]} or vcjob/{rest[-1]}."
         )
-    if not matches and (entry := custom_entry(decoded, kind, namespace, rest[-1])):
-        return custom_job(decoded, entry)
-    if not matches and not parse_kind(name):
+    is_modelled = parse_kind(name) is not None
+    entry = None if matches and is_modelled else custom_entry(decoded, kind, namespace, rest[-1])
+    if entry:
+        job = custom_job(decoded, entry)
+        # Its pods also name it where the input lacks the objects between them.
+        named = _active(matches[0]) if matches else ()
+        pods = {pod.key: pod for pod in (*named, *job.pods)}
+        return replace(job, pods=tuple(pods.values()), is_left_out=job.is_left_out and not matches)
+    if not matches and not is_modelled:
         raise UnknownJobError(_not_modelled(decoded, kind, namespace, rest[-1]))
     if not matches:
         raise UnknownJobError(_not_found(decoded, kind, namespace, rest[-1]))
@@ -209,6 +216,8 @@ def _jobs_of(pod: Pod) -> Iterator[tuple[str, str]]:
     yield from ((POD_GROUP, link.name) for link in pod.gang_links)
     if group := pod.labels.get(kueue_keys.POD_GROUP_LABEL):
         yield POD_GROUP, group
+    if job := marked_job(pod):
+        yield job
     if pod.owner:
         yield pod.owner.kind, pod.owner.name
         yield from implied_owners(pod.owner, pod.labels)
