@@ -1,7 +1,8 @@
 """Build kwok, Karpenter and Cluster API, or those named as arguments, into the user's cache.
 
-Kueue is built only if it is named, because it takes much longer. The adjacent Go module pins the
-others, and that in `kueue/` pins Kueue, which needs older Kubernetes libraries. Each gets a directory with its binary and its own manifests.
+Kueue and the operators (jobset, lws, kuberay) are built only if they are named, because they take
+much longer. They need other Kubernetes libraries, so the Go modules in `kueue/` and `operators/` pin
+them, and the adjacent one pins the others. Each gets a directory with its binary and its own manifests.
 Run as `python -m tools.addons.build`.
 """
 
@@ -15,7 +16,7 @@ from pathlib import Path
 from tools.controlplane.build import build_lock, cache_dir, environment
 
 MODULE = Path(__file__).resolve().parent
-# The main package and the manifests within the module sigs.k8s.io/NAME.
+# The main package and the manifests within the add-on's module.
 ADDONS = {
     "kwok": (
         "cmd/kwok",
@@ -30,8 +31,19 @@ ADDONS = {
         "config/components/crd/bases/*.yaml",
         "config/components/webhook/manifests.yaml",
     ),
+    "jobset": (
+        "",
+        "config/components/crd/bases/*.yaml",
+        "config/components/webhook/manifests.yaml",
+    ),
+    "lws": ("cmd", "config/crd/bases/*.yaml", "config/webhook/manifests.yaml"),
+    # Its webhooks are optional, and off by default.
+    "kuberay": ("", "config/crd/bases/*.yaml"),
 }
 DEFAULTS = ("kwok", "karpenter", "cluster-api")
+OPERATORS = ("jobset", "lws", "kuberay")
+# The modules that are not sigs.k8s.io/NAME.
+MODULE_PATHS = {"kuberay": "github.com/ray-project/kuberay/ray-operator"}
 # Manifests of other modules, as the module and a pattern.
 DEPENDENCY_MANIFESTS = {
     "kueue": (("k8s.io/autoscaler/cluster-autoscaler/apis", "config/crd/*.yaml"),),
@@ -55,23 +67,29 @@ def addon_dir(name: str) -> Path:
 def build(name: str) -> None:
     """Compile one add-on and install it atomically."""
     print(f"Building {name}; this takes minutes.", file=sys.stderr, flush=True)
-    package = ADDONS[name][0]
-    module, folder = f"sigs.k8s.io/{name}", addon_dir(name)
+    package = f"{module_path(name)}/{ADDONS[name][0]}".rstrip("/")
+    folder = addon_dir(name)
     with tempfile.TemporaryDirectory(dir=folder.parent) as temporary:
         part = Path(temporary) / name
-        go(name, "build", "-trimpath", "-ldflags=-s -w", f"-o={part / name}", f"{module}/{package}")
+        go(name, "build", "-trimpath", "-ldflags=-s -w", f"-o={part / name}", package)
         copy_manifests(name, part)
         part.replace(folder)
 
 
 def copy_manifests(name: str, folder: Path) -> None:
-    own = ((f"sigs.k8s.io/{name}", pattern) for pattern in ADDONS[name][1:])
+    own = ((module_path(name), pattern) for pattern in ADDONS[name][1:])
     for module, pattern in (*own, *DEPENDENCY_MANIFESTS.get(name, ())):
         for manifest in Path(go(name, "list", "-m", "-f={{.Dir}}", module).strip()).glob(pattern):
             shutil.copyfile(manifest, folder / manifest.name)
 
 
+def module_path(name: str) -> str:
+    return MODULE_PATHS.get(name, f"sigs.k8s.io/{name}")
+
+
 def module_dir(name: str) -> Path:
+    if name in OPERATORS:
+        return MODULE / "operators"
     return MODULE / name if (MODULE / name).is_dir() else MODULE
 
 

@@ -14,13 +14,13 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from tests.e2e.support.autoscaler.addons import CRDS, addon
 from tests.e2e.support.autoscaler.sandbox import is_ready
 from tests.e2e.support.controlplane import START_S
+from tests.e2e.support.webhooks import client_config, register_webhooks
 from tests.support.harness.polling import eventually
 from tests.support.harness.ports import free_port
 
 NAMESPACE = "kueue-system"
 GROUP = "kueue.x-k8s.io"
 API = f"/apis/{GROUP}/v1beta2"
-_WEBHOOKS = "/apis/admissionregistration.k8s.io/v1"
 _SERVICE = f"kueue-webhook-service.{NAMESPACE}.svc"
 _PATHS = {
     "Namespace": "/api/v1/namespaces",
@@ -32,25 +32,23 @@ _PATHS = {
 }
 
 
-def start_kueue(plane, *, with_provisioning=False, is_lean=False, **settings):
+def start_kueue(plane, *, with_provisioning=False, is_lean=False, adapt_webhook=None, **settings):
     """Start Kueue for Jobs and pods, or skip. `settings` are fields of its Configuration.
 
     `with_provisioning` installs the ProvisioningRequest CRD, which Kueue looks for only at its start.
     `is_lean` saves the API server most of its work: it serves only the stored version, and does not
     validate the pod templates of Workloads. The Configuration is also stored in the ConfigMap that an installation has.
+    `adapt_webhook` is the `adapt` of `register_webhooks`.
     """
     program, manifests = addon("kueue")
     port, probe = free_port(), f"127.0.0.1:{free_port()}"
     plane.create(_PATHS["Namespace"], {"metadata": {"name": NAMESPACE}})
     authority = _write_certificates(plane)
-
-    def client_config(path):
-        return {"url": f"https://127.0.0.1:{port}{path}", "caBundle": authority}
-
+    converter = client_config(port, authority, "/convert")
     for file in manifests:
         if file.name.startswith(GROUP) or (with_provisioning and "provisioningreq" in file.name):
             crd = yaml.load(file.read_bytes(), yaml.CSafeLoader)
-            _install_crd(plane, _lean(crd) if is_lean else crd, client_config)
+            _install_crd(plane, _lean(crd) if is_lean else crd, converter)
     config = json.dumps(
         {
             "apiVersion": f"config.{GROUP}/v1beta2",
@@ -82,11 +80,9 @@ def start_kueue(plane, *, with_provisioning=False, is_lean=False, **settings):
     ]
     plane.processes.start("kueue", command)
     plane.processes.wait_until(lambda: is_ready(probe), "ready", name="kueue", timeout_s=START_S)
-    webhooks = next(file for file in manifests if file.name == "manifests.yaml")
-    for item in yaml.load_all(webhooks.read_bytes(), yaml.CSafeLoader):
-        for webhook in item["webhooks"]:
-            webhook["clientConfig"] = client_config(webhook["clientConfig"]["service"]["path"])
-        plane.create(f"{_WEBHOOKS}/{item['kind'].lower()}s", item)
+    register_webhooks(
+        plane, "kueue", manifests, port=port, authority=authority, adapt=adapt_webhook
+    )
     # The API server calls a new webhook only after a moment. This one adds a finalizer.
     probe_flavor = {
         "apiVersion": f"{GROUP}/v1beta2",
@@ -156,11 +152,11 @@ def _lean(crd):
     return crd
 
 
-def _install_crd(plane, crd, client_config):
+def _install_crd(plane, crd, converter):
     if crd["spec"]["names"]["kind"] in {
         "LocalQueue", "ClusterQueue", "Workload", "Cohort", "MultiKueueCluster",
     }:  # fmt: skip
-        webhook = {"clientConfig": client_config("/convert"), "conversionReviewVersions": ["v1"]}
+        webhook = {"clientConfig": converter, "conversionReviewVersions": ["v1"]}
         crd["spec"]["conversion"] = {"strategy": "Webhook", "webhook": webhook}
     plane.create(CRDS, crd)
     eventually(
