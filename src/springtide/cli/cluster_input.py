@@ -160,7 +160,10 @@ def as_live(
 def add_events(
     decoded: DecodedInput, session: kube.ClusterSession, namespaces: Collection[str]
 ) -> DecodedInput:
-    """Add the events of the pods that have not started, in these namespaces or else in all."""
+    """Add the events of the pods that have not started, in these namespaces or else in all.
+
+    Those of device plugins are added in any namespace.
+    """
     queries = list(event_queries(event_subjects(decoded, namespaces)))
     has_demand = queries or decoded.manifests
     if has_demand and any(kind == "NodePool" for kind, _, _ in decoded.pool_objects):
@@ -168,6 +171,14 @@ def add_events(
     if not queries:
         return decoded
     pages, errors = kube.list_events(session, queries, _backoff())
+    # Imported late: it loads the engine.
+    from springtide.state.checks.device_plugins import unready_plugins  # noqa: PLC0415
+
+    # A node may lack its devices for want of these pods. Few users may read their namespace.
+    plugins = [pod for pod in unready_plugins(decoded) if pod.phase == "Pending"]
+    others = [(pod.namespace, pod.name) for pod in plugins if pod.namespace not in namespaces]
+    if namespaces and others:
+        pages += kube.list_events(session, list(event_queries(others)), _backoff())[0]
     events = decode([InputSource("events", page) for page in pages]).events
     notes = decoded.notes
     if errors := [error for error in errors if not isinstance(error, kube.NotServedError)]:

@@ -14,13 +14,14 @@ from springtide.base.formatting import format_age
 from springtide.base.patterns import lazy_pattern
 from springtide.base.timestamps import format_timestamp, parse_timestamp
 from springtide.engine.templates.builder import group_nodes
-from springtide.model.accelerators import accelerator_family, has_accelerators
+from springtide.model.accelerators import accelerator_family, has_accelerators, labelled_count
 from springtide.model.event import InputEvent
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.node_labels import INSTANCE_TYPE, KARPENTER_POOL
 from springtide.model.scale_up_status import NodeClaim, ScaleUpStatus
 from springtide.model.step import Step
+from springtide.state.checks.device_plugins import installing_nodes
 from springtide.state.checks.scale_ups import autoscaler_statuses
 from springtide.state.present import present_s
 from springtide.wire.documents import DecodedInput
@@ -36,6 +37,8 @@ _INSTANCE_TYPE: Final = lazy_pattern(
 STOCK_OUT_S: Final = 3 * 60
 """Karpenter avoids an offering for this long after the cloud had none."""
 _UNASSIGNED: Final = "Nodes that the autoscaler has already requested count as new nodes"
+_DEVICES_ASSUMED: Final = 8
+_UNCOUNTED: Final = f"A starting node is assumed to have {_DEVICES_ASSUMED} devices"
 _NO_STATUS: Final = ScaleUpStatus()
 
 
@@ -46,9 +49,12 @@ def with_scale_ups(decoded: DecodedInput) -> DecodedInput:
     first = min((node.created for node in decoded.nodes), default="")
     since = max(first, format_timestamp(max(0, now_s - STARTUP_S)))
     young = {node.name for node in decoded.nodes if node.created > since}
+    installing = installing_nodes(decoded, now_s)
+    young.update(installing)
     has_backoff = any(group.is_in_backoff for group in decoded.groups)
     if not (young or has_backoff or decoded.node_claims or decoded.pool_objects or decoded.events):
         return decoded
+    decoded = _with_own_groups(decoded, installing)
     members = {group.name: group_nodes(group, decoded.nodes) for group in decoded.groups}
     karpenter, autoscaler = _Karpenter(decoded, now_s), _Autoscaler(decoded, members, now_s)
     assumptions, groups, statuses = Assumptions(), [], {}
@@ -65,12 +71,34 @@ def with_scale_ups(decoded: DecodedInput) -> DecodedInput:
             statuses[group.name] = status
         is_new = nodes and len({*status.young, *dict(status.stalled)}) == len(nodes)
         updated = _with_expected_devices(group, nodes) if is_new else group
+        if is_new and nodes[0].name in installing and not _has_devices(updated, nodes):
+            updated = _with_awaited_devices(updated, nodes[0], installing, assumptions)
         if status.failure and not group.scale_up_blocked_by:
             assumptions.add(BLOCKED.format(status.failure), group.name)
             updated = replace(updated, scale_up_blocked_by=status.failure)
         groups.append(updated)
     assumptions.add(_UNASSIGNED, *autoscaler.unassigned())
     return assumptions.added_to(replace(decoded, groups=tuple(groups), scale_ups=statuses))
+
+
+def _with_own_groups(decoded: DecodedInput, installing: Collection[str]) -> DecodedInput:
+    """Give a group to each of these nodes that has none, because only groups have upcoming nodes."""
+    nodes = [node for node in decoded.nodes if node.name in installing]
+    taken = {node.name for group in decoded.groups for node in group_nodes(group, nodes)}
+    taken.update(group.name for group in decoded.groups)
+    own = [
+        NodeGroup(
+            name=node.name,
+            node_names=frozenset({node.name}),
+            min_size=1,
+            max_size=1,
+            scale_up_blocked_by="its node is in no pool",
+            is_discovered=True,
+        )
+        for node in nodes
+        if node.name not in taken
+    ]
+    return replace(decoded, groups=(*decoded.groups, *own))
 
 
 def _karpenter_pool(group: NodeGroup, nodes: Sequence[Node]) -> str:
@@ -80,7 +108,7 @@ def _karpenter_pool(group: NodeGroup, nodes: Sequence[Node]) -> str:
 
 def _with_expected_devices(group: NodeGroup, nodes: Sequence[Node]) -> NodeGroup:
     """Describe a group whose first nodes advertise no devices yet by their instance type."""
-    if any(has_accelerators(node) for node in (*nodes, group.template) if node):
+    if _has_devices(group, nodes):
         return group
     from springtide.wire import catalog  # noqa: PLC0415 - rarely needed
 
@@ -93,14 +121,36 @@ def _with_expected_devices(group: NodeGroup, nodes: Sequence[Node]) -> NodeGroup
     }
     if instance is None or not devices:
         return group
-    template = replace(
+    return replace(group, template=_template(group, node, devices), instance_type=instance.name)
+
+
+def _with_awaited_devices(
+    group: NodeGroup, node: Node, resources: Mapping[str, str], assumptions: Assumptions
+) -> NodeGroup:
+    """Describe a group by its first node, of no known type, whose device plugin is starting."""
+    resource = resources[node.name]
+    count = labelled_count(node, resource)
+    if not count:
+        count = _DEVICES_ASSUMED
+        assumptions.add(_UNCOUNTED, group.name)
+        # A guess is good enough to wait for a node, but not to buy one.
+        reason = group.scale_up_blocked_by or "its nodes have not advertised their devices yet"
+        group = replace(group, scale_up_blocked_by=reason)
+    return replace(group, template=_template(group, node, {resource: quantity.from_int(count)}))
+
+
+def _has_devices(group: NodeGroup, nodes: Sequence[Node]) -> bool:
+    return any(has_accelerators(node) for node in (*nodes, group.template) if node)
+
+
+def _template(group: NodeGroup, node: Node, devices: dict[str, quantity.Quantity]) -> Node:
+    return replace(
         node,
         name=f"{group.name}-template",
         labels={**node.labels, **(group.template.labels if group.template else {})},
         capacity=tuple(sorted((dict(node.capacity) | devices).items())),
         allocatable=tuple(sorted((dict(node.allocatable) | devices).items())),
     )
-    return replace(group, template=template, instance_type=instance.name)
 
 
 class _Karpenter:

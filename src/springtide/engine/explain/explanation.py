@@ -1,6 +1,6 @@
 """Explains a pending pod: each node's result, and suggested changes."""
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from operator import attrgetter
 from typing import Final
@@ -75,12 +75,15 @@ class ExplainInput(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     price_of: Callable[[NodeGroup], float | None] = attrgetter("price")
     searches: bool = True
     daemon_sets: Sequence[DaemonSet] = ()
+    plugin_warnings: Mapping[str, str] = {}
 
     @cached_property
     def device_causes(self) -> DeviceCauses:
         tables = self.tables
         residents, devices = self.evictable.residents, tables.framework.devices
-        return DeviceCauses(tables.ledger, residents, devices, self.daemon_sets)
+        return DeviceCauses(
+            tables.ledger, residents, devices, self.daemon_sets, self.plugin_warnings
+        )
 
     @cached_property
     def allowances(self) -> dict[str, QuotaAllowance]:

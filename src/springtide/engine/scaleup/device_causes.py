@@ -55,7 +55,10 @@ class DeviceFault(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DeviceCauses:
-    """Finds the device faults of the ledger's present nodes, once per resource."""
+    """Finds the device faults of the ledger's present nodes, once per resource.
+
+    `warnings` quotes the current warning on the pods of device plugins, by pod key.
+    """
 
     def __init__(
         self,
@@ -63,12 +66,14 @@ class DeviceCauses:
         running_pods: PodsByNode,
         devices: DraObjects | None = None,
         daemon_sets: Sequence[DaemonSet] = (),
+        warnings: Mapping[str, str] | None = None,
     ) -> None:
         self._ledger = ledger
         self._nodes = tuple(ledger.nodes)
         self._running_pods = running_pods
         self._devices = devices or DraObjects()
         self._daemon_sets = daemon_sets
+        self._warnings = warnings or {}
         self._sizes: dict[str, dict[tuple[str, str], int]] = {}
         self._faults: dict[str, Mapping[int, DeviceFault]] = {}
         self._failing: dict[str, Mapping[int, Sequence[Pod]]] = {}
@@ -91,7 +96,7 @@ class DeviceCauses:
                 self._failing[family] = {row: pods for row, pods in by_row if pods}
             failing, names = self._failing[family], self._ledger.names
             return _first_causes(
-                [f"on {names[row]}, {_status(failing[row])}" for row in rows if row in failing]
+                [f"on {names[row]}, {self._status(failing[row])}" for row in rows if row in failing]
             )
         parts = []
         for resource in short_accelerators(rejection):
@@ -179,7 +184,9 @@ class DeviceCauses:
                 yield row, self._not_advertised(row, family, evidence, capacity)
             elif not is_known and (pods := self._failing_plugins(row, family)):
                 # Such a pod also fails on nodes without devices, so it proves nothing.
-                cause = f"if {node.name} has {family} devices, none is advertised: {_status(pods)}"
+                cause = (
+                    f"if {node.name} has {family} devices, none is advertised: {self._status(pods)}"
+                )
                 yield row, DeviceFault(cause=cause)
 
     def _not_advertised(self, row: int, family: str, evidence: str, capacity: int) -> DeviceFault:
@@ -190,7 +197,7 @@ class DeviceCauses:
             )
         plugins = self._plugins(row, family)
         if failing := self._failing_plugins(row, family):
-            status, repair = _status(failing), f"fix pod {failing[0].key}"
+            status, repair = self._status(failing), f"fix pod {failing[0].key}"
         elif running := [pod for pod in plugins if "plugin" in pod.name]:
             status = f"pod {running[0].key} runs but reports no healthy device"
             repair = f"check the driver and the log of pod {running[0].key}"
@@ -232,6 +239,13 @@ class DeviceCauses:
                 return daemon.name, daemon.spec
         # A pod's own affinity names its node.
         return (name, replace(pod.spec, required_node_terms=None)) if pod and name else None
+
+    def _status(self, pods: Sequence[Pod]) -> str:
+        clauses = []
+        for pod in pods:
+            word = self._warnings.get(pod.key) or (pod.status_reason and pod.status_reason.reason)
+            clauses.append(f"pod {pod.key} is not ready{f' ({word})' if word else ''}")
+        return " and ".join(clauses)
 
     def _plugins(self, row: int, family: str) -> list[Pod]:
         return [pod for pod in self._running_pods.on(row) if is_device_plugin(pod, family)]
@@ -276,13 +290,6 @@ def _unhealthy(node: Node, resource: str, count: int, capacity: int) -> DeviceFa
         "(capacity less allocatable)",
         repair=f"repair the {count} unhealthy {resource} of node {node.name}",
         capacity=capacity,
-    )
-
-
-def _status(pods: Sequence[Pod]) -> str:
-    return " and ".join(
-        f"pod {pod.key} is not ready{f' ({pod.status_reason.reason})' if pod.status_reason else ''}"
-        for pod in pods
     )
 
 

@@ -79,3 +79,22 @@ def test_forbidden_events_are_a_note(why):
 
     assert report["problems"] == []
     assert any("Events were not read" in note for note in report["input"]["notes"])
+
+
+@pytest.mark.parametrize("is_allowed", [True, False])
+def test_the_warning_on_a_device_plugin_is_read_in_its_namespace(is_allowed, tmp_path, capsys):
+    node = gpu_node("a", **{"nvidia.com/gpu.present": "true"})
+    del node["status"]["capacity"]["nvidia.com/gpu"]
+    plugin = stored_pod("nvidia-device-plugin-x", 0, node="a", phase="Pending")
+    plugin["metadata"]["namespace"] = "gpu-operator"
+    reply = page(warning(plugin, "FailedCreatePodSandBox", "no runtime"))
+    path = "/api/v1/namespaces/gpu-operator/events"
+
+    with api_server([node, plugin, stored_pod("train", owner="train")]) as server:
+        server.date = "Sun, 01 Mar 2026 12:02:00 GMT"
+        server.scripted[path].append(reply if is_allowed else status(403))
+        run(["why", "job/train", "-ojson", "--kubeconfig", kubeconfig(tmp_path / "c", server.url)])
+
+    text = capsys.readouterr().out
+    assert ("no runtime" in text, server.count(path)) == (is_allowed, 1)
+    assert "Events were not read" not in text

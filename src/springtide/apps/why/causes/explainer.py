@@ -22,6 +22,7 @@ from springtide.engine.scaleup.volume_causes import VOLUME_PLUGINS, volume_advic
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.state.checks.completeness import is_complete, unevaluated_test
+from springtide.state.checks.device_plugins import plugin_warnings
 from springtide.state.checks.devices import webhook_remedy
 from springtide.state.checks.remedies import accelerator_remedy, config_remedy
 from springtide.state.gang_policies.gang_fit import GangFitCache
@@ -58,6 +59,7 @@ class PodExplainer:
             evictable=state.snapshot.evictable,
             groups=state.snapshot.groups,
             daemon_sets=decoded.daemon_sets,
+            plugin_warnings=plugin_warnings(decoded),
             move_search=cache(self._move_search),
             price_of=lambda group: prices.group_price(group.name).hourly,
         )
