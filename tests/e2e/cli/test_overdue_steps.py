@@ -5,6 +5,7 @@ import json
 import pytest
 
 from springtide.cli.main import run
+from springtide.edge.kube.server_clock import ServerClock
 from springtide.edge.machine import MachineWallClock
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.npu_cluster import install_crd
@@ -35,7 +36,7 @@ def test_a_missing_scheduler_and_operator_are_named_once_they_are_overdue(
     assert [ask("why", name)[0] for name in names] == [0, 0]
 
     later_s = MachineWallClock().unix_s() + 600
-    monkeypatch.setattr(MachineWallClock, "unix_s", lambda _: later_s)
+    monkeypatch.setattr(ServerClock, "unix_s", lambda _: later_s)
     (job_code, by_job), (pod_code, by_pod) = (
         ask("why", name, "--allow-waiting", "--allow-incomplete") for name in names
     )

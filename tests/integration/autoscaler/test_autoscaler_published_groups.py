@@ -59,7 +59,7 @@ def command(monkeypatch, capsys):
             )
             for kind, items in objects.items()
         )
-        dump = ClusterDump(name="test", sources=pages)
+        dump = ClusterDump(name="test", sources=pages, read_at_s=now_s)
         monkeypatch.setattr(kube, "dump_cluster", lambda *_, **__: dump)
         monkeypatch.setattr(kube, "list_events", lambda *_: ([], []))
         monkeypatch.setattr(MachineWallClock, "unix_s", lambda _: now_s)

@@ -3,7 +3,7 @@
 import pytest
 
 from springtide.base.timestamps import parse_timestamp
-from springtide.cli.consolidate import run
+from springtide.edge.machine import MachineWallClock
 from tests.support.builders.gpu_clusters import hami_node, node_groups
 from tests.support.builders.scale_down import report_of, running_pod
 from tests.support.builders.statuses import NOON, at
@@ -47,7 +47,7 @@ LIMITS = {
 
 @pytest.mark.parametrize(("seconds", "build", "reason"), LIMITS.values(), ids=LIMITS)
 def test_a_node_is_kept_until_the_limit(monkeypatch, seconds, build, reason):
-    monkeypatch.setattr(run.MachineWallClock, "unix_s", lambda _: parse_timestamp(NOON))
+    monkeypatch.setattr(MachineWallClock, "unix_s", lambda _: parse_timestamp(NOON))
     others = [node_groups(a={}), hami_node("a-2", 1), running_pod("bare", "a-2", owner="")]
 
     for age_s, expected in ((seconds - 1, reason), (seconds + 1, None)):
