@@ -44,7 +44,6 @@ PARSED_SENTENCE = re.compile(
 PARSED_SENTENCES_LEFT = {
     "apps/why/report.py": 1,
     "cli/plan/table.py": 1,
-    "model/problem.py": 1,
     "state/readmission.py": 1,
     "state/reporting/text.py": 1,
 }

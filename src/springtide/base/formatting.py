@@ -18,3 +18,16 @@ def format_age(seconds: float) -> str:
         if seconds >= 2 * size:
             return pluralize(round(seconds / size), unit)
     return pluralize(int(seconds), "second")
+
+
+def first_sentence(text: str) -> str:
+    """Shorten a text to its first sentence. A quotation, which may contain others, stays whole."""
+    depth = 0
+    for index, char in enumerate(text):
+        before, after = text[index - 1 : index], text[index + 1 : index + 2]
+        if char == '"':
+            opens = not depth or (before in " =(" and after not in " .,)")
+            depth += 1 if opens else -1
+        elif char == "." and after == " " and not depth:
+            return text[: index + 1]
+    return text

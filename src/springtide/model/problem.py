@@ -3,6 +3,9 @@
 from typing import Final
 
 import msgspec
+from msgspec.structs import force_setattr
+
+from springtide.base.formatting import first_sentence
 
 _NAMESPACED_PARTS: Final = 3
 
@@ -12,6 +15,7 @@ class InputProblem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     `object` is `Kind/namespace/name` if known, or a position such as `items[3]`. `field` is the
     path within it, empty for the whole object. `message` includes the remedy.
+    A problem that quotes others passes its `remedy` apart, which is then appended to `message`.
 
     `is_blocking` marks a problem that makes the result incomplete, such as a dropped workload or a
     vendor that is not modelled. Commands print these after the result and do not exit with 0.
@@ -25,10 +29,15 @@ class InputProblem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     object: str
     field: str = ""
     message: str
+    remedy: str = ""
     is_blocking: bool = False
     lacks_objects: bool = False
     hides_more_pods: bool = False
     prevents_pods: bool = False
+
+    def __post_init__(self) -> None:
+        if self.remedy not in self.message:
+            force_setattr(self, "message", f"{self.message} {self.remedy}")
 
     @property
     def kind(self) -> str:
@@ -45,8 +54,10 @@ class InputProblem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     @property
     def finding(self) -> str:
-        """Return the message without its remedy, as a clause."""
-        return self.message.partition(". ")[0].rstrip(".")
+        """Return the message up to its `remedy`, or else its first sentence, as a clause."""
+        if self.remedy:
+            return self.message.rpartition(self.remedy)[0].rstrip(". ")
+        return first_sentence(self.message).rstrip(".")
 
     @property
     def text(self) -> str:

@@ -93,9 +93,11 @@ def with_workload_results(
         elif cause := _missing_object(
             label.split("/")[1], result.rejection, admission.objects.unapplied
         ):
-            message = f"the dry run is inconclusive: {says}. {cause}"
+            message = f"the dry run is inconclusive: {says}."
             problems.append(
-                InputProblem(source="", object=label, message=message, is_blocking=True)
+                InputProblem(
+                    source="", object=label, message=message, remedy=cause, is_blocking=True
+                )
             )
         else:
             rejections.setdefault(label, says)
