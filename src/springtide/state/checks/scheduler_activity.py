@@ -62,28 +62,9 @@ class SchedulerActivity:
             )
         return self._traces[name]
 
-    def shows_attempts(self, pod: Pod, *, fits: bool) -> bool:
-        """Return False if the input may be written by hand, so that a missing condition says nothing."""
-        if pod.spec.scheduler_name not in _BUILT_IN or self._is_dump:
-            return True
-        if self.has_conditions and pod.created < self._newest:
-            return True
-        # If no pod has ever been bound, nothing tells the two apart.
-        is_plausible = self.has_conditions or not self._has_bound_pods
-        return fits and is_plausible and bool(self._decoded.read_at_s)
-
-    @cached_property
-    def _is_dump(self) -> bool:
-        pods = self._decoded.pods
-        return self._decoded.is_live or any(pod.started or pod.scheduled_reason for pod in pods)
-
-    @cached_property
-    def _has_bound_pods(self) -> bool:
-        return any(pod.node_name for pod in self._decoded.pods)
-
-    @cached_property
-    def _newest(self) -> str:
-        return max(pod.created for pod in self._decoded.pods)
+    def shows_attempts(self, _pod: Pod, *, fits: bool) -> bool:
+        """Return True: in any input, a stored pod without a condition has not been tried."""
+        return True
 
     def has_passed(self, pod: Pod) -> bool:
         """Return whether a pod's scheduler has handled one that is as young, or younger."""
