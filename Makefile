@@ -164,6 +164,10 @@ kubelet: setup ## Download a kubelet and containerd for the tests into the user'
 addons: controlplane ## Build kwok, Karpenter and Cluster API into the user's cache (needs Go)
 	@$(BIN)/python -m tools.addons.build
 
+.PHONY: operators
+operators: controlplane ## Build Kueue, JobSet, LeaderWorkerSet and KubeRay into the user's cache (needs Go)
+	@$(BIN)/python -m tools.addons.build kueue jobset lws kuberay
+
 .PHONY: sandbox
 sandbox: controlplane ## Run a local cluster with simulated GPU nodes, the extender and the autoscaler (needs Go)
 	@$(BIN)/python -m tools.addons.build kwok
@@ -176,7 +180,7 @@ smoke: controlplane kubectl ## Run one main path of each component against a rea
 	$(PYTEST) -n $(E2E_JOBS) -m smoke tests/e2e $(ARGS)
 
 .PHONY: nightly
-nightly: ## Run `make exhaustive` and `make e2e`, and fail if a program is missing (needs Go and micromamba)
+nightly: operators ## Run `make exhaustive` and `make e2e`, and fail if a program is missing (needs Go and micromamba)
 	@.ci/stage exhaustive $(MAKE) exhaustive ARGS="--fail-on-skip $(ARGS)"
 	@.ci/stage e2e $(MAKE) e2e ARGS="--fail-on-skip $(ARGS)"
 
@@ -197,8 +201,7 @@ e2e-matrix: controlplane $(MATRIX:%=$(CACHE)/kubernetes-%/bin/kube-apiserver) ##
 	$(PYTEST) --fail-on-skip tests/e2e/extender/test_matrix.py $(ARGS)
 
 .PHONY: soak
-soak: controlplane addons kubectl kubelet ## Run the long tests: memory growth, mixed versions, long simulations, all examples of properties
-	@$(BIN)/python -m tools.addons.build kueue
+soak: controlplane addons operators kubectl kubelet ## Run the long tests: memory growth, mixed versions, long simulations, all examples of properties
 	$(PYTEST) --hypothesis-profile=soak -m "soak or exhaustive or hypothesis" $(ARGS)
 
 .PHONY: lock

@@ -5,6 +5,8 @@ pods, adds the planned nodes and drains the removable ones. With --manifests, ku
 manifests instead: updates, suspended and misspelt ones. Exits with 1 if a goal is missed.
 With --karpenter, the real Karpenter of `make addons` decides on the scale-ups of jobs, and with
 --consolidation it consolidates the clusters on which `consolidate` has run.
+With --lives, real operators start workloads, and `why` is asked about each moment of their lives.
+That needs `make operators`.
 Needs `make controlplane kubectl`. docs/development/benchmarks.md describes the method.
 """
 
@@ -28,26 +30,37 @@ from tools.verification import (
 from tools.verification.checker import Result, Verdict
 from tools.verification.consolidation_cases import ConsolidationCase
 from tools.verification.karpenter_cases import ScaleUpCase
+from tools.verification.lives import runner as life_runner
 from tools.verification.manifest_cases import ManifestCase
 from tools.verification.scenario import Case
 
 PROGRESS_CASES = 100
 
 
-def main(arguments: list[str] | None = None) -> int:
+def new_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seed", type=int, required=True)
-    parser.add_argument("--cases", type=int, default=2000, help="number of cases (default: 2000)")
+    parser.add_argument("--seed", type=int, help="required, except with --replay")
+    parser.add_argument("--cases", type=int, help="number of cases (default: 2000, or 100 lives)")
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--karpenter", action="store_true", help="let Karpenter decide on scale-ups")
     mode.add_argument("--consolidation", action="store_true", help="let Karpenter remove nodes")
     mode.add_argument("--manifests", action="store_true", help="apply manifests with kubectl")
+    mode.add_argument("--lives", action="store_true", help="ask about whole lives of workloads")
+    mode.add_argument(
+        "--replay",
+        type=Path,
+        nargs="+",
+        metavar="PATH",
+        help="judge recorded lives again, without a cluster: files, or folders of them",
+    )
     parser.add_argument("--case", action="append", help="run only this case, such as 12.3")
-    parser.add_argument("--jobs", type=int, default=2, help="control planes (default: 2)")
+    parser.add_argument(
+        "--jobs", type=int, default=2, help="control planes, or judges of lives (default: 2)"
+    )
     parser.add_argument(
         "--executable",
         default=str(Path(sys.executable).with_name("springtide")),
-        help="default: the springtide beside this interpreter",
+        help="default: the springtide beside this interpreter; lives always use the importable one",
     )
     parser.add_argument(
         "--output",
@@ -55,7 +68,16 @@ def main(arguments: list[str] | None = None) -> int:
         default=Path("build/verify"),
         help="gets a folder for each case that does not agree (default: build/verify)",
     )
+    return parser
+
+
+def main(arguments: list[str] | None = None) -> int:
+    parser = new_parser()
     args = parser.parse_args(arguments)
+    if args.replay:
+        return life_runner.replay(args.replay, args.case, args.output, args.jobs)
+    if args.seed is None:
+        parser.error("--seed is required")
     if (programs := all_programs()) is None:
         parser.error(MISSING)
     if (executable := shutil.which(args.executable)) is None:
@@ -67,8 +89,20 @@ def main(arguments: list[str] | None = None) -> int:
         output=args.output,
         jobs=args.jobs,
     )
+    if args.lives:
+        return life_runner.run(
+            options, [int(name) for name in args.case or range(args.cases or 100)]
+        )
+    return compare(parser, args, options)
+
+
+def compare(
+    parser: argparse.ArgumentParser, args: argparse.Namespace, options: runner.Options
+) -> int:
     has_karpenter = args.karpenter or args.consolidation
-    names = args.case or (karpenter_runner if has_karpenter else runner).case_names(args.cases)
+    names = args.case or (karpenter_runner if has_karpenter else runner).case_names(
+        args.cases or 2000
+    )
     results: list[tuple[str, Result]] = []
 
     def report(case: Case | ManifestCase | ScaleUpCase | ConsolidationCase, result: Result) -> None:

@@ -13,8 +13,8 @@ permissions:
 jobs:
   nightly:
     runs-on: ubuntu-24.04
-    # With an empty cache, half of this goes to Go builds.
-    timeout-minutes: 120
+    # With an empty cache, more than half of this goes to Go builds.
+    timeout-minutes: 180
     # The kubelet's tests need Debian's packages, root and namespaces of their own.
     container:
       image: golang:1.26-bookworm

@@ -8,7 +8,9 @@
 | Runner: control planes, the executable, the results | `runner`, `summary` |
 | `--manifests`: its generator, kubectl, and its checks | `manifest_cases`, `kubectl_apply`, `manifest_runner` |
 | `--karpenter`: its cloud, generator, testbed and checks | `karpenter_cloud`, `karpenter_cases`, `karpenter_testbed`, `karpenter_runner` |
+| `--lives` | the package `lives` |
 
 To cover another pod feature, add a function to `features`. Put the objects that it needs into
-`clusters`, and their kinds into `api.KINDS`. No module imports the product.
+`clusters`, and their kinds into `api.KINDS`. No module imports the product, except
+`lives.questions`, which calls its command line.
 """

@@ -52,6 +52,16 @@ _UNLISTED_KINDS = {
     "PodTemplate": ("v1", "podtemplates"),
     "ProvisioningRequest": ("autoscaling.x-k8s.io/v1", "provisioningrequests"),
     "CapacityBuffer": ("autoscaling.x-k8s.io/v1beta1", "capacitybuffers"),
+    "ConfigMap": ("v1", "configmaps"),
+    "Event": ("v1", "events"),
+    "JobSet": ("jobset.x-k8s.io/v1alpha2", "jobsets"),
+    "LeaderWorkerSet": ("leaderworkerset.x-k8s.io/v1", "leaderworkersets"),
+    "RayCluster": ("ray.io/v1", "rayclusters"),
+    "RayJob": ("ray.io/v1", "rayjobs"),
+    "ClusterQueue": ("kueue.x-k8s.io/v1beta2", "clusterqueues"),
+    "LocalQueue": ("kueue.x-k8s.io/v1beta2", "localqueues"),
+    "ResourceFlavor": ("kueue.x-k8s.io/v1beta2", "resourceflavors"),
+    "Workload": ("kueue.x-k8s.io/v1beta2", "workloads"),
 }
 
 
@@ -71,7 +81,7 @@ def new_object(
 ) -> Object:
     metadata = {"name": name, "namespace": namespace, "labels": labels}
     return {
-        "apiVersion": KINDS[kind][0],
+        "apiVersion": (KINDS.get(kind) or _UNLISTED_KINDS[kind])[0],
         "kind": kind,
         "metadata": {key: value for key, value in metadata.items() if value},
         **fields,

@@ -1,0 +1,104 @@
+"""The generator, clock and checker of `tools/verify.py --lives`, with made-up answers."""
+
+import json
+import subprocess
+import sys
+from functools import cache
+from pathlib import Path
+
+import pytest
+
+from tools.verification.lives import checker, clock, recording
+from tools.verification.lives.generator import FAULTS, SHAPES, generate
+
+ROOT = Path(__file__).parents[3]
+LEADER_READY, RECREATE, OUT_OF_MEMORY, STOPPED_OPERATOR = 9, 21, 2, 50
+
+
+@cache
+def life(number):
+    recorded = recording.load(ROOT / f"tests/recorded/lives/life-{number}{recording.SUFFIX}")
+    return recorded.life, [moment for moment in checker.moments(recorded) if moment.is_settled]
+
+
+def answer(exit_code, text="It waits.", verdict="Scheduled", actor=None):
+    job = {"verdict": verdict, "answer": text, "overdue": actor and {"actor": actor}}
+    return checker.Answer([], exit_code, json.dumps({"jobs": [job]}), "")
+
+
+def broken_rules(number, given, *, only_due=False):
+    subject, moments = life(number)
+    return {
+        violation.rule
+        for moment in moments
+        if moment.is_due or not only_due
+        for violation in checker.check(subject, moment, lambda *_: given)
+    }
+
+
+@pytest.mark.parametrize(
+    ("number", "given", "rules"),
+    [
+        (RECREATE, answer(1), {"working-fails"}),
+        (RECREATE, answer(0), {"unstarted-passes", "waiting-passes"}),
+        (LEADER_READY, answer(0), {"unscheduled-passes", "unstarted-passes", "waiting-passes"}),
+        (RECREATE, answer(1, verdict="Never"), {"working-fails", "healthy-never"}),
+        (RECREATE, answer(1, "It is held up."), {"working-fails", "healthy-held-up"}),
+        (RECREATE, answer(1, actor="Kueue"), {"working-fails", "healthy-overdue"}),
+        (RECREATE, checker.Answer([], 70, "", "Internal error"), {"no-answer"}),
+    ],
+)
+def test_same_answer_throughout_a_healthy_life_breaks_rules(number, given, rules):
+    assert broken_rules(number, given) == rules
+
+
+@pytest.mark.parametrize(
+    ("number", "given", "rules"),
+    [
+        (STOPPED_OPERATOR, answer(1, actor="the LeaderWorkerSet operator"), set()),
+        (STOPPED_OPERATOR, answer(0, actor="the LeaderWorkerSet operator"), {"stuck-passes"}),
+        (STOPPED_OPERATOR, answer(1), {"actor-not-named"}),
+        (STOPPED_OPERATOR, answer(1, "The operator waits.", actor="Kueue"), {"wrong-actor"}),
+        (OUT_OF_MEMORY, answer(1, "Its container engine was OOMKilled."), set()),
+        (OUT_OF_MEMORY, answer(1, "Its container engine restarts."), {"actor-not-named"}),
+        (OUT_OF_MEMORY, answer(1, "engine: OOMKilled", actor="the kubelet"), {"wrong-actor"}),
+    ],
+)
+def test_overdue_fault_must_fail_and_name_only_its_actor(number, given, rules):
+    assert broken_rules(number, given, only_due=True) == rules
+
+
+def test_live_read_may_differ_from_the_dump_only_in_its_words():
+    assert checker.compare("1", b"", answer(1), answer(1, "It still waits.")) is None
+    for live in (answer(0), answer(1, verdict="Never"), answer(1, actor="Kueue")):
+        assert checker.compare("1", b"", answer(1), live).rule == "live-differs"
+
+
+def test_jump_moves_later_times_and_keeps_the_length_of_a_grace_period(monkeypatch):
+    monkeypatch.setattr(clock, "real_s", lambda: clock.seconds_of("2026-01-01T00:00:10Z"))
+    life_clock = clock.Clock()
+    life_clock.jump(3600)
+    metadata = {
+        "creationTimestamp": "2026-01-01T00:00:01Z",
+        "deletionTimestamp": "2026-01-01T00:00:39Z",
+        "deletionGracePeriodSeconds": 30,
+    }
+    pod = {"kind": "Pod", "metadata": metadata, "status": {"startTime": "2026-01-01T00:00:10Z"}}
+
+    assert life_clock.translate(pod) == pod | {"status": {"startTime": "2026-01-01T01:00:10Z"}}
+
+
+def test_hundred_lives_have_every_shape_and_fault():
+    lives = [generate(1, number) for number in range(100)]
+    assert lives == [generate(1, number) for number in range(100)]
+    assert {(life.kind, life.variant) for life in lives if not life.fault} == set(SHAPES)
+    assert {(life.fault, life.stops_at) for life in lives if life.fault} == {f[:2] for f in FAULTS}
+
+
+@pytest.mark.exhaustive
+def test_generator_fakes_and_checker_import_nothing_from_the_product():
+    names = ("checker", "kubelet", "provisioner")
+    modules = ", ".join(f"tools.verification.lives.{name}" for name in names)
+    script = f"import sys, {modules}; print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", script], cwd=ROOT, text=True).split()
+    assert [name for name in loaded if name.startswith("springtide")] == []

@@ -1,0 +1,180 @@
+"""A control plane with Kueue and the operators, and the objects of each life on it."""
+
+import os
+import signal
+import tempfile
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from queue import Empty, SimpleQueue
+from threading import Thread
+from unittest.mock import patch
+
+from tests.e2e.support import kueue
+from tests.e2e.support.commands import PlaneOptions
+from tests.e2e.support.controlplane import ControlPlane, control_plane
+from tests.e2e.support.operators import start_kuberay, start_operator
+from tools.verification.api import ApiError, Client, Object, path_of, uid_of
+from tools.verification.lives.clock import real_s
+from tools.verification.lives.dashboard import running_dashboard
+from tools.verification.lives.manifests import POOL
+from tools.verification.lives.progress import is_terminating, label
+from tools.verification.lives.recording import as_list
+from tools.verification.runner import GO_ENVIRONMENT
+
+KINDS = (
+    "Namespace", "Node", "Pod", "Event", "ResourceQuota", "Job", "Deployment", "ReplicaSet",
+    "StatefulSet", "JobSet", "LeaderWorkerSet", "RayCluster", "RayJob", "ResourceFlavor",
+    "ClusterQueue", "LocalQueue", "Workload", "StorageClass", "CSIDriver", "CSINode",
+    "PersistentVolume", "PersistentVolumeClaim", "ConfigMap",
+)  # fmt: skip
+STOPPED = "example.com/stopped"
+"""A namespace with this label skips the webhooks of that actor, which would not answer."""
+_CONTROLLERS = (
+    "deployment,garbagecollector,job,persistentvolume-binder,replicaset,resourcequota,statefulset"
+)
+_OPTIONS = PlaneOptions(
+    has_controllers=True,
+    api_flags=(
+        "--disable-admission-plugins=TaintNodesByCondition,StorageObjectInUseProtection",
+        "--enable-priority-and-fairness=false",
+    ),
+    controller_flags=(f"--controllers={_CONTROLLERS}",),
+)
+_FRAMEWORKS = ("batch/job", "jobset.x-k8s.io/jobset", "ray.io/rayjob", "ray.io/raycluster")
+_QUEUED_RESOURCES = {"jobs", "jobsets", "rayjobs", "rayclusters"}
+
+
+@dataclass(frozen=True, kw_only=True)
+class Change:
+    version: int
+    seen_s: float
+    item: Object
+    is_deleted: bool
+
+
+@dataclass
+class View:
+    """A life's objects by UID, and their history. `changed_s` disregards events and heartbeats."""
+
+    objects: dict[str, Object] = field(default_factory=dict)
+    changes: list[Change] = field(default_factory=list)
+    changed_s: float = 0
+    is_over: bool = False
+
+
+class Testbed:
+    def __init__(self, plane: ControlPlane, client: Client, finished_ray_jobs: set[str]) -> None:
+        self.client = client
+        self.kubeconfig = plane.kubeconfig("admin")
+        self.finished_ray_jobs = finished_ray_jobs
+        self.views: dict[str, View] = defaultdict(View)
+        self._plane = plane
+        self._events: SimpleQueue[Object] = SimpleQueue()
+        for kind in KINDS:
+            Thread(target=client.watch, args=(kind, self._events), daemon=True).start()
+
+    def refresh(self) -> None:
+        """Apply the changes that have arrived."""
+        with suppress(Empty):
+            while True:
+                self._apply(self._events.get_nowait())
+
+    def dump(self) -> bytes:
+        """Return the whole cluster, with its real times."""
+        return as_list([item for view in self.views.values() for item in view.objects.values()])
+
+    @contextmanager
+    def stopped(self, names: Iterable[str]) -> Iterator[None]:
+        ids = [self._plane.processes.process_id(name) for name in names]
+        for process_id in ids:
+            os.kill(process_id, signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            for process_id in ids:
+                os.kill(process_id, signal.SIGCONT)
+
+    def remove(self, name: str) -> None:
+        """Delete what a life has left, except its namespace, which takes a hundred requests."""
+        view = self.views[name]
+        view.is_over = True
+        view.changes.clear()
+        for item in view.objects.values():
+            if item["kind"] == "Pod" and is_terminating(item):
+                self._remove_pod(item)
+            elif (
+                item["kind"] not in {"Namespace", "Event"}
+                and "ownerReferences" not in item["metadata"]
+            ):
+                self.client.delete(item)
+        self.client.request("DELETE", f"/api/v1/namespaces/{name}/events")
+
+    def _remove_pod(self, pod: Object) -> None:
+        with suppress(ApiError):
+            self.client.request("DELETE", path_of(pod), {"gracePeriodSeconds": 0})
+
+    def _apply(self, event: Object) -> None:
+        item, is_deleted = event["object"], event["type"] == "DELETED"
+        if event["type"] == "ERROR":
+            raise ApiError(item["code"], item["message"])
+        metadata = item["metadata"]
+        metadata.pop("managedFields", None)
+        view = self.views[metadata.get("namespace") or label(item, POOL)]
+        if is_deleted:
+            view.objects.pop(uid_of(item), None)
+        else:
+            view.objects[uid_of(item)] = item
+        if view.is_over:
+            if (
+                item["kind"] == "Pod"
+                and metadata.get("deletionGracePeriodSeconds")
+                and not is_deleted
+            ):
+                self._remove_pod(item)
+            return
+        version = int(metadata["resourceVersion"])
+        view.changes.append(
+            Change(version=version, seen_s=real_s(), item=item, is_deleted=is_deleted)
+        )
+        if item["kind"] not in {"Event", "Node"}:
+            view.changed_s = real_s()
+
+
+def _skipped_if_stopped(actor: str) -> Callable[[Object], Object]:
+    selector = {"matchExpressions": [{"key": STOPPED, "operator": "NotIn", "values": [actor]}]}
+    return lambda webhook: webhook | {"namespaceSelector": selector}
+
+
+def _adapt_kueue_webhook(webhook: Object) -> Object | None:
+    rule = webhook["rules"][0]
+    if kueue.GROUP in rule["apiGroups"] or rule["resources"][0] in _QUEUED_RESOURCES:
+        return _skipped_if_stopped("kueue")(webhook)
+    return None
+
+
+@contextmanager
+def running_testbed(programs: Path) -> Iterator[Testbed]:
+    finished: set[str] = set()
+    with (
+        tempfile.TemporaryDirectory(prefix="springtide-lives-") as folder,
+        patch.dict(os.environ, GO_ENVIRONMENT),
+        running_dashboard(finished) as dashboard_url,
+        control_plane(programs, Path(folder), _OPTIONS) as plane,
+        closing(Client(plane.url, plane.trust, "admin-token")) as client,
+    ):
+        # The garbage collector would take half a minute to discover the new kinds.
+        plane.stop("kube-controller-manager")
+        for name in ("jobset", "lws"):
+            start_operator(plane, name, adapt_webhook=_skipped_if_stopped("operator"))
+        start_kuberay(plane, dashboard_url)
+        kueue.start_kueue(
+            plane,
+            is_lean=True,
+            adapt_webhook=_adapt_kueue_webhook,
+            integrations={"frameworks": _FRAMEWORKS},
+        )
+        plane.start("kube-controller-manager")
+        yield Testbed(plane, client, finished)
