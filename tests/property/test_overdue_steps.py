@@ -69,7 +69,7 @@ def cluster(rng, **labels):
 FULL = running("holder", "free", 8)
 KUEUE = [kueue.flavor("gpu"), *kueue.queue("q", {"gpu": 8})]
 QUEUED = {"labels": {"kueue.x-k8s.io/queue-name": "q"}}
-AUTOSCALER = running("cluster-autoscaler-5d8f-x", "n0", 0)
+AUTOSCALER = running("cluster-autoscaler-5d8f-x", "n0", 0, labels={"app": "cluster-autoscaler"})
 TEMPLATE = {"template": {"spec": pod_spec(8)}}
 
 
@@ -240,9 +240,12 @@ def scheduler_last_active(since):
 
 
 def rejected_with_room(since):
-    owner, pod = job_with_pod(since, is_rejected=True)
+    owner, pod = job_with_pod(at(-60), is_rejected=True)
     pod["status"]["conditions"][0]["message"] = "0/9 nodes are available: 9 Insufficient cpu."
-    return [owner, pod]
+    holder = running("holder", "free", 8)
+    ended = {"type": "Ready", "status": "False", "lastTransitionTime": since}
+    holder["status"] |= {"phase": "Succeeded", "conditions": [ended]}
+    return [owner, pod, holder]
 
 
 def node_requested(since):
@@ -270,7 +273,7 @@ LIMITS = {
     "try again": (6, rejected_with_room, "has not scheduled it"),
     "request node": (5, built_by("the autoscaler"), "has not added a node"),
     "deliver node": (15, node_requested, "has not delivered a usable node"),
-    "start": (5, built_by("the kubelet of node free"), "has not started it"),
+    "start": (15, built_by("the kubelet of node free"), "has not started it"),
 }
 
 
@@ -326,7 +329,8 @@ def test_no_flag_accepts_a_job_that_is_held_up_only_as_a_whole(reports, minutes,
     assert (report["jobs"][0]["verdict"], result) == ("WaitsForNodes", code)
 
 
-CRASHING = running("my-scheduler-5d8f-x", "n0", 0)
+SCHEDULER = {"labels": {"app": "my-scheduler"}}
+CRASHING = running("my-scheduler-5d8f-x", "n0", 0, **SCHEDULER)
 CRASHING["status"] = {"phase": "Running", "startTime": LONG_AGO, "reason": "CrashLoopBackOff"}
 UNBOUND = job_with_pod(NOON, is_rejected=True)
 UNBOUND[1]["status"]["conditions"][0] |= {"reason": "SchedulerError", "message": "node is locked"}
@@ -351,7 +355,7 @@ def test_an_actor_that_has_failed_gets_no_time(reports, objects, kind, word):
 
 @pytest.mark.parametrize("failing", [{"a"}, {"b"}, {"a", "b"}], ids=["first", "second", "both"])
 def test_a_controller_is_down_only_if_all_its_replicas_fail(reports, failing):
-    replicas = {name: running(f"my-scheduler-5d8f-{name}", "n0", 0) for name in "ab"}
+    replicas = {name: running(f"my-scheduler-5d8f-{name}", "n0", 0, **SCHEDULER) for name in "ab"}
     for name in failing:
         replicas[name]["status"] = CRASHING["status"]
     waiting = job_with_pod(NOON, schedulerName="my-scheduler")

@@ -18,8 +18,8 @@ from springtide.edge import kube
 from springtide.edge.machine import SeededRng, random_seed
 from springtide.model.assumption import Assumption
 from springtide.model.problem import InputProblem
-from springtide.state.checks.events import event_subjects
 from springtide.state.reporting.reporter import Reporter
+from springtide.state.timeline.events import event_subjects
 from springtide.wire.documents import DecodedInput, InputDecoder, admit, decode
 from springtide.wire.k8s.api_resources import QUEUED_WORKLOADS, ApiResource, planning_resources
 from springtide.wire.k8s.input_events import ALL_EVENTS, STOCK_OUTS, event_queries
@@ -172,7 +172,7 @@ def add_events(
         return decoded
     pages, errors = kube.list_events(session, queries, _backoff())
     # Imported late: it loads the engine.
-    from springtide.state.checks.device_plugins import unready_plugins  # noqa: PLC0415
+    from springtide.state.timeline.device_plugins import unready_plugins  # noqa: PLC0415
 
     # A node may lack its devices for want of these pods. Few users may read their namespace.
     plugins = [pod for pod in unready_plugins(decoded) if pod.phase == "Pending"]

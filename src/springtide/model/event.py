@@ -42,7 +42,10 @@ class RecordEvent(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class InputEvent(msgspec.Struct, frozen=True, kw_only=True):
-    """An event of the input. `uid` is that of its object, and `seen_s` is in Unix seconds."""
+    """An event of the input. `uid` is that of its object.
+
+    It occurred `count` times, from `first_s` to `seen_s`, in Unix seconds.
+    """
 
     reason: str
     message: str
@@ -50,3 +53,5 @@ class InputEvent(msgspec.Struct, frozen=True, kw_only=True):
     uid: str = ""
     seen_s: float = 0.0
     is_warning: bool = True
+    first_s: float = 0.0
+    count: int = 1

@@ -130,17 +130,54 @@ class StatusReason(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     container: str = ""
 
 
+class ContainerExit(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """How one run of a container has ended."""
+
+    code: int
+    reason: str = ""
+    message: str = ""
+    started: str = ""
+    finished: str = ""
+
+
+class ContainerStatus(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """A container that is `waiting` for a reason, `is_running` since it `started`, or has exited.
+
+    `last_exit` is the end of its latest run that is over.
+    """
+
+    name: str
+    is_init: bool = False
+    waiting: str | None = None
+    is_running: bool = False
+    started: str = ""
+    last_exit: ContainerExit | None = None
+    restarts: int = 0
+
+    @property
+    def has_exited(self) -> bool:
+        return self.last_exit is not None and self.waiting is None and not self.is_running
+
+
+class PodReport(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """A false condition of a pod, other than those that Kubernetes itself writes."""
+
+    reason: str
+    message: str
+    since: str
+
+
 class Pod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """A pod; `node_name` is empty until it is bound.
 
     - `started`: the start time in UTC with second precision, so it sorts as a string; empty until a
       kubelet accepts the pod.
     - `scheduled_reason`, `scheduled_message`, `scheduled_since`: a false PodScheduled condition.
-      For a bound pod that no kubelet has accepted, `scheduled_since` is the time of its binding.
-    - `ready`: the status of the Ready condition; empty without one.
+    - `bound`: when PodScheduled became true.
+    - `ready`, `ready_since`: the status of the Ready condition, and its time; empty without one.
     - `status_reason`: set only if the pod is not ready.
-    - `stopped_containers`: the containers, but for init containers, that wait or have exited
-      (`Completed` or `Error`); set only if the pod is not ready.
+    - `container_statuses`: set only if the pod is not ready, or a container has restarted.
+    - `reports`: set only if the pod is not bound.
     - `is_preempted`: the pod is terminating because of preemption.
     - `made_claims`: generated ResourceClaims by pod claim name; an empty one was not needed.
     - `gang_links`: gang references; the first that resolves is used.
@@ -164,9 +201,12 @@ class Pod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     scheduled_reason: str = ""
     scheduled_message: str = ""
     scheduled_since: str = ""
+    bound: str = ""
     ready: str = ""
+    ready_since: str = ""
     status_reason: StatusReason | None = None
-    stopped_containers: tuple[StatusReason, ...] = ()
+    container_statuses: tuple[ContainerStatus, ...] = ()
+    reports: tuple[PodReport, ...] = ()
     is_terminating: bool = False
     is_preempted: bool = False
     is_init_done: bool = False

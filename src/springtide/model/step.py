@@ -1,32 +1,62 @@
-"""The steps between a job's creation and its start, and the record of one that was not taken."""
+"""The steps between a job's creation and its start, and the records of one that is still open."""
 
-from enum import Enum
+from enum import Enum, auto
 
 import msgspec
 
 from springtide.base.formatting import format_age
+from springtide.model.timeline import Stage
 
 
 class Step(Enum):
-    """Who acts, what they do and have then done, and the minutes that it normally needs."""
+    """Its stage, who acts, what they do and have then done, and the minutes that it normally needs."""
 
-    CREATE = "Operator", "create its pods", "created its pods", 2
-    ADMIT = "Queue", "admit it", "admitted it", 2
-    CHECK = "Queue", "pass it", "passed it", 15
-    RESUME = "Queue", "resume it", "resumed it", 2
-    LEAVE = "Holder", "stop", "stopped", 15
-    CREATE_VOLUME = "Provisioner", "create its volume", "created its volume", 5
-    SCHEDULE = "Scheduler", "schedule it", "scheduled it", 2
-    # kube-scheduler tries a rejected pod again after five minutes at the latest.
-    RETRY = "Scheduler", "schedule it", "scheduled it", 6
-    ADD_NODE = "Provisioner", "add a node", "added a node", 5
+    ADMIT = Stage.QUEUE, "Queue", "admit it", "admitted it", 2
+    CHECK = Stage.QUEUE, "Queue", "pass it", "passed it", 15
+    RESUME = Stage.QUEUE, "Queue", "resume it", "resumed it", 2
+    CREATE = Stage.CREATE, "Operator", "create its pods", "created its pods", 2
+    RESTART = Stage.CREATE, "Operator", "restart or fail it", "restarted or failed it", 2
+    ROLL_OUT = Stage.CREATE, "Operator", "continue its rollout", "continued its rollout", 2
+    LEAVE = Stage.CREATE, "Holder", "stop", "stopped", 15
+    ADD_NODE = Stage.NODE, "Provisioner", "add a node", "added a node", 5
     # Karpenter and Cluster Autoscaler both give a new node this long.
-    JOIN = "Provisioner", "deliver a usable node", "delivered a usable node", 15
-    LABEL = "Provisioner", "label a node for it", "labelled a node for it", 2
-    START = "Kubelet", "start it", "started it", 5
+    JOIN = Stage.NODE, "Provisioner", "deliver a usable node", "delivered a usable node", 15
+    LABEL = Stage.NODE, "Provisioner", "label a node for it", "labelled a node for it", 2
+    CREATE_VOLUME = Stage.VOLUME, "Provisioner", "create its volume", "created its volume", 5
+    SCHEDULE = Stage.SCHEDULE, "Scheduler", "schedule it", "scheduled it", 2
+    # kube-scheduler tries a rejected pod again after five minutes at the latest.
+    RETRY = Stage.SCHEDULE, "Scheduler", "schedule it", "scheduled it", 6
+    # A volume may need six minutes to leave its last node, and a dump may not show a pull.
+    START = Stage.START, "Kubelet", "start it", "started it", 15
+    RUN = Stage.RUN, "Operator", "run it", "run it", 2
 
-    def __init__(self, role: str, action: str, done: str, minutes: int) -> None:
-        self.role, self.action, self.done, self.normal_s = role, action, done, minutes * 60
+    def __init__(self, stage: Stage, role: str, action: str, done: str, minutes: int) -> None:
+        self.stage, self.role, self.action, self.done = stage, role, action, done
+        self.normal_s = minutes * 60
+
+
+class DelayKind(Enum):
+    START = auto()
+    """A bound pod does not run. The text follows the pod's name."""
+    OWN_POD = auto()
+    """The job waits for one of its pods. The text follows "It"."""
+    UNDATED = auto()
+    """A step may be overdue, but the input does not show since when. The text is a clause."""
+
+
+class Delay(msgspec.Struct, frozen=True, kw_only=True):
+    """Why a job does not run although nobody is late. It concerns the `pod` of this key, if any.
+
+    Waiting is not known to end one that `is_failing`. `remedy` is a sentence, or ''.
+    One that `frees_room` ends when a pod is gone.
+    """
+
+    kind: DelayKind
+    text: str
+    pod: str = ""
+    remedy: str = ""
+    is_failing: bool = False
+    frees_room: bool = False
 
 
 class Stall(msgspec.Struct, frozen=True, kw_only=True):
@@ -34,6 +64,7 @@ class Stall(msgspec.Struct, frozen=True, kw_only=True):
 
     The step has been due for `waited_s` seconds, `since_s`; both are 0 if that is unknown.
     `word` is a clause with what the actor has said, or with the root cause. `remedy` is a sentence.
+    `pod` is the key of the bound pod that it concerns, if any.
     """
 
     step: Step
@@ -43,6 +74,7 @@ class Stall(msgspec.Struct, frozen=True, kw_only=True):
     word: str = ""
     remedy: str = ""
     has_failed: bool = False
+    pod: str = ""
 
     def describe(self) -> str:
         """Return a clause."""

@@ -48,6 +48,7 @@ class VolumeClaim(msgspec.Struct, frozen=True, kw_only=True):
     owner: Owner | None = None
     is_manifest: bool = False
     uses_default_class: bool = False
+    created: str = ""
 
     @property
     def is_single_node(self) -> bool:
@@ -92,6 +93,7 @@ class PersistentVolume(msgspec.Struct, frozen=True, kw_only=True):
     node_terms: tuple[NodeSelectorTerm, ...] | None = None
     driver: str = ""
     handle: str = ""
+    created: str = ""
 
     def fits(self, claim: VolumeClaim) -> bool:
         """Return whether the volume can serve the claim, if it is reserved for it."""

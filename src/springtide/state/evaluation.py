@@ -23,12 +23,10 @@ from springtide.state.capacity.bookings import (
     with_virtual_pods,
 )
 from springtide.state.checks.completeness import is_complete, pending_problems, queued_problems
-from springtide.state.checks.events import FAILED_SCALE_UP
 from springtide.state.checks.evidence import with_quoted_denials
 from springtide.state.checks.gap import Gap
 from springtide.state.checks.pods import PodChecks, has_hidden_request
 from springtide.state.checks.pools import pool_problems
-from springtide.state.checks.steps.pods import PodSteps
 from springtide.state.cluster_state import ClusterState, ConnectExtenders, build_cluster_state
 from springtide.state.extenders.clients import assume_extenders_agree
 from springtide.state.inputs import input_report
@@ -43,6 +41,8 @@ from springtide.state.reporting.sections import (
 )
 from springtide.state.schedulers import scheduler_notes
 from springtide.state.scope import Scope, scoped_problems
+from springtide.state.timeline.events import FAILED_SCALE_UP
+from springtide.state.timeline.steps import Steps
 from springtide.state.workload_demand import earlier_revisions, with_workload_demand, without_pods
 from springtide.wire.documents import DecodedInput
 
@@ -267,7 +267,7 @@ class Evaluation:
             count = len(rollout.old) if rollout.last_old else 0
             given = replace(given, rollouts=tuple(others))
         else:
-            old = earlier_revisions(pods) if label.startswith("Deployment/") else ()
+            old = earlier_revisions(label.partition("/")[0], pods)
             count, given = len(old), without_pods(given, old) if old else given
         if not count:
             return None
@@ -278,9 +278,9 @@ class Evaluation:
         return self._pod_checks.blocker(pod)
 
     @cached_property
-    def steps(self) -> PodSteps:
-        """Return who has not done their part for which pod."""
-        return PodSteps(self.decoded, self.state, self.blocker)
+    def steps(self) -> Steps:
+        """Return what each stored job waits for, and who has not done their part."""
+        return Steps(self.decoded, self.state, self.blocker)
 
     @cached_property
     def _pod_checks(self) -> PodChecks:
@@ -294,17 +294,18 @@ class Evaluation:
         unplaced: Sequence[Pod] = (),
         scaled_up: Collection[str] = (),
         with_certain: bool = True,
+        overdue: Container[str] = (),
     ) -> Iterator[InputProblem]:
         """Yield the problems of a prediction for these unscheduled pods.
 
         It puts `fitting` on existing nodes, adds nodes to the `scaled_up` groups, and finds no
         node for `unplaced`. A report that states each pod's `blocker` itself goes without
-        `with_certain`.
+        `with_certain`. It has already said what speaks against the pods that are `overdue`.
         """
         decoded, state = self.decoded, self.state
         released = [pod for pod in pods if not state.holds(pod)]
         yield from pending_problems(
-            decoded, state, released, fitting=fitting, with_certain=with_certain
+            decoded, state, released, fitting=fitting, with_certain=with_certain, overdue=overdue
         )
         yield from queued_problems(decoded, state, filter(state.holds, pods))
         # Where a scale-up has failed, it does not matter which other pools there are.

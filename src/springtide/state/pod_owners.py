@@ -6,6 +6,7 @@ from typing import Final
 from springtide.base.kueue_keys import POD_GROUP_LABEL
 from springtide.model.pod import Pod
 from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.ownership import implied_owners
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 from springtide.wire.k8s.custom_objects import conditions_of
@@ -38,6 +39,14 @@ def workload_name(pod: Pod) -> str:
     return f"{kind}/{pod.namespace}/{name}"
 
 
+def ended_condition(entry: WorkloadEntry) -> schema.Condition | None:
+    """Return the condition by which a workload reports that it has finished."""
+    conditions = conditions_of(entry.workload)
+    return next(
+        (item for item in conditions if item.type in _ENDED and item.status == "True"), None
+    )
+
+
 class PodOwners:
     """Looks up where a pod comes from. The indexes are built on first use."""
 
@@ -58,11 +67,15 @@ class PodOwners:
     def named(self, kind: str, namespace: str, name: str) -> WorkloadEntry | None:
         return self._by_name.get((kind, namespace, name))
 
+    def parent(self, entry: WorkloadEntry) -> WorkloadEntry | None:
+        """Return the workload that owns another, if the input has it."""
+        owners = (self._by_uid.get(item.uid) for item in entry.workload.metadata.owner_references)
+        return next(filter(None, owners), None)
+
     def has_ended(self, pod: Pod) -> bool:
         """Return whether a pod's controller reports that it has finished."""
         entry = self.workload(pod)
-        conditions = conditions_of(entry.workload) if entry else ()
-        return any(item.type in _ENDED and item.status == "True" for item in conditions)
+        return entry is not None and ended_condition(entry) is not None
 
     def family(self, workload: WorkloadEntry) -> list[WorkloadEntry]:
         """Return a stored workload, and then those that it owns at any depth."""

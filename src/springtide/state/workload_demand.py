@@ -1,6 +1,6 @@
 """Which pods of suspended and updated workloads a report counts."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
@@ -11,7 +11,7 @@ from springtide.engine.templates.daemon_sets import runs_on
 from springtide.model.assumption import Assumption
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
-from springtide.model.workload import HASH_LABEL
+from springtide.model.workload import REVISION_LABELS
 from springtide.state.pod_owners import PodOwners
 from springtide.state.quota_admission import denied_by_quota, without_usage
 from springtide.state.scope import Scope
@@ -43,22 +43,14 @@ def with_workload_demand(decoded: DecodedInput, scope: Scope | None) -> DecodedI
 
 def _without_parked(decoded: DecodedInput, scope: Scope) -> DecodedInput:
     """Keep a suspended workload's pods only if it is asked about, or if Kueue will resume it."""
-    owners, workloads = PodOwners(decoded), decoded.kueue.workloads if decoded.kueue else ()
-    queued = {uid for item in workloads for uid in item.owner_uids}
-    queues_all = decoded.kueue_config is not None and decoded.kueue_config.manages_unlabelled
+    owners, is_queued = PodOwners(decoded), queue_test(decoded)
     # A child, such as the JobSet of a TrainJob, has its parent's name.
     names = {name.partition("/")[2] for name in scope.names}
 
     def is_wanted(entry: WorkloadEntry | None) -> bool:
-        if entry is None or entry.is_manifest or queues_all:
+        if entry is None or entry.is_manifest:
             return True
-        metadata = entry.workload.metadata
-        return (
-            f"{entry.key.namespace}/{entry.key.name}" in names
-            or QUEUE_LABEL in metadata.labels
-            or entry.uid in queued
-            or any(owner.uid in queued for owner in metadata.owner_references)
-        )
+        return f"{entry.key.namespace}/{entry.key.name}" in names or is_queued(entry)
 
     suspended = [pod for pod in decoded.manifests if pod.key in decoded.suspended_pods]
     parked = {pod.key for pod in suspended if not is_wanted(owners.workload(pod))}
@@ -66,6 +58,20 @@ def _without_parked(decoded: DecodedInput, scope: Scope) -> DecodedInput:
     manifests = tuple(pod for pod in decoded.manifests if pod.key not in parked)
     assumption = Assumption("Suspended workloads are planned as if resumed", resumed)
     return _with_note(replace(decoded, manifests=manifests), assumption)
+
+
+def queue_test(decoded: DecodedInput) -> Callable[[WorkloadEntry], bool]:
+    """Return a test for whether Kueue is the one to resume a stored workload."""
+    workloads = decoded.kueue.workloads if decoded.kueue else ()
+    queued = {uid for item in workloads for uid in item.owner_uids}
+    queues_all = decoded.kueue_config is not None and decoded.kueue_config.manages_unlabelled
+
+    def is_queued(entry: WorkloadEntry) -> bool:
+        metadata = entry.workload.metadata
+        uids = {entry.uid, *(owner.uid for owner in metadata.owner_references)}
+        return queues_all or QUEUE_LABEL in metadata.labels or not queued.isdisjoint(uids)
+
+    return is_queued
 
 
 def _rolled_out(decoded: DecodedInput) -> DecodedInput:
@@ -108,13 +114,14 @@ def _denied_surges(decoded: DecodedInput) -> Iterator[InputProblem]:
             yield InputProblem(source="", object=item.label, message=message, is_blocking=True)
 
 
-def earlier_revisions(pods: Sequence[Pod]) -> tuple[Pod, ...]:
-    """Return the bound pods of a Deployment that are of another revision than its newest pending one."""
-    pending = [pod for pod in pods if not pod.node_name and HASH_LABEL in pod.labels]
-    if not pending:
+def earlier_revisions(kind: str, pods: Sequence[Pod]) -> tuple[Pod, ...]:
+    """Return the bound pods of a rollout that are of another revision than its newest pending one."""
+    label = REVISION_LABELS.get(kind)
+    pending = [pod for pod in pods if not pod.node_name and label in pod.labels]
+    if not (label and pending):
         return ()
-    newest = max(pending, key=lambda pod: pod.created).labels[HASH_LABEL]
-    return tuple(pod for pod in pods if pod.node_name and pod.labels.get(HASH_LABEL) != newest)
+    newest = max(pending, key=lambda pod: pod.created).labels[label]
+    return tuple(pod for pod in pods if pod.node_name and pod.labels.get(label) != newest)
 
 
 def _with_note(decoded: DecodedInput, assumption: Assumption) -> DecodedInput:

@@ -140,7 +140,7 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     is_live: bool = False
     """A cluster was read, perhaps besides files."""
     events: Mapping[str, tuple[InputEvent, ...]] = {}
-    """The latest event of each reason and component, newest first, by the name of its object."""
+    """The latest events of each reason and component, newest first, by the name of its object."""
     node_claims: tuple[NodeClaim, ...] = ()
     scale_ups: Mapping[str, ScaleUpStatus] = {}
     """By node group, once the groups are resolved."""

@@ -112,6 +112,7 @@ pods:
     - On gpu-a100-1, the devices are held by team-c/pretrain.
     - 'Other nodes: 1 with other devices, 2 without its devices.'
   overdue: null
+  failure: ''
 - pods:
   - team-b/big-0
   state: Waiting
@@ -201,6 +202,7 @@ pods:
     evidence:
     - 'Other nodes: 2 without its devices.'
   overdue: null
+  failure: ''
 - pods:
   - team-b/svc-0
   state: Waiting
@@ -310,6 +312,7 @@ pods:
     - On gpu-a100-1, the devices are held by team-c/pretrain.
     - 'Other nodes: 1 with other devices, 2 without its devices.'
   overdue: null
+  failure: ''
 notEvaluated: []
 extenders: []
 problems: []
@@ -387,6 +390,18 @@ waiting:
     latestStart: ''
     reused: []
     overdue: null
+    failure: ''
+    timeline:
+    - time: '2026-11-30T06:41:18Z'
+      actor: ''
+      object: Pod/team-a/train-0
+      text: created
+      count: 1
+    - time: '2026-11-30T06:41:18Z'
+      actor: the scheduler "hami-scheduler"
+      object: Pod/team-a/train-0
+      text: 'Unschedulable: "0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory."'
+      count: 1
   - job: StatefulSet/team-b/big
     verdict: Never
     answer: 'It can never start: on 3 nodes, all 8 devices lack memory: largest free is 80 GiB, 90000 MiB requested.'
@@ -441,6 +456,18 @@ waiting:
     latestStart: ''
     reused: []
     overdue: null
+    failure: ''
+    timeline:
+    - time: '2026-11-30T06:41:18Z'
+      actor: ''
+      object: Pod/team-b/big-0
+      text: created
+      count: 1
+    - time: '2026-11-30T06:41:18Z'
+      actor: the scheduler "hami-scheduler"
+      object: Pod/team-b/big-0
+      text: 'Unschedulable: "0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory."'
+      count: 1
   - job: StatefulSet/team-b/svc
     verdict: StartsAfterScaleUp
     answer: 'It starts after adding 1 node to a100-80g: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested.'
@@ -499,3 +526,15 @@ waiting:
     latestStart: ''
     reused: []
     overdue: null
+    failure: ''
+    timeline:
+    - time: '2026-11-30T06:41:18Z'
+      actor: ''
+      object: Pod/team-b/svc-0
+      text: created
+      count: 1
+    - time: '2026-11-30T06:41:18Z'
+      actor: the scheduler "hami-scheduler"
+      object: Pod/team-b/svc-0
+      text: 'Unschedulable: "0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory."'
+      count: 1

@@ -515,9 +515,14 @@ def waiting(reason, phase="Pending"):
             'main is waiting: ImagePullBackOff: "details"',
         ),
         (created(EARLY) | {"status": {"phase": "Pending"}}, 1, "Starting", "has not started"),
-        (waiting("CrashLoopBackOff", "Running"), 0, "Running", "CrashLoopBackOff"),
+        (waiting("CrashLoopBackOff", "Running"), 1, "Running", "CrashLoopBackOff"),
         (KUBELET_REJECTION, 1, "Rejected", 'TopologyAffinityError: "no NUMA node"'),
-        ({"status": {"phase": "Failed", "reason": "Evicted"}}, 0, "Finished", "Failed, Evicted"),
+        (
+            {"status": {"phase": "Failed", "reason": "Evicted"}},
+            1,
+            "Finished",
+            "failed on node gpu-1: Evicted",
+        ),
     ],
 )
 def test_bound_pod_is_explained_by_its_status(cli, patch, code, state, expected):

@@ -5,7 +5,7 @@ Both run on the cache's ledger and leave it unchanged. The only I/O is calls of 
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from functools import partial
 from itertools import islice
 from math import inf
@@ -26,7 +26,6 @@ from springtide.apps.autoscaler.request_planner import (
     RequestPlanner,
 )
 from springtide.apps.autoscaler.settings import AutoscalerSettings
-from springtide.base.durations import SECOND_NS, MalformedDurationError, parse_duration_ns
 from springtide.base.formatting import join_truncated
 from springtide.base.timestamps import format_timestamp
 from springtide.engine.autoscaler.hints import HintTracker
@@ -64,6 +63,7 @@ from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.provider import ProviderGroup
 from springtide.model.rejection import Rejection
+from springtide.model.scale_up_delay import DELAY_ANNOTATION, scale_up_due_s
 from springtide.policies.expanders.price import PriceModel
 from springtide.policies.expanders.registry import build_expanders
 from springtide.state.cluster_state import ClusterState
@@ -74,7 +74,6 @@ from springtide.state.prediction import scoring_input
 from springtide.state.queues.admission import apply_queues
 from springtide.state.scale_down import catalog_gpu
 
-DELAY_ANNOTATION: Final = "cluster-autoscaler.kubernetes.io/pod-scale-up-delay"
 REUSE_S_MAX: Final = 60.0
 """A result is reused for at most this long while its input does not change."""
 UNSEEN_S_MAX: Final = 300.0
@@ -377,7 +376,7 @@ class Simulator:
             ):
                 continue
             may_wait = delay_s or DELAY_ANNOTATION in pod.annotations
-            if may_wait and (due_s := _due_s(pod, delay_s)) > now_s:
+            if may_wait and (due_s := scale_up_due_s(pod, delay_s)) > now_s:
                 next_s = min(next_s, due_s)
             else:
                 chosen.append(pod)
@@ -756,13 +755,6 @@ def _group_warnings(groups: Sequence[SizedGroup], entries: Sequence[NodeGroup]) 
 
 def _explain(reasons: Reasons) -> Reasons:
     return [(pods, f"pod didn't trigger scale-up: {reason}") for pods, reason in reasons]
-
-
-def _due_s(pod: Pod, delay_s: float) -> float:
-    if text := pod.annotations.get(DELAY_ANNOTATION):
-        with suppress(MalformedDurationError):  # Cluster Autoscaler ignores it too.
-            delay_s = max(delay_s, parse_duration_ns(text) / SECOND_NS)
-    return (unix_s(pod.created) or 0.0) + delay_s if delay_s else 0.0
 
 
 def _stranded(displaced: Sequence[Pod], state: ClusterState) -> dict[str, Pod]:

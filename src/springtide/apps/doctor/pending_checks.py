@@ -18,8 +18,8 @@ from springtide.engine.explain import ChangeKind
 from springtide.engine.explain.changes import ObstacleKind
 from springtide.model.admission import Admission, AdmissionState
 from springtide.model.pod import Pod
-from springtide.state.checks.scheduler_activity import is_untried
 from springtide.state.quota_admission import waits_for_quota
+from springtide.state.timeline.scheduler_activity import is_untried
 from springtide.wire.documents import DecodedInput
 
 CHECK: Final = "pending-pods"

@@ -14,7 +14,7 @@ from springtide.engine.devices.stock_plugins import hami_annotations, hami_plugi
 from springtide.model.device import Inventory
 from springtide.model.node import Node
 from springtide.model.pod import Pod
-from springtide.state.checks.evidence import quote
+from springtide.model.timeline import quote
 from springtide.state.devices.models import DeviceModelSelector
 from springtide.wire.documents import DecodedInput
 

@@ -12,8 +12,8 @@ from springtide.engine.scaleup.causes import format_taint, untolerated
 from springtide.engine.templates.daemon_sets import runs_on
 from springtide.model.node import Node
 from springtide.model.pod import Pod
+from springtide.model.timeline import quote
 from springtide.model.workload import DaemonSet
-from springtide.state.checks.evidence import quote
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.installation import Deployment
 

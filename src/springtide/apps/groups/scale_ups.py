@@ -21,9 +21,9 @@ from springtide.model.node_group import NodeGroup
 from springtide.model.node_labels import INSTANCE_TYPE, KARPENTER_POOL
 from springtide.model.scale_up_status import NodeClaim, ScaleUpStatus
 from springtide.model.step import Step
-from springtide.state.checks.device_plugins import installing_nodes
-from springtide.state.checks.scale_ups import autoscaler_statuses
+from springtide.state.autoscaler_statuses import autoscaler_statuses
 from springtide.state.present import present_s
+from springtide.state.timeline.device_plugins import installing_nodes
 from springtide.wire.documents import DecodedInput
 
 if TYPE_CHECKING:

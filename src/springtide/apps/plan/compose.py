@@ -31,8 +31,7 @@ from springtide.model.admission import Admission
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 from springtide.model.scale_up_status import ScaleUpStatus
-from springtide.state.checks.events import PodEvents
-from springtide.state.checks.evidence import quote
+from springtide.model.timeline import quote
 from springtide.state.checks.pods import has_hidden_request
 from springtide.state.checks.scale_ups import failed_groups
 from springtide.state.evaluation import Evaluation, Outcome
@@ -46,6 +45,7 @@ from springtide.state.reporting.sections import (
 )
 from springtide.state.reporting.text import conjugate_fit, join_words, pluralize_is, with_detail
 from springtide.state.reporting.upcoming import describe_awaited, upcoming_names
+from springtide.state.timeline.events import PodEvents
 
 REASONS_MAX: Final = 3
 GROUPS_NAMED_MAX: Final = 3

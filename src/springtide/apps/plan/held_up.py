@@ -6,10 +6,10 @@ from springtide.base.formatting import pluralize
 from springtide.engine.scaleup.plan_types import ScaleUpPlan
 from springtide.model.problem import InputProblem
 from springtide.model.step import Stall
-from springtide.state.checks.steps.pods import Prediction
 from springtide.state.evaluation import Evaluation
 from springtide.state.pod_owners import workload_name
 from springtide.state.reporting.upcoming import upcoming_names
+from springtide.state.timeline.steps import Prediction
 
 NOTES_MAX: Final = 2
 

@@ -13,9 +13,9 @@ from springtide.model.resource_claims import DraObjects, ExactRequest
 from springtide.state.checks.completeness import unevaluated_pods
 from springtide.state.checks.evidence import contradictions, obstacles_to_fit, stalled_binds
 from springtide.state.checks.snapshot_losses import read_markers, snapshot_problems, workload_key
-from springtide.state.checks.steps.pods import Prediction
 from springtide.state.evaluation import Demand, evaluate
 from springtide.state.registry import PlacementPolicies
+from springtide.state.timeline.steps import Prediction
 from springtide.wire.documents import decode
 from springtide.wire.snapshot_marker import EVERYTHING, Losses
 from springtide.wire.source import InputSource

@@ -28,6 +28,7 @@ CAUSES: Final = {
     _NO_NODE: _NO_NODE,
     Verdict.WAITS_FOR_QUOTA: "Waits for quota",
     _QUEUED: _QUEUED,
+    Verdict.WAITS_FOR_PODS: "Waits for its pods",
     Verdict.UNKNOWN: "Unknown",
     _OTHER: _OTHER,
     Verdict.AFTER_PREEMPTION: "Starts after preemption",

@@ -9,10 +9,9 @@ import msgspec
 
 from springtide.base.timestamps import parse_timestamp
 from springtide.model.pod import Pod, StatusReason
+from springtide.model.step import Step
 
 _STARTING: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
-_START_S_MAX: Final = 15 * 60
-"""Pulling an image or fetching a model may take this long."""
 _IMAGE_ERRORS: Final = frozenset(
     {"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"}
 )
@@ -35,7 +34,8 @@ def new_pods(pods: Iterable[Pod], read_at_s: float) -> frozenset[str]:
         pod.key
         for pod in pods
         if pod.phase == "Pending"
-        and abs(read_at_s - (parse_timestamp(pod.started or pod.created) or inf)) < _START_S_MAX
+        and abs(read_at_s - (parse_timestamp(pod.started or pod.created) or inf))
+        < Step.START.normal_s
     )
 
 
@@ -61,12 +61,20 @@ def pod_fault(pod: Pod, *, is_new: bool) -> Fault | None:
 
 
 def _stopped(pod: Pod) -> StatusReason | None:
-    if not pod.stopped_containers:
+    stopped = {}
+    for item in pod.container_statuses:
+        if item.is_init:
+            continue
+        if item.waiting is not None:
+            stopped[item.name] = StatusReason(reason=item.waiting, container=item.name)
+        elif item.has_exited and item.last_exit:
+            reason = "Error" if item.last_exit.code else "Completed"
+            stopped[item.name] = StatusReason(reason=reason, container=item.name)
+    if not stopped:
         return (pod.status_reason or StatusReason(reason="")) if pod.is_starting else None
     # Another container, such as a log shipper, may fail while the devices work.
     containers = pod.spec.containers
     users = [c for c in containers if any("/" in name for name, _ in (*c.limits, *c.requests))]
-    stopped = {status.container: status for status in pod.stopped_containers}
     names = [container.name for container in users or containers]
     if not names or not all(name in stopped for name in names):
         return None

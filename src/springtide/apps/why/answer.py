@@ -8,7 +8,7 @@ from springtide.apps.plan.moves_report import describe_moves
 from springtide.apps.why.causes.base import Diagnosis, Remedy
 from springtide.apps.why.causes.quota import Queue
 from springtide.apps.why.causes.room import ScaleUp
-from springtide.apps.why.causes.starting import Preemption, Scheduled
+from springtide.apps.why.causes.starting import Preemption
 from springtide.apps.why.causes.workload import Deleted
 from springtide.apps.why.report import (
     GETTING_ROOM,
@@ -29,6 +29,7 @@ from springtide.base.timestamps import format_timestamp
 from springtide.engine.explain.changes import ChangeKind
 from springtide.model.admission import QuotaShortfall
 from springtide.model.capacity_request import Condition, ProvisioningRequest, RequestState
+from springtide.model.step import Step
 from springtide.state.reporting.text import conjugate_fit
 
 HOLDERS_MAX: Final = 100
@@ -77,6 +78,7 @@ def job_report(job: Diagnosis) -> JobWhy:
         latest_start=format_timestamp(wait.latest_start_s) if wait and wait.latest_start_s else "",
         reused=job.reused,
         overdue=overdue_step(job.stall, with_time=True) if job.stall else None,
+        failure=job.failure,
     )
 
 
@@ -86,9 +88,7 @@ def _cause_report(job: Diagnosis) -> CauseReport:
     reason = (
         reason or f"it {_describe_capacity(job) if job.capacity_object else cause.describe(job)}"
     )
-    pod = alone.pods[0] if alone else ""
-    if isinstance(cause, Scheduled) and cause.pod:
-        pod = f"{job.job.split('/')[1]}/{cause.pod}"
+    pod = alone.pods[0] if alone else job.pod
     return CauseReport(
         kind="Overdue" if job.stall else type(cause).__name__,
         text=sentence(job.stall.describe() if job.stall else reason),
@@ -101,6 +101,8 @@ def _describe_job(job: Diagnosis) -> str:
     cause, victims = job.cause, job.cause.victims
     if job.stall:
         later = "" if explains_all(job.stall) else cause.describe_later(job)
+        if job.stall.step is Step.START and job.pending:
+            later = f"That is its pod {job.pod.partition('/')[2]}." if job.pod else ""
         return f"{describe_stall(job.stall)} {later}".rstrip()
     finding = cause.describe_doubted(job, job.doubt) if job.doubt else cause.describe(job)
     sentences = [f"{finding}{_unless_evicting(job)}."]

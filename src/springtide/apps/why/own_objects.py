@@ -8,6 +8,10 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from springtide.apps.why.answer import job_report
+from springtide.apps.why.causes.base import Diagnosis
+from springtide.apps.why.causes.job_status import JobStatuses
+from springtide.apps.why.causes.job_steps import JobSteps
 from springtide.apps.why.report import (
     CauseReport,
     JobWhy,
@@ -21,18 +25,20 @@ from springtide.apps.why.run import WhyRequest
 from springtide.apps.why.selection.job_selection import SelectedJob, new_pods
 from springtide.apps.why.selection.pod_selection import SelectedPod, select_jobs, select_pods
 from springtide.apps.why.selection.waiting import created, unscheduled_jobs
+from springtide.apps.why.timeline import job_timeline
 from springtide.apps.why.wording.advice import sentence
 from springtide.apps.why.wording.demand import Demands, format_devices
 from springtide.apps.why.wording.pod_status import describe_news, describe_status, with_stall
 from springtide.model.kueue import Workload
 from springtide.model.pod import Pod
-from springtide.state.checks.evidence import quote
-from springtide.state.checks.steps.pods import Prediction
+from springtide.model.step import DelayKind, Stall
+from springtide.model.timeline import quote
 from springtide.state.evaluation import Demand, Evaluation, evaluate
 from springtide.state.kueue.jobs import workload_finder
 from springtide.state.pod_owners import PodOwners
 from springtide.state.queues.admission import Queues
 from springtide.state.scope import Scope
+from springtide.state.timeline.steps import Prediction
 from springtide.wire.documents import DecodedInput
 
 _KINDS: Final = {
@@ -66,6 +72,12 @@ def explain_own_objects(decoded: DecodedInput, request: WhyRequest) -> WhyReport
     jobs += unscheduled_jobs(item.pod for item in pods if item.pod.key not in covered)
     explainer = _Explainer(evaluation, pods)
     verdicts, waiting = tuple(map(explainer.job, jobs)), None
+    if not request.is_brief:
+        owners = PodOwners(evaluation.decoded)
+        verdicts = tuple(
+            replace(verdict, timeline=job_timeline(evaluation, owners, job, verdict))
+            for job, verdict in zip(jobs, verdicts, strict=True)
+        )
     if verdicts and not (selection.pods or selection.selector or new_pods(decoded)):
         devices = format_devices(pod for job in jobs for pod in job.pods)
         shown = verdicts[: request.waiting_max]
@@ -91,14 +103,14 @@ class _Explainer:
         self._selected = {item.pod.key: item for item in pods}
         self._owners, self._events = PodOwners(decoded), evaluation.steps.events
         self._steps = evaluation.steps
+        self._statuses, self._job_steps = JobStatuses(evaluation), JobSteps(evaluation)
         self._workload_of: Callable[[Pod], Workload | None] = workload_finder(decoded)
         self._demands = Demands(self._state.snapshot)
 
     def job(self, job: SelectedJob) -> JobWhy:
         pending = [pod for pod in job.pods if not pod.node_name]
         if not pending:
-            answer = "It has all its pods on nodes." if job.pods else "It has no unfinished pod."
-            return JobWhy(job=job.label, verdict=Verdict.SCHEDULED, answer=answer)
+            return self._scheduled(job)
         findings = ((pod, self._finding(pod)) for pod in pending)
         pod, finding = next(((p, f) for p, f in findings if f != _NOTHING), (pending[0], _NOTHING))
         workload = self._workload_of(pod)
@@ -116,10 +128,30 @@ class _Explainer:
             evidence=(news,) if news and not self._owners.is_manifest(pod) else (),
         )
 
+    def _scheduled(self, job: SelectedJob) -> JobWhy:
+        """The job's own objects say as much about it as the whole cluster would."""
+        stopped = self._statuses.cause(job)
+        observed = self._job_steps.observe(job, stopped or self._statuses.scheduled(job), None, ())
+        diagnosis = Diagnosis(
+            job=job.label,
+            cause=stopped or self._statuses.with_suspension(observed.cause, job),
+            size=len(job.pods),
+            surplus=0,
+            pending=(),
+            starting=0,
+            admissions=(),
+            doubt=observed.doubt,
+            stall=observed.stall,
+            pod=observed.pod,
+            failure=observed.failure,
+            news=observed.news,
+        )
+        return job_report(diagnosis)
+
     def pod(self, selected: SelectedPod) -> PodWhy:
         pod = selected.pod
         if pod.node_name or pod.is_finished or pod.is_terminating:
-            entry = describe_status(selected, self._state, self._events.of(pod))
+            entry = describe_status(selected, self._state, self._steps)
             stall = self._steps.stall(pod, Prediction())
             return with_stall(entry, stall) if stall else entry
         text = _answer(self._finding(pod))
@@ -139,20 +171,26 @@ class _Explainer:
             return _Finding("Queue", _describe_workload(workload))
         if selected and (kind := _KINDS.get(selected.state)):
             return _Finding(kind, f"a pod {selected.reason}")
-        if stall := self._steps.stall(pod, Prediction()):
-            return _Finding("Overdue", stall.describe())
+        step = self._steps.next(pod, Prediction())
+        if isinstance(step, Stall):
+            return _Finding("Overdue", step.describe())
+        if step and step.kind is DelayKind.OWN_POD:
+            return _Finding("OwnPods", step.text)
         if self._owners.is_manifest(pod):
             entry = self._owners.workload(pod)
             if entry and not entry.is_manifest and pod.key in self._decoded.suspended_pods:
                 return _Finding("PodBlocked", "it is suspended, by its owner or a queue")
-        if pod.scheduled_message:
-            return _Finding("SchedulerReport", f'its scheduler reports "{pod.scheduled_message}"')
-        return _NOTHING
+        reported = _Finding("SchedulerReport", f'its scheduler reports "{pod.scheduled_message}"')
+        return reported if pod.scheduled_message else _NOTHING
 
 
 def _answer(finding: _Finding) -> str:
-    verb = "may or may not start" if finding == _NOTHING else "is held up"
-    return f"It {verb}: {finding.clause.removesuffix('.')}."
+    clause = finding.clause.removesuffix(".")
+    if finding.kind == "OwnPods":
+        return f"It {clause}."
+    if finding == _NOTHING:
+        return f"It may or may not start: {clause}."
+    return f"It {'is held up' if finding.kind == 'Overdue' else 'waits'}: {clause}."
 
 
 def _describe_workload(workload: Workload) -> str:

@@ -48,6 +48,7 @@ class Verdict(StrEnum):
     AFTER_PREEMPTION = "StartsAfterPreemption"
     WAITS_FOR_QUOTA = "WaitsForQuota"
     WAITS_FOR_NODES = "WaitsForNodes"
+    WAITS_FOR_PODS = "WaitsForPods"
     NEVER = "Never"
     UNKNOWN = "Unknown"
 
@@ -59,6 +60,7 @@ VERDICT_TITLES: Final = {
     Verdict.NEVER: "Never starts",
     Verdict.WAITS_FOR_NODES: "Waits for nodes",
     Verdict.WAITS_FOR_QUOTA: "Waits for quota",
+    Verdict.WAITS_FOR_PODS: "Waits for its pods",
     Verdict.UNKNOWN: "Unknown",
     Verdict.AFTER_SCALE_UP: "Needs new nodes",
     Verdict.AFTER_PREEMPTION: "Preempts others",
@@ -208,6 +210,19 @@ class OverdueStep(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     message: str = ""
 
 
+class TimelineEntry(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """What happened to an `object`, named `Kind/namespace/name`, or what was reported about it.
+
+    It happened `count` times, last at this `time`. `actor` is empty if the input does not show it.
+    """
+
+    time: str
+    actor: str = ""
+    object: str
+    text: str
+    count: int = 1
+
+
 class PodWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """One pod, or several with the same explanation.
 
@@ -215,7 +230,8 @@ class PodWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     predicted kube-scheduler message, and `last_message` the pod's actual PodScheduled condition.
     `changes` are in the order to try them. `remedy` is set if a configuration blocks the pod or a kind
     of node is missing. `fits` is false while the pod's gang is below its minimum. `obstacle`
-    is set if no node takes the pod. A pod with an `overdue` step never `fits`.
+    is set if no node takes the pod. A pod never `fits` with an `overdue` step, nor with a `failure`:
+    it has failed, keeps crashing or reports an error.
     """
 
     pods: tuple[str, ...]
@@ -234,6 +250,7 @@ class PodWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     wants: PodDemand | None = None
     obstacle: ObstacleReport | None = None
     overdue: OverdueStep | None = None
+    failure: str = ""
 
 
 class AddedNodes(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -288,6 +305,8 @@ class JobWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     Kueue admits it at `latestStart`, if no job overtakes it.
     `reused` are the nodes to empty for it, as in the `moves` of a plan. The verdict is without them.
     A job with an `overdue` step is no success, and is `Unknown` if it would otherwise get its nodes.
+    Nor is one with a `failure`, which says what does not work although nobody is late.
+    The `timeline` of a stored job has the facts about it and about the pod that decides, the oldest first.
     """
 
     job: str
@@ -317,10 +336,12 @@ class JobWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     latest_start: str = ""
     reused: tuple[ReusedNode, ...] = ()
     overdue: OverdueStep | None = None
+    failure: str = ""
+    timeline: tuple[TimelineEntry, ...] = ()
 
     @property
     def starts_now(self) -> bool:
-        return self.verdict in STARTING and self.overdue is None
+        return self.verdict in STARTING and self.overdue is None and not self.failure
 
 
 class WaitingJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

@@ -47,11 +47,11 @@ from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.scale_up_status import ScaleUpStatus
+from springtide.model.step import Stall, Step
 from springtide.state.checks.completeness import (
     is_complete,
 )
 from springtide.state.checks.pods import has_hidden_request
-from springtide.state.checks.steps.pods import Prediction
 from springtide.state.evaluation import Demand, Evaluation, evaluate
 from springtide.state.gang_policies.gang_fit import GangFitCache, find_policy_jobs
 from springtide.state.pod_owners import PodOwners
@@ -59,7 +59,9 @@ from springtide.state.registry import PlacementPolicies
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
 from springtide.state.reporting.sections import not_evaluated
 from springtide.state.scope import Scope
+from springtide.state.timeline.steps import Prediction
 from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 
 if TYPE_CHECKING:
     from springtide.apps.plan.run import SolvedPlan
@@ -173,7 +175,10 @@ def explain(
     # A brief list shows nothing of a pod that its queue holds, and has failed with it anyway.
     is_listed = request.is_brief and bool(queue)
     shown = [item for item in pods if not (is_listed and state.holds(item.pod))]
-    entries |= _stalled_pods(evaluation, shown, entries, verdicts)
+    if stalled := _stalled_pods(evaluation, shown, entries, verdicts):
+        # Their answers quote what speaks against them.
+        pod_problems = list(_check(evaluation, evaluated, entries, judged, overdue=stalled))
+        entries |= stalled
     all_start, waiting_jobs = all(job.starts_now for job in verdicts), None
     if queue:
         devices = format_devices(pod for job in queue for pod in job.pods)
@@ -269,7 +274,19 @@ def _waiting_jobs(
         for entry in custom_entries(decoded, {item.kind for item in blocked})
         if entry.key.label in labels and custom_stall(evaluation, *entry.key[1:])
     ]
-    return [*without_pods, *unscheduled_jobs(unreserved)]
+    jobs = [*without_pods, *unscheduled_jobs(unreserved)]
+    listed = {job.label for job in jobs}
+    return [*(job for job in _unstarted(evaluation, selection) if job.label not in listed), *jobs]
+
+
+def _unstarted(evaluation: Evaluation, selection: PodSelection) -> Iterator[SelectedJob]:
+    """Yield the jobs that have all their pods, and whose operator is late to start the work."""
+    kinds = {key for key, row in WORKLOAD_KINDS.items() if row.starting}
+    for key, entry in evaluation.decoded.workloads.items():
+        if key[:2] in kinds and selection.namespace in {"", key.namespace}:
+            step = evaluation.steps.workloads.starting(entry)
+            if isinstance(step, Stall) and step.step is Step.RUN:
+                yield SelectedJob(kind=key.kind, namespace=key.namespace, name=key.name, pods=())
 
 
 def _explainer(
@@ -296,7 +313,7 @@ def _explain_pods(
         reporter.progress.begin(f"Explaining pod {number:,} of {len(pods):,}")
         pod = selected.pod
         if selected.state not in _EVALUATED_STATES:
-            entries[pod.key] = describe_status(selected, state, events.of(pod))
+            entries[pod.key] = describe_status(selected, state, evaluation.steps)
             continue
         entry = explainer.explain(
             selected, fit_caveat(pod, owners), searches=pod.key not in covered
@@ -372,6 +389,7 @@ def _judge_jobs(
     from springtide.apps.why.answer import job_report  # noqa: PLC0415
     from springtide.apps.why.causes.reused_nodes import ReusedNodes  # noqa: PLC0415
     from springtide.apps.why.causes.verdict import JobEvaluator  # noqa: PLC0415
+    from springtide.apps.why.timeline import job_timeline  # noqa: PLC0415
 
     # The pods of a DaemonSet take room from every job.
     labels = {job.label for job in jobs if job.kind != "DaemonSet"}
@@ -382,14 +400,18 @@ def _judge_jobs(
     evaluator = JobEvaluator(
         evaluation, jobs, clock, planner, explainer, advises=advises, reused=reused
     )
-    verdicts, added = [], []
+    verdicts, added, owners = [], [], PodOwners(evaluation.decoded)
     for job in jobs:
         own = [item for item in evaluation.problems if item.object == job.label]
         if not is_complete(pod_problems):
             keys = {pod.key for pod in job.pods}
             own += _check(evaluation, [pod for pod in pods if pod.key in keys], entries, keys)
         diagnosis, problems = evaluator.diagnose(job, (*own, *shared))
-        verdicts.append(job_report(diagnosis))
+        verdict = job_report(diagnosis)
+        # Neither the default output nor the page's list shows it.
+        if not (request.is_brief or request.jobs):
+            verdict = replace(verdict, timeline=job_timeline(evaluation, owners, job, verdict))
+        verdicts.append(verdict)
         added += problems
     return verdicts, added
 
@@ -399,6 +421,7 @@ def _check(
     pods: Sequence[Pod],
     entries: Mapping[str, PodWhy],
     judged: Container[str],
+    overdue: Container[str] = (),
 ) -> Iterator[InputProblem]:
     fitting, unplaced, scaled_up = [], [], set[str]()
     for pod in pods:
@@ -413,7 +436,12 @@ def _check(
             unplaced.append(pod)
         scaled_up.update(item.subject for item in entry.changes if item.kind is ChangeKind.ADD_NODE)
     return evaluation.check(
-        pods, fitting=fitting, unplaced=unplaced, scaled_up=scaled_up, with_certain=False
+        pods,
+        fitting=fitting,
+        unplaced=unplaced,
+        scaled_up=scaled_up,
+        with_certain=False,
+        overdue=overdue,
     )
 
 

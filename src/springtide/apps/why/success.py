@@ -1,6 +1,6 @@
 """Decides whether a `why` report is a success."""
 
-from springtide.apps.why.report import STARTING, Verdict, WhyReport
+from springtide.apps.why.report import STARTING, State, Verdict, WhyReport
 
 
 def passes(
@@ -15,7 +15,7 @@ def passes(
     if not incomplete and any(problem.is_blocking for problem in report.problems):
         return False
     listed = report.waiting.jobs if report.waiting else ()
-    is_late = any(job.overdue for job in (*report.jobs, *listed))
+    is_late = any(job.overdue or job.failure for job in (*report.jobs, *listed))
     if is_late or any((job.provisional or job.verdict) not in STARTING for job in listed):
         return False
     allowed = set(STARTING)
@@ -26,8 +26,19 @@ def passes(
     elif any(job.victims for job in report.jobs):
         return False
     if waiting:
-        allowed |= {Verdict.WAITS_FOR_QUOTA, Verdict.WAITS_FOR_NODES}
+        allowed |= {Verdict.WAITS_FOR_QUOTA, Verdict.WAITS_FOR_NODES, Verdict.WAITS_FOR_PODS}
+    if any((job.provisional or job.verdict) not in allowed for job in report.jobs):
+        return False
+    return _pods_pass(report, waiting=waiting)
+
+
+def _pods_pass(report: WhyReport, *, waiting: bool) -> bool:
+    """A pending pod passes with its job. One that is starting has got further than one that waits."""
     judged = {pod for job in report.jobs for pod in job.pending}
-    return all((job.provisional or job.verdict) in allowed for job in report.jobs) and all(
-        item.fits or (judged.issuperset(item.pods) and not item.overdue) for item in report.pods
-    )
+    for item in report.pods:
+        if item.fits:
+            continue
+        is_accepted = judged.issuperset(item.pods) or (waiting and item.state is State.STARTING)
+        if item.overdue or item.failure or not is_accepted:
+            return False
+    return True

@@ -73,11 +73,17 @@ def _beyond_jobs(report: WhyReport) -> list[PodWhy]:
         return [item for item in report.pods if item.state in _NOT_WAITING]
     covered = {pod for job in report.jobs for pod in job.pending}
     covered.update(job.cause.pod for job in report.jobs if job.cause)
-    return [
-        item
-        for item in report.pods
-        if not covered.issuperset(item.pods) and not (report.jobs and item.state in _SETTLED)
-    ]
+    # The answer for a job names the pod that is worst off. `-o wide` lists the others.
+    is_told = all(job.cause and job.cause.pod and not job.pending for job in report.jobs)
+    items = []
+    for item in report.pods:
+        is_settled = item.state in _SETTLED and not item.failure
+        is_bound = item.state in {State.STARTING, State.RUNNING}
+        if report.jobs and (is_settled or (is_told and is_bound)):
+            continue
+        if not covered.issuperset(item.pods):
+            items.append(item)
+    return items
 
 
 def job_answer(job: JobWhy, style: TableStyle) -> list[str]:
@@ -169,7 +175,7 @@ def _urgency(job: JobWhy) -> int:
 
 
 def _colour(job: JobWhy) -> str:
-    return "red" if job.overdue else _COLOURS.get(job.verdict, _WAITS)
+    return "red" if job.overdue or job.failure else _COLOURS.get(job.verdict, _WAITS)
 
 
 def _next_command(waiting: WaitingJobs, input_arguments: Sequence[str]) -> list[str]:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from springtide.apps.why.report import (
     NO_CHANGE,
     ChangeReport,
+    JobWhy,
     NodeDevices,
     NodesVerdict,
     PodWhy,
@@ -43,7 +44,9 @@ def render(
     now_s = MachineWallClock().unix_s() if now_s is None else now_s
     is_listing = style.is_wide or shows_all_nodes
     sections = [
-        [] if report.pods or report.jobs else ["There is no pending pod to explain."],
+        []
+        if report.pods or report.jobs or report.waiting
+        else ["There is no pending pod to explain."],
         *(
             _listing(report, style, now_s)
             if is_listing
@@ -76,14 +79,33 @@ def _listing(report: WhyReport, style: TableStyle, now_s: float) -> Iterator[lis
     more = f"{omitted} more pods; -o wide lists them." if omitted else ""
     if report.waiting:
         yield from waiting_table(report.waiting, style, now_s)
+        if report.waiting.total == 1:
+            yield _timeline(report.waiting.jobs[0], style)
     for job in report.jobs:
         yield job_answer(job, style)
+        yield _timeline(job, style)
         yield reused_table(job.reused, style)
     served = {pod for job in report.jobs if job.reused for pod in job.pending}
     for item in shown:
         yield from _pod(_without_moves(item) if item.pods[0] in served else item, style)
     yield paragraph(more, width=style.width)
     yield _settled(settled, style)
+
+
+def _timeline(job: JobWhy, style: TableStyle) -> list[str]:
+    rows = []
+    for entry in job.timeline:
+        kind, _, name = entry.object.partition("/")
+        times = f" ({entry.count} times)" if entry.count > 1 else ""
+        what = f"{kind} {name.rpartition('/')[2]}: {entry.text}{times}"
+        rows.append((entry.time, _short_actor(entry.actor), what))
+    return rows_table(("TIME", "ACTOR", "WHAT"), rows, style)
+
+
+def _short_actor(actor: str) -> str:
+    if actor.startswith("the kubelet"):
+        return "kubelet"
+    return actor.removeprefix("the ").removeprefix("scheduler ").strip('"') or "-"
 
 
 def _without_moves(item: PodWhy) -> PodWhy:

@@ -5,7 +5,7 @@ cluster reports. Only the pods on which a result depends are checked.
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Sequence
 from itertools import chain
 
 import msgspec
@@ -69,11 +69,12 @@ def pending_problems(
     *,
     fitting: Iterable[Pod],
     with_certain: bool = True,
+    overdue: Container[str] = (),
 ) -> Iterator[InputProblem]:
     """Yield the problems of a prediction for pending `pods`, of which `fitting` need no new node."""
     yield from missing_cluster(decoded)
-    yield from _problems(decoded, obstacles_to_fit(decoded, state, fitting))
-    yield from _problems(decoded, contradictions(decoded, state, pods))
+    against = chain(obstacles_to_fit(decoded, state, fitting), contradictions(decoded, state, pods))
+    yield from _problems(decoded, (item for item in against if item[0].key not in overdue))
     yield from (
         group.problem for group in unevaluated_pods(decoded, state, pods, with_certain=with_certain)
     )

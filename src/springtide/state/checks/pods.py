@@ -21,7 +21,6 @@ from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.resources import lookup
 from springtide.state.checks.gap import Gap
-from springtide.state.checks.scheduler_activity import SchedulerActivity
 from springtide.state.checks.volumes import VolumeChecks
 from springtide.state.devices.config_keys import REMEDY, unsupported_resources
 from springtide.state.extenders.classification import classify_extenders
@@ -29,6 +28,7 @@ from springtide.state.gangs.definition import GangDefinition, define_gangs
 from springtide.state.pod_owners import PodOwners
 from springtide.state.pods import template_key
 from springtide.state.queues.admission import AdmittedState, describe_hold
+from springtide.state.timeline.scheduler_activity import SchedulerActivity
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION
 from springtide.wire.k8s.unevaluated import CLAIM_VOLUMES, RESOURCE_CLAIMS

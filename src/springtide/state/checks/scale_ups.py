@@ -1,36 +1,13 @@
 """Finds what the cluster reports against the new nodes on which a result relies."""
 
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from springtide.engine.scaleup.unschedulable import LIMIT, UnschedulablePods
 from springtide.model.admission import Admission
 from springtide.model.problem import InputProblem
 from springtide.model.scale_up_status import ScaleUpStatus
 from springtide.wire.documents import DecodedInput
-from springtide.wire.errors import DocumentError
 from springtide.wire.k8s.pool_kinds import is_own_status
-
-if TYPE_CHECKING:
-    from springtide.wire.autoscaler_status import AutoscalerStatus
-
-
-def has_status(decoded: DecodedInput) -> bool:
-    return any(kind == "ConfigMap" for kind, _, _ in decoded.pool_objects)
-
-
-def autoscaler_statuses(decoded: DecodedInput) -> list["AutoscalerStatus"]:
-    """Return the status documents. Cluster Autoscaler before 1.30 writes free text instead."""
-    statuses = []
-    for kind, value, origin in decoded.pool_objects:
-        if kind == "ConfigMap" and isinstance(data := value.get("data"), dict):
-            # Imported late, because most inputs have no status.
-            from springtide.wire.autoscaler_status import KEY, decode_status  # noqa: PLC0415
-
-            with suppress(DocumentError):
-                statuses.append(decode_status(str(data.get(KEY, "")), origin.label))
-    return statuses
 
 
 def failed_groups(statuses: Mapping[str, ScaleUpStatus], obstacle: UnschedulablePods) -> list[str]:

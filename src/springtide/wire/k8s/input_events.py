@@ -16,7 +16,7 @@ from springtide.wire.k8s.schema import ApiStruct, Metadata
 
 MESSAGE_CHARS_MAX: Final = 1024
 EVENTS_MAX: Final = 8
-"""The most to keep for one object."""
+"""The most reasons to keep for one object, and the most earlier messages of those reasons."""
 NAMESPACES_MAX: Final = 5
 """With more namespaces, one request for all of them is cheaper."""
 NAMES_MAX: Final = 2
@@ -42,7 +42,7 @@ STOCK_OUTS: Final = ("default", "reason=InsufficientCapacityError,involvedObject
 _NAME: Final = lazy_pattern(r"[a-z0-9][a-z0-9.-]*")
 
 Events = dict[str, tuple[InputEvent, ...]]
-"""The latest event of each reason and component, newest first, by `Kind/namespace/name` or `Kind/name`."""
+"""The latest events of each reason and component, newest first, by `Kind/namespace/name` or `Kind/name`."""
 
 
 class _Reference(ApiStruct, frozen=True):
@@ -58,6 +58,7 @@ class _Source(ApiStruct, frozen=True):
 
 class _Series(ApiStruct, frozen=True):
     last_observed_time: str | None = None
+    count: int | None = None
 
 
 class _Event(ApiStruct, frozen=True):
@@ -77,6 +78,10 @@ class _Event(ApiStruct, frozen=True):
     last_timestamp: str | None = None
     deprecated_last_timestamp: str | None = None
     event_time: str | None = None
+    first_timestamp: str | None = None
+    deprecated_first_timestamp: str | None = None
+    count: int | None = None
+    deprecated_count: int | None = None
 
 
 _DECODER: Final = msgspec.json.Decoder(_Event)
@@ -98,6 +103,9 @@ def read_event(data: bytes | msgspec.Raw) -> tuple[str, InputEvent] | None:
         event.deprecated_last_timestamp,
         event.event_time,
     )
+    seen_s = max(map(parse_timestamp, times)) or parse_timestamp(event.metadata.creation_timestamp)
+    first = event.first_timestamp or event.deprecated_first_timestamp or event.event_time
+    count = event.series.count if event.series else event.count or event.deprecated_count
     return "/".join(filter(None, (about.kind, about.namespace, about.name))), InputEvent(
         reason=event.reason,
         message=" ".join((event.message or event.note)[:MESSAGE_CHARS_MAX].split()).removesuffix(
@@ -106,22 +114,31 @@ def read_event(data: bytes | msgspec.Raw) -> tuple[str, InputEvent] | None:
         component=component,
         uid=about.uid,
         is_warning=event.type == "Warning",
-        seen_s=max(map(parse_timestamp, times))
-        or parse_timestamp(event.metadata.creation_timestamp),
+        seen_s=seen_s,
+        first_s=min(parse_timestamp(first) or seen_s, seen_s),
+        count=max(count or 1, 1),
     )
 
 
 def add_event(events: Events, data: bytes | msgspec.Raw) -> None:
-    """Add an event, if it is the latest of its object, reason and component."""
+    """Add an event. Earlier messages of its reason, which tell of earlier attempts, displace no other reason."""
     if (labelled := read_event(data)) is None:
         return
     label, new = labelled
-    latest: dict[tuple[str, str], InputEvent] = {}
-    for event in sorted(
-        (*events.get(label, ()), new), key=lambda e: (-e.seen_s, e.reason, e.message)
-    ):
-        latest.setdefault((event.reason, event.component), event)
-    events[label] = tuple(latest.values())[:EVENTS_MAX]
+    messages: dict[tuple[str, str], dict[str, InputEvent]] = defaultdict(dict)
+    for event in sorted((*events.get(label, ()), new), key=_newest_first):
+        messages[event.reason, event.component].setdefault(event.message, event)
+    latest, earlier = [], []
+    for by_message in list(messages.values())[:EVENTS_MAX]:
+        first, *others = by_message.values()
+        latest.append(first)
+        earlier += others
+    earlier.sort(key=_newest_first)
+    events[label] = tuple(sorted((*latest, *earlier[:EVENTS_MAX]), key=_newest_first))
+
+
+def _newest_first(event: InputEvent) -> tuple[float, str, str]:
+    return -event.seen_s, event.reason, event.message
 
 
 def event_queries(objects: Iterable[tuple[str, str]]) -> Iterator[tuple[str, str]]:

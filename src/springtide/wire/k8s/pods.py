@@ -12,9 +12,12 @@ from msgspec import Raw
 
 from springtide.model.pod import (
     Container,
+    ContainerExit,
     ContainerResize,
+    ContainerStatus,
     Owner,
     Pod,
+    PodReport,
     PodResize,
     PodSpec,
     StatusReason,
@@ -56,10 +59,9 @@ def to_pod(pod: schema.Pod, cache: DecodeCache, *, is_manifest: bool = False) ->
     spec = to_spec(pod.spec, cache, is_manifest=is_manifest)
     if is_manifest:
         spec = merge_label_keys(spec, metadata.labels)
-    unscheduled, ready = _read_conditions(status.conditions)
-    if status.phase == "Pending" and pod.spec.node_name and not status.start_time:
-        bound = next((item for item in status.conditions if item.type == SCHEDULED), unscheduled)
-        unscheduled = schema.Condition(last_transition_time=bound.last_transition_time)
+    scheduled, readiness = _read_conditions(status.conditions)
+    unscheduled = scheduled if scheduled.status == "False" else _NO_CONDITION
+    ready = intern(readiness.status)
     owner, claims = to_owner(metadata), status.resource_claim_statuses
     init_statuses, deleted = status.init_container_statuses, metadata.deletion_timestamp or ""
     return Pod(
@@ -78,9 +80,12 @@ def to_pod(pod: schema.Pod, cache: DecodeCache, *, is_manifest: bool = False) ->
         scheduled_reason=unscheduled.reason,
         scheduled_message=unscheduled.message,
         scheduled_since=unscheduled.last_transition_time or "",
+        bound=(scheduled.last_transition_time or "") if scheduled.status == "True" else "",
         ready=ready,
+        ready_since=readiness.last_transition_time or "",
         status_reason=None if ready == "True" else _status_reason(status),
-        stopped_containers=() if ready == "True" else _stopped(status.container_statuses),
+        container_statuses=_container_statuses(status, is_ready=ready == "True"),
+        reports=() if pod.spec.node_name else _other_reports(status.conditions),
         is_terminating=deleted != "",
         is_preempted=_is_preempted(status.conditions) if deleted else False,
         is_init_done=_is_init_done(init_statuses) if init_statuses else False,
@@ -123,15 +128,25 @@ def _local_volumes(volumes: tuple[schema.Volume, ...]) -> tuple[str, ...]:
     return names
 
 
-def _read_conditions(conditions: tuple[schema.Condition, ...]) -> tuple[schema.Condition, str]:
-    """Return the PodScheduled condition if it is false, and the status of the Ready condition."""
-    unscheduled, ready = _NO_CONDITION, ""
+def _read_conditions(
+    conditions: tuple[schema.Condition, ...],
+) -> tuple[schema.Condition, schema.Condition]:
+    """Return the conditions PodScheduled and Ready."""
+    scheduled = ready = _NO_CONDITION
     for condition in conditions:
         if condition.type == READY:
-            ready = intern(condition.status)
-        elif condition.type == SCHEDULED and condition.status == "False":
-            unscheduled = condition
-    return unscheduled, ready
+            ready = condition
+        elif condition.type == SCHEDULED:
+            scheduled = condition
+    return scheduled, ready
+
+
+def _other_reports(conditions: tuple[schema.Condition, ...]) -> tuple[PodReport, ...]:
+    return tuple(
+        PodReport(reason=item.reason, message=item.message, since=item.last_transition_time or "")
+        for item in conditions
+        if item.status == "False" and item.message and item.type not in {SCHEDULED, READY}
+    )
 
 
 def _status_reason(status: schema.PodStatus) -> StatusReason | None:
@@ -144,15 +159,39 @@ def _status_reason(status: schema.PodStatus) -> StatusReason | None:
     return None
 
 
-def _stopped(statuses: tuple[schema.ContainerStatus, ...]) -> tuple[StatusReason, ...]:
-    stopped: tuple[StatusReason, ...] = ()
-    for item in statuses:
-        if (waiting := item.state.waiting) is not None:
-            stopped += (StatusReason(reason=waiting.reason, container=item.name),)
-        elif (terminated := item.state.terminated) is not None:
-            reason = "Error" if terminated.exit_code else "Completed"
-            stopped += (StatusReason(reason=reason, container=item.name),)
-    return stopped
+def _container_statuses(status: schema.PodStatus, *, is_ready: bool) -> tuple[ContainerStatus, ...]:
+    if is_ready:
+        # Nearly all pods of a cluster end here.
+        for item in status.container_statuses:
+            if item.restart_count:
+                break
+        else:
+            return ()
+    return (
+        *(_container_status(item, is_init=True) for item in status.init_container_statuses),
+        *(_container_status(item, is_init=False) for item in status.container_statuses),
+    )
+
+
+def _container_status(item: schema.ContainerStatus, *, is_init: bool) -> ContainerStatus:
+    state, last_exit = item.state, None
+    if ended := state.terminated or (item.last_state and item.last_state.terminated):
+        last_exit = ContainerExit(
+            code=ended.exit_code,
+            reason=ended.reason or "",
+            message=ended.message or "",
+            started=ended.started_at or "",
+            finished=ended.finished_at or "",
+        )
+    return ContainerStatus(
+        name=item.name,
+        is_init=is_init,
+        waiting=state.waiting.reason if state.waiting else None,
+        is_running=state.running is not None,
+        started=(state.running.started_at or "") if state.running else "",
+        last_exit=last_exit,
+        restarts=item.restart_count or 0,
+    )
 
 
 def _is_preempted(conditions: tuple[schema.Condition, ...]) -> bool:

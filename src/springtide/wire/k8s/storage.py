@@ -152,6 +152,7 @@ def to_claim(claim: storage_schema.PersistentVolumeClaim) -> VolumeClaim:
         is_manifest=not (metadata.uid or claim.status.phase or BIND_COMPLETED in claim_annotations),
         uses_default_class=spec.storage_class_name is None
         and CLASS_ANNOTATION not in claim_annotations,
+        created=metadata.creation_timestamp or "",
     )
 
 
@@ -190,6 +191,7 @@ def to_volume(volume: storage_schema.PersistentVolume) -> PersistentVolume:
         node_terms=_terms(spec.node_affinity),
         driver=csi.driver,
         handle=csi.volume_handle,
+        created=metadata.creation_timestamp or "",
     )
 
 

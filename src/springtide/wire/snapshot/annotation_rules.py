@@ -202,7 +202,7 @@ _RULES: Final[tuple[tuple[re.Pattern[str], Rewrite], ...]] = tuple(
         (_DEVICE_KEYS, _unknown_format),
         (r"springtide\.io/drain-backoff", _json),
         (r"springtide\.io/.*", _name),
-        (r".+/(safe-to-evict-local-volumes|do-not-disrupt)", _tokens),
+        (r".+/(safe-to-evict-local-volumes|do-not-disrupt|pod-scale-up-delay)", _tokens),
         (r"cluster-autoscaler\.kubernetes\.io/.*", _name),
         (
             r"volume(\.beta)?\.kubernetes\.io/(storage-class|selected-node|storage-provisioner)",

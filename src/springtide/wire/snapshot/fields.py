@@ -69,7 +69,7 @@ _UNTYPED: Final = word_set("""
     amd awsneuron biren cambricon enflame hcu hygon iluvatars kunlun metax mthreads vastai
     resourceVCountName resourceVMemoryName resourceVCoreName resourceNameGCU resourceNameVGCU
     resourceNameDRSGCU resourceNameGCUMemory resourceNameGCUCore
-    hamiVnpuMode memoryPerCard sgpuTopologyAware partitionPolicy topology
+    hamiVnpuMode memoryPerCard sgpuTopologyAware partitionPolicy topology restarts
 """)
 # Those of disruption budgets and of admission.
 _UNTYPED_POLICIES: Final = word_set("""

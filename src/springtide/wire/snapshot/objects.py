@@ -120,11 +120,7 @@ def _select(value: object) -> Object | None:
     if (group, kind) == ("", "ConfigMap"):
         return _configuration(value)
     if kind == "Event" and group in {"", "events.k8s.io"}:
-        label, event = read_event(msgspec.json.encode(value)) or ("", None)
-        # The kubelet's Normal events name the images of all pods.
-        is_step = label.startswith(("Pod/", "PersistentVolumeClaim/"))
-        is_kept = event and (event.is_warning or (is_step and event.component != "kubelet"))
-        return value if is_kept else None
+        return _event(value)
     if (group, kind) == ("", "ServiceAccount"):
         metadata = value["metadata"] if isinstance(value.get("metadata"), dict) else {}
         identity = {key: metadata[key] for key in ("name", "namespace", "uid") if key in metadata}
@@ -157,3 +153,16 @@ def _configuration(config_map: Object) -> Object | None:
 def _kind(value: object) -> str:
     kind = value.get("kind") if isinstance(value, dict) else None
     return kind if isinstance(kind, str) else ""
+
+
+def _event(value: dict[str, Any]) -> dict[str, Any] | None:
+    label, event = read_event(msgspec.json.encode(value)) or ("", None)
+    if event is None:
+        return None
+    if event.is_warning:
+        return value
+    if event.component == "kubelet":
+        # These name the images of all pods. Their times alone tell a pull from a stall.
+        is_pull = event.reason in {"Pulling", "Pulled"}
+        return {k: v for k, v in value.items() if k not in {"message", "note"}} if is_pull else None
+    return value if label.startswith(("Pod/", "PersistentVolumeClaim/")) else None

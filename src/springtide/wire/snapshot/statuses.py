@@ -12,6 +12,7 @@ REASONS: Final = frozenset(WaitReason) | word_set("""
     InvalidImageName CrashLoopBackOff CreateContainerConfigError CreateContainerError
     RunContainerError Evicted NodeAffinity UnexpectedAdmissionError TopologyAffinityError
     SMTAlignmentError FailedCreate FailedDelete Inadmissible AwaitingReconciliation
+    OOMKilled Error Completed StartError ContainerCannotRun ProgressDeadlineExceeded
 """)
 _SHORTAGE: Final = "OutOf"
 _PHRASES: Final = re.compile(

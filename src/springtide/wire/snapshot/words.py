@@ -24,6 +24,9 @@ WELL_KNOWN: Final = (
     system-cluster-critical default-scheduler hami-scheduler volcano scheduler-plugins-scheduler
     gke.io/default-scheduler gke.io/optimize-utilization-scheduler springtide-gang kai-scheduler
     runai-scheduler yunikorn kueue.x-k8s.io/admission kueue.x-k8s.io/topology
+    kubernetes.io/job-controller jobset.sigs.k8s.io/jobset-controller ray.io/kuberay-operator
+    kubeflow.org/training-operator kubeflow.org/mpi-operator
+    trainer.kubeflow.org/trainjob-controller
     kueue.x-k8s.io/multikueue kueue.x-k8s.io/provisioning-request kueue-system
     buffer.x-k8s.io/active-capacity
     springtide hami-device-plugin hami-ascend-device-plugin
@@ -91,7 +94,7 @@ _KEY_PARTS: Final = word_set("""
     first next part partial timeout remediator sharing strategy updateinprogress
     gated prebuilt workload replacement for consume provisioning
     clique dra drivers elastic requested partition superpodid topotree
-    interruptible scalesetpriority
+    interruptible scalesetpriority delay up
     cost deletion pre pull affinity allocation anti available gate jdb order revocable rollouts weight
     nodepool nodes nodewithimpairedvolumes not nouse npu num numa number of os out per percentage
     phase pid placement plane pod pods policy predicate present pressure priority product profile

@@ -151,12 +151,12 @@ def test_pod_on_a_node_missing_from_the_input_is_still_reported() -> None:
 
 
 def test_finished_pod_is_reported_as_finished() -> None:
-    ended = replace(pod("e", on="n1"), phase="Failed")
+    ended = replace(pod("e", on="n1"), phase="Succeeded")
 
     report = why_report(ended, names=PodSelection(pods=("e",)))
 
     assert only(report).state is State.FINISHED
-    assert only(report).answer == "It has finished on node n1 (Failed) and uses no resources."
+    assert only(report).answer == "It has finished on node n1 (Succeeded) and uses no resources."
     assert report.fits
 
 

@@ -18,6 +18,7 @@ def node(age_s=120, labels=None):
 def plugin(reason="PodInitializing"):
     pod = stored_pod("nvidia-device-plugin-x", 0, node="a", phase="Pending", owner="plugin")
     pod["metadata"]["ownerReferences"][0]["kind"] = "DaemonSet"
+    pod["metadata"]["creationTimestamp"] = at(-60)
     pod["status"]["containerStatuses"] = [
         {"name": "main", "state": {"waiting": {"reason": reason}}}
     ]

@@ -17,7 +17,7 @@ from tests.support.builders.applied import (
     stored,
     template,
 )
-from tests.support.builders.queued_jobs import gpu_pool
+from tests.support.builders.queued_jobs import gpu_node, gpu_pool
 from tests.support.builders.workloads import MANIFESTS
 from tests.support.fakes.list_server import api_server, kubeconfig
 
@@ -248,11 +248,13 @@ def test_a_job_that_stays_suspended_after_its_admission_is_no_success(reports):
         job(suspend=True), uid=owner["uid"], namespace=admitted["metadata"]["namespace"]
     )
 
+    nodes = [gpu_node("of-flavor", pool="f")]
+
     verdict = reports.verdict(
-        [*KUEUE, admitted, suspended], (), "job/w", "-n", admitted["metadata"]["namespace"]
+        [*KUEUE, *nodes, admitted, suspended], (), "job/w", "-n", admitted["metadata"]["namespace"]
     )
 
-    assert verdict["overdue"]["actor"] == "Kueue"
+    assert (verdict["verdict"], verdict["overdue"]) == ("Unknown", None)
     assert "still suspended" in verdict["answer"]
 
 

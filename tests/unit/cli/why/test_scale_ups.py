@@ -329,7 +329,8 @@ def at_noon(value):
 
 @pytest.mark.parametrize(("minutes", "build", "before", "after"), LIMITS.values(), ids=LIMITS)
 def test_evidence_of_a_scale_up_counts_until_its_limit(reports, minutes, build, before, after):
-    cluster = [at_noon(node("a")), BUSY, gpu_pool(4), PENDING]
+    pending = PENDING | {"metadata": PENDING["metadata"] | {"creationTimestamp": at(-60)}}
+    cluster = [at_noon(node("a")), BUSY, gpu_pool(4), pending]
 
     for seconds, expected in ((1, before), (-1, after)):
         code, plan = reports.json("plan", [*cluster, *build(-minutes + seconds / 60)])

@@ -33,6 +33,7 @@ const TONES = {
   Never: "error",
   WaitsForNodes: "warning",
   WaitsForQuota: "warning",
+  WaitsForPods: "info",
   StartsAfterPreemption: "info",
   StartsAfterScaleUp: "info",
   StartsNow: "good",

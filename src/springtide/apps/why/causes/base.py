@@ -117,7 +117,8 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     - `capacity_object` is the request or buffer that the job is, and `status` its condition to quote.
     - `doubt` is the first problem that makes the result incomplete.
     - `stall` is the step that is overdue. It comes before the cause, which is a prediction.
-    - `news` is a sentence with the events that add to the answer.
+    - `pod` is the key of the bound pod that it waits for, and `failure` says what does not work.
+    - `news` has the sentences on events that add to the answer.
     - `share` is a sentence on how often the plan held, if one of its pods was left pending.
     - `wait` is its place in Kueue's queue, and `reused` are the nodes that moves would give it.
     """
@@ -134,6 +135,8 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     status: Condition | None = None
     wants: tuple[PodDemand, ...] = ()
     stall: Stall | None = None
+    pod: str = ""
+    failure: str = ""
     news: str = ""
     share: str = ""
     wait: Wait | None = None

@@ -22,7 +22,6 @@ from springtide.engine.scaleup.volume_causes import VOLUME_PLUGINS, volume_advic
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.state.checks.completeness import is_complete, unevaluated_test
-from springtide.state.checks.device_plugins import plugin_warnings
 from springtide.state.checks.devices import webhook_remedy
 from springtide.state.checks.remedies import accelerator_remedy, config_remedy
 from springtide.state.gang_policies.gang_fit import GangFitCache
@@ -31,6 +30,7 @@ from springtide.state.queues.admission import AdmittedState
 from springtide.state.reporting.prices import PriceList
 from springtide.state.reporting.upcoming import describe_awaited
 from springtide.state.scale_down import scale_down_input
+from springtide.state.timeline.device_plugins import plugin_warnings
 from springtide.wire.documents import DecodedInput
 
 

@@ -94,8 +94,13 @@ class Holders:
         """Return a pod of each job that its queue has admitted, and that is overdue for a node."""
         evaluation, pods = self._evaluation, dict[str, Pod]()
         for pod in evaluation.released.snapshot.pending:
-            since_s = parse_timestamp(pod.scheduled_since or pod.created)
-            if pod.scheduled_reason and evaluation.steps.actors.is_overdue(Step.JOIN, since_s):
+            if not pod.scheduled_reason:
+                continue
+            # The condition is as old as the gate that Kueue has removed since.
+            workload = evaluation.steps.timelines.workload(pod)
+            admitted = workload.admitted_at if workload else ""
+            since_s = parse_timestamp(max(pod.scheduled_since or pod.created, admitted))
+            if evaluation.steps.actors.is_overdue(Step.JOIN, since_s):
                 pods |= dict.fromkeys(self._names(pod), pod)
         return pods
 
@@ -104,12 +109,12 @@ class Holders:
         holdings, uids = self._evaluation.state.snapshot.ledger.holdings, defaultdict(list)
         for pod in self._evaluation.decoded.pods:
             is_held = pod.namespace == namespace and pod.uid in holdings
-            if is_held and (workload := self._evaluation.steps.queues.workload(pod)):
+            if is_held and (workload := self._evaluation.steps.timelines.workload(pod)):
                 uids[workload.label].append(pod.uid)
         return uids
 
     def _names(self, pod: Pod) -> list[str]:
         """Return the names by which the queues may know a pod's job."""
-        workload = self._evaluation.steps.queues.workload(pod)
+        workload = self._evaluation.steps.timelines.workload(pod)
         groups = (f"{pod.namespace}/{link.name}" for link in pod.gang_links)
         return [workload.label] if workload else [workload_name(pod).partition("/")[2], *groups]

@@ -17,11 +17,11 @@ from springtide.engine.scaleup.trimming import node_names
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
-from springtide.state.checks.steps.pods import Prediction
 from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_fit import uses_policies
 from springtide.state.prediction import scoring_input
 from springtide.state.reporting.upcoming import upcoming_names
+from springtide.state.timeline.steps import Prediction
 
 
 class JobPlanner:

@@ -1,57 +1,173 @@
 """Compares the prediction for a job with what the cluster has done and reported."""
 
 from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
 
 from springtide.apps.why.causes.base import Cause
 from springtide.apps.why.causes.job_plan import JobPlan
 from springtide.apps.why.causes.never import PodDenied
 from springtide.apps.why.causes.room import NodesInUse, ScaleUpFailed
-from springtide.apps.why.causes.starting import NodesStarting, Preemption, Scheduled
-from springtide.apps.why.causes.workload import Failed, NotEvaluated, Rejected
-from springtide.apps.why.report import STARTING
+from springtide.apps.why.causes.starting import (
+    Finished,
+    NodesStarting,
+    OwnPods,
+    Preemption,
+    Scheduled,
+)
+from springtide.apps.why.causes.workload import (
+    Failed,
+    ManagedElsewhere,
+    NotEvaluated,
+    Rejected,
+    Rollout,
+)
+from springtide.apps.why.report import STARTING, Verdict
 from springtide.apps.why.selection.custom_jobs import custom_stall
 from springtide.apps.why.selection.job_selection import SelectedJob
 from springtide.apps.why.wording.pod_status import describe_news
 from springtide.model.pod import Pod
-from springtide.model.step import Stall
-from springtide.state.checks.steps.pods import Prediction
+from springtide.model.problem import InputProblem
+from springtide.model.step import Delay, DelayKind, Stall
 from springtide.state.evaluation import Evaluation
+from springtide.state.pod_owners import PodOwners
+from springtide.state.timeline.steps import Prediction, most_urgent
+from springtide.state.timeline.workloads import cluster_of
+from springtide.wire.k8s.custom_objects import conditions_of
+
+_GETS_ROOM: Final = frozenset({Verdict.WAITS_FOR_NODES, Verdict.AFTER_SCALE_UP})
 
 
-def job_stall(
-    evaluation: Evaluation,
-    job: SelectedJob,
-    cause: Cause,
-    planned: JobPlan | None,
-    pending: Sequence[Pod],
-) -> Stall | None:
-    """Return the step of a job that is overdue or has failed. Of several, a refusal says most."""
-    steps = evaluation.steps
-    if isinstance(cause, Rejected | Failed | PodDenied):
-        return None
-    if isinstance(cause, NotEvaluated):
-        return custom_stall(evaluation, job.kind, job.namespace, job.name)
-    if isinstance(cause, Scheduled):
-        return next((steps.stall(p, Prediction()) for p in job.pods if p.name == cause.pod), None)
-    if isinstance(cause, NodesInUse | Preemption) and (leaving := steps.leaving(pending)):
-        return leaving
-    stalls = []
-    for pod in pending:
-        prediction = planned.prediction(pod) if planned else Prediction()
-        if isinstance(cause, ScaleUpFailed) and not prediction.fits:
-            prediction = Prediction(group=cause.group)
-        elif isinstance(cause, Preemption):
-            prediction = Prediction()
-        if stall := steps.stall(pod, prediction):
-            stalls.append(stall)
-    return min(stalls, key=lambda stall: (not stall.has_failed, -stall.waited_s), default=None)
+class Observed(NamedTuple):
+    """A job's `cause` once the cluster has had its say.
+
+    `pod` is the key of the pod that decides, `failure` a sentence on what does not work, and `news`
+    has sentences that add to the answer.
+    """
+
+    cause: Cause
+    stall: Stall | None = None
+    doubt: InputProblem | None = None
+    pod: str = ""
+    failure: str = ""
+    news: str = ""
 
 
-def job_news(evaluation: Evaluation, cause: Cause, pending: Sequence[Pod]) -> str:
-    """Return a sentence with the events on a job that waits, if they add to its answer."""
-    if cause.verdict in STARTING or isinstance(cause, ScaleUpFailed | PodDenied):
+class JobSteps:
+    def __init__(self, evaluation: Evaluation) -> None:
+        self._evaluation = evaluation
+        self._steps = evaluation.steps
+        self._owners = PodOwners(evaluation.decoded)
+
+    def observe(
+        self, job: SelectedJob, cause: Cause, planned: JobPlan | None, pending: Sequence[Pod]
+    ) -> Observed:
+        """Return what the timeline makes of the predicted `cause`."""
+        if isinstance(cause, Rejected | Failed | Finished | ManagedElsewhere | PodDenied):
+            return Observed(cause)
+        step = self.next_step(job, cause, planned, pending)
+        if isinstance(step, Stall):
+            if isinstance(cause, Scheduled):
+                cause = replace(cause, pod=step.pod.partition("/")[2])
+            return Observed(cause, stall=step, pod=step.pod)
+        # Earlier attempts count against one that has only begun.
+        if not (step and step.is_failing) and (again := self._failing_again(job)):
+            step = again
+        observed = _with_delay(job, cause, step) if step else Observed(cause)
+        failure = observed.failure or self._missed_deadline(job)
+        news = [observed.news, self._news(job, observed.cause, pending)]
+        if not (observed.failure or isinstance(cause, Rollout)):
+            news.append(failure)
+        return observed._replace(failure=failure, news=" ".join(filter(None, news)))
+
+    def next_step(
+        self, job: SelectedJob, cause: Cause, planned: JobPlan | None, pending: Sequence[Pod]
+    ) -> Stall | Delay | None:
+        steps = self._steps
+        if isinstance(cause, NotEvaluated):
+            return custom_stall(self._evaluation, job.kind, job.namespace, job.name)
+        if isinstance(cause, Scheduled):
+            return steps.of_scheduled(job.kind, job.namespace, job.name, job.pods)
+        if isinstance(cause, NodesInUse | Preemption) and (leaving := steps.leaving(pending)):
+            return leaving
+        found = [steps.next(pod, _prediction(pod, cause, planned)) for pod in pending]
+        entry = self._owners.named(job.kind, job.namespace, job.name)
+        if entry and entry.is_manifest and (absent := steps.workloads.absent_cluster(entry)):
+            found.append(absent)
+        if isinstance(cause, NodesInUse | Rollout) and not (entry and entry.is_manifest):
+            own = [pod for pod in self._pods(job) if pod.is_terminating]
+            if steps.holder_among(own, pending):
+                found.append(steps.own_pods.stopping(self._pods(job)))
+        return most_urgent(found)
+
+    def _pods(self, job: SelectedJob) -> Sequence[Pod]:
+        return self._steps.timelines.pods_named(job.kind, job.namespace, job.name)
+
+    def _failing_again(self, job: SelectedJob) -> Delay | None:
+        entry = self._owners.named(job.kind, job.namespace, job.name)
+        if job.kind == "Pod" or (entry and entry.is_manifest):
+            return None
+        return self._steps.own_pods.failing_again(self._pods(job))
+
+    def _missed_deadline(self, job: SelectedJob) -> str:
+        """`kubectl rollout status` fails then too. A slow pull is enough, so nobody is blamed."""
+        entry = self._owners.named(job.kind, job.namespace, job.name)
+        conditions = conditions_of(entry.workload) if entry else ()
+        if any(item.reason == "ProgressDeadlineExceeded" for item in conditions):
+            return "Its rollout has exceeded its progress deadline."
         return ""
-    events = next(filter(None, map(evaluation.steps.events.of, pending)), ())
-    alone = cause.explained_pod()
-    is_limited = bool(alone and alone.obstacle and alone.obstacle.limit)
-    return describe_news(events, knows_scale_up=is_limited or isinstance(cause, NodesStarting))
+
+    def _news(self, job: SelectedJob, cause: Cause, pending: Sequence[Pod]) -> str:
+        """Return sentences with the events on a job that waits, if they add to its answer."""
+        if cause.verdict in STARTING or isinstance(cause, ScaleUpFailed | OwnPods):
+            return ""
+        # A controller may be refused its other pods by design, until those that exist have a node.
+        stored = [pod for pod in pending if not self._owners.is_manifest(pod)]
+        events = next(filter(None, map(self._steps.events.of, stored or pending)), ())
+        alone = cause.explained_pod()
+        is_limited = bool(alone and alone.obstacle and alone.obstacle.limit)
+        news = describe_news(events, knows_scale_up=is_limited or isinstance(cause, NodesStarting))
+        entry = self._owners.named(job.kind, job.namespace, job.name)
+        cluster = cluster_of(entry) if entry else ""
+        if cluster and any(pod.owner and pod.owner.name == cluster for pod in job.pods):
+            return f"It runs on RayCluster {cluster}, whose pods count here. {news}".rstrip()
+        return news
+
+
+def _prediction(pod: Pod, cause: Cause, planned: JobPlan | None) -> Prediction:
+    if planned is None or isinstance(cause, Preemption):
+        return Prediction()
+    prediction = planned.prediction(pod)
+    if isinstance(cause, ScaleUpFailed) and not prediction.fits:
+        return Prediction(group=cause.group)
+    return prediction
+
+
+def _with_delay(job: SelectedJob, cause: Cause, delay: Delay) -> Observed:
+    if delay.kind is DelayKind.UNDATED:
+        if cause.verdict not in {*STARTING, Verdict.AFTER_SCALE_UP}:
+            return Observed(cause)  # The doubt cannot change the answer.
+        doubt = InputProblem(
+            source="",
+            object=job.label,
+            message=f"{delay.text}.",
+            remedy=delay.remedy,
+            is_blocking=True,
+        )
+        if isinstance(cause, Scheduled):
+            cause = OwnPods(text=f"does not run as it should: {delay.text}")
+        return Observed(cause, doubt=doubt)
+    if delay.kind is DelayKind.START:
+        assert isinstance(cause, Scheduled)
+        name = delay.pod.partition("/")[2]
+        failure = f"Its pod {name} {delay.text}." if delay.is_failing else ""
+        cause = replace(cause, pod=name, status=delay.text, remedy=delay.remedy)
+        return Observed(cause, pod=delay.pod, failure=failure)
+    failure = f"It {delay.text}." if delay.is_failing else ""
+    # The room that is missing may be that of the very pod that has to stop. Otherwise it says more.
+    is_first = cause.verdict in STARTING or (delay.frees_room and cause.verdict in _GETS_ROOM)
+    if is_first:
+        cause = OwnPods(text=delay.text, remedy=delay.remedy)
+        return Observed(cause, pod=delay.pod, failure=failure)
+    return Observed(cause, failure=failure, news=failure)

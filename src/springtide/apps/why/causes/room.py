@@ -20,8 +20,8 @@ from springtide.engine.templates import launch
 from springtide.model.problem import InputProblem
 from springtide.model.rejection import Rejection
 from springtide.model.step import Step
-from springtide.state.checks.steps.autoscalers import AFTER_FAILURE
 from springtide.state.reporting.text import format_price, join_words, with_detail
+from springtide.state.timeline.autoscalers import AFTER_FAILURE
 
 _WITHOUT_NEW_NODES: Final = {ChangeKind.RESTORE_NODE, ChangeKind.MOVE_PODS}
 

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import ClassVar
 
-from springtide.apps.why.causes.base import Cause, Diagnosis
+from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, quoted_remedy
 from springtide.apps.why.report import Verdict
 from springtide.base.formatting import pluralize
 from springtide.model.problem import InputProblem
@@ -15,8 +15,9 @@ class Scheduled(Cause, frozen=True, kw_only=True):
 
     verdict: Verdict = Verdict.SCHEDULED
     pod: str = ""
-    """The name of a pod that does not run, with its `status`."""
+    """The name of a pod that does not run, with its `status` and the `remedy` for that."""
     status: str = ""
+    remedy: str = ""
     empty_roles: tuple[str, ...] = ()
     """Its groups of pods that have no replicas."""
 
@@ -29,10 +30,37 @@ class Scheduled(Cause, frozen=True, kw_only=True):
         return "has no pod to start"
 
     def describe_later(self, _job: Diagnosis) -> str:
-        return f"That is its pod {self.pod}."
+        return f"That is its pod {self.pod}." if self.pod else ""
+
+    def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
+        return quoted_remedy(self.remedy)
 
     def describe_capacity(self, _job: Diagnosis) -> str:
         return "has no pod left to find room for"
+
+
+class Finished(Cause, frozen=True, kw_only=True):
+    """The job has ended without a failure. `how` follows "has"."""
+
+    verdict: Verdict = Verdict.SCHEDULED
+    how: str
+
+    def describe(self, _job: Diagnosis) -> str:
+        return f"has {self.how}"
+
+
+class OwnPods(Cause, frozen=True, kw_only=True):
+    """The job waits for one of its own pods, or for its controller's next move."""
+
+    verdict: Verdict = Verdict.WAITS_FOR_PODS
+    text: str
+    remedy: str = ""
+
+    def describe(self, _job: Diagnosis) -> str:
+        return self.text
+
+    def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
+        return quoted_remedy(self.remedy)
 
 
 class HasRoom(Cause, frozen=True, kw_only=True):

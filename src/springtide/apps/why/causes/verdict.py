@@ -14,7 +14,7 @@ from springtide.apps.why.causes.holders import Holders
 from springtide.apps.why.causes.idle_cluster import IdleClusters
 from springtide.apps.why.causes.job_plan import JobPlan, JobPlanner
 from springtide.apps.why.causes.job_status import JobStatuses
-from springtide.apps.why.causes.job_steps import job_news, job_stall
+from springtide.apps.why.causes.job_steps import JobSteps
 from springtide.apps.why.causes.never import (
     AssignedNodes,
     Constraint,
@@ -68,14 +68,13 @@ from springtide.model.capacity_request import (
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
-from springtide.model.step import Step
-from springtide.state.checks.events import FAILED_SCALE_UP
-from springtide.state.checks.evidence import quote
+from springtide.model.step import Stall, Step
+from springtide.model.timeline import quote
+from springtide.state.autoscaler_statuses import has_status
 from springtide.state.checks.pools import pool_problems
 from springtide.state.checks.scale_ups import (
     enqueue_problems,
     failed_groups,
-    has_status,
 )
 from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_fit import GangFitCache
@@ -83,6 +82,7 @@ from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE, accelerator_r
 from springtide.state.pod_owners import PodOwners
 from springtide.state.preemption import is_predictable
 from springtide.state.queues.admission import AdmittedState
+from springtide.state.timeline.events import FAILED_SCALE_UP
 from springtide.wire.documents import DecodedInput
 
 CHECKED_JOBS_MAX: Final = 3
@@ -122,10 +122,11 @@ class JobEvaluator:
         self._evaluation = evaluation
         self._decoded = decoded = evaluation.decoded
         self._state = state = evaluation.state
-        self._jobs = jobs
+        self._statuses = JobStatuses(evaluation)
+        self._steps = JobSteps(evaluation)
+        self._jobs = jobs = [self._statuses.with_cluster(job) for job in jobs]
         self._clock = clock
         self._planner = planner
-        self._statuses = JobStatuses(evaluation)
         self._holders = Holders(evaluation, explainer)
         self._capacity_objects = capacity_objects(decoded)
         snapshot = state.snapshot
@@ -138,6 +139,7 @@ class JobEvaluator:
         self, job: SelectedJob, known: Sequence[InputProblem]
     ) -> tuple[Diagnosis, list[InputProblem]]:
         """Return the diagnosis, and the problems that its plan adds to the `known` ones."""
+        job = self._statuses.with_cluster(job)
         if preempting := [item for item in self._admissions(job.pods) if item.victims]:
             return self._after_preemption(job, known, preempting)
         kept = self._kept(job)
@@ -159,12 +161,15 @@ class JobEvaluator:
             known = [problem for problem in known if not problem.hides_more_pods]
         cause, status = _with_status(cause, capacity_object) if capacity_object else (cause, None)
         cause, wait = self._with_wait(cause, pending)
-        stall = job_stall(self._evaluation, job, cause, planned, pending)
+        observed = self._steps.observe(job, cause, planned, pending)
+        problems += filter(None, [observed.doubt])
         diagnosis = Diagnosis(
-            stall=stall,
-            news="" if stall else job_news(self._evaluation, cause, pending),
+            stall=observed.stall,
+            pod=observed.pod,
+            failure=observed.failure,
+            news=observed.news,
             job=job.label,
-            cause=cause,
+            cause=stopped or self._statuses.with_suspension(observed.cause, job),
             status=status,
             wait=wait,
             share=planned.solved.caveat_of(pending) if planned else "",
@@ -197,7 +202,7 @@ class JobEvaluator:
             verdict=cause.verdict,
             obstacle=cause.obstacle if isinstance(cause, PodBlocked) else "",
             old_pods=old_pods,
-            has_strategy=job.kind == "Deployment",
+            kind=job.kind,
         )
 
     def _kept(self, job: SelectedJob) -> tuple[Pod, ...]:
@@ -374,7 +379,8 @@ class JobEvaluator:
         later = (
             diagnosis.stall if diagnosis.stall and diagnosis.stall.step is Step.ADD_NODE else None
         )
-        stall = job_stall(self._evaluation, job, cause, None, pods) or later
+        step = self._steps.next_step(job, cause, None, pods)
+        stall = step if isinstance(step, Stall) else later
         return replace(diagnosis, cause=cause, starting=0, stall=stall), [*unchecked, *problems]
 
     @cached_property

@@ -1,13 +1,20 @@
 """The causes that lie in a workload itself: in its manifest, its status or its controller."""
 
-from collections.abc import Sequence
-from typing import ClassVar
+from collections.abc import Iterator, Sequence
+from typing import ClassVar, Final
 
 from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, quoted_remedy
-from springtide.apps.why.report import Verdict
+from springtide.apps.why.report import Advice, PodWhy, Verdict
 from springtide.base.formatting import pluralize
 from springtide.model.problem import InputProblem
-from springtide.state.checks.evidence import quote
+from springtide.model.timeline import quote
+from springtide.state.timeline.containers import Failure
+
+_STRATEGIES: Final = {
+    "Deployment": "Raise maxUnavailable in its strategy, or use the strategy Recreate.",
+    "LeaderWorkerSet": "Raise maxUnavailable in its rolloutStrategy.",
+    "RayService": "Make room for a second cluster, or delete and recreate the service.",
+}
 
 
 class Rejected(Cause, frozen=True, kw_only=True):
@@ -46,9 +53,55 @@ class Failed(Cause, frozen=True, kw_only=True):
     verdict: Verdict = Verdict.NEVER
     state: str
     message: str
+    container: Failure | None = None
 
     def describe(self, _job: Diagnosis) -> str:
+        if self.container:
+            return f"has failed: {self.container.text}. It starts no more pods ({self.state})"
         return f"has failed, and starts no more pods: {quote(self.state, self.message)}"
+
+    def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
+        return quoted_remedy(self.container.remedy if self.container else "")
+
+
+class Suspended(Cause, frozen=True, kw_only=True):
+    """A stored job that no queue will resume. `resumed` is the cause if its owner does."""
+
+    resumed: Cause
+
+    def describe(self, job: Diagnosis) -> str:
+        text = "is suspended, and no queue will resume it"
+        if not job.pending:
+            return text
+        resumed = self.resumed
+        later = resumed.describe_doubted(job, job.doubt) if job.doubt else resumed.describe(job)
+        return f"{text}. If resumed, it {later}"
+
+    def describe_later(self, _job: Diagnosis) -> str:
+        return "It is also suspended."
+
+    def explained_pod(self) -> PodWhy | None:
+        return self.resumed.explained_pod()
+
+    def evidence(self, job: Diagnosis) -> tuple[str, ...]:
+        return self.resumed.evidence(job)
+
+    def remedies(self, job: Diagnosis) -> Sequence[Remedy]:
+        return self.resumed.remedies(job)
+
+    def advice(self, job: Diagnosis) -> Iterator[Advice]:
+        return self.resumed.advice(job)
+
+
+class ManagedElsewhere(Cause, frozen=True, kw_only=True):
+    verdict: Verdict = Verdict.UNKNOWN
+    manager: str
+
+    def describe(self, _job: Diagnosis) -> str:
+        return f"is left to {self.manager} by its field managedBy, and needs no room here"
+
+    def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
+        return quoted_remedy("Check that controller, or the cluster in which it runs the job.")
 
 
 class PodNotEvaluated(Cause, frozen=True, kw_only=True):
@@ -82,7 +135,7 @@ class Rollout(Cause, frozen=True, kw_only=True):
 
     old_pods: int
     obstacle: str
-    has_strategy: bool
+    kind: str
     is_prediction: ClassVar[bool] = True
 
     def describe(self, _job: Diagnosis) -> str:
@@ -92,14 +145,19 @@ class Rollout(Cause, frozen=True, kw_only=True):
                 f"but {self.obstacle}"
             )
         room = "quota" if self.verdict is Verdict.WAITS_FOR_QUOTA else "room"
+        if self.kind == "RayService":
+            return (
+                f"cannot finish its upgrade: its new cluster needs the {room} of the old one, "
+                "which serves until the new one is ready"
+            )
         return (
             f"cannot finish its rollout: a new pod needs the {room} of its "
             f"{pluralize(self.old_pods, 'old pod')}, and must start before one is deleted"
         )
 
     def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
-        text = "Raise maxUnavailable in its strategy, or use the strategy Recreate."
-        return (Remedy("Strategy", text),) if self.has_strategy else ()
+        text = _STRATEGIES.get(self.kind)
+        return (Remedy("Strategy", text),) if text else ()
 
 
 class Deleted(Cause, frozen=True, kw_only=True):

@@ -34,7 +34,8 @@ def custom_stall(evaluation: Evaluation, kind: str, namespace: str, name: str) -
     from springtide.wire.k8s.dormant import is_dormant  # noqa: PLC0415 - rarely needed
 
     assert isinstance(entry.workload, schema.CustomResource)
-    return None if is_dormant(entry.workload) else evaluation.steps.operators.stall(entry)
+    step = None if is_dormant(entry.workload) else evaluation.steps.workloads.create(entry)
+    return step if isinstance(step, Stall) else None
 
 
 def descendant_pods(decoded: DecodedInput, entry: WorkloadEntry) -> list[Pod]:

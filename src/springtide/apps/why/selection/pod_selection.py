@@ -17,8 +17,8 @@ from springtide.base.errors import SpringtideError
 from springtide.base.selectors import MalformedSelectorError, parse_selector
 from springtide.base.suggestions import closest_match
 from springtide.model.pod import Pod
-from springtide.state.checks.evidence import is_rejected_by_kubelet
 from springtide.state.snapshot import ClusterSnapshot
+from springtide.state.timeline.containers import is_rejected_by_kubelet
 from springtide.wire.documents import DecodedInput
 
 _SETTLED = frozenset({State.RUNNING, State.FINISHED, State.REJECTED})

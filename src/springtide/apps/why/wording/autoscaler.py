@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from springtide.apps.why.report import PodWhy
-from springtide.state.checks.scale_ups import autoscaler_statuses
+from springtide.state.autoscaler_statuses import autoscaler_statuses
 from springtide.state.reporting.sections import InputReport
 from springtide.wire.documents import DecodedInput
 

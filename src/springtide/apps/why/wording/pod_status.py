@@ -15,37 +15,60 @@ from springtide.model.admission import Admission
 from springtide.model.device import Allocation
 from springtide.model.event import InputEvent
 from springtide.model.pod import Pod
-from springtide.model.step import Stall, Step
-from springtide.state.checks.evidence import (
-    SCHEDULER_ERROR,
-    Events,
-    describe_reservation,
-    kubelet_word,
-    quote,
-    quote_events,
-)
+from springtide.model.step import Delay, Stall, Step
+from springtide.model.timeline import quote
+from springtide.state.checks.evidence import Events, describe_reservation, quote_events
 from springtide.state.checks.gap import Gap
 from springtide.state.checks.pods import has_hidden_request
-from springtide.state.checks.scheduler_activity import is_untried
 from springtide.state.cluster_state import ClusterState
 from springtide.state.pod_owners import PodOwners
 from springtide.state.queues.admission import describe_hold
+from springtide.state.timeline.containers import container_failure
+from springtide.state.timeline.scheduler import SCHEDULER_ERROR
+from springtide.state.timeline.scheduler_activity import is_untried
+from springtide.state.timeline.steps import Prediction, Steps
 
-_OBSTACLES: Final = frozenset({Step.LEAVE, Step.CREATE_VOLUME, Step.JOIN})
+_OBSTACLES: Final = frozenset(
+    {Step.LEAVE, Step.CREATE_VOLUME, Step.JOIN, Step.RESTART, Step.ROLL_OUT, Step.RUN}
+)
 
 
-def describe_status(selected: SelectedPod, state: ClusterState, events: Events = ()) -> PodWhy:
+def describe_status(selected: SelectedPod, state: ClusterState, steps: Steps) -> PodWhy:
     """Return the entry for a pod that is not evaluated against nodes."""
-    text = f"It names node {selected.node}, whose kubelet has room for it."
-    text = text if selected.is_applied else _sentences(selected, state, events)
+    pod, remedy, failure = selected.pod, "", ""
+    step = steps.next(pod, Prediction()) if pod.node_name and not selected.is_applied else None
+    if selected.is_applied:
+        text = f"It names node {selected.node}, whose kubelet has room for it."
+    elif isinstance(step, Delay):
+        text, remedy = f"It {step.text}.", step.remedy
+        failure = step.text if step.is_failing else ""
+    elif selected.state is State.FINISHED and pod.phase == "Failed":
+        failure, remedy = _describe_failure(pod, steps.timelines.now_s)
+        text = f"It {failure}."
+    else:
+        text = _sentences(selected, state)
     return PodWhy(
-        pods=(selected.pod.key,),
+        pods=(pod.key,),
         state=selected.state,
-        fits=selected.state in {State.RUNNING, State.FINISHED},
+        fits=selected.state in {State.RUNNING, State.FINISHED} and not failure,
         node=selected.node,
         answer=text,
-        chain=text,
+        chain=f"{text} {remedy}".rstrip(),
+        remedy=remedy,
+        failure=failure,
     )
+
+
+def _describe_failure(pod: Pod, now_s: float) -> tuple[str, str]:
+    """Return what follows "It" for a pod that has failed, and the remedy."""
+    text = f"has failed on node {pod.node_name}" if pod.node_name else "has failed"
+    status = pod.status_reason
+    # An eviction also ends the containers, so it comes first.
+    if status and not status.container:
+        return f"{text}: {quote(status.reason, status.message)}", ""
+    if failure := container_failure(pod, now_s):
+        return f"{text}: {failure.text}", failure.remedy
+    return f"{text}, and its status gives no reason", ""
 
 
 def with_hold(entry: PodWhy, hold: Admission) -> PodWhy:
@@ -98,7 +121,7 @@ def with_stall(entry: PodWhy, stall: Stall) -> PodWhy:
     """Return the entry of a pod whose next step is overdue. The prediction follows."""
     text = f"It {describe_stall(stall)}"
     later = "" if explains_all(stall) or stall.step is Step.START else entry.answer
-    later = "There is room for it." if entry.fits else later
+    later = "There is room for it." if entry.fits and not entry.node else later
     is_refused = stall.has_failed and stall.step in {Step.ADD_NODE, Step.JOIN}
     return replace(
         entry,
@@ -139,23 +162,14 @@ def fit_caveat(pod: Pod, owners: PodOwners) -> str:
     return ""
 
 
-def kubelet_reason(pod: Pod, events: Events) -> str:
-    """Return why a bound pod does not run, as the rest of a sentence that says so."""
-    word = kubelet_word(pod, events)
-    return f": {word}" if word else ". The kubelet gives no reason yet"
-
-
-def _sentences(selected: SelectedPod, state: ClusterState, events: Events) -> str:
+def _sentences(selected: SelectedPod, state: ClusterState) -> str:
     pod, node, status = selected.pod, selected.node, selected.pod.status_reason
     cause = quote(status.reason, status.message) if status else ""
-    detail = f" Container {status.container} is waiting: {cause}." if status else ""
-    if status and not status.container:
-        detail = f" Its status is {cause}."
     match selected.state:
         case State.RUNNING:
-            return f"It is on node {node}{_describe_devices(pod, state)}.{detail}"
+            return f"It is on node {node}{_describe_devices(pod, state)}."
         case State.STARTING:
-            return f"It is bound to node {node}, but has not started{kubelet_reason(pod, events)}."
+            return f"It is bound to node {node}, but has not started."
         case State.RESERVED:
             ledger = state.snapshot.ledger
             row = ledger.rows.get(node)
@@ -172,8 +186,7 @@ def _sentences(selected: SelectedPod, state: ClusterState, events: Events) -> st
             return f"It was rejected by the kubelet of node {node}: {cause}.{_bypass(pod, state)}"
         case State.FINISHED:
             where = f" on node {node}" if node else ""
-            result = f"{pod.phase}, {cause}" if status and not status.container else pod.phase
-            return f"It has finished{where} ({result}) and uses no resources."
+            return f"It has finished{where} ({pod.phase}) and uses no resources."
         case _:
             return f"It {selected.reason}."
 

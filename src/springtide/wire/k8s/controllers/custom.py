@@ -13,6 +13,7 @@ from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers import kserve, ray, trainer
 from springtide.wire.k8s.controllers.desired import Caveat, DesiredState, WorkloadRole
 from springtide.wire.k8s.controllers.fields import Field, merge, to_field
+from springtide.wire.k8s.controllers.order import with_order
 from springtide.wire.k8s.controllers.table import Count, RoleRule, WorkloadKind
 from springtide.wire.k8s.controllers.volcano import volcano_job_topology
 from springtide.wire.k8s.decode_cache import decode_typed
@@ -42,7 +43,7 @@ def custom_state(
         root = _RESOLVERS[row.kind](root, _visible(runtimes, resource, row), caveats)
     if row.group == ray.GROUP:
         root = ray.resolve(root, row)
-    roles = tuple(_roles(root, row, resource.metadata.name))
+    roles = with_order(tuple(_roles(root, row, resource.metadata.name)), root, row)
     if not roles and not root["spec.clusterSelector"].mapping():
         path = row.roles[0].path.removesuffix(".*")
         raise MalformedObjectError(path, "this field is missing or empty; add the pod templates.")
@@ -74,7 +75,15 @@ def custom_state(
         is_staged=row.gang is not None and any(map(root.passes, row.gang.staged)),
         is_sequential=row.gang is not None and any(map(root.passes, row.gang.sequential)),
         topology=volcano_job_topology(root["spec"]) if has_volcano_spec else None,
+        managed_by=_other_manager(root, row),
     )
+
+
+def _other_manager(root: Field, row: WorkloadKind) -> str:
+    """An operator's own name for `managedBy` is in the domain of its API group."""
+    name = root[row.suspend.replace("suspend", "managedBy")].text()
+    domain = name.partition("/")[0]
+    return "" if domain in {row.group, row.group.replace("x-k8s", "sigs.k8s")} else name
 
 
 def _with_deadlock(roles: tuple[WorkloadRole, ...], minimum: int) -> tuple[WorkloadRole, ...]:

@@ -1,6 +1,7 @@
 """The desired state of a workload, in one form for all kinds."""
 
 from collections.abc import Sequence
+from enum import Enum
 
 import msgspec
 
@@ -9,12 +10,21 @@ from springtide.model.topology import GroupTopology
 from springtide.wire.k8s import schema
 
 
+class Milestone(Enum):
+    """What pods must have reached before others are created. The value follows "to"."""
+
+    SCHEDULED = "get a node"
+    READY = "become ready"
+    COMPLETE = "complete"
+
+
 class WorkloadRole(msgspec.Struct, frozen=True, kw_only=True):
     """Pods that share a template, which is at `path`. `raw` is its JSON, for a custom workload.
 
     `label_value` identifies its existing pods; a role without one takes those of no other role.
     `status_count` is the number of pods that exist according to the workload's status.
     One that `waits` is created once others run, and `deadlock` says why they never do.
+    Its pods are created only `after` those of some roles, by name, have reached a milestone.
     """
 
     count: int
@@ -28,6 +38,7 @@ class WorkloadRole(msgspec.Struct, frozen=True, kw_only=True):
     joins_gang: bool = True
     waits: bool = False
     deadlock: str = ""
+    after: tuple[tuple[str, Milestone], ...] = ()
 
 
 class Caveat(msgspec.Struct, frozen=True):
@@ -45,6 +56,7 @@ class DesiredState(msgspec.Struct, frozen=True, kw_only=True):
 
     With `is_self_grouped`, it uses Springtide's gang scheduler, which needs no PodGroup. With
     `is_staged`, some roles are created only once others run, or with `is_sequential` have ended.
+    Its usual controller leaves it to the one that it is `managed_by`.
     """
 
     roles: tuple[WorkloadRole, ...] = ()
@@ -57,6 +69,7 @@ class DesiredState(msgspec.Struct, frozen=True, kw_only=True):
     is_staged: bool = False
     is_sequential: bool = False
     topology: GroupTopology | None = None
+    managed_by: str = ""
 
 
 def missing_runtime(

@@ -13,7 +13,7 @@ from springtide.model.problem import InputProblem
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.builtin_gangs import with_gang
-from springtide.wire.k8s.controllers.desired import Caveat, DesiredState, WorkloadRole
+from springtide.wire.k8s.controllers.desired import Caveat, DesiredState, Milestone, WorkloadRole
 from springtide.wire.k8s.controllers.fields import Field
 from springtide.wire.k8s.controllers.ownership import Ownership
 from springtide.wire.k8s.controllers.table import JOB_SET, WORKLOAD_KINDS
@@ -40,6 +40,7 @@ _TEMPLATE: Final = "spec.template"
 _CRON_TEMPLATE: Final = "spec.jobTemplate.spec.template"
 _CLAIM_TEMPLATES: Final = "spec.volumeClaimTemplates"
 _JOB_ENDED: Final = frozenset({"Complete", "Failed", "SuccessCriteriaMet", "FailureTarget"})
+_JOB_CONTROLLER: Final = "kubernetes.io/job-controller"
 _JOB_NAME_LABELS: Final = ("job-name", "batch.kubernetes.io/job-name")
 
 # Other controllers wait until a terminating pod is gone, and its capacity is free again.
@@ -153,6 +154,15 @@ def _root_workloads(
         if (row := WORKLOAD_KINDS.get(key[:2])) is not None and row.delegates
         if not entry.is_manifest and (key in parents or ownership.pods[key])
     }
+    # Each revision has its own ReplicaSet. The old pods of a rollout do not stand in for new ones.
+    for key, entry in workloads.items():
+        replica_set = entry.workload
+        if isinstance(replica_set, schema.ReplicaSet) and replica_set.spec.replicas:
+            parents = {item for item in ownership.ancestors[key] if item.kind == "Deployment"}
+            if parents and replica_set.spec.replicas > len(
+                _active_pods(entry, ownership.pods[key])
+            ):
+                delegating.update(item for item in parents if not workloads[item].is_manifest)
     for key, entry in workloads.items():
         is_root = key not in delegating and ownership.ancestors[key] <= delegating
         if is_root and not entry.workload.metadata.deletion_timestamp:
@@ -202,7 +212,14 @@ def _missing_roles(
     cache: DecodeCache,
     caveats: list[Caveat],
 ) -> Iterator[MissingRole]:
-    for role, role_pods in zip(state.roles, _by_role(entry, state.roles, pods), strict=True):
+    by_role = pods_by_role(entry, state.roles, pods)
+    is_under_way = not (entry.is_manifest or state.is_suspended)
+    if is_under_way and state.managed_by:
+        return  # Its pods need no room in this cluster.
+    later = _later_steps(state.roles, by_role) if is_under_way else ()
+    for role, role_pods in zip(state.roles, by_role, strict=True):
+        if role.name in later:
+            continue
         count = role.count - max(len(role_pods), role.status_count)
         if count <= 0 and not (entry.is_manifest and role_pods):
             continue
@@ -224,7 +241,22 @@ def _missing_roles(
             yield MissingRole(role, merge_label_keys(spec, role.template.metadata.labels), count)
 
 
-def _by_role(
+def _later_steps(roles: Sequence[WorkloadRole], by_role: Sequence[Sequence[Pod]]) -> set[str]:
+    """Return the roles that need no room yet, because a step before them has still to complete."""
+    unfinished = set()
+    for role, pods in zip(roles, by_role, strict=True):
+        succeeded = max(sum(pod.phase == "Succeeded" for pod in pods), role.status_count)
+        if succeeded < role.count or not all(pod.is_finished for pod in pods):
+            unfinished.add(role.name)
+    later: set[str] = set()
+    for role in roles:
+        for name, milestone in role.after:
+            if name in later or (milestone is Milestone.COMPLETE and name in unfinished):
+                later.add(role.name)
+    return later
+
+
+def pods_by_role(
     entry: WorkloadEntry, roles: Sequence[WorkloadRole], pods: list[Pod]
 ) -> list[list[Pod]]:
     """Return the existing pods of each role; pods without a known role fill the remaining gaps."""
@@ -256,9 +288,19 @@ def builtin_state(workload: Replicated) -> DesiredState:
         labels = dict.fromkeys(_JOB_NAME_LABELS, workload.metadata.name) | template.metadata.labels
         template = replace(template, metadata=replace(template.metadata, labels=labels))
         role = replace(
-            role, count=_job_size(workload), template=template, status_count=workload.status.active
+            role, count=job_size(workload), template=template, status_count=workload.status.active
         )
-        return DesiredState(roles=(role,), is_suspended=workload.spec.suspend)
+        manager = workload.spec.managed_by or _JOB_CONTROLLER
+        return DesiredState(
+            roles=(role,),
+            is_suspended=workload.spec.suspend,
+            managed_by="" if manager == _JOB_CONTROLLER else manager,
+        )
+    if (
+        isinstance(workload, schema.StatefulSet)
+        and workload.spec.pod_management_policy != "Parallel"
+    ):
+        role = replace(role, after=((role.name, Milestone.READY),))
     if isinstance(workload, schema.StatefulSet) and workload.spec.volume_claim_templates:
         # The controller replaces the volumes that are named after a claim template.
         claims = Field(
@@ -276,13 +318,14 @@ def has_ended(job: schema.Job) -> bool:
     return any(c.type in _JOB_ENDED and c.status == "True" for c in job.status.conditions)
 
 
-def _job_size(job: schema.Job) -> int:
-    """Return how many pods of the Job should be active now."""
+def job_size(job: schema.Job, succeeded: int = 0) -> int:
+    """Return how many pods of the Job should be active now, if at least so many have `succeeded`."""
     if has_ended(job):
         return 0
+    succeeded = max(succeeded, job.status.succeeded)
     parallelism = Field(job.spec.parallelism, "spec.parallelism").count(1)
     if job.spec.completions is None:
         # Without a number of completions, the first success ends the work.
-        return 0 if job.status.succeeded else parallelism
+        return 0 if succeeded else parallelism
     completions = Field(job.spec.completions, "spec.completions").count(1)
-    return max(0, min(parallelism, completions - job.status.succeeded))
+    return max(0, min(parallelism, completions - succeeded))

@@ -48,6 +48,11 @@ def resolve(root: Field, row: WorkloadKind) -> Field:
     return Field(merge(root.value, nest(cluster.path, patch)))
 
 
+def selected_cluster(root: Field) -> str:
+    """Return the name of the existing RayCluster that a RayJob runs on, or ''."""
+    return root['spec.clusterSelector["ray.io/cluster"]'].text()
+
+
 def _with_volcano_settings(root: Field) -> Field:
     spec: dict[str, object] = {"queue": root[_QUEUE].text()}
     if mode := root[_MODE].text():

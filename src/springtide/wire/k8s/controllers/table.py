@@ -95,6 +95,10 @@ class WorkloadKind(Struct, frozen=True, kw_only=True):
     # States and true conditions in which the controller creates no further pods.
     idle: tuple[When, ...] = ()
     idle_conditions: tuple[str, ...] = ()
+    # States in which the operator has yet to start the work on pods that it has created.
+    starting: tuple[When, ...] = ()
+    # The names of the operator's own pods, as an expression, unless they are named after the kind.
+    operator: str = ""
     # Finished pods are not replaced.
     is_batch: bool = False
     # Once it runs, its child objects (which may be autoscaled) decide the number of pods.
@@ -104,6 +108,7 @@ class WorkloadKind(Struct, frozen=True, kw_only=True):
 
 
 _REPLICAS: Final = Count("replicas")
+_RAY_STARTING: Final = When("status.jobDeploymentStatus", ("Initializing",))
 _RAY_NODE: Final = ("ray.io/is-ray-node", "yes")
 
 
@@ -132,6 +137,7 @@ def _training_job(
         inherited=("schedulerName",),
         suspend="spec.runPolicy.suspend",
         idle_conditions=("Succeeded", "Failed"),
+        operator="training-operator|mpi-operator" if group == "kubeflow.org" else "",
         is_batch=True,
     )
 
@@ -163,6 +169,8 @@ def _ray(kind: str, cluster: str, *more: RoleRule, idle: tuple[When, ...] = ()) 
         name_labels=("ray.io/cluster",) if kind == "RayCluster" else (),
         role_labels=("ray.io/group",),
         idle=idle,
+        starting=(_RAY_STARTING,) if kind == "RayJob" else (),
+        operator="kuberay-operator",
         delegates=kind != "RayCluster",
     )
 
@@ -219,6 +227,7 @@ TABLE: Final = (
         role_labels=("volcano.sh/task-spec",),
         inherited=("schedulerName", "priorityClassName"),
         scheduler="volcano",
+        operator="volcano-controllers?",
         idle=(
             When("status.state.phase", ("Completing", "Completed", "Failed")),
             When("status.state.phase", ("Aborting", "Aborted", "Terminating", "Terminated")),
@@ -246,6 +255,7 @@ TABLE: Final = (
         name_labels=("jobset.sigs.k8s.io/jobset-name",),
         role_labels=("jobset.sigs.k8s.io/replicatedjob-name",),
         idle_conditions=("Complete", "Failed"),
+        operator="trainer-controller",
         delegates=True,
     ),
     WorkloadKind(
@@ -295,6 +305,7 @@ TABLE: Final = (
                 When(f'metadata.annotations["{_LWS}/exclusive-topology"]'),
             ),
         ),
+        operator="lws-controller",
         name_labels=(f"{_LWS}/name",),
         role_labels=(f"{_LWS}/worker-index",),
         unsupported=(
@@ -323,6 +334,7 @@ TABLE: Final = (
         role_labels=("component",),
         idle=(When('metadata.annotations["serving.kserve.io/stop"]', ("true",)),),
         idle_conditions=("Ready",),
+        operator="kserve-controller",
         delegates=True,
         unsupported=(
             When('metadata.annotations["serving.kserve.io/deploymentMode"]', ("ModelMesh",)),

@@ -32,6 +32,7 @@ class Metadata(ApiStruct, frozen=True):
     creation_timestamp: str | None = None
     deletion_timestamp: str | None = None
     generate_name: str = ""
+    generation: int | None = None
 
 
 class Condition(ApiStruct, frozen=True):

@@ -159,6 +159,14 @@ class PodSpec(ApiStruct, frozen=True):
 
 class Terminated(ApiStruct, frozen=True):
     exit_code: int = 0
+    reason: str | None = None
+    message: str | None = None
+    started_at: str | None = None
+    finished_at: str | None = None
+
+
+class Running(ApiStruct, frozen=True):
+    started_at: str | None = None
 
 
 class Waiting(ApiStruct, frozen=True):
@@ -169,11 +177,14 @@ class Waiting(ApiStruct, frozen=True):
 class ContainerState(ApiStruct, frozen=True):
     terminated: Terminated | None = None
     waiting: Waiting | None = None
+    running: Running | None = None
 
 
 class ContainerStatus(ApiStruct, frozen=True):
     name: str = ""
     state: ContainerState = ContainerState()
+    last_state: ContainerState | None = None
+    restart_count: int | None = None
     allocated_resources: Raw = ABSENT
     resources: Raw = ABSENT
 

@@ -18,10 +18,14 @@ class ReplicaSpec(ApiStruct, frozen=True):
     replicas: int = 1
     selector: LabelSelector | None = None
     template: PodTemplate = PodTemplate()
+    min_ready_seconds: int | None = None
+    paused: bool | None = None
 
 
 class ReplicaStatus(ApiStruct, frozen=True):
     conditions: tuple[Condition, ...] = ()
+    replicas: int | None = None
+    observed_generation: int | None = None
 
 
 class Deployment(ApiStruct, frozen=True, tag="Deployment", tag_field="kind"):
@@ -52,6 +56,7 @@ class StatefulSet(ApiStruct, frozen=True, tag="StatefulSet", tag_field="kind"):
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: StatefulSetSpec = StatefulSetSpec()
+    status: ReplicaStatus | None = None
 
 
 class SelectorSpec(ApiStruct, frozen=True):
@@ -86,6 +91,7 @@ class JobSpec(ApiStruct, frozen=True):
     pod_failure_policy: Raw = ABSENT
     scheduling: Raw = ABSENT
     completion_mode: str = ""
+    managed_by: str | None = None
     active_deadline_seconds: int | None = None
 
 

@@ -13,13 +13,14 @@ from springtide.model.accelerators import (
 )
 from springtide.model.pod import Pod
 from springtide.model.step import Step
-from springtide.state.checks.events import RECENT_S
-from springtide.state.checks.evidence import quote
-from springtide.state.present import present_s
+from springtide.model.timeline import Mark, Stage
+from springtide.state.pod_owners import PodOwners
+from springtide.state.timeline.containers import status_error
+from springtide.state.timeline.events import PodEvents
+from springtide.state.timeline.facts import Timelines
 from springtide.wire.documents import DecodedInput
 
 _FAMILIES: Final = tuple(map(accelerator_family, WHOLE_DEVICE_RESOURCES))
-_PREPARING: Final = frozenset({"ContainerCreating", "PodInitializing"})
 
 
 def unready_plugins(decoded: DecodedInput) -> list[Pod]:
@@ -35,16 +36,14 @@ def unready_plugins(decoded: DecodedInput) -> list[Pod]:
 def plugin_warnings(decoded: DecodedInput) -> dict[str, str]:
     """Return, by pod key, the current warning on each such pod whose status gives no cause."""
     pods = unready_plugins(decoded) if decoded.events else []
-    now_s = present_s(decoded) if pods else 0.0
+    timelines = Timelines(decoded, PodOwners(decoded), PodEvents(decoded))
     warnings = {}
     for pod in pods:
-        if pod.phase != "Pending" or _has_error(pod):
+        if pod.phase != "Pending" or status_error(pod):
             continue
-        events = (e for e in decoded.events.get(f"Pod/{pod.key}", ()) if e.uid in {"", pod.uid})
-        # A later step, such as a pull, shows that a warning is over.
-        latest = max(events, key=lambda event: (event.seen_s, event.is_warning), default=None)
-        if latest and latest.is_warning and now_s - latest.seen_s <= RECENT_S:
-            warnings[pod.key] = quote(latest.reason, latest.message)
+        fact = timelines.of_pod(pod).word(Stage.START)
+        if fact and fact.mark is Mark.WARNING:
+            warnings[pod.key] = fact.word
     return warnings
 
 
@@ -64,9 +63,5 @@ def installing_nodes(decoded: DecodedInput, now_s: float) -> dict[str, str]:
     return {
         name: resources[name]
         for name, pods in plugins.items()
-        if not any(pod.is_finished or _has_error(pod) or pod.key in warnings for pod in pods)
+        if not any(pod.is_finished or status_error(pod) or pod.key in warnings for pod in pods)
     }
-
-
-def _has_error(pod: Pod) -> bool:
-    return pod.status_reason is not None and pod.status_reason.reason not in _PREPARING

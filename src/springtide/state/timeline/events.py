@@ -88,6 +88,10 @@ class PodEvents:
         return ((item.key.kind, item.key.name, item.uid) for item in self._owners.family(workload))
 
     def unbound_claims(self, pod: Pod) -> Iterator[VolumeClaim]:
+        return (claim for claim in self.claims(pod) if not claim.is_bound)
+
+    def claims(self, pod: Pod) -> Iterator[VolumeClaim]:
+        """Yield a pod's stored claims."""
         for volume in pod.spec.volumes:
             if not isinstance(volume, DiskVolume):
                 name = (
@@ -96,7 +100,7 @@ class PodEvents:
                     else f"{pod.name}-{volume.volume}"
                 )
                 claim = self._decoded.storage.claims.get(f"{pod.namespace}/{name}")
-                if claim and not claim.is_manifest and not claim.is_bound:
+                if claim and not claim.is_manifest:
                     yield claim
 
 

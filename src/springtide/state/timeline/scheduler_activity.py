@@ -62,10 +62,6 @@ class SchedulerActivity:
             )
         return self._traces[name]
 
-    def shows_attempts(self, _pod: Pod, *, fits: bool) -> bool:
-        """Return True: in any input, a stored pod without a condition has not been tried."""
-        return True
-
     def has_passed(self, pod: Pod) -> bool:
         """Return whether a pod's scheduler has handled one that is as young, or younger."""
         return self._newest_handled.get(pod.spec.scheduler_name, "") >= pod.created
@@ -79,7 +75,9 @@ class SchedulerActivity:
         times: dict[str, str] = {}
         for pod in self._decoded.pods:
             name = pod.spec.scheduler_name
-            since = "" if pod.spec.scheduling_gates else pod.started or pod.scheduled_since
+            since = (
+                "" if pod.spec.scheduling_gates else pod.started or pod.bound or pod.scheduled_since
+            )
             times[name] = max(since, times.get(name, ""))
         return times
 

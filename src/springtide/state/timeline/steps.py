@@ -1,0 +1,185 @@
+"""Finds the step that a pod waits for, in the order in which a job takes them."""
+
+from collections.abc import Callable, Iterable, Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from springtide.base.timestamps import parse_timestamp
+from springtide.engine.placement.schedulable import fill_nodes
+from springtide.model.capacity_request import virtual_owner
+from springtide.model.gang import GangApi
+from springtide.model.overlay import Overlay
+from springtide.model.pod import Pod
+from springtide.model.step import Delay, Stall, Step
+from springtide.state.pod_owners import PodOwners
+from springtide.state.queues.admission import AdmittedState
+from springtide.state.timeline.actors import Actors
+from springtide.state.timeline.autoscalers import AutoscalerSteps
+from springtide.state.timeline.events import PodEvents
+from springtide.state.timeline.facts import Timelines
+from springtide.state.timeline.kubelet import KubeletSteps
+from springtide.state.timeline.names import KUEUE
+from springtide.state.timeline.own_pods import OwnPods, urgency
+from springtide.state.timeline.queues import QueueSteps
+from springtide.state.timeline.scheduler import SchedulerSteps
+from springtide.wire.documents import DecodedInput
+
+if TYPE_CHECKING:
+    from springtide.state.timeline.workloads import WorkloadSteps
+
+
+class Prediction(msgspec.Struct, frozen=True, kw_only=True):
+    """Where an unscheduled pod would go: it `fits` an existing node, or needs one of a `group`.
+
+    That node is requested already if it `is_upcoming`. A group that is unknown is ''.
+    """
+
+    fits: bool = False
+    group: str | None = None
+    is_upcoming: bool = False
+
+
+class Steps:
+    """`is_blocked` says that a pod is known not to start, whichever volumes it gets."""
+
+    def __init__(
+        self, decoded: DecodedInput, state: AdmittedState, is_blocked: Callable[[Pod], object]
+    ) -> None:
+        self._decoded = decoded
+        self._state = state
+        self._owners = owners = PodOwners(decoded)
+        self.events = events = PodEvents(decoded)
+        self.timelines = timelines = Timelines(decoded, owners, events)
+        self.actors = actors = Actors(decoded, timelines)
+        self._queues = QueueSteps(decoded, owners, timelines, actors)
+        self.autoscalers = AutoscalerSteps(decoded, state.snapshot, timelines, actors)
+        self.scheduler = SchedulerSteps(
+            decoded, state, timelines, actors, events=events, is_blocked=is_blocked
+        )
+        self.kubelet = KubeletSteps(decoded, state.snapshot, timelines, actors)
+        self.own_pods = OwnPods(timelines, actors, self.kubelet)
+        self._siblings: dict[object, Stall | Delay | None] = {}
+
+    @cached_property
+    def workloads(self) -> "WorkloadSteps":
+        from springtide.state.timeline.workloads import WorkloadSteps  # noqa: PLC0415 - slow to load
+
+        return WorkloadSteps(self._owners, self.timelines, self.actors, self.own_pods)
+
+    def stall(self, pod: Pod, prediction: Prediction) -> Stall | None:
+        """Return the pod's next step, if that is overdue or has failed."""
+        step = self.next(pod, prediction)
+        return step if isinstance(step, Stall) else None
+
+    def next(self, pod: Pod, prediction: Prediction) -> Stall | Delay | None:
+        """Return what there is to say about the pod's next step."""
+        if pod.is_finished or pod.is_terminating or virtual_owner(pod):
+            return None
+        if pod.node_name:
+            return self.kubelet.next(pod)
+        if not self._owners.is_manifest(pod):
+            return self._unscheduled(pod, prediction)
+        # The missing pods of one role all wait for the same.
+        admission = self._state.admissions.get(pod.uid)
+        key = pod.owner or pod.key, id(pod.spec), id(pod.labels), prediction, id(admission)
+        if key not in self._siblings:
+            self._siblings[key] = self._unscheduled(pod, prediction)
+        return self._siblings[key]
+
+    def of_scheduled(
+        self, kind: str, namespace: str, name: str, pods: Sequence[Pod]
+    ) -> Stall | Delay | None:
+        """Return why a job does not run although all its unfinished `pods` have a node, or None."""
+        entry = self._owners.named(kind, namespace, name)
+        if bound := most_urgent(self.next(pod, Prediction()) for pod in pods):
+            return bound
+        step = self.workloads.rolling(kind, pods)
+        if step is None and entry and not entry.is_manifest:
+            step = self.workloads.unfinished(entry)
+        return step
+
+    def _unscheduled(self, pod: Pod, prediction: Prediction) -> Stall | Delay | None:
+        admission, is_new = self._state.admissions.get(pod.uid), self._owners.is_manifest(pod)
+        entry = self._owners.workload(pod) if is_new else None
+        is_stored = not is_new or (entry is not None and not entry.is_manifest)
+        is_withheld = pod.key in self._decoded.suspended_pods or pod.key in self._gated
+        # 1. The queue. Nothing else is due for a pod that it holds, or that admission denies.
+        step = self._queues.holder(admission) if admission and admission.holds_pods else None
+        if admission and admission.system == KUEUE and is_stored and is_withheld:
+            step = step or self._queues.kueue(pod, admission)
+        if step or self._state.holds(pod) or pod.key in self._denied:
+            return step
+        # 2. The controller creates the pod, and the scheduler binds it once it has its volumes.
+        if is_stored and not is_withheld:
+            step = self._released(pod, prediction)
+        volume = self.scheduler.volume(pod, is_stored=not is_new)
+        # 3. An autoscaler that does not work also holds up a pod that does not exist yet.
+        node = None
+        if prediction.group is not None:
+            find = (
+                self.autoscalers.delivered if prediction.is_upcoming else self.autoscalers.requested
+            )
+            node = find(pod, prediction.group)
+        stalls = (item for item in (step, volume, node) if isinstance(item, Stall))
+        return next(stalls, step or volume or node)
+
+    def _released(self, pod: Pod, prediction: Prediction) -> Stall | Delay | None:
+        scheduler = self.scheduler
+        group = scheduler.pod_group(pod)
+        if group and (group.api, group.phase) == (GangApi.VOLCANO, "Pending"):
+            return scheduler.enqueue(pod, group) if prediction.fits else None
+        if rejections := self.kubelet.rejections(pod):
+            return rejections
+        if self._owners.is_manifest(pod) and (entry := self._owners.workload(pod)):
+            note = "it has no PodGroup" if scheduler.lacks_group(pod) else ""
+            return self.workloads.create(entry, pod, note)
+        if prediction.fits and pod.key in self._decoded.owed_labels:
+            return self.autoscalers.labelled(pod, scheduler.room.nodes(pod))
+        return scheduler.schedule(pod, fits=prediction.fits)
+
+    def leaving(self, pods: Sequence[Pod]) -> Stall | None:
+        """Return the step of pods that should be gone, if the room that they hold is enough."""
+        if (holder := self.holder_among(self._terminating, pods)) is None:
+            return None
+        word = f"it is terminating, and still holds its room on node {holder.node_name}"
+        return self.own_pods.leave(holder, word)
+
+    def holder_among(self, leaving: Sequence[Pod], pods: Sequence[Pod]) -> Pod | None:
+        """Return one of the `leaving` pods whose room the `pods` need, if they then all fit."""
+        state = self._state
+        holdings = state.snapshot.ledger.holdings
+        leaving = [pod for pod in leaving if pod.uid in holdings]
+        if not leaving:
+            return None
+        overlay = Overlay(state.snapshot.ledger)
+        with overlay.trial():
+            overlay.release_all([pod.uid for pod in (*pods, *leaving) if pod.uid in holdings])
+            result = fill_nodes(pods, state.tables, overlay, state.classifier)
+        if result.unplaced:
+            return None
+        nodes = {node for _, node in result.placed}
+        return next((pod for pod in leaving if pod.node_name in nodes), None)
+
+    @cached_property
+    def _terminating(self) -> list[Pod]:
+        """A pod's deletion timestamp is the end of its grace period."""
+        return [
+            pod
+            for pod in self._decoded.pods
+            if pod.is_terminating
+            and self.actors.is_overdue(Step.LEAVE, parse_timestamp(pod.deleted))
+        ]
+
+    @cached_property
+    def _gated(self) -> set[str]:
+        return {pod.key for pod in self._decoded.pods if pod.spec.scheduling_gates}
+
+    @cached_property
+    def _denied(self) -> set[str]:
+        return {pod.key for pod, _ in self._state.snapshot.denied}
+
+
+def most_urgent(steps: Iterable[Stall | Delay | None]) -> Stall | Delay | None:
+    return min(steps, key=urgency, default=None)

@@ -1,0 +1,398 @@
+"""The steps of a workload's controller: to create its pods, and to start the work on them."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.model.pod import Pod
+from springtide.model.step import Delay, DelayKind, Stall, Step
+from springtide.model.timeline import Fact, Mark, Stage, Timeline, due, undated
+from springtide.model.workload import HASH_LABEL, REVISION_LABELS
+from springtide.state.pod_owners import PodOwners
+from springtide.state.timeline.actors import Actors
+from springtide.state.timeline.facts import Timelines, milestones
+from springtide.state.timeline.names import BUILT_IN, controller_name
+from springtide.state.timeline.own_pods import OwnPods, backoff, is_ready
+from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s import schema
+from springtide.wire.k8s.controllers.desired import DesiredState, Milestone, WorkloadRole
+from springtide.wire.k8s.controllers.fields import Field, to_field
+from springtide.wire.k8s.controllers.missing import desired_state, job_size, pods_by_role
+from springtide.wire.k8s.controllers.ray import selected_cluster
+from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
+from springtide.wire.k8s.custom_objects import conditions_of
+from springtide.wire.k8s.workloads import WorkloadEntry
+
+_HAS_PODS: Final = frozenset({"Available", "Ready", "Running"})
+_HAS_RUN: Final = _HAS_PODS | {"RayClusterProvisioned", "Restarting"}
+_JOB_FAILED: Final = frozenset({"Failed", "FailureTarget"})
+_RACES: Final = ("the object has been modified", "already exists")
+"""Errors that a controller meets when its cache lags, and gets past at its next try."""
+
+
+class WorkloadSteps:
+    def __init__(
+        self, owners: PodOwners, timelines: Timelines, actors: Actors, own_pods: OwnPods
+    ) -> None:
+        self._owners = owners
+        self._timelines = timelines
+        self._actors = actors
+        self._own_pods = own_pods
+
+    def create(
+        self, entry: WorkloadEntry, missing: Pod | None = None, note: str = ""
+    ) -> Stall | Delay | None:
+        """Return the step for a stored workload that lacks pods, such as the `missing` one.
+
+        `note` is what to say if the controller has reported nothing.
+        """
+        pods, state = self._timelines.pods(entry), stored_state(entry)
+        # 1. A controller waits for pods that must go. Only a ReplicaSet replaces them at once.
+        is_prompt = isinstance(entry.workload, schema.ReplicaSet | schema.ReplicationController)
+        if not is_prompt and (stopping := self._own_pods.stopping(pods)):
+            return stopping
+        # 2. And for those that come first. While one of them has no node, that is the job's step.
+        role = _role_of(entry, state, missing)
+        awaited, is_complete = self._awaited(entry, state, role)
+        if not is_complete:
+            return None
+        waiting = self._own_pods.becoming_ready(awaited, self._subject(entry))
+        if waiting := waiting or self.absent_cluster(entry):
+            return waiting
+        # 3. An operator has done its part once it has created the child that lacks the pods.
+        if child := self._lacking_child(entry):
+            # The child's controller tries again only after a while, and is refused until then.
+            is_retrying = bool(role and (role.name, Milestone.SCHEDULED) in role.after)
+            return (
+                self._due(child, missing, may_refuse=False)
+                if is_retrying
+                else self.create(child, missing)
+            )
+        # 4. Some pauses are the controller's own.
+        if pause := self._restart(entry) or self._pause(entry, awaited):
+            return pause
+        return self._due(entry, missing, role=role, awaited=awaited, note=note)
+
+    def unfinished(self, entry: WorkloadEntry) -> Stall | Delay | None:
+        """Return what a stored workload waits for, of which no pod is unscheduled or missing."""
+        pods = self._timelines.pods(entry)
+        wanted = sum(role.count for role in stored_state(entry).roles)
+        kept = sum(not pod.is_terminating and pod.phase != "Failed" for pod in pods)
+        if kept < wanted and (stopping := self._own_pods.stopping(pods)):
+            return stopping
+        if step := self._restart(entry):
+            return step
+        if lacking := entry if self._lacks_pods(entry) else self._lacking_child(entry):
+            return self.create(lacking) or _on_time(lacking, Step.CREATE)
+        return self._rollout(entry) or self.starting(entry)
+
+    def starting(self, entry: WorkloadEntry) -> Stall | Delay | None:
+        """Return the step of an operator that has its pods, and has yet to start the work on them."""
+        if not is_starting(entry):
+            return None
+        pods = _live((*self._timelines.pods(entry), *self.cluster_pods(entry)))
+        if not all(pod.node_name for pod in pods):
+            return None
+        if not (pods or cluster_of(entry)):
+            return None  # The step is to create them.
+        if step := self.absent_cluster(entry) or self._own_pods.becoming_ready(
+            pods, self._subject(entry)
+        ):
+            return step
+        state = _root(entry)["status.jobDeploymentStatus"].text()
+        timeline = self._timelines.of_workload(entry).plus(milestones(pods))
+        fact = timeline.word(Stage.CREATE)
+        word = f"its pods are ready, but it is still {state}"
+        if fact and fact.mark is Mark.WARNING:
+            word += f", with {fact.word}"
+        step = self._actors.judge(
+            Step.RUN, controller_name(entry), timeline, word=word, controller=_operator(entry)
+        )
+        return step or _on_time(entry, Step.RUN)
+
+    def rolling(self, kind: str, pods: Sequence[Pod]) -> Stall | Delay | None:
+        """Return the wait for a new pod of a rollout, which goes on only once that is ready."""
+        live, label = _live(pods), REVISION_LABELS.get(kind, "")
+        if len({pod.labels.get(label) for pod in live}) <= 1:
+            return None
+        newest = max(live, key=lambda pod: pod.created).labels.get(label)
+        new = [pod for pod in live if pod.labels.get(label) == newest]
+        step = self._own_pods.becoming_ready(new, "its new pod")
+        if isinstance(step, Delay):
+            return replace(step, text=f"is in a rollout, and {step.text}")
+        return step
+
+    def cluster_pods(self, entry: WorkloadEntry) -> Sequence[Pod]:
+        """Return the stored pods of the existing RayCluster that a job runs on."""
+        name = cluster_of(entry)
+        return self._timelines.pods_named("RayCluster", entry.key.namespace, name) if name else ()
+
+    def absent_cluster(self, entry: WorkloadEntry) -> Delay | None:
+        name = cluster_of(entry)
+        if not name or self._owners.named("RayCluster", entry.key.namespace, name):
+            return None
+        if self.cluster_pods(entry):
+            return None
+        return Delay(
+            kind=DelayKind.OWN_POD,
+            text=f"waits for RayCluster {name}, which is not in the input",
+            remedy="Create it, or correct spec.clusterSelector.",
+            is_failing=True,
+        )
+
+    def _awaited(
+        self, entry: WorkloadEntry, state: DesiredState, role: WorkloadRole | None
+    ) -> tuple[list[Pod], bool]:
+        """Return the pods that must be ready before a role's, and whether they all have a node."""
+        awaited = _live(self.cluster_pods(entry))
+        if role and role.after:
+            pods = [p for p in self._timelines.pods(entry) if p.phase != "Failed"]
+            by_role = pods_by_role(entry, state.roles, pods)
+            for earlier, earlier_pods in zip(state.roles, by_role, strict=True):
+                for name, milestone in role.after:
+                    if name != earlier.name:
+                        continue
+                    is_absent = earlier is not role and len(earlier_pods) < earlier.count
+                    if is_absent and milestone is not Milestone.COMPLETE:
+                        return [], False
+                    if not all(pod.node_name for pod in earlier_pods):
+                        return [], False
+                    if milestone is Milestone.READY:
+                        awaited += earlier_pods
+        return awaited, all(pod.node_name for pod in awaited)
+
+    def _subject(self, entry: WorkloadEntry) -> str:
+        return "its cluster's pod" if cluster_of(entry) else "its pod"
+
+    def _pause(self, entry: WorkloadEntry, awaited: Sequence[Pod]) -> Delay | None:
+        workload = entry.workload
+        if isinstance(workload, schema.Job):
+            return self._own_pods.backing_off(self._timelines.pods(entry))
+        if isinstance(workload, schema.StatefulSet):
+            return self._own_pods.becoming_available(awaited, _min_ready_s(entry))
+        return None
+
+    def _due(
+        self,
+        entry: WorkloadEntry,
+        missing: Pod | None,
+        *,
+        role: WorkloadRole | None = None,
+        awaited: Sequence[Pod] = (),
+        note: str = "",
+        may_refuse: bool = True,
+    ) -> Stall | Delay | None:
+        """Judge a controller for which every precondition that we know holds."""
+        workload, pods = entry.workload, self._timelines.pods(entry)
+        if isinstance(workload, schema.Job) and workload.status.failed_indexes:
+            return None  # Those indexes get no pod again.
+        if not pods and _has_condition(entry, _HAS_PODS):
+            return None  # The input has merely left out its pods.
+        facts = [*milestones(pods), *_delayed(milestones(awaited), _min_ready_s(entry))]
+        if isinstance(workload, schema.Job):
+            facts += backoff(pods)
+        timeline = self._timelines.of_workload(entry, missing).plus(facts)
+        has_changed = self._has_changed(entry, role, missing)
+        if has_changed:
+            timeline = timeline.plus([undated(Stage.CREATE)])
+        fact = timeline.word(Stage.CREATE)
+        has_failed = may_refuse and _is_refusal(fact, is_new=not (pods or has_changed))
+        if has_failed and fact:
+            # The refusal shows since when the pods are wanted.
+            timeline = _since_refusal(timeline, fact)
+        is_warned = fact is not None and fact.mark is Mark.WARNING
+        return self._actors.judge(
+            Step.CREATE,
+            controller_name(entry),
+            timeline,
+            word="" if fact else note,
+            has_failed=has_failed,
+            controller=_operator(entry),
+            remedy="Correct what it reports." if is_warned else "",
+        )
+
+    def _has_changed(
+        self, entry: WorkloadEntry, role: WorkloadRole | None, missing: Pod | None
+    ) -> bool:
+        """Return whether a pod was deleted or the spec was edited. Neither leaves a time behind."""
+        workload, pods = entry.workload, self._timelines.pods(entry)
+        generation = workload.metadata.generation or 1
+        # Kueue edits a job to resume it, and records when.
+        is_edited = generation > 1 and not (missing and self._timelines.workload(missing))
+        if isinstance(workload, schema.Job):
+            counted = workload.status.active + workload.status.failed + workload.status.succeeded
+            return is_edited or counted > len(pods)
+        if isinstance(workload, schema.CustomResource):
+            has_restarted = _root(entry)["status.restarts"].value or _has_condition(entry, _HAS_RUN)
+            state = stored_state(entry)
+            by_role = zip(state.roles, pods_by_role(entry, state.roles, list(pods)), strict=True)
+            has_role = any(own for item, own in by_role if role and item.name == role.name)
+            return bool(is_edited or has_restarted or has_role)
+        status = workload.status or schema.ReplicaStatus()
+        if isinstance(workload, schema.Deployment) and self._timelines.children(entry):
+            return True
+        return _is_unseen(entry) or (status.replicas or 0) > len(_live(pods))
+
+    def _lacking_child(self, entry: WorkloadEntry) -> WorkloadEntry | None:
+        return next(filter(self._lacks_pods, self._timelines.children(entry)), None)
+
+    def _lacks_pods(self, entry: WorkloadEntry) -> bool:
+        """Return whether kube-controller-manager owes a Job or a set a pod."""
+        workload, pods = entry.workload, self._timelines.pods(entry)
+        if entry.is_manifest or workload.metadata.deletion_timestamp:
+            return False
+        if isinstance(workload, schema.ReplicaSet | schema.StatefulSet):
+            return workload.spec.replicas > len(_live(pods))
+        if not isinstance(workload, schema.Job):
+            return False
+        if (
+            workload.spec.suspend
+            or workload.status.failed_indexes
+            or stored_state(entry).managed_by
+        ):
+            return False
+        size = job_size(workload, sum(pod.phase == "Succeeded" for pod in pods))
+        return size > (len(_live(pods)) if pods else workload.status.active)
+
+    def _restart(self, entry: WorkloadEntry) -> Stall | Delay | None:
+        """Return the step of an operator that has yet to answer the failure of one of its Jobs."""
+        children = self._timelines.children(entry)
+        failed = [child for child in children if _has_condition(child, _JOB_FAILED)]
+        if not (failed and isinstance(entry.workload, schema.CustomResource)):
+            return None
+        pods = self._timelines.pods(entry)
+        if stopping := self._own_pods.stopping(pods):
+            return stopping
+        # A Job has failed for good only once its own controller has seen its pods go.
+        is_final = any(_has_condition(child, frozenset({"Failed"})) for child in failed)
+        acting = entry if is_final else failed[0]
+        timeline = self._timelines.of_workload(entry).plus(milestones(pods))
+        if not is_final or any(child.workload.metadata.deletion_timestamp for child in children):
+            timeline = timeline.plus([undated(Stage.CREATE)])
+        step = self._actors.judge(
+            Step.RESTART,
+            controller_name(acting),
+            timeline,
+            word=f"{failed[0].key.label} has failed",
+            controller=_operator(acting),
+        )
+        return step or _on_time(acting, Step.RESTART)
+
+    def _rollout(self, entry: WorkloadEntry) -> Stall | Delay | None:
+        """Return the step of a Deployment or StatefulSet whose pods are ready, but not all current."""
+        workload, pods = entry.workload, _live(self._timelines.pods(entry))
+        if not isinstance(workload, schema.Deployment | schema.StatefulSet) or workload.spec.paused:
+            return None
+        is_mixed = len({pod.labels.get(HASH_LABEL) for pod in pods}) > 1
+        if not (_is_unseen(entry) or (is_mixed and all(map(is_ready, pods)))):
+            return None
+        if pause := self._own_pods.becoming_available(pods, _min_ready_s(entry)):
+            return pause
+        timeline = self._timelines.of_workload(entry)
+        timeline = timeline.plus(_delayed(milestones(pods), _min_ready_s(entry)))
+        if _is_unseen(entry):
+            timeline = timeline.plus([undated(Stage.CREATE)])
+        step = self._actors.judge(Step.ROLL_OUT, BUILT_IN, timeline, controller=BUILT_IN)
+        return step or _on_time(entry, Step.ROLL_OUT)
+
+
+def stored_state(entry: WorkloadEntry) -> DesiredState:
+    """Return what a workload runs, as far as the object itself shows it."""
+    is_known = entry.key[:2] in WORKLOAD_KINDS
+    if is_known or not isinstance(entry.workload, schema.CustomResource):
+        with suppress(MalformedObjectError):
+            return desired_state(entry, ())
+    return DesiredState()
+
+
+def is_starting(entry: WorkloadEntry) -> bool:
+    row = WORKLOAD_KINDS.get(entry.key[:2])
+    with suppress(MalformedObjectError):
+        return row is not None and any(map(_root(entry).passes, row.starting))
+    return False
+
+
+def cluster_of(entry: WorkloadEntry) -> str:
+    """Return the name of the existing RayCluster that a job selects, or ''."""
+    with suppress(MalformedObjectError):
+        return selected_cluster(_root(entry)) if entry.key.kind == "RayJob" else ""
+    return ""
+
+
+def _root(entry: WorkloadEntry) -> Field:
+    workload = entry.workload
+    with suppress(MalformedObjectError):
+        if isinstance(workload, schema.CustomResource):
+            root = to_field(workload)
+            root["status"].mapping()
+            return root
+    return Field({})
+
+
+def _role_of(entry: WorkloadEntry, state: DesiredState, pod: Pod | None) -> WorkloadRole | None:
+    if len(state.roles) == 1:
+        return state.roles[0]
+    if pod is None:
+        return None
+    # A missing pod has the very labels of its role's template.
+    return next((role for role in state.roles if role.template.metadata.labels == pod.labels), None)
+
+
+def _is_refusal(fact: Fact | None, *, is_new: bool) -> bool:
+    """A job that has run also gets warnings about its restarts, which refuse nothing."""
+    if fact is None or fact.mark is not Mark.WARNING:
+        return False
+    if any(race in fact.message for race in _RACES):
+        return False
+    return fact.is_standing or is_new or "Creat" in fact.reason
+
+
+def _since_refusal(timeline: Timeline, refusal: Fact) -> Timeline:
+    if timeline.is_dated(Stage.CREATE) or not (first_s := refusal.first_s or refusal.at_s):
+        return timeline
+    return Timeline([due(Stage.CREATE, first_s), refusal], timeline.now_s)
+
+
+def _on_time(entry: WorkloadEntry, step: Step) -> Delay:
+    return Delay(
+        kind=DelayKind.OWN_POD, text=f"waits for {controller_name(entry)} to {step.action}"
+    )
+
+
+def _delayed(facts: Iterator[Fact], seconds: int) -> Iterator[Fact]:
+    return (due(fact.stage, fact.at_s + seconds) for fact in facts)
+
+
+def _min_ready_s(entry: WorkloadEntry) -> int:
+    if isinstance(entry.workload, schema.Deployment | schema.StatefulSet):
+        return entry.workload.spec.min_ready_seconds or 0
+    return 0
+
+
+def _is_unseen(entry: WorkloadEntry) -> bool:
+    """Return whether the controller of a Deployment or a set has yet to see its latest spec."""
+    workload = entry.workload
+    if isinstance(workload, schema.Job | schema.CustomResource) or workload.status is None:
+        return False
+    observed = workload.status.observed_generation
+    return observed is not None and observed < (workload.metadata.generation or 0)
+
+
+def _has_condition(entry: WorkloadEntry, types: frozenset[str]) -> bool:
+    return any(
+        item.type in types and item.status == "True" for item in conditions_of(entry.workload)
+    )
+
+
+def _live(pods: Sequence[Pod]) -> list[Pod]:
+    return [pod for pod in pods if not (pod.is_finished or pod.is_terminating)]
+
+
+def _operator(entry: WorkloadEntry) -> str:
+    """Return the expression for the names of its controller's pods."""
+    key, row = entry.key, WORKLOAD_KINDS.get(entry.key[:2])
+    if not (isinstance(entry.workload, schema.CustomResource) and key.kind.isalnum()):
+        return BUILT_IN
+    return (row and row.operator) or f"{key.kind.lower()}-(operator|controller)"
