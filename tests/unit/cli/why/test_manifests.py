@@ -248,10 +248,11 @@ def test_a_job_that_stays_suspended_after_its_admission_is_no_success(reports):
         job(suspend=True), uid=owner["uid"], namespace=admitted["metadata"]["namespace"]
     )
 
-    nodes = [gpu_node("of-flavor", pool="f")]
+    of_flavor = gpu_node("of-flavor")
+    of_flavor["metadata"]["labels"]["pool"] = "f"
 
     verdict = reports.verdict(
-        [*KUEUE, *nodes, admitted, suspended], (), "job/w", "-n", admitted["metadata"]["namespace"]
+        [*KUEUE, of_flavor, admitted, suspended], (), "job/w", "-n", admitted["metadata"]["namespace"]
     )
 
     assert (verdict["verdict"], verdict["overdue"]) == ("Unknown", None)
