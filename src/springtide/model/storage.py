@@ -132,6 +132,19 @@ class StorageClass(msgspec.Struct, frozen=True, kw_only=True):
     def can_provision(self) -> bool:
         return self.provisioner not in {"", NO_PROVISIONER}
 
+    def provision(self, claim: VolumeClaim) -> PersistentVolume:
+        """Return the volume that the class is assumed to create for a claim."""
+        name = claim.provisioned_name
+        return PersistentVolume(
+            name=name,
+            class_name=self.name,
+            capacity=claim.requested,
+            access_modes=claim.access_modes,
+            node_terms=self.node_terms or None,
+            driver=self.provisioner,
+            handle=name,
+        )
+
     @property
     def node_terms(self) -> tuple[NodeSelectorTerm, ...]:
         """Return the allowed topologies as node selector terms."""

@@ -100,6 +100,11 @@ def _has_second_sign(pod: Pod, controller: str) -> bool:
     return any(name.search(pod.labels.get(label, "")) for label in _NAME_LABELS)
 
 
+def is_race(message: str) -> bool:
+    """Return whether an error comes from a cache that lags, so that the next try gets past it."""
+    return "the object has been modified" in message or "already exists" in message
+
+
 def reported(fact: Fact | None) -> str:
     """Return a report as the word of a step, or ''."""
     if fact is None:

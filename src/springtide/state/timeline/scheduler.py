@@ -12,7 +12,7 @@ from springtide.model.step import Delay, Stall, Step
 from springtide.model.storage import WAIT_FOR_FIRST_CONSUMER, VolumeClaim
 from springtide.model.timeline import Mark, Stage, Timeline, due, quote, undated
 from springtide.state.cluster_state import ClusterState
-from springtide.state.timeline.actors import Actors
+from springtide.state.timeline.actors import Actors, is_race
 from springtide.state.timeline.events import PodEvents
 from springtide.state.timeline.facts import GATED, NEEDS_VOLUME, Timelines
 from springtide.state.timeline.names import scheduler_name
@@ -49,7 +49,7 @@ class SchedulerSteps:
     def schedule(self, pod: Pod, *, fits: bool) -> Stall | Delay | None:
         """Return the step for a stored pod that its queue has released."""
         is_error = pod.scheduled_reason == SCHEDULER_ERROR
-        if self._due_claims(pod) or not (is_error or pod.key in self.pending):
+        if self.awaited_claim(pod) or not (is_error or pod.key in self.pending):
             return None
         if pod.scheduled_reason == GATED:
             return self._ungated(pod, fits=fits)
@@ -130,7 +130,7 @@ class SchedulerSteps:
 
     def _retry(self, pod: Pod) -> Stall | Delay | None:
         """A rejection that the input does not explain is a doubt, which `evidence` reports."""
-        is_error = pod.scheduled_reason == SCHEDULER_ERROR
+        is_error = pod.scheduled_reason == SCHEDULER_ERROR and not is_race(pod.scheduled_message)
         change = self.room.superseding(pod)
         is_down = self._actors.outage(_scheduler_pods(pod.spec.scheduler_name))
         if not (is_error or change or is_down):
@@ -193,8 +193,9 @@ class SchedulerSteps:
         mode = self._decoded.storage.classes[claim.class_name].binding_mode
         return bool(claim.selected_node) or mode != WAIT_FOR_FIRST_CONSUMER
 
-    def _due_claims(self, pod: Pod) -> bool:
-        return any(map(self._is_due, self._new_claims(pod)))
+    def awaited_claim(self, pod: Pod) -> VolumeClaim | None:
+        """Return a claim of the pod whose volume is being provisioned."""
+        return next(filter(self._is_due, self._new_claims(pod)), None)
 
     def pod_group(self, pod: Pod) -> PodGroup | None:
         keys = (

@@ -11,7 +11,7 @@ from springtide.model.step import Delay, DelayKind, Stall, Step
 from springtide.model.timeline import Fact, Mark, Stage, Timeline, due, undated
 from springtide.model.workload import HASH_LABEL, REVISION_LABELS
 from springtide.state.pod_owners import PodOwners
-from springtide.state.timeline.actors import Actors
+from springtide.state.timeline.actors import Actors, is_race
 from springtide.state.timeline.facts import Timelines, milestones
 from springtide.state.timeline.names import BUILT_IN, controller_name
 from springtide.state.timeline.own_pods import OwnPods, backoff, is_ready
@@ -19,7 +19,7 @@ from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.desired import DesiredState, Milestone, WorkloadRole
 from springtide.wire.k8s.controllers.fields import Field, to_field
-from springtide.wire.k8s.controllers.missing import desired_state, job_size, pods_by_role
+from springtide.wire.k8s.controllers.missing import desired_state, has_ended, job_size, pods_by_role
 from springtide.wire.k8s.controllers.ray import selected_cluster
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 from springtide.wire.k8s.custom_objects import conditions_of
@@ -28,8 +28,6 @@ from springtide.wire.k8s.workloads import WorkloadEntry
 _HAS_PODS: Final = frozenset({"Available", "Ready", "Running"})
 _HAS_RUN: Final = _HAS_PODS | {"RayClusterProvisioned", "Restarting"}
 _JOB_FAILED: Final = frozenset({"Failed", "FailureTarget"})
-_RACES: Final = ("the object has been modified", "already exists")
-"""Errors that a controller meets when its cache lags, and gets past at its next try."""
 
 
 class WorkloadSteps:
@@ -64,16 +62,14 @@ class WorkloadSteps:
         # 3. An operator has done its part once it has created the child that lacks the pods.
         if child := self._lacking_child(entry):
             # The child's controller tries again only after a while, and is refused until then.
-            is_retrying = bool(role and (role.name, Milestone.SCHEDULED) in role.after)
-            return (
-                self._due(child, missing, may_refuse=False)
-                if is_retrying
-                else self.create(child, missing)
-            )
+            if role and (role.name, Milestone.SCHEDULED) in role.after:
+                return self._due(child, missing, may_refuse=False)
+            return self.create(child, missing)
+        if role and role.after and (child := self._lagging_child(entry)):
+            entry, role, note = child, None, f"the status of {child.key.label} lags behind its pods"
         # 4. Some pauses are the controller's own.
-        if pause := self._restart(entry) or self._pause(entry, awaited):
-            return pause
-        return self._due(entry, missing, role=role, awaited=awaited, note=note)
+        pause = self._restart(entry) or self._pause(entry, awaited)
+        return pause or self._due(entry, missing, role=role, awaited=awaited, note=note)
 
     def unfinished(self, entry: WorkloadEntry) -> Stall | Delay | None:
         """Return what a stored workload waits for, of which no pod is unscheduled or missing."""
@@ -238,6 +234,17 @@ class WorkloadSteps:
     def _lacking_child(self, entry: WorkloadEntry) -> WorkloadEntry | None:
         return next(filter(self._lacks_pods, self._timelines.children(entry)), None)
 
+    def _lagging_child(self, entry: WorkloadEntry) -> WorkloadEntry | None:
+        """An operator learns that a step is ready or complete from its Job's status."""
+        for child in self._timelines.children(entry):
+            job, pods = child.workload, self._timelines.pods(child)
+            if not isinstance(job, schema.Job) or job.status.ready is None or has_ended(job):
+                continue
+            live = _live(pods)
+            if job.status.ready < sum(map(is_ready, live)) or (pods and not live):
+                return child
+        return None
+
     def _lacks_pods(self, entry: WorkloadEntry) -> bool:
         """Return whether kube-controller-manager owes a Job or a set a pod."""
         workload, pods = entry.workload, self._timelines.pods(entry)
@@ -281,11 +288,13 @@ class WorkloadSteps:
         return step or _on_time(acting, Step.RESTART)
 
     def _rollout(self, entry: WorkloadEntry) -> Stall | Delay | None:
-        """Return the step of a Deployment or StatefulSet whose pods are ready, but not all current."""
+        """Return the step of a workload whose pods are ready, but not all current."""
         workload, pods = entry.workload, _live(self._timelines.pods(entry))
-        if not isinstance(workload, schema.Deployment | schema.StatefulSet) or workload.spec.paused:
+        is_deployment = isinstance(workload, schema.Deployment)
+        if isinstance(workload, schema.Deployment) and workload.spec.paused:
             return None
-        is_mixed = len({pod.labels.get(HASH_LABEL) for pod in pods}) > 1
+        # The other kinds may keep old pods on purpose, by a partition.
+        is_mixed = is_deployment and len({pod.labels.get(HASH_LABEL) for pod in pods}) > 1
         if not (_is_unseen(entry) or (is_mixed and all(map(is_ready, pods)))):
             return None
         if pause := self._own_pods.becoming_available(pods, _min_ready_s(entry)):
@@ -294,7 +303,9 @@ class WorkloadSteps:
         timeline = timeline.plus(_delayed(milestones(pods), _min_ready_s(entry)))
         if _is_unseen(entry):
             timeline = timeline.plus([undated(Stage.CREATE)])
-        step = self._actors.judge(Step.ROLL_OUT, BUILT_IN, timeline, controller=BUILT_IN)
+        step = self._actors.judge(
+            Step.ROLL_OUT, controller_name(entry), timeline, controller=_operator(entry)
+        )
         return step or _on_time(entry, Step.ROLL_OUT)
 
 
@@ -344,7 +355,7 @@ def _is_refusal(fact: Fact | None, *, is_new: bool) -> bool:
     """A job that has run also gets warnings about its restarts, which refuse nothing."""
     if fact is None or fact.mark is not Mark.WARNING:
         return False
-    if any(race in fact.message for race in _RACES):
+    if is_race(fact.message):
         return False
     return fact.is_standing or is_new or "Creat" in fact.reason
 
@@ -374,10 +385,13 @@ def _min_ready_s(entry: WorkloadEntry) -> int:
 def _is_unseen(entry: WorkloadEntry) -> bool:
     """Return whether the controller of a Deployment or a set has yet to see its latest spec."""
     workload = entry.workload
-    if isinstance(workload, schema.Job | schema.CustomResource) or workload.status is None:
-        return False
-    observed = workload.status.observed_generation
-    return observed is not None and observed < (workload.metadata.generation or 0)
+    observed = None
+    if entry.key.kind == "LeaderWorkerSet":
+        # KubeRay has this field too, but writes it only together with another change.
+        observed = _root(entry)["status.observedGeneration"].value
+    elif not isinstance(workload, schema.Job | schema.CustomResource) and workload.status:
+        observed = workload.status.observed_generation
+    return isinstance(observed, int) and observed < (workload.metadata.generation or 0)
 
 
 def _has_condition(entry: WorkloadEntry, types: frozenset[str]) -> bool:

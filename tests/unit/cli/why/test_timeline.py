@@ -316,6 +316,46 @@ def test_a_volume_is_due_from_its_request(ask, requested, codes, text, blamed):
     check(ask("job/w", *with_claim(requested)), codes, text, blamed=blamed)
 
 
+@pytest.mark.parametrize(
+    ("provisioner", "codes", "text"),
+    [
+        ("disk.example", WAITS, "waits for a volume: StorageClass fast is provisioning claim"),
+        ("kubernetes.io/no-provisioner", FAILS, "can never start"),
+    ],
+)
+def test_a_claim_that_is_bound_at_once_is_waited_for(ask, provisioner, codes, text):
+    owner, storage_class, claim, *others = with_claim(at(-1))
+    storage_class |= {"provisioner": provisioner, "volumeBindingMode": "Immediate"}
+    del claim["metadata"]["annotations"]
+
+    check(ask("job/w", owner, storage_class, claim, *others), codes, text)
+
+
+def test_a_claim_holds_the_pods_of_a_job_to_one_node_only_until_it_is_provisioned(ask):
+    _, storage_class, claim, first, request = with_claim(at(-1))
+    claim["spec"]["accessModes"] = ["ReadWriteMany"]
+    second = first | {"metadata": first["metadata"] | {"name": "w-1", "uid": "uid-w-1"}}
+    owner = job(status={"active": 2}, parallelism=2)
+
+    result = ask("job/w", owner, storage_class, claim, first, second, request)
+
+    check(result, WAITS, "waits for a volume")
+
+
+@pytest.mark.parametrize(
+    ("message", "blamed"),
+    [
+        ("the object has been modified", None),
+        ("node is locked", 'the scheduler "default-scheduler"'),
+    ],
+)
+def test_a_scheduler_that_has_lost_a_race_has_not_failed(ask, message, blamed):
+    error = condition("PodScheduled", "False", at(-180), "SchedulerError", message)
+    unbound = PENDING | {"status": {"phase": "Pending", "conditions": [error]}}
+
+    check(ask("job/w", JOB, unbound), FAILS, message, blamed=blamed)
+
+
 # Autoscalers.
 
 AUTOSCALER = pod("cluster-autoscaler-x", None, namespace="kube-system")
@@ -586,6 +626,27 @@ def test_an_operator_is_not_blamed_for_the_pods_of_a_job_that_it_has_created(ask
     check(ask("jobset/w", owner, *jobs), FAILS, "has not created its pods", blamed=MANAGER)
 
 
+def test_an_operator_is_not_blamed_while_its_jobs_status_lags(ask):
+    owner = ORDERS["InOrder"]
+    first = step(owner, "a", running(LONG_AGO, ready_since=at(-3)), {"active": 1, "ready": 0})
+
+    check(ask("jobset/w", owner, *first), FAILS, "lags behind its pods", blamed=MANAGER)
+
+
+@pytest.mark.parametrize(("observed", "codes"), [(1, FAILS), (2, WORKS)])
+def test_an_update_that_its_controller_has_not_seen_is_no_success(ask, observed, codes):
+    updated = stored(
+        "apps/v1",
+        "Deployment",
+        "w",
+        TEMPLATE,
+        generation=2,
+        status={"observedGeneration": observed},
+    )
+
+    check(ask("deploy/w", updated, OLD, replica(OLD)), codes, "")
+
+
 def test_a_job_set_that_restarts_waits_for_its_last_pod(ask):
     owner = job_set({})
     target = {"failed": 1, "conditions": [condition("FailureTarget", "True", at(-5))]}
@@ -674,6 +735,12 @@ def test_a_ray_job_waits_for_the_room_that_its_selected_cluster_lacks(ask):
 
     check(result, WAITS, "waits for nodes")
     assert "RayCluster shared" in " ".join(result[1]["evidence"])
+
+
+def test_a_ray_job_does_not_start_before_the_pods_of_its_selected_cluster(ask):
+    head = pod("head", SHARED, NOON, node="", status={"phase": "Pending"})
+
+    check(ask("rayjob/w", ray_job(NOON), SHARED, head), WAITS, "waits for RayCluster shared")
 
 
 def test_a_ray_job_without_its_selected_cluster_fails(ask):

@@ -14,6 +14,7 @@ from springtide.engine.gang_planning.allocation import allocate_gangs
 from springtide.engine.gang_planning.target import ExistingNodes, trial
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
+from springtide.model.storage import WAIT_FOR_FIRST_CONSUMER, StorageObjects
 from springtide.state.booking_labels import on_any_label
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.evaluation import Evaluation
@@ -160,10 +161,34 @@ def _idle_input(decoded: DecodedInput, job: Sequence[Pod]) -> DecodedInput:
             replace(g, scale_up_blocked_by="") if g.name in failed else g for g in decoded.groups
         ),
         manifests=remaining(decoded.manifests),
+        storage=_once_provisioned(decoded.storage),
         held_jobs=(),
         # The nodes that Kueue has assigned to other jobs are free too.
         kueue=decoded.kueue and replace(decoded.kueue, workloads=()),
         quotas=tuple(replace(quota, used=()) for quota in decoded.quotas),
+    )
+
+
+def _once_provisioned(storage: StorageObjects) -> StorageObjects:
+    """Until its volume exists, a claim keeps its pods off all nodes, or off all but the selected one."""
+    claims, volumes = {}, {}
+    for key, claim in storage.claims.items():
+        storage_class = storage.classes.get(claim.class_name)
+        if claim.is_bound or not (storage_class and storage_class.can_provision):
+            continue
+        if claim.volume in storage.volumes:
+            claims[key] = replace(claim, is_bound=True)
+        elif claim.volume:
+            continue
+        elif storage_class.binding_mode != WAIT_FOR_FIRST_CONSUMER:
+            volumes[claim.provisioned_name] = storage_class.provision(claim)
+            claims[key] = replace(claim, volume=claim.provisioned_name, is_bound=True)
+        elif claim.selected_node:
+            claims[key] = replace(claim, selected_node=None)
+    if not claims:
+        return storage
+    return replace(
+        storage, claims={**storage.claims, **claims}, volumes={**storage.volumes, **volumes}
     )
 
 

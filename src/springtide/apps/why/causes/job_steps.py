@@ -95,11 +95,20 @@ class JobSteps:
         entry = self._owners.named(job.kind, job.namespace, job.name)
         if entry and entry.is_manifest and (absent := steps.workloads.absent_cluster(entry)):
             found.append(absent)
+        if cluster := self._awaited_cluster(job):
+            text = f"waits for RayCluster {cluster}, whose pods have room"
+            found.append(Delay(kind=DelayKind.OWN_POD, text=text))
         if isinstance(cause, NodesInUse | Rollout) and not (entry and entry.is_manifest):
             own = [pod for pod in self._pods(job) if pod.is_terminating]
             if steps.holder_among(own, pending):
                 found.append(steps.own_pods.stopping(self._pods(job)))
         return most_urgent(found)
+
+    def _awaited_cluster(self, job: SelectedJob) -> str:
+        """Return the selected RayCluster whose pods have been added to the job's, or ''."""
+        entry = self._owners.named(job.kind, job.namespace, job.name)
+        cluster = cluster_of(entry) if entry else ""
+        return cluster if any(pod.owner and pod.owner.name == cluster for pod in job.pods) else ""
 
     def _pods(self, job: SelectedJob) -> Sequence[Pod]:
         return self._steps.timelines.pods_named(job.kind, job.namespace, job.name)
@@ -128,9 +137,7 @@ class JobSteps:
         alone = cause.explained_pod()
         is_limited = bool(alone and alone.obstacle and alone.obstacle.limit)
         news = describe_news(events, knows_scale_up=is_limited or isinstance(cause, NodesStarting))
-        entry = self._owners.named(job.kind, job.namespace, job.name)
-        cluster = cluster_of(entry) if entry else ""
-        if cluster and any(pod.owner and pod.owner.name == cluster for pod in job.pods):
+        if cluster := self._awaited_cluster(job):
             return f"It runs on RayCluster {cluster}, whose pods count here. {news}".rstrip()
         return news
 
@@ -156,7 +163,7 @@ def _with_delay(job: SelectedJob, cause: Cause, delay: Delay) -> Observed:
             is_blocking=True,
         )
         if isinstance(cause, Scheduled):
-            cause = OwnPods(text=f"does not run as it should: {delay.text}")
+            cause = OwnPods(text=f"may be stuck: {delay.text}")
         return Observed(cause, doubt=doubt)
     if delay.kind is DelayKind.START:
         assert isinstance(cause, Scheduled)

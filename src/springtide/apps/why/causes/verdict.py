@@ -55,6 +55,7 @@ from springtide.apps.why.wording.victims import (
     scheduler_of,
 )
 from springtide.base.clock import Clock
+from springtide.base.formatting import first_sentence
 from springtide.engine.explain import ChangeKind
 from springtide.engine.explain.changes import ObstacleKind
 from springtide.engine.gang_planning.target import ExistingNodes
@@ -198,9 +199,14 @@ class JobEvaluator:
         planned = JobPlanner(after, self._clock, None).plan_for(pending)
         if planned.unplaced(pending) or any(map(after.blocker, pending)):
             return cause
+        obstacle = cause.obstacle if isinstance(cause, PodBlocked) else ""
+        if isinstance(cause, PodDenied) and cause.pod in {
+            pod.name for pod in job.pods if pod.created
+        }:
+            obstacle = f"it {first_sentence(cause.denial).rstrip('.')}"
         return Rollout(
             verdict=cause.verdict,
-            obstacle=cause.obstacle if isinstance(cause, PodBlocked) else "",
+            obstacle=obstacle,
             old_pods=old_pods,
             kind=job.kind,
         )
@@ -450,6 +456,9 @@ class JobEvaluator:
         if (obstacle := planned.obstacle(pod)) and obstacle.shortages:
             holders = self._holders.of_namespace(pod) if self._advises else ()
             return NamespaceQuota(obstacle=obstacle, holders=holders)
+        if claim := self._evaluation.steps.scheduler.awaited_claim(pod):
+            text = f"StorageClass {claim.class_name} is provisioning claim {claim.key}"
+            return PodBlocked(verdict=Verdict.WAITS_FOR_NODES, obstacle=text, remedy="")
         return NodesInUse(left_out=_left_out(planned, pod), preemption=self._outlook(pod))
 
     def _outlook(self, pod: Pod) -> str:

@@ -16,7 +16,6 @@ from springtide.model.storage import (
     AVAILABLE,
     WAIT_FOR_FIRST_CONSUMER,
     PersistentVolume,
-    StorageClass,
     StorageObjects,
     VolumeClaim,
 )
@@ -161,7 +160,7 @@ class ClaimCreator:
             return claim
         volume = self._matching_volume(claim)
         if volume is None and not claim.volume and storage_class and storage_class.can_provision:
-            volume = _provision(claim, storage_class)
+            volume = storage_class.provision(claim)
         if volume is not None:
             self._available.pop(volume.name, None)
             self._volumes[volume.name] = replace(volume, phase="Bound")
@@ -194,16 +193,3 @@ class ClaimCreator:
             ),
             default=None,
         )
-
-
-def _provision(claim: VolumeClaim, storage_class: StorageClass) -> PersistentVolume:
-    name = claim.provisioned_name
-    return PersistentVolume(
-        name=name,
-        class_name=storage_class.name,
-        capacity=claim.requested,
-        access_modes=claim.access_modes,
-        node_terms=storage_class.node_terms or None,
-        driver=storage_class.provisioner,
-        handle=name,
-    )

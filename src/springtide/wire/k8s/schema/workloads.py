@@ -97,6 +97,7 @@ class JobSpec(ApiStruct, frozen=True):
 
 class JobStatus(ApiStruct, frozen=True):
     active: int = 0
+    ready: int | None = None
     succeeded: int = 0
     conditions: tuple[Condition, ...] = ()
     failed: int = 0
