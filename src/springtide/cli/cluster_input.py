@@ -19,10 +19,10 @@ from springtide.edge.machine import SeededRng, random_seed
 from springtide.model.assumption import Assumption
 from springtide.model.problem import InputProblem
 from springtide.state.reporting.reporter import Reporter
-from springtide.state.timeline.events import event_subjects
+from springtide.state.timeline.events import event_subjects, is_restarting
 from springtide.wire.documents import DecodedInput, InputDecoder, admit, decode
 from springtide.wire.k8s.api_resources import QUEUED_WORKLOADS, ApiResource, planning_resources
-from springtide.wire.k8s.input_events import ALL_EVENTS, STOCK_OUTS, event_queries
+from springtide.wire.k8s.input_events import ALL_EVENTS, STOCK_OUTS, event_queries, kill_queries
 from springtide.wire.k8s.installation import DEPLOYMENTS
 from springtide.wire.published_groups import KEY
 from springtide.wire.source import InputSource
@@ -168,6 +168,9 @@ def add_events(
     has_demand = queries or decoded.manifests
     if has_demand and any(kind == "NodePool" for kind, _, _ in decoded.pool_objects):
         queries.append(STOCK_OUTS)
+    # Only a question about a namespace shows its crashes.
+    own = (pod for pod in decoded.pods if pod.namespace in namespaces)
+    queries += kill_queries(pod.namespace for pod in own if is_restarting(pod))
     if not queries:
         return decoded
     pages, errors = kube.list_events(session, queries, _backoff())

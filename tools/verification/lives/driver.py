@@ -21,8 +21,10 @@ Script = Iterator[None]
 
 QUIET_S = 2.0
 """The Job controller collects changes for a second."""
+QUIET_RAY_JOB_S = 4.0
+"""KubeRay polls every 3 s."""
 QUIET_IN_FAULT_S = 6.0
-"""Here only silence shows that the other controllers are done. KubeRay polls every 3 s."""
+"""Here only silence shows that the other controllers are done."""
 STALLED_S = 120
 LIVE_READS = 3
 # When a fault is well past its limit, and for how much longer it is watched. The scheduler would give
@@ -216,7 +218,9 @@ class Driver:
         """Whether the clock may jump. It must not while a controller that works has yet to act."""
         fault = self.life.fault if self._fault_s else ""
         excuses_controllers = fault in {*STOPPED_PROCESSES, "quota"} - {"scheduler"}
-        quiet_s = QUIET_IN_FAULT_S if excuses_controllers else QUIET_S
+        quiet_s = QUIET_RAY_JOB_S if self.life.kind == "RayJob" else QUIET_S
+        if excuses_controllers:
+            quiet_s = QUIET_IN_FAULT_S
         if real_s() - max(self._acted_s, self._view.changed_s) < quiet_s:
             return False
         if self._progress.awaits_controller and not excuses_controllers:

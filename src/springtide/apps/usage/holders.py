@@ -10,6 +10,7 @@ import msgspec
 from springtide.base.timestamps import parse_timestamp
 from springtide.model.pod import Pod, StatusReason
 from springtide.model.step import Step
+from springtide.state.timeline.containers import device_containers
 
 _STARTING: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
 _IMAGE_ERRORS: Final = frozenset(
@@ -73,9 +74,7 @@ def _stopped(pod: Pod) -> StatusReason | None:
     if not stopped:
         return (pod.status_reason or StatusReason(reason="")) if pod.is_starting else None
     # Another container, such as a log shipper, may fail while the devices work.
-    containers = pod.spec.containers
-    users = [c for c in containers if any("/" in name for name, _ in (*c.limits, *c.requests))]
-    names = [container.name for container in users or containers]
+    names = device_containers(pod) or [container.name for container in pod.spec.containers]
     if not names or not all(name in stopped for name in names):
         return None
     # Until the init containers finish, the others only report PodInitializing.

@@ -11,6 +11,7 @@ from springtide.base.timestamps import parse_timestamp
 from springtide.model.pod import ContainerExit, ContainerStatus, Pod
 from springtide.model.resources import lookup
 from springtide.model.timeline import Fact, Mark, Stage, quote
+from springtide.state.timeline.events import RECENT_S
 from springtide.state.timeline.names import kubelet_name
 
 REPEATS_MIN: Final = 2
@@ -25,6 +26,7 @@ _OUT_OF_MEMORY: Final = "OOMKilled"
 _KILLED: Final = frozenset({0, 137, 143})
 """The exit codes of a container that was told to stop."""
 _NEVER_RAN: Final = frozenset({"StartError", "ContainerCannotRun"})
+_FAILED_PROBE: Final = lazy_pattern(r"ontainer (\S+) failed (\w+) probe")
 _KUBELET_REJECTION: Final = lazy_pattern(
     r"OutOf.*|.*(Admission|Affinity|Alignment)Error|NodeAffinity"
 )
@@ -83,8 +85,11 @@ def logs_command(pod: Pod, item: ContainerStatus) -> str:
     return shlex.join([*words, "--previous"] if item.is_running and item.restarts else words)
 
 
-def container_failure(pod: Pod, now_s: float) -> Failure | None:
-    """Return the container that has failed a pod, or that keeps crashing in it."""
+def container_failure(pod: Pod, now_s: float, kills: Sequence[Fact] = ()) -> Failure | None:
+    """Return the container that has failed a pod, or that keeps crashing in it.
+
+    `kills` are the kubelet's reports on probes that have failed.
+    """
     failed = [item for item in pod.container_statuses if _has_failed(pod, item, now_s)]
     if not failed:
         return None
@@ -94,9 +99,14 @@ def container_failure(pod: Pod, now_s: float) -> Failure | None:
     )
     last_exit = item.last_exit
     assert last_exit is not None
-    text = _describe_exit(pod, item, last_exit)
-    if item.restarts:
-        text += f", after {pluralize(item.restarts, 'restart')}"
+    restarts = f", after {pluralize(item.restarts, 'restart')}" if item.restarts else ""
+    for kill in reversed(kills):
+        probe = _FAILED_PROBE.search(kill.message)
+        if probe and probe[1] == item.name and kill.at_s >= parse_timestamp(last_exit.started):
+            cause = f"was killed for failing its {probe[2]} probe (exit code {last_exit.code})"
+            remedy = f"Give that probe more time, or see `{logs_command(pod, item)}`."
+            return Failure(f"{container_name(item)} {cause}{restarts}", remedy)
+    text = _describe_exit(pod, item, last_exit) + restarts
     if last_exit.reason == _OUT_OF_MEMORY:
         has_limit = _memory_limit(pod, item)
         return Failure(
@@ -107,24 +117,39 @@ def container_failure(pod: Pod, now_s: float) -> Failure | None:
     return Failure(text, f"See `{logs_command(pod, item)}`.")
 
 
+def pod_failure(pod: Pod, now_s: float) -> Failure | None:
+    """Like `container_failure`. An eviction also ends the containers, so it comes first."""
+    if pod.phase == "Failed" and _is_ended_by_kubelet(pod) and (status := pod.status_reason):
+        return Failure(quote(status.reason, status.message), "")
+    return container_failure(pod, now_s)
+
+
 def failed_attempts(pods: Sequence[Pod], now_s: float) -> list[Pod]:
-    """Return the pods whose containers have failed since another last did well, the oldest first."""
-    exits = {}
-    for pod in pods:
-        # A pod that was evicted or deleted has not failed by itself.
-        if pod.phase == "Failed" and not (pod.is_terminating or _is_ended_by_kubelet(pod)):
-            for item in pod.container_statuses:
-                if item.last_exit and item.last_exit.code:
-                    exits[pod.key] = item.last_exit
+    """Return the pods that have failed since another last did well, the oldest first."""
+    exits = {pod.key: last_exit for pod in pods if (last_exit := _own_failure(pod))}
     failed = sorted((pod for pod in pods if pod.key in exits), key=lambda pod: pod.created)
     if not failed:
         return []
     last_exit, good = exits[failed[-1].key], ""
+    # Failed pods may stay for weeks, and then say nothing about a new one.
+    if now_s - parse_timestamp(last_exit.finished) > RECENT_S:
+        return []
     for pod in pods:
         has_lasted = pod.phase == "Running" and _has_outlived(_run_since(pod), last_exit, now_s)
         if has_lasted or pod.phase == "Succeeded":
             good = max(good, pod.created)
     return [pod for pod in failed if pod.created >= good]
+
+
+def _own_failure(pod: Pod) -> ContainerExit | None:
+    """A pod that was deleted, or lost its node, has not failed by itself."""
+    if pod.phase != "Failed" or pod.is_terminating:
+        return None
+    is_evicted = pod.status_reason is not None and pod.status_reason.reason == "Evicted"
+    if _is_ended_by_kubelet(pod) and not is_evicted:
+        return None
+    exits = (item.last_exit for item in pod.container_statuses if item.last_exit)
+    return next((item for item in exits if item.code or is_evicted), None)
 
 
 def _is_ended_by_kubelet(pod: Pod) -> bool:
@@ -135,14 +160,21 @@ def job_failure(pods: Sequence[Pod], now_s: float) -> Failure | None:
     """Return the latest failure among a job's pods, other than of those that were killed for it."""
     failures = []
     for pod in pods:
-        if failure := container_failure(pod, now_s):
+        if failure := pod_failure(pod, now_s):
             exits = [item.last_exit for item in pod.container_statuses if item.last_exit]
-            is_cause = any(e.reason == _OUT_OF_MEMORY or e.code not in _KILLED for e in exits)
-            failures.append((is_cause, max(e.finished for e in exits), pod.name, failure))
-    if not failures:
-        return None
-    _, _, name, failure = max(failures)
-    return Failure(f"in its pod {name}, {failure.text}", failure.remedy)
+            is_own = any(e.reason == _OUT_OF_MEMORY or e.code not in _KILLED for e in exits)
+            finished = max((item.finished for item in exits), default=pod.created)
+            text = f"in its pod {pod.name}, {failure.text}"
+            if _is_ended_by_kubelet(pod):
+                is_own, text = True, f"its pod {pod.name} ended with {failure.text}"
+            failures.append((is_own, finished, failure._replace(text=text)))
+    return max(failures)[-1] if failures else None
+
+
+def device_containers(pod: Pod) -> list[str]:
+    """Return the names of the containers that request devices, which do a pod's work."""
+    containers = pod.spec.containers
+    return [c.name for c in containers if any("/" in name for name, _ in (*c.limits, *c.requests))]
 
 
 def is_rejected_by_kubelet(pod: Pod) -> bool:

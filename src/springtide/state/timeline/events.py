@@ -1,4 +1,4 @@
-"""Finds the events that concern a pod that has not started."""
+"""Finds the events that concern a pod that does not run."""
 
 from collections.abc import Collection, Iterable, Iterator
 from functools import cached_property
@@ -32,6 +32,13 @@ def event_subjects(decoded: DecodedInput, namespaces: Collection[str]) -> Iterat
             yield from ((pod.namespace, name) for _, name, _ in events.subjects(pod))
 
 
+def is_restarting(pod: Pod) -> bool:
+    """Return whether a pod is not ready, and one of its containers has run before."""
+    if pod.ready == "True" or pod.is_finished:
+        return False
+    return any(item.last_exit for item in pod.container_statuses if not item.is_init)
+
+
 class PodEvents:
     """The recent events of an input, by pod."""
 
@@ -45,7 +52,7 @@ class PodEvents:
 
     def of(self, pod: Pod) -> list[tuple[str, InputEvent]]:
         """Return the events of a pod and of what it waits for, with their objects, newest first."""
-        if not self._decoded.events or pod.phase != "Pending":
+        if not self._decoded.events or not (pod.phase == "Pending" or is_restarting(pod)):
             return []
         events = self._of_subjects(pod.namespace, self.subjects(pod))
         return [item for item in events if not _repeats_condition(item[1], pod)]

@@ -32,6 +32,7 @@ GATED: Final = "SchedulingGated"
 PULLING: Final = "Pulling"
 NEEDS_VOLUME: Final = "needs a volume"
 PULLED: Final = "Pulled"
+CHANGING_OWNERSHIP: Final = "VolumePermissionChangeInProgress"
 _KUBELET_PROGRESS: Final = frozenset({PULLING, PULLED, "SuccessfulAttachVolume"})
 _NODE_REQUESTS: Final = {"TriggeredScaleUp": AUTOSCALER, "Nominated": KARPENTER}
 # EKS Auto Mode runs Karpenter under another name. No scheduler's event gets this far.
@@ -147,7 +148,10 @@ class Timelines:
             elif actor := _autoscaler_of(event):
                 yield from self._scale_up(event, label, actor)
             elif pod.node_name:
-                yield _kubelet_event(event, label, kubelet_name(pod))
+                is_other = event.component not in {"", "kubelet"}
+                yield _kubelet_event(
+                    event, label, event.component if is_other else kubelet_name(pod)
+                )
             else:
                 yield _reported(event, label, Stage.SCHEDULE, event.component)
         # Nothing else tells when the scheduler chose a node for a claim.
@@ -286,6 +290,9 @@ def _conditions(entry: WorkloadEntry) -> Iterator[Fact]:
 
 
 def _kubelet_event(event: InputEvent, label: str, kubelet: str) -> Fact:
+    if event.reason == CHANGING_OWNERSHIP:
+        # A warning by its type, which the kubelet repeats while it gets on.
+        return _reported(event, label, Stage.START, kubelet, Mark.DONE)
     # The kubelet repeats these at each attempt to start a container, and a repetition is no progress.
     if event.reason in _KUBELET_PROGRESS and not event.is_warning:
         return Fact(

@@ -11,20 +11,26 @@ from springtide.base.timestamps import parse_timestamp
 from springtide.model.pod import Pod
 from springtide.model.step import Delay, DelayKind, Stall, Step
 from springtide.model.timeline import Fact, Mark, Stage, Timeline, quote
+from springtide.model.volumes import ClaimVolume
+from springtide.model.workload import REVISION_LABELS
+from springtide.state.pod_owners import PodOwners, workload_name
 from springtide.state.snapshot import ClusterSnapshot
 from springtide.state.timeline.actors import Actors
 from springtide.state.timeline.containers import (
     REPEATS_MIN,
     container_failure,
     container_name,
+    device_containers,
     logs_command,
     rejected_attempts,
     status_error,
     status_word,
 )
-from springtide.state.timeline.facts import PULLED, PULLING, Timelines
+from springtide.state.timeline.events import is_restarting
+from springtide.state.timeline.facts import CHANGING_OWNERSHIP, PULLED, PULLING, Timelines
 from springtide.state.timeline.names import kubelet_name
 from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s import schema
 
 _IMAGE: Final = lazy_pattern(r'image "([^"]+)"')
 _CORRECT: Final = "Correct what it reports."
@@ -36,6 +42,7 @@ class KubeletSteps:
         self, decoded: DecodedInput, snapshot: ClusterSnapshot, timelines: Timelines, actors: Actors
     ) -> None:
         self._decoded = decoded
+        self._owners = PodOwners(decoded)
         self._ledger = snapshot.ledger
         self._timelines = timelines
         self._actors = actors
@@ -43,17 +50,36 @@ class KubeletSteps:
 
     def next(self, pod: Pod) -> Stall | Delay | None:
         """Return why a bound pod does not run, or None if it does."""
+        step = self._next(pod)
+        if isinstance(step, Delay) and step.is_failing and self._is_abandoned(pod):
+            remedy = f"Delete pod {pod.name}: its template has changed, but a StatefulSet replaces no broken pod."
+            return replace(step, remedy=remedy)
+        return step
+
+    def _is_abandoned(self, pod: Pod) -> bool:
+        """Return whether a pod is of a revision that its StatefulSet has given up, and waits for."""
+        entry = self._owners.workload(pod)
+        stateful_set = entry.workload if entry else None
+        if not (isinstance(stateful_set, schema.StatefulSet) and stateful_set.status):
+            return False
+        revisions = {stateful_set.status.current_revision, stateful_set.status.update_revision}
+        revision = pod.labels.get(REVISION_LABELS["StatefulSet"])
+        is_ordered = stateful_set.spec.pod_management_policy != "Parallel"
+        return is_ordered and None not in {revision, *revisions} and revision not in revisions
+
+    def _next(self, pod: Pod) -> Stall | Delay | None:
         if not (pod.is_starting or pod.status_reason or pod.container_statuses):
             return None
-        if failure := container_failure(pod, self._timelines.now_s):
+        kills = self._timelines.of_pod(pod).facts if is_restarting(pod) else ()
+        if failure := container_failure(pod, self._timelines.now_s, kills):
             return _delay(pod, failure.text, failure.remedy, is_failing=True)
         if pod.is_starting:
             step = (not pod.ready and self.rejections(pod)) or self._starting(pod)
             return replace(step, pod=pod.key)
-        if error := status_error(pod):
-            return _delay(pod, error, "", is_failing=True)
-        # A container that is being restarted waits for a moment.
-        return _delay(pod, status_word(pod), "") if pod.status_reason else None
+        if pod.status_reason:
+            # A container that is being restarted waits for a moment without an error.
+            return _delay(pod, status_word(pod), "", is_failing=bool(status_error(pod)))
+        return _kept_alive(pod, self._timelines.now_s)
 
     def rejections(self, pod: Pod) -> Stall | None:
         """Return the step of a kubelet that rejects one pod of this controller after another."""
@@ -94,23 +120,61 @@ class KubeletSteps:
             remedy = "Replace spec.nodeName by a nodeSelector on kubernetes.io/hostname."
             return self._fault(pod, timeline, word, remedy)
         if error := status_error(pod):
-            return self._fault(pod, timeline, error, _CORRECT, is_quoted=True)
+            return self._own_fault(pod, timeline, error, _CORRECT)
         fact = timeline.word(Stage.START)
-        if fact and fact.mark is Mark.WARNING and fact.reason:
-            return self._fault(pod, timeline, fact.word, _CORRECT, is_quoted=True)
-        if progress := _progress(pod, timeline):
-            return progress
-        return self._silent(pod, timeline)
+        if (
+            fact is None
+            or fact.mark is not Mark.WARNING
+            or not fact.reason
+            or _is_chowning(timeline)
+        ):
+            return _progress(pod, timeline) or self._silent(pod, timeline)
+        if fact.reason == "FailedAttachVolume" and (taken := self._taken_volume(pod)):
+            return self._own_fault(pod, timeline, *taken)
+        writer = "it" if fact.actor == kubelet_name(pod) else fact.actor
+        return self._fault(pod, timeline, fact.word, _CORRECT, writer=writer)
+
+    def _own_fault(self, pod: Pod, timeline: Timeline, cause: str, remedy: str) -> Delay:
+        """Return a fault that lies in the job, such as its image. No kubelet is late for that."""
+        since_s = timeline.since_s(Stage.START)
+        if not self._actors.is_overdue(Step.START, since_s):
+            return _delay(pod, cause, "" if remedy == _CORRECT else remedy, is_failing=True)
+        return _delay(pod, cause, remedy, is_failing=True, waited_s=timeline.now_s - since_s)
+
+    def _taken_volume(self, pod: Pod) -> tuple[str, str] | None:
+        """Return the cause and the remedy if a pod on another node has one of the pod's disks."""
+        for volume in pod.spec.volumes:
+            if not isinstance(volume, ClaimVolume):
+                continue
+            claim = self._decoded.storage.claims.get(f"{pod.namespace}/{volume.claim}")
+            for other in self._decoded.pods if claim and claim.is_single_node else ():
+                is_apart = other.namespace == pod.namespace and other.node_name not in {
+                    "",
+                    pod.node_name,
+                }
+                if (
+                    is_apart
+                    and other.phase == "Running"
+                    and not other.is_terminating
+                    and volume in other.spec.volumes
+                ):
+                    is_own = workload_name(other) == workload_name(pod)
+                    first = "Use the strategy Recreate" if is_own else "Stop that pod"
+                    return (
+                        f"pod {other.name} has its ReadWriteOnce claim {volume.claim} on node {other.node_name}",
+                        f"{first}, or use a ReadWriteMany claim.",
+                    )
+        return None
 
     def _fault(
-        self, pod: Pod, timeline: Timeline, word: str, remedy: str, *, is_quoted: bool = False
+        self, pod: Pod, timeline: Timeline, word: str, remedy: str, *, writer: str = ""
     ) -> Stall | Delay:
         """A fault may pass, so it holds the pod up only once the step is overdue."""
-        said = f"it reports {word}" if is_quoted else word
+        said = f"{writer} reports {word}" if writer else word
         step = self._actors.judge(Step.START, kubelet_name(pod), timeline, word=said, remedy=remedy)
         if isinstance(step, Stall):
             return step
-        return _delay(pod, word, "" if is_quoted else remedy, is_failing=True)
+        return _delay(pod, word, "" if writer else remedy, is_failing=True)
 
     def _silent(self, pod: Pod, timeline: Timeline) -> Stall | Delay:
         reports = [fact for fact in timeline.facts if fact.stage is Stage.START and fact.reason]
@@ -124,14 +188,11 @@ class KubeletSteps:
         if word or not (pod.ready or pod.status_reason):
             return step
         # A kubelet that has taken a pod writes events. They were not read, or have expired.
-        target, status = shlex.join(("-n", pod.namespace, pod.name)), status_word(pod)
-        return Delay(
-            kind=DelayKind.START,
-            text=f"has not started on node {pod.node_name} in {format_age(step.waited_s)}"
-            f"{status and f': {status}'}. The input has no event of the kubelet on it",
-            remedy=f"See `kubectl describe pod {target}`.",
-            is_failing=True,
+        cause = ", and ".join(
+            filter(None, (status_word(pod), "the input has no event of the kubelet"))
         )
+        remedy = f"See `kubectl describe pod {shlex.join(('-n', pod.namespace, pod.name))}`."
+        return _delay(pod, cause, remedy, is_failing=True, waited_s=step.waited_s)
 
     def _unallocated_claim(self, pod: Pod) -> str:
         made, claims = dict(pod.made_claims), self._decoded.device_objects.claims
@@ -140,7 +201,12 @@ class KubeletSteps:
 
 
 def _progress(pod: Pod, timeline: Timeline) -> Delay | None:
-    """Return the pull or the init container that is under way. Neither has a time limit."""
+    """Return the work that is under way, none of which has a time limit."""
+    if _is_chowning(timeline):
+        first_s = min(fact.first_s for fact in timeline.facts if fact.reason == CHANGING_OWNERSHIP)
+        age = format_age(max(0, timeline.now_s - first_s))
+        cause = f"the kubelet has been changing the ownership of its volume's files for {age}"
+        return _delay(pod, cause, "Set fsGroupChangePolicy: OnRootMismatch to skip that next time.")
     if pull := _open_pull(timeline):
         image = _IMAGE.search(pull.message)
         age = format_age(max(0, timeline.now_s - pull.at_s))
@@ -156,6 +222,34 @@ def _progress(pod: Pod, timeline: Timeline) -> Delay | None:
     return _delay(pod, f"{container_name(item)} {state}", f"See `{logs_command(pod, item)}`.")
 
 
+def _is_chowning(timeline: Timeline) -> bool:
+    reports = [fact.at_s for fact in timeline.facts if fact.reason == CHANGING_OWNERSHIP]
+    if not reports or reports[-1] < timeline.since_s(Stage.START):
+        return False
+    return timeline.now_s - reports[-1] < Step.START.normal_s
+
+
+def _kept_alive(pod: Pod, now_s: float) -> Delay | None:
+    """Return the delay of a pod whose work is done, and that another container keeps from ending."""
+    names = device_containers(pod)
+    done = [item for item in pod.container_statuses if item.name in names and item.has_exited]
+    others = [item for item in pod.container_statuses if item.is_running and not item.is_init]
+    if not (names and len(done) == len(names) and others):
+        return None
+    ended_s = max(parse_timestamp(item.last_exit.finished) for item in done if item.last_exit)
+    # The other one may be uploading the results.
+    if not ended_s or now_s - ended_s < Step.LEAVE.normal_s:
+        return None
+    cause = f"container {done[0].name} completed {format_age(now_s - ended_s)} ago"
+    return Delay(
+        kind=DelayKind.START,
+        text=f"does not end on node {pod.node_name}: {cause}, but {others[0].name} keeps running",
+        pod=pod.key,
+        remedy=f"Make {others[0].name} exit, or declare it as a sidecar.",
+        is_failing=True,
+    )
+
+
 def _open_pull(timeline: Timeline) -> Fact | None:
     pulls = [fact for fact in timeline.facts if fact.reason == PULLING]
     for pull in reversed(pulls):
@@ -169,7 +263,9 @@ def _open_pull(timeline: Timeline) -> Fact | None:
     return None
 
 
-def _delay(pod: Pod, cause: str, remedy: str, *, is_failing: bool = False) -> Delay:
+def _delay(
+    pod: Pod, cause: str, remedy: str, *, is_failing: bool = False, waited_s: float = 0
+) -> Delay:
     if pod.is_starting:
         state = "has not started"
     elif (
@@ -179,10 +275,11 @@ def _delay(pod: Pod, cause: str, remedy: str, *, is_failing: bool = False) -> De
         state = "keeps crashing"
     else:
         state = "is not running"
+    duration = f" in {format_age(waited_s)}" if waited_s else ""
     reason = f": {cause}" if cause else ". The kubelet gives no reason yet"
     return Delay(
         kind=DelayKind.START,
-        text=f"{state} on node {pod.node_name}{reason}",
+        text=f"{state} on node {pod.node_name}{duration}{reason}",
         pod=pod.key,
         remedy=remedy,
         is_failing=is_failing,

@@ -37,6 +37,7 @@ _SELECTOR: Final = ",".join(
 # A list is cut off, and the many Normal events must not displace the warnings.
 _SELECTORS: Final = (f"type=Warning,{_SELECTOR}", f"type!=Warning,{_SELECTOR}")
 ALL_EVENTS: Final = tuple(("", selector) for selector in _SELECTORS)
+KILLING: Final = "Killing"
 STOCK_OUTS: Final = ("default", "reason=InsufficientCapacityError,involvedObject.kind=NodeClaim")
 """The query for Karpenter's failed launches. Events on objects without a namespace are in this one."""
 _NAME: Final = lazy_pattern(r"[a-z0-9][a-z0-9.-]*")
@@ -95,7 +96,13 @@ def read_event(data: bytes | msgspec.Raw) -> tuple[str, InputEvent] | None:
         return None
     about = event.involved_object or event.regarding
     component = event.source.component or event.reporting_component or event.reporting_controller
-    if about is None or event.reason in _SKIPPED_REASONS or component == _SCHEDULER:
+    # A container that a probe has killed looks like one that has crashed.
+    is_probe = event.reason == KILLING and "probe" in (event.message or event.note)
+    if (
+        about is None
+        or (event.reason in _SKIPPED_REASONS and not is_probe)
+        or component == _SCHEDULER
+    ):
         return None
     times = (
         event.series.last_observed_time if event.series else None,
@@ -156,3 +163,9 @@ def event_queries(objects: Iterable[tuple[str, str]]) -> Iterator[tuple[str, str
             yield from ((namespace, selector) for selector in _SELECTORS)
         else:
             yield from ((namespace, f"{_SELECTOR},involvedObject.name={n}") for n in sorted(names))
+
+
+def kill_queries(namespaces: Iterable[str]) -> Iterator[tuple[str, str]]:
+    """Yield the queries for the containers that were killed in the first few of these namespaces."""
+    for namespace in sorted(filter(_NAME.fullmatch, set(namespaces)))[:NAMESPACES_MAX]:
+        yield namespace, f"reason={KILLING}"

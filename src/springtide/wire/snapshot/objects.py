@@ -17,7 +17,7 @@ from springtide.wire.configurations import embedded_configs, is_device_config
 from springtide.wire.custom_resources import GROUP, KINDS
 from springtide.wire.k8s import pool_kinds
 from springtide.wire.k8s.api_resources import RESOURCES
-from springtide.wire.k8s.input_events import read_event
+from springtide.wire.k8s.input_events import KILLING, read_event
 from springtide.wire.k8s.kinds import API_KINDS, group_of
 from springtide.wire.origin import Origin
 from springtide.wire.snapshot.workloads import placeholder
@@ -159,7 +159,7 @@ def _event(value: dict[str, Any]) -> dict[str, Any] | None:
     label, event = read_event(msgspec.json.encode(value)) or ("", None)
     if event is None:
         return None
-    if event.is_warning:
+    if event.is_warning or event.reason == KILLING:
         return value
     if event.component == "kubelet":
         # These name the images of all pods. Their times alone tell a pull from a stall.

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from springtide.cli.main import run
 from tests.support.builders import kueue
 from tests.support.builders.lives import (
     LONG_AGO,
@@ -39,14 +40,14 @@ def reports(tmp_path, capsys):
 def ask(reports):
     """Return the exit codes without and with --allow-waiting, and the verdict."""
 
-    def run(name, *objects, cluster=None):
+    def execute(name, *objects, cluster=None):
         objects = [*(cluster or nodes()), *objects]
         strict, report = reports.json("why", objects, "-n", "ml", name)
         lenient, _ = reports.json("why", objects, "-n", "ml", name, "--allow-waiting")
         (answer,) = report["jobs"] or report["pods"]
         return (strict, lenient), answer
 
-    return run
+    return execute
 
 
 WORKS, WAITS, FAILS = (0, 0), (1, 0), (1, 1)
@@ -108,7 +109,11 @@ def test_pulling_again_and_again_is_no_progress(ask):
     stuck = pod("w-0", JOB, at(-40), status=waiting(at(-40), "ImagePullBackOff"))
     retried = event(stuck, "Pulling", PULLING, at(-1), first=at(-40), count=9)
 
-    check(ask("job/w", JOB, stuck, retried), FAILS, "ImagePullBackOff", blamed=KUBELET)
+    check(
+        ask("job/w", JOB, stuck, retried),
+        FAILS,
+        "in 40 minutes: container main is waiting: ImagePullBackOff",
+    )
 
 
 def test_an_image_that_cannot_be_pulled_fails_at_once_without_blame(ask):
@@ -139,6 +144,42 @@ def test_an_init_container_that_never_began_does_not_excuse_the_kubelet(ask):
     warning = event(stuck, "FailedMount", "no such secret", at(-1), is_warning=True)
 
     check(ask("job/w", JOB, stuck, warning), FAILS, "no such secret", blamed=KUBELET)
+
+
+@pytest.mark.parametrize(("last", "codes", "blamed"), [(-14, WAITS, None), (-16, FAILS, KUBELET)])
+def test_changing_a_volumes_ownership_is_progress_while_it_is_reported(ask, last, codes, blamed):
+    reason = "VolumePermissionChangeInProgress"
+    report = event(STARTING, reason, "setting ownership", at(last), first=at(-39), is_warning=True)
+
+    check(ask("job/w", JOB, STARTING, report), codes, "ownership", blamed=blamed)
+
+
+@pytest.mark.parametrize(
+    ("deleted", "text", "blamed"),
+    [
+        (None, "pod w-old has its ReadWriteOnce claim data on node n1", None),
+        (at(1), "attachdetach-controller reports FailedAttachVolume", KUBELET),
+    ],
+)
+def test_a_disk_that_another_pod_holds_is_not_the_kubelets_fault(ask, deleted, text, blamed):
+    claim = stored("v1", "PersistentVolumeClaim", "data", {"accessModes": ["ReadWriteOnce"]})
+    volumes = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
+    pods = [STARTING, pod("w-old", JOB, node="n1", deletionTimestamp=deleted)]
+    pods = [item | {"spec": item["spec"] | volumes} for item in pods]
+    by = "attachdetach-controller"
+    warning = event(STARTING, "FailedAttachVolume", "Multi-Attach", at(-1), by=by, is_warning=True)
+
+    check(ask("job/w", JOB, claim, *pods, warning), FAILS, text, blamed=blamed)
+
+
+@pytest.mark.parametrize(("revision", "is_advised"), [("given-up", True), ("new", False)])
+def test_a_broken_pod_of_a_revision_that_was_given_up_must_be_deleted(ask, revision, is_advised):
+    status = {"currentRevision": "old", "updateRevision": "new"}
+    owner = stored("apps/v1", "StatefulSet", "w", TEMPLATE, status=status)
+    labels = {"controller-revision-hash": revision}
+    broken = pod("w-0", owner, status=waiting(LONG_AGO, "ImagePullBackOff"), labels=labels)
+
+    assert ask("sts/w", owner, broken)[1]["remedy"].startswith("Delete pod w-0") == is_advised
 
 
 def turned_away(index):
@@ -204,6 +245,50 @@ def test_a_restarted_container_works_once_it_outlives_its_last_run(ask, restarts
     status = running(LONG_AGO, started=at(-seconds * SECOND), lastState=last, restartCount=restarts)
 
     assert ask("job/w", JOB, pod("w-0", JOB, status=status))[0] == codes
+
+
+@pytest.mark.parametrize(
+    ("killed", "text"), [(-2, "killed for failing its startup probe"), (-9, "exited with code 1")]
+)
+def test_a_probe_is_named_if_it_has_ended_the_last_run(ask, killed, text):
+    crashed = crashing(exited(at(-3), at(-2)))
+    kill = event(
+        crashed, "Killing", "Container main failed startup probe, will be restarted", at(killed)
+    )
+
+    check(ask("job/w", JOB, crashed, kill), FAILS, text)
+
+
+@pytest.mark.parametrize(("seconds", "codes"), [(899, WORKS), (901, FAILS)])
+def test_a_container_may_not_keep_a_finished_pod_alive(ask, seconds, codes):
+    done = pod("w-0", JOB, status=running(LONG_AGO, is_ready=False))
+    done["spec"]["containers"].append({"name": "proxy"})
+    main = {"name": "main", "state": exited(LONG_AGO, at(-seconds * SECOND), 0, "Completed")}
+    done["status"]["containerStatuses"] = [main, {"name": "proxy", "state": {"running": {}}}]
+
+    check(ask("job/w", JOB, done), codes, "proxy keeps running" if codes == FAILS else "1 pod")
+
+
+@pytest.mark.parametrize(
+    ("reason", "last", "codes"),
+    [("Evicted", -1, FAILS), ("Evicted", -36, WORKS), ("NodeShutdown", -1, WORKS)],
+)
+def test_recent_evictions_count_against_a_new_pod(ask, reason, last, codes):
+    evicted = failing(3, last)
+    for item in evicted:
+        item["status"] |= {"reason": reason, "message": "too much disk"}
+
+    result = ask("job/w", JOB, *evicted, pod("w-9", JOB, at(-1)))
+
+    check(result, codes, 'Evicted: "too much disk"' if codes == FAILS else "1 pod")
+
+
+def test_a_named_job_that_is_malformed_gets_its_error(tmp_path, capsys):
+    path = tmp_path / "input.json"
+    path.write_text(json.dumps({"kind": "List", "items": [*nodes(), job(parallelism="two")]}))
+
+    assert run(["why", "-n", "ml", "job/w", "-f", str(path)]) == 2
+    assert "spec.parallelism" in capsys.readouterr().err
 
 
 OOM_POD = pod("w-0", JOB, at(-9), status=finished(at(-9), at(-8), 137, "OOMKilled"))

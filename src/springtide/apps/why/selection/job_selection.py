@@ -243,6 +243,9 @@ def _not_modelled(decoded: DecodedInput, kind: str, namespace: str, name: str) -
 
 
 def _not_found(decoded: DecodedInput, kind: str, namespace: str, name: str) -> str:
+    for problem in decoded.problems:
+        if problem.is_blocking and problem.object == f"{kind}/{namespace}/{name}":
+            return problem.text
     pods = (*decoded.pods, *decoded.manifests)
     jobs = {(job[0], pod.namespace, job[1]) for pod in pods for job in _jobs_of(pod)}
     jobs.update(key[1:] for key in decoded.workloads)

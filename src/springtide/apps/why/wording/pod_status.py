@@ -23,7 +23,7 @@ from springtide.state.checks.pods import has_hidden_request
 from springtide.state.cluster_state import ClusterState
 from springtide.state.pod_owners import PodOwners
 from springtide.state.queues.admission import describe_hold
-from springtide.state.timeline.containers import container_failure
+from springtide.state.timeline.containers import pod_failure
 from springtide.state.timeline.scheduler import SCHEDULER_ERROR
 from springtide.state.timeline.scheduler_activity import is_untried
 from springtide.state.timeline.steps import Prediction, Steps
@@ -62,11 +62,7 @@ def describe_status(selected: SelectedPod, state: ClusterState, steps: Steps) ->
 def _describe_failure(pod: Pod, now_s: float) -> tuple[str, str]:
     """Return what follows "It" for a pod that has failed, and the remedy."""
     text = f"has failed on node {pod.node_name}" if pod.node_name else "has failed"
-    status = pod.status_reason
-    # An eviction also ends the containers, so it comes first.
-    if status and not status.container:
-        return f"{text}: {quote(status.reason, status.message)}", ""
-    if failure := container_failure(pod, now_s):
+    if failure := pod_failure(pod, now_s):
         return f"{text}: {failure.text}", failure.remedy
     return f"{text}, and its status gives no reason", ""
 

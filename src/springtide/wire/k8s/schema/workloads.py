@@ -26,6 +26,8 @@ class ReplicaStatus(ApiStruct, frozen=True):
     conditions: tuple[Condition, ...] = ()
     replicas: int | None = None
     observed_generation: int | None = None
+    current_revision: str | None = None
+    update_revision: str | None = None
 
 
 class Deployment(ApiStruct, frozen=True, tag="Deployment", tag_field="kind"):
