@@ -202,8 +202,6 @@ def _not_working(progress: Progress) -> tuple[str, str] | None:
     for pod in progress.awaited:
         if "nodeName" in pod["spec"]:
             return "waiting-passes", f"a pod is missing because of {name_of(pod)}"
-    for pod in progress.unstarted:
-        return "unscheduled-passes", f"{name_of(pod)} has no node"
     return None
 
 

@@ -62,6 +62,19 @@ class SchedulerActivity:
             )
         return self._traces[name]
 
+    def shows_attempts(self, *, fits: bool) -> bool:
+        """Return False for a written input, in which a missing condition says nothing.
+
+        A new cluster has no status either, if its scheduler has never run.
+        """
+        pods = self._decoded.pods
+        return self._has_statuses or (fits and not any(pod.node_name for pod in pods))
+
+    @cached_property
+    def _has_statuses(self) -> bool:
+        pods = self._decoded.pods
+        return self._decoded.is_live or any(pod.started or pod.scheduled_reason for pod in pods)
+
     def has_passed(self, pod: Pod) -> bool:
         """Return whether a pod's scheduler has handled one that is as young, or younger."""
         return self._newest_handled.get(pod.spec.scheduler_name, "") >= pod.created

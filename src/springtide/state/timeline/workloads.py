@@ -216,7 +216,8 @@ class WorkloadSteps:
         workload, pods = entry.workload, self._timelines.pods(entry)
         generation = workload.metadata.generation or 1
         # Kueue edits a job to resume it, and records when.
-        is_edited = generation > 1 and not (missing and self._timelines.workload(missing))
+        queued = self._timelines.workload(missing) if missing else None
+        is_edited = generation > 1 and not (queued and entry.uid in queued.owner_uids)
         if isinstance(workload, schema.Job):
             counted = workload.status.active + workload.status.failed + workload.status.succeeded
             return is_edited or counted > len(pods)
@@ -228,6 +229,9 @@ class WorkloadSteps:
             return bool(is_edited or has_restarted or has_role)
         status = workload.status or schema.ReplicaStatus()
         if isinstance(workload, schema.Deployment) and self._timelines.children(entry):
+            return True
+        # Its controller has seen it and made no pod, as when an old pod still had the name.
+        if status.observed_generation and not pods:
             return True
         return _is_unseen(entry) or (status.replicas or 0) > len(_live(pods))
 

@@ -588,6 +588,13 @@ def test_a_pod_that_has_just_been_deleted_gives_its_controller_no_duration(ask):
     check(result, FAILS, f"{MANAGER} has yet to create its pods, and nothing shows since when")
 
 
+@pytest.mark.parametrize(("observed", "blamed"), [(1, None), (None, MANAGER)])
+def test_a_set_that_its_controller_has_seen_may_have_waited_for_a_name(ask, observed, blamed):
+    owner = stored("apps/v1", "StatefulSet", "w", TEMPLATE, status={"observedGeneration": observed})
+
+    check(ask("sts/w", owner), FAILS, MANAGER, blamed=blamed)
+
+
 def test_old_pods_do_not_stand_in_for_those_that_a_rollout_is_denied(ask):
     denial = condition("ReplicaFailure", "True", at(-40), "FailedCreate", "exceeded quota")
     new = revision("new", DEPLOYMENT, 1, at(-40), conditions=[denial])
