@@ -27,7 +27,7 @@ class OwnPods:
 
     def stopping(self, pods: Sequence[Pod]) -> Stall | Delay | None:
         """Return the wait for the last of these pods to be gone, if any is terminating."""
-        leaving = [pod for pod in pods if pod.is_terminating and not pod.is_finished]
+        leaving = [pod for pod in pods if pod.is_terminating and _is_in_the_way(pod)]
         if not leaving:
             return None
         pod, now_s = min(leaving, key=lambda pod: pod.deleted), self._timelines.now_s
@@ -121,6 +121,11 @@ def backoff(pods: Sequence[Pod]) -> Iterator[Fact]:
     if failures:
         delay_s = min(BACKOFF_S * 2 ** min(len(failures) - 1, 10), BACKOFF_S_MAX)
         yield due(Stage.CREATE, parse_timestamp(failures[-1]) + delay_s)
+
+
+def _is_in_the_way(pod: Pod) -> bool:
+    """A StatefulSet needs the name of a pod even after that has ended."""
+    return not pod.is_finished or (pod.owner is not None and pod.owner.kind == "StatefulSet")
 
 
 def _has_failed(pod: Pod) -> bool:

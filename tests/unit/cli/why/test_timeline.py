@@ -595,6 +595,13 @@ def test_a_set_that_its_controller_has_seen_may_have_waited_for_a_name(ask, obse
     check(ask("sts/w", owner), FAILS, MANAGER, blamed=blamed)
 
 
+def test_a_stateful_set_waits_for_the_name_of_a_pod_that_has_ended(ask):
+    owner = stored("apps/v1", "StatefulSet", "w", TEMPLATE)
+    old = pod("w-0", owner, status=finished(LONG_AGO, NOON, 143), deletionTimestamp=NOON)
+
+    check(ask("sts/w", owner, old), WAITS, "waits for its old pod w-0 to stop")
+
+
 def test_old_pods_do_not_stand_in_for_those_that_a_rollout_is_denied(ask):
     denial = condition("ReplicaFailure", "True", at(-40), "FailedCreate", "exceeded quota")
     new = revision("new", DEPLOYMENT, 1, at(-40), conditions=[denial])
