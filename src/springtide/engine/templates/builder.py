@@ -243,8 +243,12 @@ def _devices(
 ) -> TemplateDevices:
     inventories: list[tuple[str, Inventory]] = []
     rejections: list[tuple[str, Rejection]] = []
+    # A group has one or two of the many families.
+    present = {name for node in (*members, origin) for name in inputs.registered.get(node.name, ())}
     for family in inputs.families:
-        samples, malformed = _registrations(origin, members, family, inputs)
+        samples, malformed = _registrations(
+            origin, members if family in present else (), family, inputs
+        )
         result = (
             common_inventory(group.name, samples, _policy(group, profile))
             if samples
