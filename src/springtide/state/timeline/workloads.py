@@ -27,6 +27,7 @@ from springtide.wire.k8s.workloads import WorkloadEntry
 
 _HAS_PODS: Final = frozenset({"Available", "Ready", "Running"})
 _HAS_RUN: Final = _HAS_PODS | {"RayClusterProvisioned", "Restarting"}
+_REPLACE_AT_ONCE: Final = (schema.Deployment, schema.ReplicaSet, schema.ReplicationController)
 _JOB_FAILED: Final = frozenset({"Failed", "FailureTarget"})
 
 
@@ -73,16 +74,20 @@ class WorkloadSteps:
 
     def unfinished(self, entry: WorkloadEntry) -> Stall | Delay | None:
         """Return what a stored workload waits for, of which no pod is unscheduled or missing."""
-        pods = self._timelines.pods(entry)
-        wanted = sum(role.count for role in stored_state(entry).roles)
-        kept = sum(not pod.is_terminating and pod.phase != "Failed" for pod in pods)
-        if kept < wanted and (stopping := self._own_pods.stopping(pods)):
-            return stopping
-        if step := self._restart(entry):
+        if step := self.replacing(entry) or self._restart(entry):
             return step
         if lacking := entry if self._lacks_pods(entry) else self._lacking_child(entry):
             return self.create(lacking) or _on_time(lacking, Step.CREATE)
         return self._rollout(entry) or self.starting(entry)
+
+    def replacing(self, entry: WorkloadEntry) -> Stall | Delay | None:
+        """Return the wait for a terminating pod that counts as one of the workload's until it is gone."""
+        pods = self._timelines.pods(entry)
+        if isinstance(entry.workload, _REPLACE_AT_ONCE) or not any(p.is_terminating for p in pods):
+            return None
+        wanted = sum(role.count for role in stored_state(entry).roles)
+        kept = sum(not pod.is_terminating and pod.phase != "Failed" for pod in pods)
+        return self._own_pods.stopping(pods) if kept < wanted else None
 
     def starting(self, entry: WorkloadEntry) -> Stall | Delay | None:
         """Return the step of an operator that has its pods, and has yet to start the work on them."""

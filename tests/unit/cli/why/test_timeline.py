@@ -602,6 +602,15 @@ def test_a_stateful_set_waits_for_the_name_of_a_pod_that_has_ended(ask):
     check(ask("sts/w", owner, old), WAITS, "waits for its old pod w-0 to stop")
 
 
+def test_a_job_does_not_start_now_while_one_of_its_pods_has_yet_to_be_replaced(ask):
+    owner = job_set({})
+    new = step(owner, "a", {"phase": "Pending"}, node="")
+    new[1]["metadata"]["creationTimestamp"] = NOON
+    old = step(owner, "b", running(LONG_AGO), deletionTimestamp=at(20))
+
+    check(ask("jobset/w", owner, *new, *old), WAITS, "waits for its old pod w-b-0 to stop")
+
+
 def test_old_pods_do_not_stand_in_for_those_that_a_rollout_is_denied(ask):
     denial = condition("ReplicaFailure", "True", at(-40), "FailedCreate", "exceeded quota")
     new = revision("new", DEPLOYMENT, 1, at(-40), conditions=[denial])

@@ -95,6 +95,8 @@ class JobSteps:
         entry = self._owners.named(job.kind, job.namespace, job.name)
         if entry and entry.is_manifest and (absent := steps.workloads.absent_cluster(entry)):
             found.append(absent)
+        if entry and not entry.is_manifest and cause.verdict in STARTING:
+            found.append(steps.workloads.replacing(entry))
         if cluster := self._awaited_cluster(job):
             text = f"waits for RayCluster {cluster}, whose pods have room"
             found.append(Delay(kind=DelayKind.OWN_POD, text=text))
