@@ -55,10 +55,9 @@ class WorkloadSteps:
         # 2. And for those that come first. While one of them has no node, that is the job's step.
         role = _role_of(entry, state, missing)
         awaited, is_complete = self._awaited(entry, state, role)
-        if not is_complete:
-            return None
         waiting = self._own_pods.becoming_ready(awaited, self._subject(entry))
-        if waiting := waiting or self.absent_cluster(entry):
+        waiting = waiting or self.absent_cluster(entry)
+        if waiting or not is_complete:
             return waiting
         # 3. An operator has done its part once it has created the child that lacks the pods.
         if child := self._lacking_child(entry):
@@ -94,14 +93,11 @@ class WorkloadSteps:
         if not is_starting(entry):
             return None
         pods = _live((*self._timelines.pods(entry), *self.cluster_pods(entry)))
-        if not all(pod.node_name for pod in pods):
-            return None
-        if not (pods or cluster_of(entry)):
-            return None  # The step is to create them.
-        if step := self.absent_cluster(entry) or self._own_pods.becoming_ready(
-            pods, self._subject(entry)
-        ):
-            return step
+        waiting = self._own_pods.becoming_ready(pods, self._subject(entry))
+        waiting = waiting or self.absent_cluster(entry)
+        # Otherwise the next step is to create the pods, or to find them a node.
+        if waiting or not (pods and all(pod.node_name for pod in pods)):
+            return waiting
         state = _root(entry)["status.jobDeploymentStatus"].text()
         timeline = self._timelines.of_workload(entry).plus(milestones(pods))
         fact = timeline.word(Stage.CREATE)
@@ -147,22 +143,21 @@ class WorkloadSteps:
         self, entry: WorkloadEntry, state: DesiredState, role: WorkloadRole | None
     ) -> tuple[list[Pod], bool]:
         """Return the pods that must be ready before a role's, and whether they all have a node."""
-        awaited = _live(self.cluster_pods(entry))
-        if role and role.after:
-            pods = [p for p in self._timelines.pods(entry) if p.phase != "Failed"]
-            by_role = pods_by_role(entry, state.roles, pods)
-            for earlier, earlier_pods in zip(state.roles, by_role, strict=True):
-                for name, milestone in role.after:
-                    if name != earlier.name:
-                        continue
-                    is_absent = earlier is not role and len(earlier_pods) < earlier.count
-                    if is_absent and milestone is not Milestone.COMPLETE:
-                        return [], False
-                    if not all(pod.node_name for pod in earlier_pods):
-                        return [], False
-                    if milestone is Milestone.READY:
-                        awaited += earlier_pods
-        return awaited, all(pod.node_name for pod in awaited)
+        awaited, is_complete = _live(self.cluster_pods(entry)), True
+        milestones_by_role = dict(role.after) if role else {}
+        pods = [pod for pod in self._timelines.pods(entry) if pod.phase != "Failed"]
+        by_role = pods_by_role(entry, state.roles, pods)
+        for earlier, earlier_pods in zip(state.roles, by_role, strict=True):
+            if (milestone := milestones_by_role.get(earlier.name)) is None:
+                continue
+            # A pod that has completed may have been deleted since.
+            must_exist = earlier is not role and milestone is not Milestone.COMPLETE
+            is_absent = must_exist and len(earlier_pods) < earlier.count
+            if is_absent or not all(pod.node_name for pod in earlier_pods):
+                is_complete = False
+            if milestone is Milestone.READY:
+                awaited += earlier_pods
+        return awaited, is_complete and all(pod.node_name for pod in awaited)
 
     def _subject(self, entry: WorkloadEntry) -> str:
         return "its cluster's pod" if cluster_of(entry) else "its pod"

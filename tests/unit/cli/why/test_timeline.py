@@ -851,6 +851,16 @@ def test_a_ray_job_does_not_start_before_the_pods_of_its_selected_cluster(ask):
     check(ask("rayjob/w", ray_job(NOON), SHARED, head), WAITS, "waits for RayCluster shared")
 
 
+def test_a_ray_job_waits_for_its_unready_head_while_its_workers_have_room(ask):
+    status = {"jobDeploymentStatus": "Initializing"}
+    owner = stored("ray.io/v1", "RayJob", "w", {"rayClusterSpec": SHARED["spec"]}, status=status)
+    cluster = stored("ray.io/v1", "RayCluster", "w-abcde", SHARED["spec"], owner=owner)
+    head = pod("head", cluster, status=running(LONG_AGO, is_ready=False))
+    worker = pod("worker", cluster, NOON, node="", status={"phase": "Pending"})
+
+    check(ask("rayjob/w", owner, cluster, head, worker), WAITS, "waits for its pod head")
+
+
 def test_a_ray_job_without_its_selected_cluster_fails(ask):
     check(ask("rayjob/w", ray_job()), FAILS, "waits for RayCluster shared")
 

@@ -97,6 +97,8 @@ class JobSteps:
             found.append(absent)
         if entry and not entry.is_manifest and cause.verdict in STARTING:
             found.append(steps.workloads.replacing(entry))
+            if not any(map(self._owners.is_manifest, pending)):
+                found.append(steps.workloads.starting(entry))
         if cluster := self._awaited_cluster(job):
             text = f"waits for RayCluster {cluster}, whose pods have room"
             found.append(Delay(kind=DelayKind.OWN_POD, text=text))
