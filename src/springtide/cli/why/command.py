@@ -70,7 +70,7 @@ instead, pass -A, -f or a policy option.
   springtide why team-a/train-0 --server https://127.0.0.1:8443 --insecure-skip-tls-verify
   kubectl get nodes,pods -A -o json | springtide why -n team-a train-0
 
-Exit codes: 0 all that is selected fits or has started, 1 some do not or the result is incomplete,
+Exit codes: 0 all that is selected fits, runs or has succeeded, 1 otherwise or if the result is incomplete,
 2 invalid usage or input, 3 cluster or --server unreachable, 4 access to the pods denied.
 """
 
@@ -122,7 +122,7 @@ Exit codes: 0 all that is selected fits or has started, 1 some do not or the res
 @click.option(
     "--allow-waiting",
     is_flag=True,
-    help="Exit with 0 also if a job needs a scale-up, preempts or has to wait.",
+    help="Exit with 0 also if a job needs a scale-up, preempts, has to wait or is starting.",
 )
 @allow_incomplete_option
 @cluster_options

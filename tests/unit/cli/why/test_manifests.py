@@ -252,7 +252,11 @@ def test_a_job_that_stays_suspended_after_its_admission_is_no_success(reports):
     of_flavor["metadata"]["labels"]["pool"] = "f"
 
     verdict = reports.verdict(
-        [*KUEUE, of_flavor, admitted, suspended], (), "job/w", "-n", admitted["metadata"]["namespace"]
+        [*KUEUE, of_flavor, admitted, suspended],
+        (),
+        "job/w",
+        "-n",
+        admitted["metadata"]["namespace"],
     )
 
     assert (verdict["verdict"], verdict["overdue"]) == ("Unknown", None)
