@@ -408,8 +408,7 @@ def _judge_jobs(
             own += _check(evaluation, [pod for pod in pods if pod.key in keys], entries, keys)
         diagnosis, problems = evaluator.diagnose(job, (*own, *shared))
         verdict = job_report(diagnosis)
-        # Neither the default output nor the page's list shows it.
-        if not (request.is_brief or request.jobs):
+        if not request.is_brief:
             verdict = replace(verdict, timeline=job_timeline(evaluation, owners, job, verdict))
         verdicts.append(verdict)
         added += problems

@@ -26,7 +26,7 @@ from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.ownership import Ownership, implied_owners
 from springtide.wire.k8s.custom_objects import conditions_of
-from springtide.wire.k8s.workloads import WorkloadEntry
+from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
 
 GATED: Final = "SchedulingGated"
 PULLING: Final = "Pulling"
@@ -52,6 +52,7 @@ class Timelines:
         self._owners = owners
         self._events = events
         self._ownership = cache(self._ownership_in)
+        self._children = cache(self._children_in)
         self._by_owner = cache(self._owned_in)
 
     @property
@@ -86,8 +87,7 @@ class Timelines:
 
     def children(self, entry: WorkloadEntry) -> list[WorkloadEntry]:
         """Return the stored workloads that a workload owns at any depth, also through a pod."""
-        ancestors = self._ownership(entry.key.namespace).ancestors
-        return [self._decoded.workloads[key] for key in ancestors if entry.key in ancestors[key]]
+        return list(self._children(entry.key.namespace).get(entry.key, ()))
 
     def siblings(self, pod: Pod) -> Sequence[Pod]:
         """Return the stored pods of a pod's controller."""
@@ -189,6 +189,13 @@ class Timelines:
                 for name in implied_owners(pod.owner, pod.labels):
                     owned[name].append(pod)
         return owned
+
+    def _children_in(self, namespace: str) -> dict[WorkloadKey, list[WorkloadEntry]]:
+        children = defaultdict(list)
+        for key, ancestors in self._ownership(namespace).ancestors.items():
+            for ancestor in ancestors:
+                children[ancestor].append(self._decoded.workloads[key])
+        return children
 
     def _ownership_in(self, namespace: str) -> Ownership:
         workloads = self._decoded.workloads

@@ -3,8 +3,15 @@
 import json
 
 import pytest
+from msgspec.structs import replace
 
+from springtide.apps.why.own_objects import explain_own_objects
+from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.selection.pod_names import PodSelection
+from springtide.base.timestamps import parse_timestamp
 from springtide.cli.main import run
+from springtide.wire.documents import decode
+from springtide.wire.source import InputSource
 from tests.support.builders import kueue
 from tests.support.builders.lives import (
     LONG_AGO,
@@ -975,3 +982,23 @@ def test_an_anonymized_snapshot_keeps_a_crash_and_a_delay_but_not_the_last_words
     assert "hunter2" not in snapshot
     assert '"reason":"OOMKilled"' in snapshot
     assert 'pod-scale-up-delay":"20m"' in snapshot
+
+
+def own_answer(*objects):
+    """Return what a user gets who may read no node."""
+    document = json.dumps({"kind": "List", "items": objects}).encode()
+    decoded = replace(decode([InputSource("cluster", document)]), read_at_s=parse_timestamp(NOON))
+    request = WhyRequest(names=PodSelection(pods=("job/w",), namespace="ml"))
+    (answer,) = explain_own_objects(decoded, request).jobs
+    return answer
+
+
+def test_an_owners_rights_suffice_to_see_a_crash_and_its_timeline():
+    answer = own_answer(JOB, crashing(OUT_OF_MEMORY))
+
+    assert OOM_TEXT in answer.answer
+    assert OOM_TEXT in answer.timeline[-1].text
+
+
+def test_an_owner_is_not_told_that_a_job_in_its_turn_is_held_up():
+    assert own_answer(JOB, PENDING).answer.startswith("It waits: its scheduler reports")
