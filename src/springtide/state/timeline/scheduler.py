@@ -173,7 +173,7 @@ class SchedulerSteps:
             return False
         if self._actors.outage(_scheduler_pods(name)):
             return True
-        if name == DEFAULT_SCHEDULER and not activity.shows_attempts(fits=fits):
+        if name == DEFAULT_SCHEDULER and not activity.shows_attempts(pod, fits=fits):
             return False
         if activity.has_passed(pod):
             # A scheduler with a queue of its own leaves a pod alone until there is room.

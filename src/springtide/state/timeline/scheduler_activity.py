@@ -62,13 +62,15 @@ class SchedulerActivity:
             )
         return self._traces[name]
 
-    def shows_attempts(self, *, fits: bool) -> bool:
+    def shows_attempts(self, pod: Pod, *, fits: bool) -> bool:
         """Return False for a written input, in which a missing condition says nothing.
 
         A new cluster has no status either, if its scheduler has never run.
         """
         pods = self._decoded.pods
-        return self._has_statuses or (fits and not any(pod.node_name for pod in pods))
+        if self._has_statuses or any(other.ready and other.created > pod.created for other in pods):
+            return True
+        return fits and not any(other.node_name for other in pods)
 
     @cached_property
     def _has_statuses(self) -> bool:
