@@ -48,6 +48,7 @@ from springtide.wire.documents import DecodedInput
 
 if TYPE_CHECKING:
     from springtide.state.preemption import Preemptions
+    from springtide.wire.k8s.controllers.rollouts import Rollout
 
 StateT = TypeVar("StateT", bound=ClusterState)
 
@@ -255,23 +256,26 @@ class Evaluation:
         state = _with_placed(state, {pod.uid for pod, _ in placed} - confined)
         return Evaluation(decoded, state, self.policies, scope=None, queues=Queues.VOLCANO)
 
-    def without_old_pods(self, label: str, pods: Sequence[Pod]) -> "tuple[int, Evaluation] | None":
-        """Return how many old pods a workload's rollout has, and the evaluation once they are gone.
+    def has_old_pods(self, label: str, pods: Sequence[Pod]) -> bool:
+        """Return whether new ones among a workload's `pods` must run beside old ones."""
+        if rollout := self._rollout(label):
+            return bool(rollout.last_old and rollout.old)
+        return bool(earlier_revisions(label.partition("/")[0], pods))
 
-        `pods` are the workload's. Return None if its new ones need not run beside any old one.
-        """
+    def without_old_pods(self, label: str, pods: Sequence[Pod]) -> "tuple[int, Evaluation]":
+        """Return how many old pods a workload's rollout has, and the evaluation once they are gone."""
         given = self.given
-        if rollout := next((item for item in self.decoded.rollouts if item.label == label), None):
+        if rollout := self._rollout(label):
             ended = {"first_steps": (), "last_old": 0}
             others = (replace(r, **ended) if r.label == label else r for r in given.rollouts)
-            count = len(rollout.old) if rollout.last_old else 0
-            given = replace(given, rollouts=tuple(others))
+            count, given = len(rollout.old), replace(given, rollouts=tuple(others))
         else:
             old = earlier_revisions(label.partition("/")[0], pods)
-            count, given = len(old), without_pods(given, old) if old else given
-        if not count:
-            return None
+            count, given = len(old), without_pods(given, old)
         return count, evaluate(given, self.policies, scope=self.scope, demand=Demand.RELEVANT)
+
+    def _rollout(self, label: str) -> "Rollout | None":
+        return next((item for item in self.decoded.rollouts if item.label == label), None)
 
     def blocker(self, pod: Pod) -> Gap | None:
         """Return what keeps an unscheduled pod from starting even if it gets a node."""

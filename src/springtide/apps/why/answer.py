@@ -6,12 +6,9 @@ from typing import Final
 
 from springtide.apps.plan.moves_report import describe_moves
 from springtide.apps.why.causes.base import Diagnosis, Remedy
-from springtide.apps.why.causes.quota import Queue
-from springtide.apps.why.causes.room import ScaleUp
-from springtide.apps.why.causes.starting import Preemption
-from springtide.apps.why.causes.workload import Deleted
 from springtide.apps.why.report import (
     GETTING_ROOM,
+    WAITING,
     AddedNodes,
     Advice,
     CauseReport,
@@ -47,8 +44,7 @@ def job_report(job: Diagnosis) -> JobWhy:
     if job.stall:
         remedy, provisional = job.stall.remedy, None
         verdict = Verdict.UNKNOWN if verdict in _PROMISES else verdict
-    hold = cause.hold if isinstance(cause, Queue) else None
-    added = cause.added if isinstance(cause, ScaleUp) else {}
+    hold, added = cause.queue_hold, cause.added_nodes
     admission, deciding = hold or next(iter(job.admissions), None), _cause_report(job)
     return JobWhy(
         job=job.job,
@@ -90,7 +86,7 @@ def _cause_report(job: Diagnosis) -> CauseReport:
     )
     pod = alone.pods[0] if alone else job.pod
     return CauseReport(
-        kind="Overdue" if job.stall else type(cause).__name__,
+        kind="Overdue" if job.stall else cause.kind,
         text=sentence(job.stall.describe() if job.stall else reason),
         pod=pod,
         obstacle=alone.obstacle if alone else None,
@@ -110,14 +106,14 @@ def _describe_job(job: Diagnosis) -> str:
         verb = "starts" if job.starting == 1 else "start"
         sentences.append(f"{job.starting} of its {len(job.pending)} pods {verb} now.")
     is_enqueued = not any(item.enqueue_limit for item in job.admissions)
-    if isinstance(cause, ScaleUp) and is_enqueued and (queue := job.admitting_queue):
+    if cause.is_scale_up and is_enqueued and (queue := job.admitting_queue):
         sentences.append(f"{queue} admits it{job.with_flavors}.")
-    if victims and not isinstance(cause, Preemption):
+    if victims and cause.verdict is not Verdict.AFTER_PREEMPTION:
         sentences.append(f"{victims.describe()} for it.")
     if victims and victims.race and victims.race.victims:
         more = join_truncated([name.partition("/")[2] for name in victims.race.victims])
         sentences.append(f"Depending on Kueue's timing, {more} may have to go too.")
-    sentences += describe_wait(job.wait, cause.hold.behind if isinstance(cause, Queue) else "")
+    sentences += describe_wait(job.wait, cause.queue_hold.behind if cause.queue_hold else "")
     sentences += filter(None, [job.share])
     if job.surplus:
         size = job.size
@@ -126,7 +122,7 @@ def _describe_job(job: Diagnosis) -> str:
 
 
 def _unless_evicting(job: Diagnosis) -> str:
-    waits = job.cause.verdict in {Verdict.WAITS_FOR_NODES, Verdict.WAITS_FOR_QUOTA}
+    waits = job.cause.verdict in WAITING
     evictions = (item.eviction for item in job.admissions if waits and item.eviction)
     return next((f", unless {clause}" for clause in evictions), "")
 
@@ -136,7 +132,7 @@ def _describe_capacity(job: Diagnosis) -> str:
     item, own = job.capacity_object, job.cause.describe_capacity(job)
     text = f"{own}." if own else _describe_job(job)
     is_booked = isinstance(item, ProvisioningRequest) and item.state is RequestState.BOOKED
-    if is_booked and not isinstance(job.cause, Deleted):
+    if is_booked and not job.cause.is_deletion:
         return f"is booked. It {text}"
     return f"{text} {_quote(job.status)}" if job.status else text
 
@@ -162,7 +158,7 @@ def _unaccepted(job: Diagnosis) -> Sequence[Remedy]:
     """Return the remedy for a stored request on which no autoscaler has reported."""
     item = job.capacity_object
     is_new = isinstance(item, ProvisioningRequest) and item.uid and not item.conditions
-    if not is_new or isinstance(job.cause, Deleted) or job.cause.remedies(job):
+    if not is_new or job.cause.is_deletion or job.cause.remedies(job):
         return ()
     assert isinstance(item, ProvisioningRequest)
     text = f"No autoscaler has accepted it; check that one serves the class {item.class_name}."

@@ -56,6 +56,8 @@ class Verdict(StrEnum):
 STARTING: Final = frozenset({Verdict.SCHEDULED, Verdict.STARTS_NOW})
 GETTING_ROOM: Final = frozenset({Verdict.STARTS_NOW, Verdict.AFTER_SCALE_UP})
 """The verdicts on pending pods that start while all other pods keep running."""
+WAITING: Final = frozenset({Verdict.WAITS_FOR_QUOTA, Verdict.WAITS_FOR_NODES})
+"""The verdicts on pending pods that start once other pods have ended."""
 VERDICT_TITLES: Final = {
     Verdict.NEVER: "Never starts",
     Verdict.WAITS_FOR_NODES: "Waits for nodes",

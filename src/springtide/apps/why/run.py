@@ -251,7 +251,9 @@ def _empty_files(
     decoded: DecodedInput, jobs: Sequence[SelectedJob], request: WhyRequest
 ) -> Iterator[InputProblem]:
     """A file that should have had manifests must not pass on the cluster's own jobs."""
-    for name in () if jobs or request.names.pods or request.names.selector else decoded.empty_files:
+    if jobs or request.names.pods or request.names.selector:
+        return
+    for name in decoded.empty_files:
         message = "it has no object, so nothing of it gets a verdict. Check what wrote it."
         yield InputProblem(source="", object=name, message=message, is_blocking=True)
 
@@ -387,6 +389,7 @@ def _judge_jobs(
         return [], []
     # Imported late to keep start-up fast.
     from springtide.apps.why.answer import job_report  # noqa: PLC0415
+    from springtide.apps.why.causes.cluster import JobCluster  # noqa: PLC0415
     from springtide.apps.why.causes.reused_nodes import ReusedNodes  # noqa: PLC0415
     from springtide.apps.why.causes.verdict import JobEvaluator  # noqa: PLC0415
     from springtide.apps.why.timeline import job_timeline  # noqa: PLC0415
@@ -397,9 +400,8 @@ def _judge_jobs(
     reused = (
         ReusedNodes(evaluation, jobs, clock, request.now_s, request.reused) if advises else None
     )
-    evaluator = JobEvaluator(
-        evaluation, jobs, clock, planner, explainer, advises=advises, reused=reused
-    )
+    cluster = JobCluster(evaluation, jobs, clock, planner, explainer, advises=advises)
+    evaluator = JobEvaluator(cluster, reused)
     verdicts, added, owners = [], [], PodOwners(evaluation.decoded)
     for job in jobs:
         own = [item for item in evaluation.problems if item.object == job.label]

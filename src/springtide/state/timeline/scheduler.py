@@ -192,6 +192,7 @@ class SchedulerSteps:
         return claims
 
     def _is_due(self, claim: VolumeClaim) -> bool:
+        """Return whether a volume is asked for, as by the volume controller's `syncUnboundClaim`."""
         mode = self._decoded.storage.classes[claim.class_name].binding_mode
         return bool(claim.selected_node) or mode != WAIT_FOR_FIRST_CONSUMER
 

@@ -1,13 +1,14 @@
 """What all causes have in common, and the job that they are about."""
 
 from abc import abstractmethod
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
+from enum import Enum, auto
 from typing import ClassVar, Final
 
 import msgspec
 
 from springtide.apps.plan.report import ReusedNode
-from springtide.apps.why.report import Advice, PodDemand, PodWhy, Verdict, Victim
+from springtide.apps.why.report import WAITING, Advice, PodDemand, PodWhy, Verdict, Victim
 from springtide.apps.why.wording.advice import sentence
 from springtide.base.formatting import pluralize
 from springtide.model.admission import Admission, AdmissionState, Race, Wait
@@ -16,6 +17,7 @@ from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.step import Stall
 from springtide.state.reporting.text import join_words
+from springtide.state.timeline.steps import Prediction
 
 VICTIMS_NAMED_MAX: Final = 3
 
@@ -56,16 +58,75 @@ class Victims(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.by} preempts {join_words(names)}"
 
 
-class Cause(msgspec.Struct, frozen=True, kw_only=True):
-    """Why a job starts, waits or never starts. The name of the class is its `kind` in the report.
+class Stage(Enum):
+    """What has to happen next, and so which steps of the timeline can speak against a cause."""
 
-    Whatever decides, the job may also have `victims`.
+    NONE = auto()
+    """The job is over, or is never created here."""
+    CREATE = auto()
+    """An operator whose pods are unknown has to create them."""
+    SCHEDULE = auto()
+    START = auto()
+    """All pods have their nodes."""
+
+
+class Cause(msgspec.Struct, frozen=True, kw_only=True):
+    """Why a job starts, waits or never starts. Whatever decides, the job may also have `victims`.
+
+    Callers ask a cause for its properties, never for its class.
     """
 
     verdict: Verdict
     victims: Victims | None = None
+    kind: ClassVar[str]
+    """Its name in the report, which is public API."""
+    stage: ClassVar[Stage] = Stage.SCHEDULE
     is_prediction: ClassVar[bool] = False
     """It is worded as certain, and has no wording of its own for a doubt."""
+    is_deletion: ClassVar[bool] = False
+    is_denial: ClassVar[bool] = False
+    """The API server refuses one of the job's pods."""
+    is_rollout: ClassVar[bool] = False
+    """It already says that a rollout does not finish."""
+    is_scale_up: ClassVar[bool] = False
+    """Nodes are still to be requested. Its sentence does not say that a queue admits the job."""
+    needs_other_pool: ClassVar[bool] = False
+    """It would be wrong if there were a pool that the input does not show."""
+    moves_may_help: ClassVar[bool] = False
+    awaits_leaving_pods: ClassVar[bool] = False
+    """A pod that is slow to stop may hold the room that the job gets next."""
+    awaits_own_pods: ClassVar[bool] = False
+    """The room that it lacks may be that of the job's own pods."""
+    takes_news: ClassVar[bool] = True
+    """The events on the job's pods may add to it."""
+
+    @property
+    def waits_in_line(self) -> bool:
+        """Return whether the job's place in its queue tells when it starts."""
+        return self.verdict in WAITING and not self.is_rollout
+
+    @property
+    def queue_hold(self) -> Admission | None:
+        """Return the queue's decision, if that is the cause."""
+        return None
+
+    @property
+    def added_nodes(self) -> Mapping[str, int]:
+        return {}
+
+    @property
+    def knows_scale_up(self) -> bool:
+        """Return whether it says what an autoscaler's event would."""
+        alone = self.explained_pod()
+        return bool(alone and alone.obstacle and alone.obstacle.limit)
+
+    def pod_prediction(self, planned: Prediction, /) -> Prediction:
+        """Return what happens next to a pod, given what the plan expects for it."""
+        return planned
+
+    def rollout_obstacle(self, _stored_pods: Container[str], /) -> str:
+        """Return what stops a new pod while the old ones run, or '' if it lacks their room."""
+        return ""
 
     @abstractmethod
     def describe(self, job: "Diagnosis", /) -> str:

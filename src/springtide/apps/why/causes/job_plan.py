@@ -7,6 +7,7 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from springtide.apps.plan.run import PlanRequest, SolvedPlan, plan_input, solve
+from springtide.apps.why.causes.room import LeftOut
 from springtide.apps.why.report import PodWhy
 from springtide.apps.why.wording.compose import beside_others, near_others
 from springtide.base.clock import Clock
@@ -193,12 +194,15 @@ class JobPlan:
                 nodes.update((step.group.name, name) for name in node_names(step))
         return sorted(nodes - {("", "")})
 
-    def short_gang(self, pod: Pod) -> GangResult | None:
+    def left_out(self, pod: Pod) -> LeftOut:
+        return LeftOut(self._short_gang(pod), self.obstacle(pod))
+
+    def _short_gang(self, pod: Pod) -> GangResult | None:
         short = (result for result in self.plan.gangs if not result.is_met)
         return next((item for item in short if any(p.key == pod.key for p in item.gang.pods)), None)
 
     def obstacle(self, pod: Pod) -> UnschedulablePods | None:
-        result = self.short_gang(pod)
+        result = self._short_gang(pod)
         return result.obstacle if result else self._obstacles.get(pod.key)
 
     @cached_property

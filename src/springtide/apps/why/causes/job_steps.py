@@ -3,25 +3,11 @@
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from msgspec.structs import replace
-
-from springtide.apps.why.causes.base import Cause
+from springtide.apps.why.causes.base import Cause, Stage
 from springtide.apps.why.causes.job_plan import JobPlan
-from springtide.apps.why.causes.never import PodDenied
-from springtide.apps.why.causes.room import NodesInUse, ScaleUpFailed
 from springtide.apps.why.causes.starting import (
-    Finished,
-    NodesStarting,
     OwnPods,
-    Preemption,
     Scheduled,
-)
-from springtide.apps.why.causes.workload import (
-    Failed,
-    ManagedElsewhere,
-    NotEvaluated,
-    Rejected,
-    Rollout,
 )
 from springtide.apps.why.report import STARTING, Verdict
 from springtide.apps.why.selection.custom_jobs import custom_stall
@@ -64,12 +50,12 @@ class JobSteps:
         self, job: SelectedJob, cause: Cause, planned: JobPlan | None, pending: Sequence[Pod]
     ) -> Observed:
         """Return what the timeline makes of the predicted `cause`."""
-        if isinstance(cause, Rejected | Failed | Finished | ManagedElsewhere | PodDenied):
+        if cause.stage is Stage.NONE:
             return Observed(cause)
         step = self.next_step(job, cause, planned, pending)
         if isinstance(step, Stall):
-            if isinstance(cause, Scheduled):
-                cause = replace(cause, pod=step.pod.partition("/")[2])
+            if cause.stage is Stage.START:
+                cause = Scheduled(pod=step.pod.partition("/")[2])
             return Observed(cause, stall=step, pod=step.pod)
         # Earlier attempts count against one that has only begun.
         if not (step and step.is_failing) and (again := self._failing_again(job)):
@@ -77,7 +63,7 @@ class JobSteps:
         observed = _with_delay(job, cause, step) if step else Observed(cause)
         failure = observed.failure or self._missed_deadline(job)
         news = [observed.news, self._news(job, observed.cause, pending)]
-        if not (observed.failure or isinstance(cause, Rollout)):
+        if not (observed.failure or cause.is_rollout):
             news.append(failure)
         return observed._replace(failure=failure, news=" ".join(filter(None, news)))
 
@@ -85,11 +71,11 @@ class JobSteps:
         self, job: SelectedJob, cause: Cause, planned: JobPlan | None, pending: Sequence[Pod]
     ) -> Stall | Delay | None:
         steps = self._steps
-        if isinstance(cause, NotEvaluated):
+        if cause.stage is Stage.CREATE:
             return custom_stall(self._evaluation, job.kind, job.namespace, job.name)
-        if isinstance(cause, Scheduled):
+        if cause.stage is Stage.START:
             return steps.of_scheduled(job.kind, job.namespace, job.name, job.pods)
-        if isinstance(cause, NodesInUse | Preemption) and (leaving := steps.leaving(pending)):
+        if cause.awaits_leaving_pods and (leaving := steps.leaving(pending)):
             return leaving
         found = [steps.next(pod, _prediction(pod, cause, planned)) for pod in pending]
         entry = self._owners.named(job.kind, job.namespace, job.name)
@@ -102,7 +88,7 @@ class JobSteps:
         if cluster := self._awaited_cluster(job):
             text = f"waits for RayCluster {cluster}, whose pods have room"
             found.append(Delay(kind=DelayKind.OWN_POD, text=text))
-        if isinstance(cause, NodesInUse | Rollout) and not (entry and entry.is_manifest):
+        if cause.awaits_own_pods and not (entry and entry.is_manifest):
             own = [pod for pod in self._pods(job) if pod.is_terminating]
             if steps.holder_among(own, pending):
                 found.append(steps.own_pods.stopping(self._pods(job)))
@@ -133,26 +119,19 @@ class JobSteps:
 
     def _news(self, job: SelectedJob, cause: Cause, pending: Sequence[Pod]) -> str:
         """Return sentences with the events on a job that waits, if they add to its answer."""
-        if cause.verdict in STARTING or isinstance(cause, ScaleUpFailed | OwnPods):
+        if cause.verdict in STARTING or not cause.takes_news:
             return ""
         # A controller may be refused its other pods by design, until those that exist have a node.
         stored = [pod for pod in pending if not self._owners.is_manifest(pod)]
         events = next(filter(None, map(self._steps.events.of, stored or pending)), ())
-        alone = cause.explained_pod()
-        is_limited = bool(alone and alone.obstacle and alone.obstacle.limit)
-        news = describe_news(events, knows_scale_up=is_limited or isinstance(cause, NodesStarting))
+        news = describe_news(events, knows_scale_up=cause.knows_scale_up)
         if cluster := self._awaited_cluster(job):
             return f"It runs on RayCluster {cluster}, whose pods count here. {news}".rstrip()
         return news
 
 
 def _prediction(pod: Pod, cause: Cause, planned: JobPlan | None) -> Prediction:
-    if planned is None or isinstance(cause, Preemption):
-        return Prediction()
-    prediction = planned.prediction(pod)
-    if isinstance(cause, ScaleUpFailed) and not prediction.fits:
-        return Prediction(group=cause.group)
-    return prediction
+    return cause.pod_prediction(planned.prediction(pod)) if planned else Prediction()
 
 
 def _with_delay(job: SelectedJob, cause: Cause, delay: Delay) -> Observed:
@@ -166,14 +145,13 @@ def _with_delay(job: SelectedJob, cause: Cause, delay: Delay) -> Observed:
             remedy=delay.remedy,
             is_blocking=True,
         )
-        if isinstance(cause, Scheduled):
+        if cause.stage is Stage.START:
             cause = OwnPods(text=f"may be stuck: {delay.text}")
         return Observed(cause, doubt=doubt)
     if delay.kind is DelayKind.START:
-        assert isinstance(cause, Scheduled)
         name = delay.pod.partition("/")[2]
         failure = f"Its pod {name} {delay.text}." if delay.is_failing else ""
-        cause = replace(cause, pod=name, status=delay.text, remedy=delay.remedy)
+        cause = Scheduled(pod=name, status=delay.text, remedy=delay.remedy)
         return Observed(cause, pod=delay.pod, failure=failure)
     failure = f"It {delay.text}." if delay.is_failing else ""
     # The room that is missing may be that of the very pod that has to stop. Otherwise it says more.

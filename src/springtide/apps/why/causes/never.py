@@ -1,19 +1,18 @@
 """The causes of a job that would not start even if nothing else ran."""
 
 from abc import abstractmethod
-from collections.abc import Iterator, Sequence
-from typing import Final
+from collections.abc import Container, Iterator, Sequence
+from typing import ClassVar, Final
 
-from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, quoted_remedy
+from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, Stage, quoted_remedy
 from springtide.apps.why.causes.room import Growth, LeftOut
 from springtide.apps.why.report import Advice, ObstacleReport, PodWhy, Verdict
 from springtide.apps.why.wording.advice import pod_advice, sentence
 from springtide.apps.why.wording.obstacle import describe_obstacle
-from springtide.base.formatting import join_truncated, pluralize
+from springtide.base.formatting import first_sentence, join_truncated, pluralize
 from springtide.engine.explain.changes import ChangeKind, ObstacleKind
 from springtide.engine.scaleup.plan_types import ConstraintKind
 from springtide.engine.scaleup.unschedulable import LIMIT
-from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 
 _NOT_CHANGES: Final = frozenset({ChangeKind.ADD_NODE, ChangeKind.FREE_PODS, ChangeKind.MOVE_PODS})
@@ -41,16 +40,24 @@ class Never(Cause, frozen=True, kw_only=True):
 class PodDenied(Never, frozen=True, kw_only=True):
     pod: str
     denial: str
+    kind: ClassVar[str] = "PodDenied"
+    stage: ClassVar[Stage] = Stage.NONE
+    is_denial: ClassVar[bool] = True
 
     def reason(self, _job: Diagnosis) -> str:
         return f"its pod {self.pod} {self.denial}"
 
+    def rollout_obstacle(self, stored_pods: Container[str]) -> str:
+        # The denial of a manifest's pod is a prediction, and the lack of quota says as much.
+        return f"it {first_sentence(self.denial).rstrip('.')}" if self.pod in stored_pods else ""
+
 
 class PodFitsNowhere(Never, frozen=True, kw_only=True):
-    """`alone` explains the pod on idle nodes. Its first change may make it the `changed_pod`."""
+    """`alone` explains the pod on idle nodes."""
 
     alone: PodWhy
-    changed_pod: Pod | None = None
+    kind: ClassVar[str] = "PodFitsNowhere"
+    needs_other_pool: ClassVar[bool] = True
 
     def explained_pod(self) -> PodWhy:
         return self.alone
@@ -80,6 +87,7 @@ class NotLaunched(Never, frozen=True, kw_only=True):
     """A new node would fit the pod, but is not launched for it."""
 
     refusal: Rejection
+    kind: ClassVar[str] = "NotLaunched"
 
     def reason(self, _job: Diagnosis) -> str:
         return self.refusal.text
@@ -92,6 +100,7 @@ class Constraint(Never, frozen=True, kw_only=True):
     """The pods of a gang fit, but not as its PodGroup demands."""
 
     left_out: LeftOut
+    kind: ClassVar[str] = "Constraint"
 
     def reason(self, _job: Diagnosis) -> str:
         return self.left_out.describe() or "no node takes its pods"
@@ -120,6 +129,7 @@ class AssignedNodes(Never, frozen=True, kw_only=True):
     """Kueue has chosen `nodes`, or domains, that do not take the pods."""
 
     nodes: tuple[str, ...]
+    kind: ClassVar[str] = "AssignedNodes"
 
     def reason(self, _job: Diagnosis) -> str:
         return (
@@ -142,6 +152,8 @@ class TooLarge(Never, frozen=True, kw_only=True):
     fitting: int
     growth: Growth | None = None
     busy: ObstacleReport | None = None
+    kind: ClassVar[str] = "TooLarge"
+    moves_may_help: ClassVar[bool] = True
 
     def evidence(self, _job: Diagnosis) -> tuple[str, ...]:
         return ("For now, not even one fits.", *self.busy.evidence[:1]) if self.busy else ()

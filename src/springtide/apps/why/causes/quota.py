@@ -30,6 +30,11 @@ class Queue(Cause, frozen=True, kw_only=True):
     idle: IdleHolder | None = None
     lacks_room_then: bool = False
     is_prediction: ClassVar[bool] = True
+    kind: ClassVar[str] = "Queue"
+
+    @property
+    def queue_hold(self) -> Admission:
+        return self.hold
 
     def describe(self, _job: Diagnosis) -> str:
         idle = self.idle and f"; {self.idle.job} does not run, because {self.idle.reason}"
@@ -60,8 +65,10 @@ class Queue(Cause, frozen=True, kw_only=True):
 
     def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
         if self.idle:
-            timeout = "; Kueue's waitForPodsReady evicts such jobs" * (self.hold.system == "Kueue")
-            return quoted_remedy(f"Correct or delete {self.idle.job}{timeout}.")
+            text = f"Correct or delete {self.idle.job}"
+            if self.hold.system == "Kueue":
+                text += "; Kueue's waitForPodsReady evicts such jobs"
+            return quoted_remedy(f"{text}.")
         return quoted_remedy(self.hold.remedy)
 
     def advice(self, job: Diagnosis) -> Iterator[Advice]:
@@ -81,6 +88,7 @@ class NamespaceQuota(Cause, frozen=True, kw_only=True):
     denial: str = ""
     obstacle: UnschedulablePods | None = None
     holders: tuple[str, ...] = ()
+    kind: ClassVar[str] = "NamespaceQuota"
 
     def describe(self, job: Diagnosis) -> str:
         return f"waits for the quota of its namespace: {self.reason(job)}"

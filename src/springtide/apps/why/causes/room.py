@@ -1,7 +1,7 @@
 """The causes of a job for which the existing nodes have no room while other jobs run."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Final
+from typing import ClassVar, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -22,6 +22,7 @@ from springtide.model.rejection import Rejection
 from springtide.model.step import Step
 from springtide.state.reporting.text import format_price, join_words, with_detail
 from springtide.state.timeline.autoscalers import AFTER_FAILURE
+from springtide.state.timeline.steps import Prediction
 
 _WITHOUT_NEW_NODES: Final = {ChangeKind.RESTORE_NODE, ChangeKind.MOVE_PODS}
 
@@ -75,6 +76,7 @@ class LacksRoom(Cause, frozen=True, kw_only=True):
 
     alone: PodWhy | None = None
     is_contested: bool = False
+    moves_may_help: ClassVar[bool] = True
 
     @property
     def nearest(self) -> ObstacleReport | None:
@@ -125,6 +127,12 @@ class ScaleUp(LacksRoom, frozen=True, kw_only=True):
     has_autoscaler: bool = False
     hourly_price: float | None = None
     currency: str = ""
+    kind: ClassVar[str] = "ScaleUp"
+    is_scale_up: ClassVar[bool] = True
+
+    @property
+    def added_nodes(self) -> Mapping[str, int]:
+        return self.added
 
     def describe(self, job: Diagnosis) -> str:
         return f"starts after adding {format_added(self.added)}: {self.reason(job)}"
@@ -169,6 +177,8 @@ class ScaleUpFailed(LacksRoom, frozen=True, kw_only=True):
     failure: str
     group: str = ""
     retry_s: float | None = None
+    kind: ClassVar[str] = "ScaleUpFailed"
+    takes_news: ClassVar[bool] = False
 
     def describe(self, job: Diagnosis) -> str:
         return f"waits for nodes: {self.reason(job)}"
@@ -181,6 +191,9 @@ class ScaleUpFailed(LacksRoom, frozen=True, kw_only=True):
         if job.stall and job.stall.step is not Step.ADD_NODE:
             return super().describe_later(job)
         return " ".join(map(sentence, filter(None, (self._retry(), self.shortage(job)))))
+
+    def pod_prediction(self, planned: Prediction) -> Prediction:
+        return planned if planned.fits else Prediction(group=self.group)
 
     def _retry(self) -> str:
         if self.retry_s is None:
@@ -206,6 +219,9 @@ class NodesInUse(LacksRoom, frozen=True, kw_only=True):
     growth: Growth | None = None
     preemption: str = ""
     """What its priority does, if its scheduler's preemption is not predicted."""
+    kind: ClassVar[str] = "NodesInUse"
+    awaits_leaving_pods: ClassVar[bool] = True
+    awaits_own_pods: ClassVar[bool] = True
 
     def describe(self, job: Diagnosis) -> str:
         return f"waits for nodes: {self.reason(job)}"
@@ -254,6 +270,7 @@ class NodesInUse(LacksRoom, frozen=True, kw_only=True):
 class ChipHoldersUnknown(Cause, frozen=True, kw_only=True):
     verdict: Verdict = Verdict.UNKNOWN
     left_out: LeftOut
+    kind: ClassVar[str] = "ChipHoldersUnknown"
 
     def describe(self, _job: Diagnosis) -> str:
         return (

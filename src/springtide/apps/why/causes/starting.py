@@ -3,11 +3,12 @@
 from collections.abc import Mapping, Sequence
 from typing import ClassVar
 
-from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, quoted_remedy
+from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, Stage, quoted_remedy
 from springtide.apps.why.report import Verdict
 from springtide.base.formatting import pluralize
 from springtide.model.problem import InputProblem
 from springtide.state.reporting.upcoming import describe_awaited
+from springtide.state.timeline.steps import Prediction
 
 
 class Scheduled(Cause, frozen=True, kw_only=True):
@@ -20,6 +21,8 @@ class Scheduled(Cause, frozen=True, kw_only=True):
     remedy: str = ""
     empty_roles: tuple[str, ...] = ()
     """Its groups of pods that have no replicas."""
+    kind: ClassVar[str] = "Scheduled"
+    stage: ClassVar[Stage] = Stage.START
 
     def describe(self, job: Diagnosis) -> str:
         if self.pod:
@@ -44,6 +47,8 @@ class Finished(Cause, frozen=True, kw_only=True):
 
     verdict: Verdict = Verdict.SCHEDULED
     how: str
+    kind: ClassVar[str] = "Finished"
+    stage: ClassVar[Stage] = Stage.NONE
 
     def describe(self, _job: Diagnosis) -> str:
         return f"has {self.how}"
@@ -55,6 +60,8 @@ class OwnPods(Cause, frozen=True, kw_only=True):
     verdict: Verdict = Verdict.WAITS_FOR_PODS
     text: str
     remedy: str = ""
+    kind: ClassVar[str] = "OwnPods"
+    takes_news: ClassVar[bool] = False
 
     def describe(self, _job: Diagnosis) -> str:
         return self.text
@@ -65,6 +72,7 @@ class OwnPods(Cause, frozen=True, kw_only=True):
 
 class HasRoom(Cause, frozen=True, kw_only=True):
     verdict: Verdict = Verdict.STARTS_NOW
+    kind: ClassVar[str] = "HasRoom"
 
     def describe(self, job: Diagnosis) -> str:
         queue = job.admitting_queue
@@ -85,6 +93,11 @@ class NodesStarting(Cause, frozen=True, kw_only=True):
 
     verdict: Verdict = Verdict.AFTER_SCALE_UP
     awaited: Mapping[str, Sequence[str]]
+    kind: ClassVar[str] = "NodesStarting"
+
+    @property
+    def knows_scale_up(self) -> bool:
+        return True
 
     def describe(self, _job: Diagnosis) -> str:
         return f"waits for {describe_awaited(self.awaited)}"
@@ -98,10 +111,16 @@ class Preemption(Cause, frozen=True, kw_only=True):
 
     verdict: Verdict = Verdict.AFTER_PREEMPTION
     is_prediction: ClassVar[bool] = True
+    kind: ClassVar[str] = "Preemption"
+    awaits_leaving_pods: ClassVar[bool] = True
 
     def describe(self, _job: Diagnosis) -> str:
         assert self.victims is not None
         return f"starts after {self.victims.describe()}"
+
+    def pod_prediction(self, _planned: Prediction) -> Prediction:
+        # The plan does not preempt.
+        return Prediction()
 
     def counts_starting(self) -> bool:
         return True

@@ -1,13 +1,14 @@
 """The causes that lie in a workload itself: in its manifest, its status or its controller."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from typing import ClassVar, Final
 
-from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, quoted_remedy
+from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, Stage, quoted_remedy
 from springtide.apps.why.report import Advice, PodWhy, Verdict
 from springtide.base.formatting import pluralize
 from springtide.model.problem import InputProblem
 from springtide.model.timeline import quote
+from springtide.state.checks.gap import Gap
 from springtide.state.timeline.containers import Failure
 
 _STRATEGIES: Final = {
@@ -20,6 +21,8 @@ _STRATEGIES: Final = {
 class Rejected(Cause, frozen=True, kw_only=True):
     verdict: Verdict = Verdict.NEVER
     rejection: str
+    kind: ClassVar[str] = "Rejected"
+    stage: ClassVar[Stage] = Stage.NONE
 
     def describe(self, _job: Diagnosis) -> str:
         return f"cannot be applied: {self.rejection}"
@@ -27,6 +30,7 @@ class Rejected(Cause, frozen=True, kw_only=True):
 
 class Paused(Cause, frozen=True, kw_only=True):
     verdict: Verdict = Verdict.NEVER
+    kind: ClassVar[str] = "Paused"
 
     def describe(self, _job: Diagnosis) -> str:
         return "starts no new pod: it is paused, and applying the manifest does not resume it"
@@ -37,6 +41,8 @@ class Paused(Cause, frozen=True, kw_only=True):
 
 class NotEvaluated(Cause, frozen=True, kw_only=True):
     verdict: Verdict = Verdict.UNKNOWN
+    kind: ClassVar[str] = "NotEvaluated"
+    stage: ClassVar[Stage] = Stage.CREATE
 
     def describe(self, _job: Diagnosis) -> str:
         return "gets no verdict, because no pod of it could be evaluated"
@@ -54,6 +60,8 @@ class Failed(Cause, frozen=True, kw_only=True):
     state: str
     message: str
     container: Failure | None = None
+    kind: ClassVar[str] = "Failed"
+    stage: ClassVar[Stage] = Stage.NONE
 
     def describe(self, _job: Diagnosis) -> str:
         if self.container:
@@ -68,6 +76,7 @@ class Suspended(Cause, frozen=True, kw_only=True):
     """A stored job that no queue will resume. `resumed` is the cause if its owner does."""
 
     resumed: Cause
+    kind: ClassVar[str] = "Suspended"
 
     def describe(self, job: Diagnosis) -> str:
         text = "is suspended, and no queue will resume it"
@@ -96,6 +105,8 @@ class Suspended(Cause, frozen=True, kw_only=True):
 class ManagedElsewhere(Cause, frozen=True, kw_only=True):
     verdict: Verdict = Verdict.UNKNOWN
     manager: str
+    kind: ClassVar[str] = "ManagedElsewhere"
+    stage: ClassVar[Stage] = Stage.NONE
 
     def describe(self, _job: Diagnosis) -> str:
         return f"is left to {self.manager} by its field managedBy, and needs no room here"
@@ -108,6 +119,7 @@ class PodNotEvaluated(Cause, frozen=True, kw_only=True):
     verdict: Verdict = Verdict.UNKNOWN
     pod: str
     obstacle: str
+    kind: ClassVar[str] = "PodNotEvaluated"
 
     def describe(self, _job: Diagnosis) -> str:
         return f"cannot be evaluated: its pod {self.pod} {self.obstacle}"
@@ -118,10 +130,20 @@ class PodBlocked(Cause, frozen=True, kw_only=True):
 
     obstacle: str
     remedy: str
+    kind: ClassVar[str] = "PodBlocked"
+
+    @classmethod
+    def by(cls, gap: Gap) -> "PodBlocked":
+        verdict = Verdict.WAITS_FOR_NODES if gap.passes else Verdict.NEVER
+        return cls(verdict=verdict, obstacle=gap.message.removesuffix("."), remedy=gap.remedy)
 
     def describe(self, job: Diagnosis) -> str:
-        is_never = self.verdict is Verdict.NEVER
-        return f"{f'{job.can} never start' if is_never else 'waits for a volume'}: {self.obstacle}"
+        if self.verdict is Verdict.NEVER:
+            return f"{job.can} never start: {self.obstacle}"
+        return f"waits for a volume: {self.obstacle}"
+
+    def rollout_obstacle(self, _stored_pods: Container[str]) -> str:
+        return self.obstacle
 
     def reason(self, _job: Diagnosis) -> str:
         return self.obstacle
@@ -135,8 +157,11 @@ class Rollout(Cause, frozen=True, kw_only=True):
 
     old_pods: int
     obstacle: str
-    kind: str
+    workload_kind: str
     is_prediction: ClassVar[bool] = True
+    kind: ClassVar[str] = "Rollout"
+    is_rollout: ClassVar[bool] = True
+    awaits_own_pods: ClassVar[bool] = True
 
     def describe(self, _job: Diagnosis) -> str:
         if self.obstacle:
@@ -145,7 +170,7 @@ class Rollout(Cause, frozen=True, kw_only=True):
                 f"but {self.obstacle}"
             )
         room = "quota" if self.verdict is Verdict.WAITS_FOR_QUOTA else "room"
-        if self.kind == "RayService":
+        if self.workload_kind == "RayService":
             return (
                 f"cannot finish its upgrade: its new cluster needs the {room} of the old one, "
                 "which serves until the new one is ready"
@@ -156,7 +181,7 @@ class Rollout(Cause, frozen=True, kw_only=True):
         )
 
     def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
-        text = _STRATEGIES.get(self.kind)
+        text = _STRATEGIES.get(self.workload_kind)
         return (Remedy("Strategy", text),) if text else ()
 
 
@@ -164,6 +189,8 @@ class Deleted(Cause, frozen=True, kw_only=True):
     """This and the next two are states of a request or a buffer."""
 
     verdict: Verdict = Verdict.NEVER
+    kind: ClassVar[str] = "Deleted"
+    is_deletion: ClassVar[bool] = True
 
     def describe(self, _job: Diagnosis) -> str:
         return "is being deleted"
@@ -171,6 +198,7 @@ class Deleted(Cause, frozen=True, kw_only=True):
 
 class RequestEnded(Cause, frozen=True, kw_only=True):
     verdict: Verdict = Verdict.NEVER
+    kind: ClassVar[str] = "RequestEnded"
 
     def describe(self, _job: Diagnosis) -> str:
         return "has ended, and holds no capacity"
@@ -181,6 +209,7 @@ class RequestEnded(Cause, frozen=True, kw_only=True):
 
 class BufferNotReady(Cause, frozen=True, kw_only=True):
     verdict: Verdict = Verdict.NEVER
+    kind: ClassVar[str] = "BufferNotReady"
 
     def describe(self, _job: Diagnosis) -> str:
         return "holds no capacity"

@@ -44,7 +44,10 @@ def applied_object(stored_json: msgspec.Raw, manifest_json: msgspec.Raw) -> msgs
 def three_way_merge(
     stored: Any, last: Any, manifest: Any, *, is_strategic: bool = True, field: str = ""
 ) -> Any:
-    """Merge the values of one `field`. Unless it `is_strategic`, every list is replaced."""
+    """Merge the values of one `field`, as the patch of `CreateThreeWayMergePatch` would.
+
+    Unless it `is_strategic`, every list is replaced, as by `CreateThreeWayJSONMergePatch`.
+    """
     if isinstance(stored, dict) and isinstance(manifest, dict):
         last = last if isinstance(last, dict) else {}
         is_union = is_strategic and manifest and field in _UNIONS

@@ -322,6 +322,7 @@ def job_size(job: schema.Job, succeeded: int = 0) -> int:
     """Return how many pods of the Job should be active now, if at least so many have `succeeded`."""
     if has_ended(job):
         return 0
+    # As `wantActive` in the Job controller's `manageJob`.
     succeeded = max(succeeded, job.status.succeeded)
     parallelism = Field(job.spec.parallelism, "spec.parallelism").count(1)
     if job.spec.completions is None:

@@ -54,9 +54,12 @@ class Rollout(msgspec.Struct, frozen=True, kw_only=True):
 def deployment_rollout(
     label: str, spec: Field, replicas: int, old: Sequence[Pod], current: int
 ) -> Rollout:
-    """Return the rollout while `current` pods are up to date. Raises MalformedObjectError."""
+    """Return the rollout while `current` pods are up to date. Raises MalformedObjectError.
+
+    It follows `NewRSNewReplicas` and `reconcileOldReplicaSets` in the Deployment controller.
+    """
     crowding = Counter(pod.node_name for pod in old)
-    # As a ReplicaSet scales down: unbound, then unready, then crowded, then young pods first.
+    # As a ReplicaSet's `getPodsToDelete`: unbound, then unready, then crowded, then young pods first.
     ordered = sorted(old, key=lambda pod: (pod.created, pod.name), reverse=True)
     ordered.sort(key=lambda pod: (bool(pod.node_name), is_ready(pod), -crowding[pod.node_name]))
     unavailable = max_unavailable(spec, replicas)
@@ -96,7 +99,7 @@ def max_unavailable(spec: Field, replicas: int) -> int:
         raise MalformedObjectError(rolling["maxUnavailable"].path, "use at most 100%.")
     if is_percentage:
         unavailable = unavailable * replicas // _PERCENT
-    # The surge is rounded up, so only a literal 0 forbids it.
+    # As `ResolveFenceposts`. The surge is rounded up, so only a literal 0 forbids it.
     return min(replicas, unavailable if surge else max(1, unavailable))
 
 
@@ -114,7 +117,10 @@ def _fencepost(field: Field) -> tuple[int, bool]:
 def stateful_set_rollout(
     label: str, spec: Field, replicas: int, pods: Sequence[Pod]
 ) -> Rollout | None:
-    """Return the rollout, which replaces one pod at a time. Raises MalformedObjectError."""
+    """Return the rollout, which replaces one pod at a time. Raises MalformedObjectError.
+
+    It follows `updateStatefulSet` in the StatefulSet controller.
+    """
     if spec["updateStrategy.type"].text() == "OnDelete":
         return None
     start = spec["ordinals.start"].count(0)

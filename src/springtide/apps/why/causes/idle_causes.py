@@ -1,0 +1,96 @@
+"""Finds why a job would not fit even if nothing else ran."""
+
+from collections.abc import Sequence
+
+from springtide.apps.why.causes.base import Cause
+from springtide.apps.why.causes.cluster import JobCluster, explainer_in
+from springtide.apps.why.causes.details import CauseDetails
+from springtide.apps.why.causes.job_plan import JobPlan
+from springtide.apps.why.causes.never import (
+    AssignedNodes,
+    Constraint,
+    Never,
+    NotLaunched,
+    PodDenied,
+    PodFitsNowhere,
+    TooLarge,
+)
+from springtide.apps.why.causes.room import ChipHoldersUnknown
+from springtide.apps.why.report import State
+from springtide.apps.why.selection.pod_selection import SelectedPod
+from springtide.engine.explain.changes import ChangeKind, ObstacleKind
+from springtide.model.pod import Pod
+from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE, accelerator_request
+
+
+def never_cause(
+    cluster: JobCluster, planned: JobPlan, details: CauseDetails, job: Sequence[Pod]
+) -> Cause | None:
+    """Return the cause for a job's pods, or None if they fit once other jobs have ended."""
+    idle = cluster.idle.plan(job)
+    if idle is None:
+        return None
+    pending = [pod for pod in job if pod.key in cluster.unscheduled]
+    unplaced = idle.unplaced(pending)
+    if _runs_in_turns(idle, job, unplaced):
+        return None
+    resource, _ = accelerator_request(unplaced[0].spec)
+    if idle.decoded.config_maps and NPU_RESOURCE.fullmatch(resource):
+        return ChipHoldersUnknown(left_out=planned.left_out(unplaced[0]))
+    for pod in unplaced:
+        if pod.key in idle.denied:
+            return PodDenied(unplaced=len(unplaced), pod=pod.name, denial=idle.denied[pod.key])
+    return _lack_of_room(cluster, idle, details, pending)
+
+
+def _runs_in_turns(idle: JobPlan, job: Sequence[Pod], unplaced: Sequence[Pod]) -> bool:
+    """An elastic job that reaches its minimum runs its other pods later, if they are like those."""
+    started = {result.gang.name for result in idle.plan.gangs if result.is_met}
+    is_elastic = all(any(link.name in started for link in pod.gang_links) for pod in unplaced)
+    shapes = {pod.spec for pod in job if not idle.unplaced([pod])}
+    return is_elastic and shapes.issuperset(pod.spec for pod in unplaced)
+
+
+def _lack_of_room(
+    cluster: JobCluster, idle: JobPlan, details: CauseDetails, pending: Sequence[Pod]
+) -> Never:
+    unplaced = idle.unplaced(pending)
+    count, left_out = len(unplaced), idle.left_out(unplaced[0])
+    gang, obstacle = left_out.gang, left_out.obstacle
+    assigned = _assigned_nodes(cluster, pending, count)
+    if obstacle is None or not (obstacle.on_nodes or obstacle.on_groups):
+        return assigned or Constraint(unplaced=count, left_out=left_out)
+    if refusal := left_out.launch_refusal:
+        return NotLaunched(unplaced=count, refusal=refusal)
+
+    pod, explainer = obstacle.pods[0], explainer_in(idle.decoded, idle.state)
+    selected = SelectedPod(pod=pod, state=State.WAITING)
+    alone = explainer.explain(selected, searches=cluster.advises)
+    if not alone.fits and all(change.kind is not ChangeKind.ADD_NODE for change in alone.changes):
+        if alone.changes and cluster.advises:
+            alone = details.checked(alone, explainer.changed_pod(pod, alone.changes[0]))
+        return PodFitsNowhere(unplaced=count, alone=alone)
+
+    # Each pod fits, but not all together.
+    if assigned:
+        return assigned
+    fitting = gang.tally.running - gang.gang.scheduled_count if gang else len(pending) - count
+    now = cluster.explainer.explain(selected, searches=False).obstacle
+    is_busy = alone.fits and now and now.kind is ObstacleKind.IN_USE
+    return TooLarge(
+        unplaced=count,
+        left_out=left_out,
+        fitting=fitting,
+        busy=now if is_busy else None,
+        growth=details.growth(left_out),
+    )
+
+
+def _assigned_nodes(cluster: JobCluster, pending: Sequence[Pod], unplaced: int) -> Never | None:
+    """Blame the nodes that Kueue has chosen, if it has, for pods that do not fit together."""
+    chosen = []
+    for admission in cluster.admissions(pending):
+        assigned = [item for item in admission.updates if item.topology and item.node_requirements]
+        chosen += [update.node_requirements[-1] for update in assigned]
+    nodes = tuple(sorted({name for item in chosen for name in item.values}))
+    return AssignedNodes(unplaced=unplaced, nodes=nodes) if chosen else None

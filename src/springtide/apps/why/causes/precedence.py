@@ -1,0 +1,402 @@
+"""Finds the cause of a job's verdict, from its queue's decision and the plan that `plan` would make."""
+
+from collections.abc import Callable, Sequence
+from functools import cached_property
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from springtide.apps.why.causes.base import Cause, Victims
+from springtide.apps.why.causes.cluster import JobCluster
+from springtide.apps.why.causes.details import CauseDetails
+from springtide.apps.why.causes.idle_causes import never_cause
+from springtide.apps.why.causes.job_plan import JobPlan, JobPlanner
+from springtide.apps.why.causes.quota import NamespaceQuota, Queue
+from springtide.apps.why.causes.room import NodesInUse, ScaleUp, ScaleUpFailed
+from springtide.apps.why.causes.starting import HasRoom, NodesStarting, Preemption
+from springtide.apps.why.causes.workload import (
+    BufferNotReady,
+    Deleted,
+    PodBlocked,
+    PodNotEvaluated,
+    RequestEnded,
+    Rollout,
+)
+from springtide.apps.why.report import WAITING, State, Verdict
+from springtide.apps.why.selection.job_selection import SelectedJob
+from springtide.apps.why.selection.pod_selection import SelectedPod
+from springtide.apps.why.wording.victims import by_workload, leaving_victims, scheduler_of
+from springtide.model.admission import Admission, AdmissionState, Wait
+from springtide.model.capacity_request import (
+    READY_FOR_PROVISIONING,
+    CapacityBuffer,
+    Condition,
+    ProvisioningRequest,
+)
+from springtide.model.pod import Pod
+from springtide.model.problem import InputProblem
+from springtide.model.timeline import quote
+from springtide.state.autoscaler_statuses import has_status
+from springtide.state.checks.pools import pool_problems
+from springtide.state.checks.scale_ups import enqueue_problems, failed_groups
+from springtide.state.timeline.events import FAILED_SCALE_UP
+
+_ENDED: Final = ("Failed", "CapacityRevoked", "BookingExpired")
+_HELD: Final = {
+    AdmissionState.WAITING: Verdict.WAITS_FOR_QUOTA,
+    AdmissionState.NEVER: Verdict.NEVER,
+    AdmissionState.UNKNOWN: Verdict.UNKNOWN,
+}
+
+
+class Finding(NamedTuple):
+    """A cause, and the `problems` of the evidence for it. A queue's cause has its own `wait`."""
+
+    cause: Cause
+    problems: Sequence[InputProblem] = ()
+    wait: Wait | None = None
+
+
+_Finder = Callable[[], Finding | None]
+
+
+class JobCauses:
+    """The possible causes for one job.
+
+    Of its pods, a partial admission has `kept` some, of which the `pending` ones have no node.
+    """
+
+    def __init__(self, cluster: JobCluster, job: SelectedJob) -> None:
+        self._cluster = cluster
+        self._evaluation = cluster.evaluation
+        self._decoded = cluster.evaluation.decoded
+        self._job = job
+        self.kept = cluster.kept(job)
+        self.pending = cluster.unscheduled_among(self.kept)
+        self.admissions = cluster.admissions(self.pending)
+        self.stopped = cluster.statuses.cause(job)
+        self.capacity_object = cluster.capacity_objects.get(job.label)
+
+    def first(self) -> Finding:
+        """Return the first cause that applies."""
+        return _first(self._precedence())
+
+    def _precedence(self) -> list[_Finder]:
+        return [
+            # 1. The job's own state says all, so nothing is planned.
+            self._stopped,
+            self._ended_request,
+            self._scheduled,
+            # 2. Whatever the new pods of a rollout lack, they would have it without the old ones.
+            self._rollout,
+            # 3. No room would help.
+            self._pod_blocked,
+            self._queue_refuses,
+            self._pod_not_evaluated,
+            self._pod_denied,
+            # 4. The plan has a place for each pod, which may not be enough.
+            self._kueue_finds_no_room,
+            self._nominated,
+            self._volume_in_use,
+            self._has_room,
+            # 5. Some pod lacks room. An autoscaler that has tried knows of a pool that the input
+            # may not show, and a job that never fits must not be told to wait for its turn.
+            self._preemption,
+            self._scale_up_failed,
+            self._never,
+            self._queue,
+            self._namespace_quota,
+            self._volume_is_provisioned,
+            self._nodes_in_use,
+            # 6. Only new nodes are left.
+            self._new_nodes,
+        ]
+
+    @cached_property
+    def planned(self) -> JobPlan | None:
+        """Return the plan for the pending pods, if the job needs one."""
+        if self.stopped or not self.pending:
+            return None
+        return self._cluster.planner.plan_for(self.pending)
+
+    @cached_property
+    def wait(self) -> Wait | None:
+        """Return the job's place in Kueue's queue."""
+        kueue = self._evaluation.state.kueue
+        if kueue is None or len(self.admissions) != 1:
+            return None
+        return kueue.wait_of(self.admissions[0], self._evaluation.steps.events.now_s)
+
+    @property
+    def _plan(self) -> JobPlan:
+        assert self.planned is not None
+        return self.planned
+
+    @cached_property
+    def _details(self) -> CauseDetails:
+        return CauseDetails(self._cluster, self._plan, self.pending)
+
+    @cached_property
+    def _unplaced(self) -> list[Pod]:
+        return self._plan.unplaced(self.pending)
+
+    @cached_property
+    def _fits_now(self) -> bool:
+        return all(pod.key in self._plan.now for pod in self.pending)
+
+    @cached_property
+    def _holds(self) -> list[Admission]:
+        return [item for item in self._cluster.admissions(self._unplaced) if item.holds_pods]
+
+    @cached_property
+    def _on_idle_nodes(self) -> Cause | None:
+        """Return why the job would not fit even if nothing else ran, if it would not."""
+        if not self._unplaced:
+            return None
+        return never_cause(self._cluster, self._plan, self._details, self.kept)
+
+    @cached_property
+    def _victims(self) -> Victims | None:
+        """Return whom kube-scheduler preempts for any of the pods."""
+        by_pod = self._evaluation.preemptions.victims
+        victims = {pod.uid: pod for own in self.pending for pod in by_pod.get(own.uid, ())}
+        jobs = by_workload(pod for pod in victims.values() if not pod.is_terminating)
+        return Victims(by="kube-scheduler", jobs=jobs) if jobs else None
+
+    def _stopped(self) -> Finding | None:
+        return Finding(self.stopped) if self.stopped else None
+
+    def _ended_request(self) -> Finding | None:
+        item = self.capacity_object
+        if item is None:
+            return None
+        if item.is_terminating:
+            return Finding(Deleted())
+        if _final_status(item) is None:
+            return None
+        return Finding(BufferNotReady() if isinstance(item, CapacityBuffer) else RequestEnded())
+
+    def _scheduled(self) -> Finding | None:
+        return None if self.pending else Finding(self._cluster.statuses.scheduled(self._job))
+
+    def _rollout(self) -> Finding | None:
+        job = self._job
+        if not self._evaluation.has_old_pods(job.label, job.pods):
+            return None
+        found = _first([finder for finder in self._precedence() if finder != self._rollout])
+        if found.cause.verdict not in {*WAITING, Verdict.NEVER}:
+            return found
+        old_pods, after = self._evaluation.without_old_pods(job.label, job.pods)
+        keys = {pod.key for pod in job.pods}
+        pods = [pod for pod in (*after.decoded.pods, *after.decoded.manifests) if pod.key in keys]
+        pending = [pod for pod in pods if not pod.node_name]
+        planned = JobPlanner(after, self._cluster.clock, None).plan_for(pending)
+        if planned.unplaced(pending) or any(map(after.blocker, pending)):
+            return found
+        cause = Rollout(
+            verdict=found.cause.verdict,
+            obstacle=found.cause.rollout_obstacle({pod.name for pod in job.pods if pod.created}),
+            old_pods=old_pods,
+            workload_kind=job.kind,
+        )
+        return Finding(cause, found.problems)
+
+    def _pod_blocked(self) -> Finding | None:
+        for pod in self.pending:
+            gap = self._evaluation.blocker(pod)
+            # A pod that the API server denies is never created, whatever would block it then.
+            if gap and not gap.passes and not self._pod_denied():
+                return Finding(PodBlocked.by(gap))
+        return None
+
+    def _queue_refuses(self) -> Finding | None:
+        """The queue never admits the job, or its decision is unknown."""
+        for hold in self._holds:
+            if hold.state is not AdmissionState.WAITING:
+                return self._held(hold)
+        return None
+
+    def _pod_not_evaluated(self) -> Finding | None:
+        for pod in self._unplaced:
+            if pod.key in self._plan.blocked:
+                return Finding(PodNotEvaluated(pod=pod.name, obstacle=self._plan.blocked[pod.key]))
+        return None
+
+    def _pod_denied(self) -> Finding | None:
+        cause = self._on_idle_nodes
+        return Finding(cause) if cause and cause.is_denial else None
+
+    def _kueue_finds_no_room(self) -> Finding | None:
+        """The planner may find a packing that Kueue does not try."""
+        if not (self._fits_now and any(item.lacks_room for item in self.admissions)):
+            return None
+        return self._placed(self._details.nodes_in_use(NodesInUse()))
+
+    def _nominated(self) -> Finding | None:
+        """The pods are promised room that is not free yet."""
+        if not self._fits_now:
+            return None
+        nominated = [pod for pod in self.pending if pod.nominated_node]
+        for pod in nominated:
+            selected = SelectedPod(pod=pod, state=State.NOMINATED)
+            alone = self._cluster.explainer.explain(selected, searches=False)
+            if alone.obstacle is None:
+                continue
+            if victims := leaving_victims(nominated, self._decoded.pods):
+                return self._placed(Preemption(victims=Victims(by=scheduler_of(pod), jobs=victims)))
+            return self._placed(self._details.nodes_in_use(NodesInUse(alone=alone)))
+        return None
+
+    def _volume_in_use(self) -> Finding | None:
+        if self._unplaced:
+            return None
+        gap = next(filter(None, map(self._evaluation.blocker, self.pending)), None)
+        return Finding(PodBlocked.by(gap)) if gap else None
+
+    def _has_room(self) -> Finding | None:
+        return self._placed(HasRoom()) if self._fits_now else None
+
+    def _preemption(self) -> Finding | None:
+        by_pod = self._evaluation.preemptions.victims
+        if self._on_idle_nodes and not self._scale_up_failed():
+            return None
+        if self._victims and all(pod.uid in by_pod for pod in self.pending):
+            return Finding(Preemption(victims=self._victims))
+        return None
+
+    def _scale_up_failed(self) -> Finding | None:
+        if self._holds:
+            return None
+        if not self._unplaced:
+            # A status would say which groups still work.
+            if has_status(self._decoded):
+                return None
+            cause = self._reported_failure(self._plan.needing_scale_up(self.pending))
+            return self._placed(self._details.with_pod(cause)) if cause else None
+        never = self._on_idle_nodes
+        cause = None if never else self._failed_group()
+        # The autoscaler has found a group for the pod, even if the input shows none.
+        if cause is None and (never is None or never.needs_other_pool):
+            cause = self._reported_failure(self._unplaced)
+        return Finding(self._with_victims(self._details.with_pod(cause))) if cause else None
+
+    def _never(self) -> Finding | None:
+        return self._left_out(self._on_idle_nodes) if self._on_idle_nodes else None
+
+    def _queue(self) -> Finding | None:
+        if not self._holds:
+            return None
+        found = self._held(self._holds[0])
+        # A pool that was not read matters only if the job has its quota.
+        if self._holds[0].lacks_room:
+            return self._left_out(found.cause)._replace(wait=found.wait)
+        return found
+
+    def _namespace_quota(self) -> Finding | None:
+        for pod in self._unplaced:
+            if pod.key in self._plan.denied:
+                denial, holders = self._plan.denied[pod.key], self._details.quota_holders(pod)
+                return self._left_out(NamespaceQuota(pod=pod.name, denial=denial, holders=holders))
+        obstacle = self._plan.obstacle(self._unplaced[0]) if self._unplaced else None
+        if obstacle is None or not obstacle.shortages:
+            return None
+        holders = self._details.quota_holders(self._unplaced[0])
+        return self._left_out(NamespaceQuota(obstacle=obstacle, holders=holders))
+
+    def _volume_is_provisioned(self) -> Finding | None:
+        if not self._unplaced:
+            return None
+        claim = self._evaluation.steps.scheduler.awaited_claim(self._unplaced[0])
+        if claim is None:
+            return None
+        text = f"StorageClass {claim.class_name} is provisioning claim {claim.key}"
+        return self._left_out(PodBlocked(verdict=Verdict.WAITS_FOR_NODES, obstacle=text, remedy=""))
+
+    def _nodes_in_use(self) -> Finding | None:
+        if not self._unplaced:
+            return None
+        pod = self._unplaced[0]
+        cause = NodesInUse(left_out=self._plan.left_out(pod), preemption=self._details.outlook(pod))
+        return self._left_out(self._details.nodes_in_use(cause))
+
+    def _new_nodes(self) -> Finding:
+        added, awaited = self._plan.added(self.pending), self._plan.awaited(self.pending)
+        snapshot, groups = self._evaluation.state.snapshot, {*added, *awaited}
+        problems = list(pool_problems(self._decoded, snapshot, unplaced=(), scaled_up=groups))
+        if awaited and not added:
+            return self._placed(NodesStarting(awaited=awaited), problems)
+        if added:
+            problems += enqueue_problems(self._decoded, self._job.label, self.admissions)
+        has_autoscaler = all(map(self._evaluation.steps.autoscalers.actor, added))
+        cause = self._details.scale_up(ScaleUp(added=added, has_autoscaler=has_autoscaler))
+        return self._placed(cause, problems)
+
+    def _placed(self, cause: Cause, problems: Sequence[InputProblem] = ()) -> Finding:
+        """Return the finding for a job whose pods the plan places, which the scheduler may not."""
+        problems = [*self._plan.problems_of(self.pending), *problems]
+        return Finding(self._with_victims(cause), problems)
+
+    def _left_out(self, cause: Cause) -> Finding:
+        """Return the finding for a job with an unplaced pod, which a pool that was not read may take."""
+        snapshot = self._evaluation.state.snapshot
+        problems = pool_problems(self._decoded, snapshot, unplaced=self._unplaced, scaled_up=())
+        return Finding(self._with_victims(cause), list(problems))
+
+    def _with_victims(self, cause: Cause) -> Cause:
+        """kube-scheduler preempts for a pod even if the job's other pods then wait."""
+        if cause.verdict in {Verdict.AFTER_SCALE_UP, Verdict.WAITS_FOR_NODES} and self._victims:
+            return replace(cause, victims=self._victims)
+        return cause
+
+    def _held(self, hold: Admission) -> Finding:
+        verdict = Verdict.WAITS_FOR_NODES if hold.lacks_room else _HELD[hold.state]
+        cause = Queue(verdict=verdict, hold=hold)
+        if verdict not in WAITING:
+            return Finding(cause)
+        cause, wait = self._details.queue(cause, self.wait)
+        return Finding(cause, wait=wait)
+
+    def _failed_group(self) -> ScaleUpFailed | None:
+        statuses, obstacle = self._decoded.scale_ups, self._plan.obstacle(self._unplaced[0])
+        if obstacle is None:
+            return None
+        for name in failed_groups(statuses, obstacle):
+            status = statuses[name]
+            return ScaleUpFailed(group=name, failure=status.failure, retry_s=status.retry_s)
+        return None
+
+    def _reported_failure(self, pods: Sequence[Pod]) -> ScaleUpFailed | None:
+        for pod in pods:
+            if found := self._evaluation.steps.events.latest(pod, FAILED_SCALE_UP):
+                _, event = found
+                failure = f"the autoscaler reports {quote(event.reason, event.message)}"
+                return ScaleUpFailed(failure=failure)
+        return None
+
+
+def _first(finders: Sequence[_Finder]) -> Finding:
+    for finder in finders:
+        if found := finder():
+            return found
+    raise AssertionError("the last cause always applies")
+
+
+def quoted_status(item: ProvisioningRequest | CapacityBuffer) -> Condition | None:
+    """Return the condition of a request or a buffer that its answer quotes."""
+    if item.is_terminating:
+        return None
+    if final := _final_status(item):
+        return final
+    if isinstance(item, ProvisioningRequest):
+        return item.condition("Provisioned")
+    status = item.condition("Provisioning")
+    return status if status and status.status == "False" else None
+
+
+def _final_status(item: ProvisioningRequest | CapacityBuffer) -> Condition | None:
+    """Return the condition by which it holds no capacity, whatever room there is."""
+    if isinstance(item, CapacityBuffer):
+        ready = item.condition(READY_FOR_PROVISIONING)
+        return ready if ready and ready.status == "False" else None
+    ended = next(filter(item.has_condition, _ENDED), "")
+    return item.condition(ended) if ended else None

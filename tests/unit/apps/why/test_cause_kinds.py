@@ -1,0 +1,20 @@
+"""The kinds of causes are public API, so renaming a class must not change them."""
+
+from springtide.apps.why.causes import never, quota, room, starting, workload
+from springtide.apps.why.causes.base import Cause
+
+ABSTRACT = {Cause, never.Never, room.LacksRoom}
+RELEASED = """
+    AssignedNodes BufferNotReady ChipHoldersUnknown Constraint Deleted Failed Finished HasRoom
+    ManagedElsewhere NamespaceQuota NodesInUse NodesStarting NotEvaluated NotLaunched OwnPods Paused
+    PodBlocked PodDenied PodFitsNowhere PodNotEvaluated Preemption Queue Rejected RequestEnded
+    Rollout ScaleUp ScaleUpFailed Scheduled Suspended TooLarge
+"""
+
+
+def test_each_cause_declares_a_kind_of_its_own():
+    modules = (never, quota, room, starting, workload)
+    values = (value for module in modules for value in vars(module).values())
+    causes = {value for value in values if isinstance(value, type) and issubclass(value, Cause)}
+
+    assert sorted(vars(cause)["kind"] for cause in causes - ABSTRACT) == RELEASED.split()
