@@ -17,7 +17,7 @@ from springtide.cli.options import ClusterOptions
 from springtide.edge import kube
 from springtide.edge.machine import SeededRng, random_seed
 from springtide.model.assumption import Assumption
-from springtide.model.problem import InputProblem
+from springtide.model.problem import InputProblem, Reach
 from springtide.state.reporting.reporter import Reporter
 from springtide.state.timeline.events import event_subjects, is_restarting
 from springtide.wire.documents import DecodedInput, InputDecoder, admit, decode
@@ -295,13 +295,15 @@ def _unserved_notes(dump: kube.ClusterDump) -> tuple[str, ...]:
 
 def problems(dump: kube.ClusterDump) -> tuple[InputProblem, ...]:
     """Return a blocking problem if workloads that may be waiting could not be listed."""
-    names = ", ".join(resource.name for resource in dump.denied if resource in QUEUED_WORKLOADS)
+    denied = [resource for resource in dump.denied if resource in QUEUED_WORKLOADS]
+    names = ", ".join(resource.name for resource in denied)
+    reach = Reach(is_stored=True, unlisted_kinds=tuple(resource.kind for resource in denied))
     message = (
         "listing is forbidden, so workloads that have no pods yet are missing. "
         "Grant the list permission for all namespaces."
     )
     problem = InputProblem(
-        source=f"cluster {dump.name}", object=names, message=message, is_blocking=True
+        source=f"cluster {dump.name}", object=names, message=message, is_blocking=True, reach=reach
     )
     return (problem,) if names else ()
 

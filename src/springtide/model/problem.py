@@ -6,8 +6,33 @@ import msgspec
 from msgspec.structs import force_setattr
 
 from springtide.base.formatting import first_sentence
+from springtide.base.taints import Taint
 
 _NAMESPACED_PARTS: Final = 3
+
+
+class Reach(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """What a problem can affect, where the kind and namespace of its object do not say.
+
+    - `is_stored`: an API server has the object, so nobody asks whether it can be applied.
+    - `owner`: the label of its controller.
+    - `nodes`: those whose room is in doubt. One that was skipped may still show its `node_labels`
+      and `node_taints`.
+    - `holds_room`: it takes room on nodes that are unknown.
+    - `devices_only`: pods without devices are not affected.
+    - `only_narrows`: its pods are known, and may only fit fewer nodes than they seem to.
+    - `unlisted_kinds`: the workloads of these kinds are missing.
+    """
+
+    is_stored: bool = False
+    owner: str = ""
+    nodes: tuple[str, ...] = ()
+    node_labels: tuple[tuple[str, str], ...] | None = None
+    node_taints: tuple[Taint, ...] = ()
+    holds_room: bool = False
+    devices_only: bool = False
+    only_narrows: bool = False
+    unlisted_kinds: tuple[str, ...] = ()
 
 
 class InputProblem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -22,7 +47,7 @@ class InputProblem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     `lacks_objects` means that the remedy is to add objects to the input. One that only
     `hides_more_pods` of a workload does not matter if those that are known can never start.
     One that `prevents_pods` of a stored workload changes no count, so it blocks only a question
-    about that workload.
+    about that workload. `state/relevance.py` decides for which answers the others count.
     """
 
     source: str
@@ -34,6 +59,7 @@ class InputProblem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     lacks_objects: bool = False
     hides_more_pods: bool = False
     prevents_pods: bool = False
+    reach: Reach = Reach()
 
     def __post_init__(self) -> None:
         if self.remedy not in self.message:

@@ -30,8 +30,15 @@ from springtide.state.checks.pools import pool_problems
 from springtide.state.cluster_state import ClusterState, ConnectExtenders, build_cluster_state
 from springtide.state.extenders.clients import assume_extenders_agree
 from springtide.state.inputs import input_report
-from springtide.state.queues.admission import AdmittedState, Queues, apply_queues, with_admissions
+from springtide.state.queues.admission import (
+    AdmittedState,
+    Queues,
+    apply_queues,
+    malformed_queue,
+    with_admissions,
+)
 from springtide.state.registry import PlacementPolicies
+from springtide.state.relevance import Relevance, Subject
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter, describe_input
 from springtide.state.reporting.sections import (
     ExtenderReport,
@@ -40,7 +47,7 @@ from springtide.state.reporting.sections import (
     problem_reports,
 )
 from springtide.state.schedulers import scheduler_notes
-from springtide.state.scope import Scope, scoped_problems
+from springtide.state.scope import Scope
 from springtide.state.timeline.events import FAILED_SCALE_UP
 from springtide.state.timeline.steps import Steps
 from springtide.state.workload_demand import earlier_revisions, with_workload_demand, without_pods
@@ -165,13 +172,20 @@ def _with_placed(state: StateT, uids: Container[str]) -> StateT:
     return replace(state, snapshot=snapshot.without_pending(uids))
 
 
+def _in_scope(problem: InputProblem, scope: Scope) -> InputProblem:
+    if problem.prevents_pods and scope.is_named(problem.object):
+        return replace(problem, is_blocking=True)
+    # A malformed queue blocks through the jobs that depend on it.
+    return replace(problem, is_blocking=False) if malformed_queue(problem) else problem
+
+
 class Evaluation:
     """An input that is ready for a report. The states share one ledger.
 
     - `given`: the input as it was read, and `decoded` with the pods that the report counts
     - `submitted`: the pods as the API server has them, before the queues' decisions
     - `state`: the pods as their queues leave them, with those that are held
-    - `problems`: those of the input
+    - `problems`: those of the input. Its `relevance` says which of them count for an answer
     """
 
     def __init__(
@@ -193,7 +207,8 @@ class Evaluation:
         self.submitted = submitted
         self.state = apply_queues(decoded, submitted, queues)
         problems = self.state.problems
-        self.problems = tuple(scoped_problems(decoded, problems, scope)) if scope else problems
+        self.problems = tuple(_in_scope(item, scope) for item in problems) if scope else problems
+        self.relevance = Relevance(decoded, self.state)
 
     @cached_property
     def queued(self) -> list[tuple[Pod, str]]:
@@ -320,6 +335,7 @@ class Evaluation:
     def conclude(
         self,
         *,
+        subject: Subject | None = None,
         problems: Iterable[InputProblem] = (),
         notes: Iterable[str] = (),
         scheduled: Sequence[Pod] = (),
@@ -330,6 +346,7 @@ class Evaluation:
     ) -> Outcome:
         """Add a report's own problems and notes to those of the input, and decide about success.
 
+        The input's problems count as far as they concern the `subject`, by default the whole scope.
         `scheduled` are the pods whose scheduling was predicted, and `is_met` says that the report
         has found room for them. Even so, it is no success if it is incomplete, or if admission or
         a queue stops a pod.
@@ -337,8 +354,14 @@ class Evaluation:
         It lets the pods in `started` run even if it is not met. The jobs in `never` cannot start.
         """
         state = self.state
-        own = (p for p in self.problems if not (p.hides_more_pods and p.object in never))
-        problems = tuple(dict.fromkeys((*own, *problems)))
+        subject = subject or Subject(namespace=(self.scope or Scope()).namespace, covers_all=True)
+        added, counted = dict.fromkeys(problems), []
+        for problem in self.problems:
+            if problem.hides_more_pods and problem.object in never:
+                continue
+            # The report may have found that it counts for one of its jobs.
+            counted.append(problem if problem in added else self.relevance.judged(problem, subject))
+        problems = tuple(dict.fromkeys((*counted, *added)))
         is_stopped = bool(state.snapshot.denied or state.held_pods() or state.held_jobs)
         extenders = state.extenders.summarize()
         notes = (

@@ -5,7 +5,7 @@ depends on something that is missing or not modelled. Only the last makes the re
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from itertools import filterfalse
+from itertools import chain, filterfalse
 
 import numpy as np
 
@@ -43,6 +43,7 @@ from springtide.state.checks.pods import PodChecks
 from springtide.state.evaluation import Evaluation
 from springtide.state.gangs.definition import with_excess_resources
 from springtide.state.node_managers import is_uninitialized
+from springtide.state.relevance import Subject
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.capacity_holds import pool_rules
 
@@ -51,7 +52,8 @@ class NodeHolds:
     """The holds of one input. Creating it gives pending pods their places, through the `overlay`.
 
     `queued` are the UIDs of the pods that their queue is known to hold back. They get no place.
-    The `unplaced` pods have found none.
+    The `unplaced` pods have found none. Unless the caller `removes` the nodes that it empties, no
+    room is lost, and so none is kept for workloads whose pods are unknown.
     """
 
     def __init__(
@@ -61,6 +63,8 @@ class NodeHolds:
         options: ScaleDownOptions,
         now_s: float,
         overlay: Overlay | None = None,
+        *,
+        removes: bool = True,
     ) -> None:
         self._decoded = decoded = evaluation.decoded
         self._state = state = evaluation.state
@@ -70,20 +74,22 @@ class NodeHolds:
         overlay = overlay or Overlay(self._ledger)
         self._rules = DrainRules.of(cluster, options, now_s)
         self._pools = dict(pool_rules(decoded.pool_objects))
-        self._input_problems = (
-            *state.problems,
-            *missing_cluster(decoded),
-            *_missing_pods(decoded),
-        )
-        self._input_gap = next(
-            (problem for problem in self._input_problems if problem.is_blocking), None
-        )
+        self._relevance = evaluation.relevance
+        self._missing = (*missing_cluster(decoded), *_missing_pods(decoded))
         self._is_unevaluated = unevaluated_test(decoded, state)
         checks = PodChecks(decoded, state)
         self.queued = {pod.uid for pod in state.held_pods() if not checks.queue_gaps(pod)}
         released = [pod for pod in state.snapshot.pending if pod.uid not in self.queued]
         pending = self._unevaluated_pending(released)
         self._pending = {cause.problem: self._feasible_rows(cause.pods) for cause in pending}
+        self._gaps: list[InputProblem] = []
+        for problem in state.problems:
+            pods = self._relevance.predicted_pods(problem)
+            if pods and problem.reach.only_narrows:
+                self._pending[problem] = self._feasible_rows(pods)
+            elif problem.is_blocking:
+                self._gaps.append(problem)
+        self._general = [*self._missing, *self._general_gaps(released, removes=removes)]
         # Pending pods have the first claim on free capacity. Unevaluated ones may need any of it.
         unevaluated = {pod.uid: pod for cause in pending for pod in cause.pods}
         evaluated = [pod for pod in released if pod.uid not in unevaluated]
@@ -116,7 +122,7 @@ class NodeHolds:
         pods = filter(self._is_unevaluated, self._workload(name))
         if pod := next(pods, job.pod if job else None):
             return Unremovable(UnremovableReason.NOT_EVALUATED, pod)
-        problem = self._input_gap or next(self._demands(name), None)
+        problem = next(chain(self._general, self._demands(name), self._node_gaps(name)), None)
         return (
             Unremovable(UnremovableReason.NOT_EVALUATED, detail=problem.object) if problem else None
         )
@@ -131,7 +137,7 @@ class NodeHolds:
         return not any(map(self._rules.is_undisruptable, self._cluster.pods_on(name)))
 
     def problems(self, unremovable: Mapping[str, Unremovable]) -> list[InputProblem]:
-        """Return the problems of the input, and those on which the fate of a kept node depends."""
+        """Return the problems on which the fate of every node depends, or that of a kept one."""
         held = [
             name
             for name, entry in unremovable.items()
@@ -139,12 +145,13 @@ class NodeHolds:
         ]
         pods = [pod for name in held for pod in self._workload(name)]
         problems = [
-            *self._input_problems,
+            *self._general,
             *(cause.problem for cause in unevaluated_pods(self._decoded, self._state, pods)),
             *_job_problems(
                 [job.pod for name in held if (job := self._unknown_job(name)) and job.pod]
             ),
             *(problem for name in held for problem in self._demands(name)),
+            *(problem for name in held for problem in self._node_gaps(name)),
         ]
         return list(dict.fromkeys(problems))
 
@@ -159,6 +166,26 @@ class NodeHolds:
             return (False, name) if stays else (True, -len(pods), cluster.price_of(name), name)
 
         return sorted(self._ledger.rows, key=key)
+
+    def _general_gaps(self, pending: Sequence[Pod], *, removes: bool) -> Iterator[InputProblem]:
+        """Yield the problems that hold every node."""
+        for problem in self._gaps:
+            # A node that is in doubt holds the others only if the pending pods may need it.
+            subject = Subject(pods=pending, counts_nodes=not problem.reach.nodes)
+            if self._relevance.is_about_workload(problem):
+                if removes:
+                    yield problem
+            elif self._relevance.counts(problem, subject):
+                yield problem
+
+    def _node_gaps(self, name: str) -> Iterator[InputProblem]:
+        """Yield the problems with a node, with its pods, or with the nodes that these may move to."""
+        if not self._gaps:
+            return
+        subject = Subject(pods=self._workload(name))
+        for problem in self._gaps:
+            if name in problem.reach.nodes or self._relevance.counts(problem, subject):
+                yield problem
 
     def _demands(self, name: str) -> Iterator[InputProblem]:
         """Yield the unevaluated demand that may need the node, or the room that its pods would take."""

@@ -14,7 +14,7 @@ from springtide.base.formatting import join_truncated
 from springtide.engine.scheduler.framework.volume_claims import held_claims
 from springtide.model.ledger import Ledger
 from springtide.model.pod import Pod
-from springtide.model.problem import InputProblem
+from springtide.model.problem import InputProblem, Reach
 from springtide.model.resource_claims import ClaimContent, ExactRequest
 from springtide.model.storage import WAIT_FOR_FIRST_CONSUMER, StorageObjects, VolumeClaim
 from springtide.state.devices.config_keys import ignored_keys_in_use
@@ -159,6 +159,7 @@ def missing_geometries(decoded: DecodedInput, ledger: Ledger) -> Iterator[InputP
             object=first,
             message=f"{geometries.MISSING}. Add it to the input to evaluate {join_truncated(names)}.",
             is_blocking=True,
+            reach=Reach(is_stored=True, nodes=tuple(names), devices_only=True),
         )
 
 

@@ -10,7 +10,7 @@ from springtide.base.kueue_keys import QUEUE_LABEL
 from springtide.engine.templates.daemon_sets import runs_on
 from springtide.model.assumption import Assumption
 from springtide.model.pod import Pod
-from springtide.model.problem import InputProblem
+from springtide.model.problem import InputProblem, Reach
 from springtide.model.workload import REVISION_LABELS
 from springtide.state.pod_owners import PodOwners
 from springtide.state.quota_admission import denied_by_quota, without_usage
@@ -146,13 +146,19 @@ def _daemon_set_problems(decoded: DecodedInput) -> Iterator[InputProblem]:
         own = [pod for pod in decoded.pods if pod.is_daemon and object_of(pod) == daemon.label]
         is_stored = daemon.uid != daemon.label
         is_changed = not own or any(needs_other_room(daemon.spec, pod.spec) for pod in own)
-        count = sum(runs_on(daemon, node) for node in decoded.nodes)
-        if count and (daemon.is_updated or (is_changed and not is_stored)):
+        nodes = tuple(node.name for node in decoded.nodes if runs_on(daemon, node))
+        if nodes and (daemon.is_updated or (is_changed and not is_stored)):
             message = (
-                f"the pods of DaemonSet {daemon.name} on {pluralize(count, 'existing node')} are not "
+                f"the pods of DaemonSet {daemon.name} on {pluralize(len(nodes), 'existing node')} are not "
                 "evaluated. Apply it first, and check the other manifests then."
             )
-            yield InputProblem(source="", object=daemon.label, message=message, is_blocking=True)
+            yield InputProblem(
+                source="",
+                object=daemon.label,
+                message=message,
+                is_blocking=True,
+                reach=Reach(nodes=nodes),
+            )
 
 
 def without_pods(decoded: DecodedInput, pods: Sequence[Pod]) -> DecodedInput:

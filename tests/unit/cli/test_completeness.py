@@ -190,7 +190,7 @@ GAPS = {
         [api_object("kaito.sh/v1beta1", "Workspace", "llm", {"resource": {"count": 1}})],
         "Workspace.kaito.sh is not a known kind",
     ),
-    "malformed pod": ({}, [pod("odd", gpus="lots")], "is not a quantity"),
+    "malformed pod": ({}, [pod("odd", node_name="gpu-1", gpus="lots")], "is not a quantity"),
 }
 CLAIMS = ("volume", "inline disk", "device claim")
 REPORTS = ("plan", "why", "headroom", "consolidate", "gang plan", "page")
@@ -266,7 +266,7 @@ def test_report_is_complete_beside_unrelated_operators_and_running_pods(cli, rep
 
 @pytest.mark.parametrize("report", REPORTS[:-1])
 def test_allow_incomplete_exits_with_zero_and_still_reports(cli, report):
-    objects = [*CLUSTER, pod(), pod("odd", gpus="lots")]
+    objects = [*CLUSTER, pod(), pod("odd", node_name="gpu-1", gpus="lots")]
 
     code, result = cli(report, objects, "--allow-incomplete")
 

@@ -34,7 +34,7 @@ def test_a_stored_workload_that_needs_no_pods_is_no_gap(reports, kind, spec, sta
 
     _, snapshot = reports.json("snapshot", objects)
 
-    assert [reports.json("usage", items)[0] for items in (objects, snapshot["items"])] == [code] * 2
+    assert [reports.json("plan", items)[0] for items in (objects, snapshot["items"])] == [code] * 2
 
 
 @pytest.mark.parametrize(

@@ -35,6 +35,7 @@ from springtide.state.evaluation import evaluate
 from springtide.state.node_holds import NodeHolds
 from springtide.state.node_managers import Overrides
 from springtide.state.registry import PlacementPolicies
+from springtide.state.relevance import Subject
 from springtide.state.reporting.prices import Price, PriceList, explain_unknown, price_sources
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
 from springtide.state.reporting.sections import not_evaluated
@@ -148,6 +149,7 @@ def run(
         *prices.explain_groups("The comparison leaves out group", left_out),
     )
     outcome = evaluation.conclude(
+        subject=Subject(),
         problems=holds.problems(result.unremovable),
         notes=notes,
         scaled_up=set(result.added.values()),

@@ -34,6 +34,7 @@ from springtide.state.evaluation import Demand, evaluate
 from springtide.state.gang_policies.gang_fit import GangFitCache, find_policy_jobs
 from springtide.state.queues.admission import AdmittedState
 from springtide.state.quota_admission import quota_allowance
+from springtide.state.relevance import Subject
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
 from springtide.state.usage.devices import count_devices
 from springtide.state.usage.dra_devices import dra_devices
@@ -88,7 +89,10 @@ def run(
     bound = {pod.uid: pod for pod in found.pods if pod.node_name}
     dra = dra_devices(snapshot.ledger, found.device_objects, found.pods)
     causes = DeviceCauses(snapshot.ledger, snapshot.evictable.residents, found.device_objects)
+    in_gangs = [pod for gang in snapshot.gangs for pod in gang.pods]
+    counted = [*(query.pod for query in selected.queries), *in_gangs]
     outcome = evaluation.conclude(
+        subject=Subject(pods=counted, covers_manifests=True, counts_nodes=True),
         problems=(
             *dra.problems,
             *(jobs.problems if jobs else ()),

@@ -103,7 +103,9 @@ class _MoveSearch:
     def run(self) -> Moves:
         options, now_s = self._emptier.options, self._emptier.now_s
         with self._overlay.trial():
-            holds = NodeHolds(self._evaluation, self._cluster, options, now_s, self._overlay)
+            holds = NodeHolds(
+                self._evaluation, self._cluster, options, now_s, self._overlay, removes=False
+            )
             return self._search(holds)
 
     def _search(self, holds: NodeHolds) -> Moves:

@@ -96,8 +96,17 @@ class SolvedPlan(msgspec.Struct, frozen=True, kw_only=True):
             on_new_nodes = {pod.uid for node in nodes for pod in node.pods}
             yield from self.jobs.unchecked_min_resources(uids & on_new_nodes)
         is_stuck = any(pod.uid in uids for item in self.plan.obstacles for pod in item.pods)
-        if scheduling is not msgspec.UNSET and not scheduling.is_reliable and not is_stuck:
-            yield InputProblem(source="", object="", message=scheduling.message, is_blocking=True)
+        unsure = [pod.key for pod in pods if pod.uid in self.solver.unsure]
+        if scheduling is msgspec.UNSET or is_stuck or not unsure:
+            return
+        message = scheduling.message
+        # That names the pods of the worst order, which may be another job's.
+        if scheduling.at_risk and scheduling.at_risk[0] not in {pod.key for pod in pods}:
+            message = (
+                f"kube-scheduler can fill the nodes with other pending pods, so that {unsure[0]} may "
+                "stay pending. This depends on the order of arrival."
+            )
+        yield InputProblem(source="", object="", message=message, is_blocking=True)
 
     def caveat_of(self, pods: Sequence[Pod]) -> str:
         """Return how often a reliable plan held, if one of these pods was seen to stay pending."""

@@ -43,6 +43,8 @@ class PlanSolver:
         self.notes: tuple[str, ...] = ()
         self.left_out: Mapping[str, str] = {}
         """The share that held, for the UID of each pod that a tolerated order left pending."""
+        self.unsure: frozenset[str] = frozenset()
+        """The UIDs of the pods that a plan which is not reliable may leave pending."""
         self.few_orders = ""
         """A sentence on the number of orders, if it is low."""
 
@@ -73,6 +75,7 @@ class PlanSolver:
         if verified.pods:
             self.scheduling = scheduling_report(verified, verifier)
         self.left_out = dict.fromkeys(verified.left_out, describe_share(verified))
+        self.unsure = verified.unsure
         self.few_orders = describe_few_orders(verified)
         return verified.plan
 

@@ -42,6 +42,7 @@ from springtide.state.evaluation import Demand, Evaluation, evaluate
 from springtide.state.present import present_s
 from springtide.state.queues.admission import Queues
 from springtide.state.registry import PlacementPolicies
+from springtide.state.relevance import Subject
 from springtide.state.reporting.prices import Price, PriceList, explain_unknown, price_sources
 from springtide.state.reporting.text import format_devices, format_hourly, format_monthly
 from springtide.wire.documents import DecodedInput
@@ -92,6 +93,7 @@ class UsageCounter:
         )
         measured = compose(measurement, accounts, self._selection, price_list.currency)
         outcome = evaluation.conclude(
+            subject=Subject(counts_nodes=True),
             problems=(*devices.problems, *gaps, *measured.problems),
             notes=(
                 *explain_unknown("No price is known for", prices),

@@ -80,7 +80,7 @@ def job_report(job: Diagnosis) -> JobWhy:
 
 def _cause_report(job: Diagnosis) -> CauseReport:
     cause, alone = job.cause, job.cause.explained_pod()
-    reason = job.doubt.finding if job.doubt and cause.verdict in GETTING_ROOM else cause.reason(job)
+    reason = job.doubt_clause if job.doubt and cause.verdict in GETTING_ROOM else cause.reason(job)
     reason = (
         reason or f"it {_describe_capacity(job) if job.capacity_object else cause.describe(job)}"
     )

@@ -56,6 +56,7 @@ from springtide.state.evaluation import Demand, Evaluation, evaluate
 from springtide.state.gang_policies.gang_fit import GangFitCache, find_policy_jobs
 from springtide.state.pod_owners import PodOwners
 from springtide.state.registry import PlacementPolicies
+from springtide.state.relevance import Subject
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
 from springtide.state.reporting.sections import not_evaluated
 from springtide.state.scope import Scope
@@ -150,22 +151,24 @@ def explain(
     judged = {pod.key for job in jobs for pod in job.pods}
     others = [[pod] for pod in new_pods if pod.key not in judged] if new_pods[1:] else []
     planner = _planner(evaluation, request, clock) if jobs or listed or others else None
-    shared = list(policy_jobs.problems if policy_jobs else ())
+    of_policies: Sequence[InputProblem] = policy_jobs.problems if policy_jobs else ()
+    of_others: list[InputProblem] = []
     if planner:
         entries |= planner.corrected(entries, [*(job.pods for job in jobs), *others])
-        shared += dict.fromkeys(p for own in others for p in planner.plan_for(own).problems_of(own))
+        for own in others:
+            of_others += planner.plan_for(own).problems_of(own)
 
     # 4. Find what these answers rest on without knowing it, which no verdict may rely on either.
     pod_problems = list(_check(evaluation, evaluated, entries, judged))
 
     # 5. Give each job its verdict, beside all other pending pods.
-    verdicts, plan_problems = _judge_jobs(
+    verdicts, job_problems = _judge_jobs(
         evaluation,
         jobs or listed,
         evaluated,
         entries,
         pod_problems=pod_problems,
-        shared=shared,
+        input_problems=(*evaluation.problems, *of_policies),
         request=request,
         explainer=explainer,
         planner=planner,
@@ -183,7 +186,7 @@ def explain(
     if queue:
         devices = format_devices(pod for job in queue for pod in job.pods)
         waiting_jobs = WaitingJobs(total=len(queue), devices=devices, jobs=tuple(verdicts))
-        verdicts, plan_problems = [], []
+        verdicts, job_problems = [], []
 
     # 6. Compose the report.
     merged = _merge_equal(entries.values())
@@ -193,8 +196,20 @@ def explain(
         if verdicts or (queue and request.is_brief)
         else len(state.snapshot.pending) - max(len(new_pods), 1)
     )
+    subject = _subject(request, jobs, pods)
+    of_policies = [
+        item if item in job_problems else evaluation.relevance.judged(item, subject)
+        for item in of_policies
+    ]
     outcome = evaluation.conclude(
-        problems=(*shared, *pod_problems, *plan_problems, *_empty_files(decoded, jobs, request)),
+        subject=subject,
+        problems=(
+            *of_policies,
+            *of_others,
+            *pod_problems,
+            *job_problems,
+            *_empty_files(decoded, jobs, request),
+        ),
         notes=(
             *_contention_notes(merged, others=rivals),
             *sorted(planner.notes(judged) if planner else ()),
@@ -215,6 +230,22 @@ def explain(
         input=with_autoscaler_notes(outcome.input, decoded, merged) if evaluated else outcome.input,
     )
     return replace(report, fits=passes(report))
+
+
+def _subject(
+    request: WhyRequest, jobs: Sequence[SelectedJob], pods: Sequence[SelectedPod]
+) -> Subject:
+    """Return what the report is about besides its jobs, each of which has its own problems."""
+    names = request.names
+    judged = {pod.key for job in jobs for pod in job.pods}
+    # A selector that finds no pod may be meant for a workload that was not read.
+    is_selective = bool(names.pods or (pods if names.selector else jobs))
+    return Subject(
+        pods=[i.pod for i in pods if not (i.pod.key in judged or i.pod.node_name)],
+        namespace=names.namespace,
+        covers_manifests=not names.pods,
+        covers_all=names.with_pending or not is_selective,
+    )
 
 
 def _planner(evaluation: Evaluation, request: WhyRequest, clock: Clock) -> "JobPlanner":
@@ -269,7 +300,9 @@ def _waiting_jobs(
     if job_selection.new_pods(decoded):
         return []
     # A stored object of an unknown kind that should have pods is reported as a problem.
-    blocked = [item for item in evaluation.problems if item.is_blocking]
+    subject = Subject(namespace=selection.namespace, covers_all=True)
+    judged = (evaluation.relevance.judged(item, subject) for item in evaluation.problems)
+    blocked = [item for item in judged if item.is_blocking]
     labels = {item.object for item in blocked}
     without_pods = [
         job_selection.custom_job(decoded, entry)
@@ -374,14 +407,14 @@ def _judge_jobs(
     entries: Mapping[str, PodWhy],
     *,
     pod_problems: Sequence[InputProblem],
-    shared: Sequence[InputProblem],
+    input_problems: Sequence[InputProblem],
     request: WhyRequest,
     explainer: PodExplainer,
     planner: "JobPlanner | None",
     advises: bool,
     clock: Clock,
 ) -> tuple[list[JobWhy], list[InputProblem]]:
-    """Return the verdicts, and the problems that planning for the jobs has added.
+    """Return the verdicts, and the problems that count for them.
 
     One job's problem, or that of its pods, does not leave another job's verdict open.
     """
@@ -394,26 +427,31 @@ def _judge_jobs(
     from springtide.apps.why.causes.verdict import JobEvaluator  # noqa: PLC0415
     from springtide.apps.why.timeline import job_timeline  # noqa: PLC0415
 
-    # The pods of a DaemonSet take room from every job.
-    labels = {job.label for job in jobs if job.kind != "DaemonSet"}
-    shared = (*(item for item in evaluation.problems if item.object not in labels), *shared)
     reused = (
         ReusedNodes(evaluation, jobs, clock, request.now_s, request.reused) if advises else None
     )
     cluster = JobCluster(evaluation, jobs, clock, planner, explainer, advises=advises)
     evaluator = JobEvaluator(cluster, reused)
-    verdicts, added, owners = [], [], PodOwners(evaluation.decoded)
-    for job in jobs:
-        own = [item for item in evaluation.problems if item.object == job.label]
+    blocking = [item for item in input_problems if item.is_blocking]
+    verdicts, owners = [], cluster.owners
+    added: list[InputProblem] = []
+    for job, whole in zip(jobs, cluster.jobs, strict=True):
+        unbound = [pod for pod in whole.pods if not pod.node_name]
+        subject = Subject(pods=unbound, jobs=frozenset({job.label}))
+        known = [item for item in blocking if evaluation.relevance.counts(item, subject)]
+        # The job's own problem is the one to name in its answer.
+        own = [item for item in known if item.object == job.label]
+        of_pods: list[InputProblem] = []
         if not is_complete(pod_problems):
             keys = {pod.key for pod in job.pods}
-            own += _check(evaluation, [pod for pod in pods if pod.key in keys], entries, keys)
-        diagnosis, problems = evaluator.diagnose(job, (*own, *shared))
+            of_pods += _check(evaluation, [pod for pod in pods if pod.key in keys], entries, keys)
+        diagnosis, problems = evaluator.diagnose(job, (*own, *of_pods, *known))
         verdict = job_report(diagnosis)
         if not request.is_brief:
             verdict = replace(verdict, timeline=job_timeline(evaluation, owners, job, verdict))
         verdicts.append(verdict)
-        added += problems
+        # The caller checks all pods together, which says each thing once.
+        added += (item for item in problems if item not in of_pods)
     return verdicts, added
 
 

@@ -5,16 +5,19 @@ them, or they request too little to do so, it always finds a node.
 """
 
 from collections import Counter
-from collections.abc import Collection, Hashable, Mapping
+from collections.abc import Collection, Container, Hashable, Mapping
+from itertools import islice
 from typing import Final
 
 import numpy as np
 import numpy.typing as npt
 
 from springtide.engine.placement.classes import PodClass
+from springtide.engine.placement.components import usable_rows
 from springtide.engine.placement.table import FITS
 from springtide.engine.placement.tables import ClassTables
 from springtide.model.columns import Bool, Int64
+from springtide.model.node import HOSTNAME_LABEL
 
 _Floats = npt.NDArray[np.float64]
 
@@ -34,8 +37,16 @@ def is_resource_only(pod_class: PodClass, tables: ClassTables) -> bool:
     )
 
 
-def always_fit(counts: Mapping[PodClass, int], tables: ClassTables, allowed: Bool) -> bool:
-    """Return True only if these numbers of pods fit the allowed rows however they are placed."""
+def always_fit(
+    counts: Mapping[PodClass, int],
+    tables: ClassTables,
+    allowed: Bool,
+    only: Container[PodClass] | None = None,
+) -> bool:
+    """Return True only if these numbers of pods fit the allowed rows however they are placed.
+
+    With `only`, the pods of other classes may stay pending.
+    """
     if len(counts) > CLASSES_MAX or not all(
         is_resource_only(pod_class, tables) for pod_class in counts
     ):
@@ -46,7 +57,11 @@ def always_fit(counts: Mapping[PodClass, int], tables: ClassTables, allowed: Boo
         largest[rows] = np.maximum(largest[rows], request)
     pods = np.array(list(counts.values()), np.int64)
     sizes = requests.astype(np.float64)
-    for index, (rows, request) in enumerate(zip(feasible, requests, strict=True)):
+    for index, (pod_class, rows, request) in enumerate(
+        zip(counts, feasible, requests, strict=True)
+    ):
+        if only is not None and pod_class not in only:
+            continue
         others = pods * feasible[:, rows].any(axis=1)
         others[index] -= 1
         used = request > 0
@@ -55,6 +70,37 @@ def always_fit(counts: Mapping[PodClass, int], tables: ClassTables, allowed: Boo
         if not (
             rows.any() and cannot_fill(int(rows.sum()), costs, sizes[:, used], others, on_rows)
         ):
+            return False
+    return True
+
+
+def always_fit_beside(
+    own: Counter[PodClass], others: Counter[PodClass], tables: ClassTables, allowed: Bool
+) -> bool:
+    """Return True only if the `own` pods fit the allowed rows wherever the `others` go."""
+    if any(pod_class.info.has_pod_constraints or pod_class.quota_namespace for pod_class in own):
+        return False
+    fitting = {pod_class: tables.candidates(pod_class) for pod_class in own}
+    wanted = np.zeros(tables.ledger.count, np.bool_)
+    for rows in fitting.values():
+        wanted[rows] = True
+    counts = Counter(own)
+    for pod_class, count in others.items():
+        usable = usable_rows(pod_class, tables)
+        # Anti-affinity reaches beyond a pod's own node, unless it is by host name.
+        terms = pod_class.info.spec.neighbours.anti_affinity
+        if usable.any() and any(term.topology_key != HOSTNAME_LABEL for term in terms):
+            return False
+        if (usable & wanted & allowed).any():
+            counts[pod_class] += count
+    if always_fit(counts, tables, allowed, only=own):
+        return True
+    # Whatever else a pod takes on its node, it fills no other.
+    if any(pod_class.claims or tables.claims_devices(pod_class) for pod_class in own):
+        return False
+    for pod_class, rows in fitting.items():
+        free = (row for row in rows[allowed[rows]].tolist() if tables.fit(pod_class, row))
+        if len(list(islice(free, counts.total()))) < counts.total():
             return False
     return True
 

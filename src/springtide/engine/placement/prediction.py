@@ -96,10 +96,14 @@ class Replays(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class _Batched(msgspec.Struct, frozen=True):
-    """Some orders: how many pods each leaves pending, and the outcome of one by its position."""
+    """Some orders: how many pods each leaves pending, and the outcome of one by its position.
+
+    `left_out` has the pods that any of them leaves pending.
+    """
 
     pending: Sequence[int]
     outcome: Callable[[int], Prediction]
+    left_out: Sequence[Pod]
 
 
 class SchedulerPredictor:
@@ -171,8 +175,7 @@ class SchedulerPredictor:
                 worst = batch.outcome(batch.pending.index(most))
             if failed > tolerance * self._replays_max:
                 break
-            for order in np.flatnonzero(batch.pending).tolist() if tolerance < 1 else ():
-                left_out.update(pod.uid for pod in batch.outcome(order).pending)
+            left_out.update(pod.uid for pod in batch.left_out)
         return Replays(
             orders=orders,
             wanted=wanted,
@@ -222,7 +225,7 @@ class SchedulerPredictor:
             if not outcome.is_complete:
                 yield None
                 return
-            yield _Batched([len(outcome.pending)], (outcome,).__getitem__)
+            yield _Batched([len(outcome.pending)], (outcome,).__getitem__, outcome.pending)
 
     def _compile(
         self, workloads: Sequence[Workload], allowed: Bool | None, new_nodes: Sequence[AddNode]
@@ -257,8 +260,10 @@ class SchedulerPredictor:
             orders = draw_orders(problem, batch, sizes=sizes, ranks=ranks, rng=rng)
             outcomes, size = replay_orders(problem, orders, rng), count
             self.cycles_left -= outcomes.steps
-            pending = (outcomes.nodes == PENDING).sum(axis=1).tolist()
-            yield _Batched(pending, partial(_prediction, problem, outcomes))
+            is_pending = outcomes.nodes == PENDING
+            left_out = [problem.pods[at] for at in np.flatnonzero(is_pending.any(axis=0)).tolist()]
+            pending = is_pending.sum(axis=1).tolist()
+            yield _Batched(pending, partial(_prediction, problem, outcomes), left_out)
 
     def _one_by_one(
         self,

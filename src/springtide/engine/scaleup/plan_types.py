@@ -174,8 +174,9 @@ class VerifiedPlan(msgspec.Struct, frozen=True, kw_only=True):
     nodes that prevent this; otherwise it is the packed plan. `is_cut_off` means that the check
     reached its limit. Each component was replayed in at least `orders` orders, or none needed it.
     `plan` held in `share_held` of them, and left at most `pending_max` pods pending in the others.
-    If it is reliable all the same, `left_out` has the UIDs of all such pods. With `has_few_orders`,
-    the cost of a replay kept them too few to find a failure that is rare.
+    If it is reliable all the same, `left_out` has the UIDs of all such pods. Otherwise `unsure`
+    has them, or all of a component whose check was cut off. With `has_few_orders`, the cost of a
+    replay kept the orders too few to find a failure that is rare.
     """
 
     plan: ScaleUpPlan
@@ -188,4 +189,5 @@ class VerifiedPlan(msgspec.Struct, frozen=True, kw_only=True):
     share_held: float = 1.0
     pending_max: int = 0
     left_out: frozenset[str] = frozenset()
+    unsure: frozenset[str] = frozenset()
     has_few_orders: bool = False

@@ -98,6 +98,7 @@ class PlanVerifier:
             share_held=prod(result.share_held for result in results),
             pending_max=sum(result.pending_max for result in results),
             left_out=frozenset().union(*(result.left_out for result in results)),
+            unsure=frozenset().union(*(result.unsure for result in results)),
             has_few_orders=any(result.has_few_orders for result in results),
         )
 
@@ -191,12 +192,13 @@ class _ComponentVerifier:
         if result.is_reliable:
             replays = self._passed[result.plan.sizes]
         elif not result.at_risk:
-            return replace(result, share_held=0.0)
+            return replace(result, share_held=0.0, unsure=frozenset(pod.uid for pod in result.pods))
         else:
             self._predictor.cycles_left = self._cycles_max
             with self._overlay.trial():
                 new_nodes = self._prepare(result.plan)
                 replays = self._predictor.check(result.pods, new_nodes=new_nodes, tolerance=1)
+            result = replace(result, unsure=self._unsure(result, replays))
         pending_max = len(replays.worst.pending) if replays.worst else 0
         return replace(
             result,
@@ -206,6 +208,16 @@ class _ComponentVerifier:
             left_out=replays.left_out if result.is_reliable else frozenset(),
             has_few_orders=replays.orders < min(replays.wanted, 1 / TOLERANCE),
         )
+
+    def _unsure(self, result: VerifiedPlan, replays: Replays) -> frozenset[str]:
+        """Return the UIDs of the pods that were left pending, and of all that are like them."""
+        if replays.worst and not replays.worst.is_complete:
+            return frozenset(pod.uid for pod in result.pods)
+        tables, classify = self.inputs.tables, self.inputs.classifier.classify
+        shapes = {p.uid: (tables.shared_class(classify(p)), p.spec.priority) for p in result.pods}
+        left_out = replays.left_out.union(pod.uid for pod in result.at_risk)
+        unlucky = {shapes[uid] for uid in left_out}
+        return frozenset(uid for uid, shape in shapes.items() if shape in unlucky)
 
     def _with_spare_nodes(
         self,

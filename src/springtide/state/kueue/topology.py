@@ -21,7 +21,7 @@ from springtide.model.gang import Gang, GangMember
 from springtide.model.kueue import KueueObjects, PodSet, PodSetAssignment, Workload
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
-from springtide.model.problem import InputProblem
+from springtide.model.problem import InputProblem, Reach
 from springtide.model.topology import TopologyBlock
 from springtide.state.gangs.topology import TopologyError, pod_set_blocks
 from springtide.state.snapshot import ClusterSnapshot
@@ -142,6 +142,7 @@ class AssignedCapacity:
                         field=error.field,
                         message=f"{error.reason} Its nodes are not reserved.",
                         is_blocking=True,
+                        reach=Reach(is_stored=True, holds_room=True),
                     )
                 )
         blocked = [entry for entry in snapshot.blocked if entry[0].uid not in self._nominated]

@@ -44,10 +44,18 @@ class Room:
         """Return whether a pod has room, and nothing explains why its scheduler has rejected it."""
         if pod.scheduled_reason == GATED or not self.nodes(pod):
             return False
-        counted = _NODE_COUNT.search(pod.scheduled_message)
-        if counted and int(counted[1]) < self._state.snapshot.ledger.count:
+        return not self._may_be_uncounted(pod) and self.superseding(pod) is None
+
+    def _may_be_uncounted(self, pod: Pod) -> bool:
+        """Return whether a node with room is among the youngest, which the rejection does not count."""
+        counted, nodes = (
+            _NODE_COUNT.search(pod.scheduled_message),
+            self._state.snapshot.ledger.nodes,
+        )
+        if counted is None or int(counted[1]) >= len(nodes):
             return False
-        return self.superseding(pod) is None
+        first_uncounted = sorted(node.created for node in nodes)[int(counted[1])]
+        return any(not node.created or node.created >= first_uncounted for node in self.nodes(pod))
 
     def superseding(self, pod: Pod) -> Fact | None:
         """Return the change that gave a rejected pod its room, unless its scheduler has seen it."""

@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from springtide.model.config_map import ConfigMap
-from springtide.model.problem import InputProblem
+from springtide.model.problem import InputProblem, Reach
 from springtide.wire.ascend import keys
 from springtide.wire.ascend.values import parse_json
 from springtide.wire.errors import MalformedObjectError
@@ -96,6 +96,7 @@ class HealthReports:
                     field=error.field,
                     message=f"{error.reason} The faults and super pods in it are unknown.",
                     is_blocking=True,
+                    reach=Reach(is_stored=True, devices_only=True),
                 )
             )
             return {}

@@ -23,7 +23,7 @@ from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.pod_selectors import PodSelectors
-from springtide.model.problem import InputProblem
+from springtide.model.problem import InputProblem, Reach
 from springtide.model.quotas import NamespaceQuota
 from springtide.model.resource_claims import DraObjects
 from springtide.model.storage import StorageObjects
@@ -53,6 +53,7 @@ from springtide.wire.k8s.kinds import (
 from springtide.wire.k8s.pod_groups import PodGroup, PodGroupCollector
 from springtide.wire.k8s.pod_selectors import SelectorCollector
 from springtide.wire.k8s.pods import is_manifest, to_owner, to_pod
+from springtide.wire.k8s.reach import reach_of, reach_of_object
 from springtide.wire.k8s.resource_quotas import ResourceQuota
 from springtide.wire.k8s.storage import StorageCollector
 from springtide.wire.k8s.storage_schema import StorageClass
@@ -81,6 +82,7 @@ _LIMITS: Final = {"Pod": PODS_MAX, "Node": NODES_MAX}
 _KUEUE_KINDS: Final = frozenset(kind.key for kind in API_KINDS if kind.group == kueue_keys.GROUP)
 # A manifest of these replaces the stored object, whichever is read first.
 _UPDATED_FIELDS: Final = frozenset({"capacity_buffers", "pod_templates"})
+_UNKNOWN_REACH: Final = Reach()
 _SKIPPED: Final = "The object is skipped."
 T = TypeVar("T")
 
@@ -221,9 +223,7 @@ class ObjectCollector:
                 obj = replace(decode_typed(raw, CUSTOM_DECODER), api_version=f"{group}/", kind=kind)
         except MalformedObjectError as error:
             self._count(kind, source)
-            self.problem(
-                source, raw_object_name(kind, decode_untyped(raw), at), error, is_blocking=True
-            )
+            self._skip(raw, kind, source, at, error)
         else:
             if isinstance(obj, PodGroup) and not obj.api_version:
                 # List items may omit apiVersion, which distinguishes the three PodGroup APIs.
@@ -258,9 +258,7 @@ class ObjectCollector:
             except MalformedObjectError:
                 error = unsupported_kind(kind)
         if error is not None:
-            self.problem(
-                source, raw_object_name(kind, decode_untyped(raw), at), error, is_blocking=True
-            )
+            self._skip(raw, kind, source, at, error)
 
     def _add_unsupported(self, obj: schema.CustomResource, group: str, source: str) -> None:
         """Evaluate the pod templates of a manifest. Raises MalformedObjectError."""
@@ -318,8 +316,7 @@ class ObjectCollector:
             resource = replace(decode_typed(raw, CUSTOM_DECODER), kind=kind)
         except MalformedObjectError as error:
             # Without its metadata, nothing shows which jobs depend on it.
-            name = raw_object_name(kind, decode_untyped(raw), at)
-            self.problem(source, name, error, is_blocking=True)
+            self._skip(raw, kind, source, at, error)
             return
         if kind == "WorkloadPriorityClass":  # Its value is at the top level.
             resource = replace(resource, spec=msgspec.Raw(raw))
@@ -330,8 +327,21 @@ class ObjectCollector:
         """Count an object of an unused kind."""
         self.ignored[kind] += 1
 
+    def _skip(
+        self, raw: bytes | msgspec.Raw, kind: str, source: str, at: str, error: MalformedObjectError
+    ) -> None:
+        value = decode_untyped(raw)
+        name, reach = raw_object_name(kind, value, at), reach_of(kind, value)
+        self.problem(source, name, error, is_blocking=True, reach=reach)
+
     def problem(
-        self, source: str, name: str, fault: MalformedObjectError, *, is_blocking: bool = False
+        self,
+        source: str,
+        name: str,
+        fault: MalformedObjectError,
+        *,
+        is_blocking: bool = False,
+        reach: Reach = _UNKNOWN_REACH,
     ) -> None:
         """Record that an object is skipped."""
         message = f"{fault.reason} {_SKIPPED}"
@@ -342,6 +352,7 @@ class ObjectCollector:
                 field=fault.field,
                 message=message,
                 is_blocking=is_blocking,
+                reach=reach,
             )
         )
 
@@ -389,7 +400,8 @@ class ObjectCollector:
         if self._workloads.unsupported:
             uids = {missing.entry.uid for missing in queued}
             for source, obj in self._workloads.dropped(self.pods.values(), uids):
-                self.problem(source, name_of(obj, ""), unsupported_kind(obj.kind), is_blocking=True)
+                error, reach = unsupported_kind(obj.kind), Reach(is_stored=bool(obj.metadata.uid))
+                self.problem(source, name_of(obj, ""), error, is_blocking=True, reach=reach)
         if self.manifests:
             # Imported late to keep start-up fast for inputs without manifests.
             from springtide.wire.k8s.pod_admission.templates import pod_template  # noqa: PLC0415
@@ -584,7 +596,8 @@ class ObjectCollector:
         try:
             is_new = self._dispatch(obj, source, raw)
         except MalformedObjectError as error:
-            self.problem(source, name, error, is_blocking=True)
+            reach = reach_of_object(obj)
+            self.problem(source, name, error, is_blocking=True, reach=reach)
             return
         if not is_new:
             reason = "duplicate object; the first one is used. Remove one of them."

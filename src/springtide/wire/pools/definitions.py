@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from springtide.base.labels import label_value_errors
-from springtide.model.problem import InputProblem
+from springtide.model.problem import InputProblem, Reach
 from springtide.wire import strict
 from springtide.wire.config.nodegroups import LimitEntry, to_resources
 from springtide.wire.errors import InvalidDocumentError
@@ -71,6 +71,7 @@ class PoolDefinitions:
                     field=error.field,
                     message=f"{error.reason} Its node groups and limits are not used.",
                     is_blocking=True,
+                    reach=Reach(is_stored=isinstance(metadata, dict) and "uid" in metadata),
                 )
                 self.problems.append(problem)
 

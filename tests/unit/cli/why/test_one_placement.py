@@ -29,7 +29,7 @@ def verdicts(report):
         ("one-pv", {"a": "StartsNow", "b": "WaitsForNodes"}),
         ("shared-claim", {"a": "StartsNow", "b": "WaitsForNodes"}),
         ("preemptor-and-small", {"big": "StartsAfterPreemption", "small": "WaitsForNodes"}),
-        ("one-order-fails", {f"j{number}": "Unknown" for number in range(8)}),
+        ("one-order-fails", {f"j{number}": "StartsNow" for number in range(8)} | {"j4": "Unknown"}),
         ("kubeflow-priority", {"j": "WaitsForQuota"}),
         ("topology-reserved-room", {"first": "WaitsForNodes", "j": "WaitsForQuota"}),
         ("volcano-queue-order", {"ja": "WaitsForNodes", "jb": "StartsNow"}),

@@ -221,3 +221,10 @@ def test_an_update_that_cannot_be_applied_is_rejected(reports, cluster, update, 
     verdict = reports.verdict([node("a", 8), *cluster], [update])
 
     assert (verdict["verdict"], field in verdict["answer"]) == ("Never", True)
+
+
+@pytest.mark.parametrize(("priority", "expected"), [(0, "Never"), (10, "StartsAfterPreemption")])
+def test_a_new_pod_of_higher_priority_preempts_its_own_old_one(reports, priority, expected):
+    update = service(1, template(image="app:2", priority=priority))
+
+    assert reports.verdict(full(1), [update])["verdict"] == expected

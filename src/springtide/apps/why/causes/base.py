@@ -223,5 +223,14 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
         return len(self.pending) - self.starting > 1
 
     @property
+    def doubt_clause(self) -> str:
+        """Return the doubt. A field of another object would read as the job's own."""
+        doubt = self.doubt
+        assert doubt is not None
+        if doubt.field and doubt.object not in {"", self.job}:
+            return f"{doubt.object.replace('/', ' ', 1)} is not fully evaluated"
+        return doubt.finding
+
+    @property
     def can(self) -> str:
         return "may" if self.doubt else "can"

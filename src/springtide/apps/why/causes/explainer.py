@@ -21,12 +21,13 @@ from springtide.engine.scaleup.failed_scheduling import ExistingRows, failed_sch
 from springtide.engine.scaleup.volume_causes import VOLUME_PLUGINS, volume_advice
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
-from springtide.state.checks.completeness import is_complete, unevaluated_test
+from springtide.state.checks.completeness import unevaluated_test
 from springtide.state.checks.devices import webhook_remedy
 from springtide.state.checks.remedies import accelerator_remedy, config_remedy
 from springtide.state.gang_policies.gang_fit import GangFitCache
 from springtide.state.pod_owners import PodOwners
 from springtide.state.queues.admission import AdmittedState
+from springtide.state.relevance import Relevance, Subject
 from springtide.state.reporting.prices import PriceList
 from springtide.state.reporting.upcoming import describe_awaited
 from springtide.state.scale_down import scale_down_input
@@ -170,9 +171,18 @@ class PodExplainer:
 
     @cached_property
     def _is_unevaluated(self) -> Callable[[Pod], bool]:
-        if not is_complete(self._state.problems):
-            return lambda _: True
-        return unevaluated_test(self._decoded, self._state)
+        has_gap = unevaluated_test(self._decoded, self._state)
+        relevance = Relevance(self._decoded, self._state)
+        problems = [problem for problem in self._state.problems if problem.is_blocking]
+
+        def is_unevaluated(pod: Pod) -> bool:
+            subject = Subject(pods=[pod])
+            for problem in problems:
+                if pod.node_name in problem.reach.nodes or relevance.counts(problem, subject):
+                    return True
+            return has_gap(pod)
+
+        return is_unevaluated
 
     def _missing_node_remedy(self, explanation: PodExplanation) -> str:
         """Name the kind of node that is missing, if no change to those that the pod selects helps."""

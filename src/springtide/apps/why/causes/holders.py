@@ -17,7 +17,7 @@ from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.admission import Admission
 from springtide.model.overlay import Overlay
-from springtide.model.pod import Pod
+from springtide.model.pod import Pod, PodSpec
 from springtide.model.step import Step
 from springtide.state.evaluation import Evaluation
 from springtide.state.pod_owners import workload_name
@@ -62,21 +62,25 @@ class Holders:
 
     def has_rival(self, pod: Pod) -> bool:
         """Return whether another job's pending pod may want the room that is freed for this one."""
-        own, selector = workload_name(pod), dict(pod.spec.node_selector)
-        return any(
-            jobs - {own} and all(selector.get(key, value) == value for key, value in others)
-            for (resource, others), jobs in self._pending.items()
-            if resource == main_request(pod.spec)[0]
-        )
+        own, resource = workload_name(pod), main_request(pod.spec)[0]
+        rows = self._usable_rows(pod)
+        for (job, spec), other in self._pending.items():
+            is_rival = job != own and main_request(spec)[0] == resource
+            if is_rival and not rows.isdisjoint(self._usable_rows(other)):
+                return True
+        return False
+
+    def _usable_rows(self, pod: Pod) -> set[int]:
+        """Return the nodes that a pod fits, now or once others have ended."""
+        state = self._evaluation.released
+        pod_class, count = state.classifier.classify(pod), state.snapshot.ledger.count
+        busy = state.tables.preemption_candidates(pod_class, below=count)
+        return {*state.tables.candidates(pod_class).tolist(), *busy.tolist()}
 
     @cached_property
-    def _pending(self) -> dict[tuple[str, tuple[tuple[str, str], ...]], set[str]]:
-        """Return the jobs with pending pods, by the main resource and the node selector of those."""
-        jobs = defaultdict(set)
-        by_job = {(workload_name(p), p.spec) for p in self._evaluation.released.snapshot.pending}
-        for job, spec in by_job:
-            jobs[main_request(spec)[0], spec.node_selector].add(job)
-        return jobs
+    def _pending(self) -> dict[tuple[str, PodSpec], Pod]:
+        """Return one pending pod of each job and spec."""
+        return {(workload_name(p), p.spec): p for p in self._evaluation.released.snapshot.pending}
 
     def of_namespace(self, pod: Pod) -> tuple[str, ...]:
         """Return the other jobs of a pod's namespace that have the most of what it requests."""

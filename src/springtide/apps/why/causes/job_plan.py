@@ -111,6 +111,7 @@ class JobPlan:
         known: SolvedPlan | None = None,
     ) -> None:
         self.decoded = decoded = evaluation.decoded
+        self._evaluation = evaluation
         state = evaluation.plannable
         self.state = replace(state, snapshot=state.snapshot.without_pending(without))
         self.solved = known or solve(
@@ -153,7 +154,10 @@ class JobPlan:
         if (share := self.solved.caveat_of(pods)) and all(pod.key in self.now for pod in pods):
             message = f"its pods fit only in most orders of arrival. {share}"
             problems.append(InputProblem(source="", object="", message=message, is_blocking=True))
-        return problems
+        if not problems or self._evaluation.preemptions.reserved():
+            return problems
+        # A check that other jobs' pods have cut off says nothing about a job with ample room.
+        return [] if self._evaluation.relevance.is_sure_to_fit(pods) else problems
 
     def unplaced(self, pods: Sequence[Pod]) -> list[Pod]:
         return [pod for pod in pods if pod.key not in self.now and pod.key not in self.new_nodes]

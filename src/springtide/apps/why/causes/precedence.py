@@ -99,8 +99,9 @@ class JobCauses:
             self._nominated,
             self._volume_in_use,
             self._has_room,
-            # 5. Some pod lacks room. An autoscaler that has tried knows of a pool that the input
-            # may not show, and a job that never fits must not be told to wait for its turn.
+            # 5. Some pod lacks room. kube-scheduler preempts at once, even the job's own old pods.
+            # An autoscaler that has tried knows of a pool that the input may not show. A job that
+            # never fits must not be told to wait for its turn.
             self._preemption,
             self._scale_up_failed,
             self._never,
@@ -258,11 +259,14 @@ class JobCauses:
 
     def _preemption(self) -> Finding | None:
         by_pod = self._evaluation.preemptions.victims
-        if self._on_idle_nodes and not self._scale_up_failed():
+        if self._victims is None or any(pod.uid not in by_pod for pod in self.pending):
             return None
-        if self._victims and all(pod.uid in by_pod for pod in self.pending):
-            return Finding(Preemption(victims=self._victims))
-        return None
+        # A rollout can spare its old pods. Any other job would only trade one pod for another.
+        job, evicted = self._job, {pod.uid for own in self.pending for pod in by_pod[own.uid]}
+        evicts_own = any(pod.uid in evicted for pod in job.pods)
+        if evicts_own and not self._evaluation.has_old_pods(job.label, job.pods):
+            return None
+        return Finding(Preemption(victims=self._victims))
 
     def _scale_up_failed(self) -> Finding | None:
         if self._holds:

@@ -44,9 +44,14 @@ class LeftOut(msgspec.Struct, frozen=True):
 
     @property
     def launch_refusal(self) -> Rejection | None:
-        """Return the `rejection`, if a new node would fit the pod but is not launched for it."""
-        rejection = self.rejection
-        return rejection if rejection and rejection.rule == launch.RULE else None
+        """Return why a new node that would fit the pod is not launched for it."""
+        rejections = dict(self.obstacle.on_groups) if self.obstacle else {}
+        closest = rejections.get(self.closest)
+        # A group that is at its limit comes nearer. One whose nodes do not fit says nothing.
+        if closest and closest.rule == LIMIT:
+            return None
+        found = (item for item in (closest, *rejections.values()) if item)
+        return next((item for item in found if item.rule == launch.RULE), None)
 
     def describe(self) -> str:
         """Return a clause, or ''."""
@@ -137,8 +142,8 @@ class ScaleUp(LacksRoom, frozen=True, kw_only=True):
     def describe(self, job: Diagnosis) -> str:
         return f"starts after adding {format_added(self.added)}: {self.reason(job)}"
 
-    def describe_doubted(self, _job: Diagnosis, doubt: InputProblem) -> str:
-        return f"needs {self._nodes()}, but may not start even then: {doubt.finding}"
+    def describe_doubted(self, job: Diagnosis, _doubt: InputProblem) -> str:
+        return f"needs {self._nodes()}, but may not start even then: {job.doubt_clause}"
 
     def describe_later(self, job: Diagnosis) -> str:
         return f"It needs {self._nodes()}: {self.reason(job)}."

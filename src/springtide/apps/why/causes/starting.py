@@ -81,8 +81,8 @@ class HasRoom(Cause, frozen=True, kw_only=True):
     def describe_later(self, _job: Diagnosis) -> str:
         return "There is room for it."
 
-    def describe_doubted(self, _job: Diagnosis, doubt: InputProblem) -> str:
-        return f"has room now, but may not start: {doubt.finding}"
+    def describe_doubted(self, job: Diagnosis, _doubt: InputProblem) -> str:
+        return f"has room now, but may not start: {job.doubt_clause}"
 
     def describe_capacity(self, job: Diagnosis) -> str:
         return f"has room for its {pluralize(len(job.pending), 'pod')}"

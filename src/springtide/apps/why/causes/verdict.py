@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from functools import cached_property
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -13,12 +14,15 @@ from springtide.apps.why.causes.job_steps import JobSteps
 from springtide.apps.why.causes.precedence import Finding, JobCauses, quoted_status
 from springtide.apps.why.causes.reused_nodes import ReusedNodes
 from springtide.apps.why.causes.starting import Preemption
-from springtide.apps.why.report import Verdict
+from springtide.apps.why.report import GETTING_ROOM, Verdict
 from springtide.apps.why.selection.job_selection import SelectedJob
 from springtide.apps.why.wording.victims import evicted_workload
 from springtide.model.admission import Admission
 from springtide.model.problem import InputProblem
 from springtide.model.step import Stall, Step
+
+_BY_FREE_ROOM: Final = frozenset({*GETTING_ROOM, Verdict.AFTER_PREEMPTION, Verdict.WAITS_FOR_NODES})
+"""The verdicts that depend on where other pending pods go."""
 
 
 class JobEvaluator:
@@ -33,7 +37,7 @@ class JobEvaluator:
     def diagnose(
         self, job: SelectedJob, known: Sequence[InputProblem]
     ) -> tuple[Diagnosis, list[InputProblem]]:
-        """Return the diagnosis, and the problems that its plan adds to the `known` ones."""
+        """Return the diagnosis and its problems: the `known` ones that matter, and those it finds."""
         cluster = self._cluster
         job = cluster.statuses.with_cluster(job)
         if preempting := [item for item in cluster.admissions(job.pods) if item.victims]:
@@ -51,8 +55,14 @@ class JobEvaluator:
         cause = causes.stopped or cluster.statuses.with_suspension(observed.cause, job)
 
         # 3. Keep the doubts that can change the answer.
-        problems = [*found.problems, *filter(None, [observed.doubt])]
-        doubts = (*_still_open(known, causes, found), *problems)
+        problems = [*_still_open(known, causes, found), *found.problems]
+        problems += filter(None, [observed.doubt])
+        doubt = next((problem for problem in problems if problem.is_blocking), None)
+        if found.cause.verdict in _BY_FREE_ROOM:
+            evaluation = self._evaluation
+            rivals = evaluation.relevance.of_rivals(evaluation.problems, pending)
+            problems += rivals
+            doubt = doubt or next(map(_of_rival, rivals), None)
         diagnosis = Diagnosis(
             job=job.label,
             cause=cause,
@@ -71,7 +81,7 @@ class JobEvaluator:
             admissions=tuple(causes.admissions),
             capacity_object=causes.capacity_object,
             wants=cluster.explainer.demands.of(pending),
-            doubt=next((problem for problem in doubts if problem.is_blocking), None),
+            doubt=doubt,
         )
         return diagnosis, problems
 
@@ -112,7 +122,7 @@ class JobEvaluator:
             stall = step
         elif diagnosis.stall and diagnosis.stall.step is Step.ADD_NODE:
             stall = diagnosis.stall
-        return replace(diagnosis, cause=cause, starting=0, stall=stall), [*unchecked, *problems]
+        return replace(diagnosis, cause=cause, starting=0, stall=stall), problems
 
     @cached_property
     def _after_evictions(self) -> "JobEvaluator":
@@ -137,6 +147,13 @@ def _still_open(
     if causes.stopped:
         return ()
     return [problem for problem in known if not problem.hides_more_pods]
+
+
+def _of_rival(problem: InputProblem) -> InputProblem:
+    """Reword a problem, which would otherwise read as the job's own."""
+    rival = problem.object.replace("/", " ", 1)
+    message = f"it competes for nodes with {rival}, which is not fully evaluated."
+    return InputProblem(source="", object="", message=message, is_blocking=True)
 
 
 def _starting(causes: JobCauses, found: Finding) -> int:

@@ -8,6 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.model.gang import GANG_SCHEDULER
+from springtide.model.problem import Reach
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers import kserve, ray, trainer
@@ -38,7 +39,8 @@ def custom_state(
     root = to_field(resource)
     if _is_idle(root, row):
         return DesiredState()
-    caveats = [Caveat(test.path, _UNSUPPORTED) for test in row.unsupported if root.passes(test)]
+    unsupported = [test.path for test in row.unsupported if root.passes(test)]
+    caveats = [Caveat(path, _UNSUPPORTED, reach=Reach(only_narrows=True)) for path in unsupported]
     if row.runtimes:
         root = _RESOLVERS[row.kind](root, _visible(runtimes, resource, row), caveats)
     if row.group == ray.GROUP:

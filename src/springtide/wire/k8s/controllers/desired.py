@@ -6,6 +6,7 @@ from enum import Enum
 import msgspec
 
 from springtide.base.suggestions import closest_match
+from springtide.model.problem import Reach
 from springtide.model.topology import GroupTopology
 from springtide.wire.k8s import schema
 
@@ -49,6 +50,7 @@ class Caveat(msgspec.Struct, frozen=True):
     is_blocking: bool = True
     hides_more_pods: bool = False
     prevents_pods: bool = False
+    reach: Reach = Reach()
 
 
 class DesiredState(msgspec.Struct, frozen=True, kw_only=True):

@@ -8,7 +8,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from springtide.model.kueue import KueueObjects, Workload
-from springtide.model.problem import InputProblem
+from springtide.model.problem import InputProblem, Reach
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.admission_input import AdmissionObjects
 from springtide.wire.k8s.controllers.fields import to_field
@@ -104,7 +104,11 @@ class KueueReader:
             ):
                 message = "its pods are not planned for, because it is malformed."
                 yield InputProblem(
-                    source=item.source, object=name, message=message, is_blocking=True
+                    source=item.source,
+                    object=name,
+                    message=message,
+                    is_blocking=True,
+                    reach=Reach(is_stored=not item.is_manifest),
                 )
 
     def _merge_duplicates(self, items: Iterable[CustomObject]) -> dict[str, CustomObject]:

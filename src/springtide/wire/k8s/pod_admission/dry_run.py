@@ -42,13 +42,19 @@ _CONSTRAINT_SUBJECT: Final = "security.openshift.io/validated-scc-subject-type"
 def dry_run_requests(
     manifests: Iterable[Pod], admission: ApiAdmission, namespace: str
 ) -> dict[ManifestTemplate, dict[str, Any]]:
-    """Return the Pod to submit for each template of a manifest, and of the selected namespace."""
+    """Return the Pod to submit for each template of a manifest, or else of the selected namespace.
+
+    A webhook that is down for another team's stored workload must not fail the check of a manifest.
+    """
     requests = {}
+    has_manifests = any(not item.is_stored for item in admission.templates.values())
     for pod in manifests:
         template = admission.templates[pod.key]
         # No pod comes of an invalid workload, and an invalid namespace has no URL.
         is_valid = not template.error and is_dns_label(pod.namespace)
-        is_selected = not template.is_stored or namespace in {"", pod.namespace}
+        is_selected = not template.is_stored or (
+            not has_manifests and namespace in {"", pod.namespace}
+        )
         if is_valid and is_selected and template not in requests:
             requests[template] = _to_request(template, pod.name)
     return requests
