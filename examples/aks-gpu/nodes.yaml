@@ -10,7 +10,7 @@ metadata:
     topology.kubernetes.io/region: eastus
     topology.kubernetes.io/zone: "0"
 status:
-  allocatable: {cpu: 3860m, memory: 14Gi, pods: "30"}
-  capacity: {cpu: "4", memory: 16Gi, pods: "30"}
+  allocatable: {cpu: 3860m, ephemeral-storage: 90Gi, memory: 14Gi, pods: "30"}
+  capacity: {cpu: "4", ephemeral-storage: 90Gi, memory: 16Gi, pods: "30"}
   conditions:
   - {type: Ready, status: "True"}

@@ -4,8 +4,8 @@ metadata:
   name: gpu-0
   labels: {kubernetes.io/hostname: gpu-0, pool: gpu, topology.kubernetes.io/zone: a}
 status:
-  allocatable: {cpu: "16", memory: 64Gi, pods: "110"}
-  capacity: {cpu: "16", memory: 64Gi, pods: "110"}
+  allocatable: {cpu: "16", ephemeral-storage: 90Gi, memory: 64Gi, pods: "110"}
+  capacity: {cpu: "16", ephemeral-storage: 90Gi, memory: 64Gi, pods: "110"}
   conditions: [{type: Ready, status: "True"}]
 ---
 apiVersion: resource.k8s.io/v1

@@ -13,6 +13,7 @@ items:
   status:
     allocatable: &id001
       cpu: '32'
+      ephemeral-storage: 480Gi
       memory: 128Gi
       pods: '110'
       nvidia.com/gpu: '40'
@@ -33,6 +34,7 @@ items:
   status:
     allocatable: &id002
       cpu: '32'
+      ephemeral-storage: 480Gi
       memory: 128Gi
       pods: '110'
       nvidia.com/gpu: '40'
@@ -53,6 +55,7 @@ items:
   status:
     allocatable: &id003
       cpu: '32'
+      ephemeral-storage: 480Gi
       memory: 128Gi
       pods: '110'
       nvidia.com/gpu: '30'
@@ -72,6 +75,7 @@ items:
   status:
     allocatable: &id004
       cpu: '32'
+      ephemeral-storage: 480Gi
       memory: 128Gi
       pods: '110'
     capacity: *id004
@@ -91,6 +95,7 @@ items:
   status:
     allocatable: &id005
       cpu: '32'
+      ephemeral-storage: 480Gi
       memory: 128Gi
       pods: '110'
       nvidia.com/gpu: '80'
@@ -111,6 +116,7 @@ items:
   status:
     allocatable: &id006
       cpu: '32'
+      ephemeral-storage: 480Gi
       memory: 128Gi
       pods: '110'
     capacity: *id006

@@ -12,8 +12,8 @@ items:
       node.kubernetes.io/instance-type: m6i.2xlarge
       topology.kubernetes.io/zone: us-east-1a
   status:
-    allocatable: {cpu: 7910m, memory: 30Gi, pods: "58"}
-    capacity: {cpu: 7910m, memory: 30Gi, pods: "58"}
+    allocatable: {cpu: 7910m, ephemeral-storage: 90Gi, memory: 30Gi, pods: "58"}
+    capacity: {cpu: 7910m, ephemeral-storage: 90Gi, memory: 30Gi, pods: "58"}
     conditions:
     - {type: Ready, status: "True"}
 - apiVersion: v1
@@ -30,8 +30,8 @@ items:
     taints:
     - {key: nvidia.com/gpu, effect: NoSchedule}
   status:
-    allocatable: {cpu: 7910m, memory: 30Gi, pods: "58", nvidia.com/gpu: "1"}
-    capacity: {cpu: 7910m, memory: 30Gi, pods: "58", nvidia.com/gpu: "1"}
+    allocatable: {cpu: 7910m, ephemeral-storage: 90Gi, memory: 30Gi, pods: "58", nvidia.com/gpu: "1"}
+    capacity: {cpu: 7910m, ephemeral-storage: 90Gi, memory: 30Gi, pods: "58", nvidia.com/gpu: "1"}
     conditions:
     - {type: Ready, status: "True"}
 - apiVersion: v1
@@ -48,8 +48,8 @@ items:
     taints:
     - {key: nvidia.com/gpu, effect: NoSchedule}
   status:
-    allocatable: {cpu: 47810m, memory: 178Gi, pods: "58", nvidia.com/gpu: "4"}
-    capacity: {cpu: 47810m, memory: 178Gi, pods: "58", nvidia.com/gpu: "4"}
+    allocatable: {cpu: 47810m, ephemeral-storage: 90Gi, memory: 178Gi, pods: "58", nvidia.com/gpu: "4"}
+    capacity: {cpu: 47810m, ephemeral-storage: 90Gi, memory: 178Gi, pods: "58", nvidia.com/gpu: "4"}
     conditions:
     - {type: Ready, status: "True"}
 - apiVersion: v1

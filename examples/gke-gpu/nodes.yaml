@@ -10,7 +10,7 @@ metadata:
     topology.kubernetes.io/region: us-central1
     topology.kubernetes.io/zone: us-central1-a
 status:
-  allocatable: {cpu: 3920m, memory: 13Gi, pods: "110"}
-  capacity: {cpu: "4", memory: 16Gi, pods: "110"}
+  allocatable: {cpu: 3920m, ephemeral-storage: 90Gi, memory: 13Gi, pods: "110"}
+  capacity: {cpu: "4", ephemeral-storage: 90Gi, memory: 16Gi, pods: "110"}
   conditions:
   - {type: Ready, status: "True"}

@@ -22,7 +22,7 @@ items:
   spec: &h100-spec
     taints: [{key: nvidia.com/gpu, value: "true", effect: NoSchedule}]
   status: &h100-status
-    capacity: &h100-size {cpu: 191450m, memory: 1992Gi, pods: "110", nvidia.com/gpu: "8"}
+    capacity: &h100-size {cpu: 191450m, ephemeral-storage: 480Gi, memory: 1992Gi, pods: "110", nvidia.com/gpu: "8"}
     allocatable: *h100-size
     conditions: [{type: Ready, status: "True", lastHeartbeatTime: "2026-12-27T09:30:00Z"}]
 - apiVersion: v1
@@ -65,7 +65,7 @@ items:
   spec: &l40s-spec
     taints: [{key: nvidia.com/gpu, value: "true", effect: NoSchedule}]
   status: &l40s-status
-    capacity: &l40s-size {cpu: 47810m, memory: 365Gi, pods: "110", nvidia.com/gpu: "4"}
+    capacity: &l40s-size {cpu: 47810m, ephemeral-storage: 480Gi, memory: 365Gi, pods: "110", nvidia.com/gpu: "4"}
     allocatable: *l40s-size
     conditions: [{type: Ready, status: "True", lastHeartbeatTime: "2026-12-27T09:30:00Z"}]
 - apiVersion: v1
@@ -123,7 +123,7 @@ items:
   spec: &a10g-spec
     taints: [{key: nvidia.com/gpu, value: "true", effect: NoSchedule}]
   status: &a10g-status
-    capacity: &a10g-size {cpu: 7910m, memory: 29Gi, pods: "110", nvidia.com/gpu: "1"}
+    capacity: &a10g-size {cpu: 7910m, ephemeral-storage: 480Gi, memory: 29Gi, pods: "110", nvidia.com/gpu: "1"}
     allocatable: *a10g-size
     conditions: [{type: Ready, status: "True", lastHeartbeatTime: "2026-12-27T09:30:00Z"}]
 - apiVersion: v1
@@ -154,7 +154,7 @@ items:
       topology.kubernetes.io/region: us-east-1
       topology.kubernetes.io/zone: us-east-1a
   status: &system-status
-    capacity: &system-size {cpu: 7910m, memory: 29Gi, pods: "110"}
+    capacity: &system-size {cpu: 7910m, ephemeral-storage: 480Gi, memory: 29Gi, pods: "110"}
     allocatable: *system-size
     conditions: [{type: Ready, status: "True", lastHeartbeatTime: "2026-12-27T09:30:00Z"}]
 - apiVersion: v1

@@ -11,8 +11,8 @@ metadata:
 spec:
   providerID: cloud:///zone-1/l4/i-0d4b5b2a
 status:
-  allocatable: {cpu: '16', memory: 64Gi, pods: '110', nvidia.com/gpu: '20'}
-  capacity: {cpu: '16', memory: 64Gi, pods: '110', nvidia.com/gpu: '20'}
+  allocatable: {cpu: '16', ephemeral-storage: 90Gi, memory: 64Gi, pods: '110', nvidia.com/gpu: '20'}
+  capacity: {cpu: '16', ephemeral-storage: 90Gi, memory: 64Gi, pods: '110', nvidia.com/gpu: '20'}
   conditions:
   - {type: Ready, status: 'True'}
 ---

@@ -13,10 +13,12 @@ items:
   status:
     allocatable:
       cpu: "8"
+      ephemeral-storage: 90Gi
       memory: 32Gi
       pods: "110"
     capacity:
       cpu: "8"
+      ephemeral-storage: 90Gi
       memory: 32Gi
       pods: "110"
     conditions:

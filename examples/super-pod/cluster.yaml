@@ -11,7 +11,7 @@ items:
           "Ascend910-10":{}, "Ascend910-11":{}, "Ascend910-12":{}, "Ascend910-13":{},
           "Ascend910-14":{}, "Ascend910-15":{}}
     status: &a3
-      capacity: &a3-size {cpu: 192, memory: 1536Gi, pods: 110, huawei.com/Ascend910: 16}
+      capacity: &a3-size {cpu: 192, ephemeral-storage: 480Gi, memory: 1536Gi, pods: 110, huawei.com/Ascend910: 16}
       allocatable: *a3-size
   - {metadata: {name: sp0-n1, labels: {pool: a3}, annotations: *a3-chips}, status: *a3}
   - {metadata: {name: sp0-n2, labels: {pool: a3}, annotations: *a3-chips}, status: *a3}

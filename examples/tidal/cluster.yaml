@@ -1,7 +1,7 @@
 apiVersion: v1
 kind: NodeList
 items:
-  - {metadata: {name: n00}, status: &node {allocatable: {cpu: 192, memory: 1536Gi, pods: 110, huawei.com/Ascend910: 8}}}
+  - {metadata: {name: n00}, status: &node {allocatable: {cpu: 192, ephemeral-storage: 480Gi, memory: 1536Gi, pods: 110, huawei.com/Ascend910: 8}}}
   - {metadata: {name: n01}, status: *node}
   - {metadata: {name: n02}, status: *node}
   - {metadata: {name: n03}, status: *node}

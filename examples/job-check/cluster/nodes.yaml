@@ -5,8 +5,8 @@ metadata:
   name: h100-1
   labels: {kubernetes.io/hostname: h100-1, example.com/pool: h100}
 status:
-  capacity: {cpu: "96", memory: 900Gi, pods: "110", nvidia.com/gpu: "8"}
-  allocatable: {cpu: "96", memory: 900Gi, pods: "110", nvidia.com/gpu: "8"}
+  capacity: {cpu: "96", ephemeral-storage: 480Gi, memory: 900Gi, pods: "110", nvidia.com/gpu: "8"}
+  allocatable: {cpu: "96", ephemeral-storage: 480Gi, memory: 900Gi, pods: "110", nvidia.com/gpu: "8"}
   conditions: [{type: Ready, status: "True"}]
 ---
 apiVersion: v1
@@ -15,8 +15,8 @@ metadata:
   name: h100-2
   labels: {kubernetes.io/hostname: h100-2, example.com/pool: h100}
 status:
-  capacity: {cpu: "96", memory: 900Gi, pods: "110", nvidia.com/gpu: "8"}
-  allocatable: {cpu: "96", memory: 900Gi, pods: "110", nvidia.com/gpu: "8"}
+  capacity: {cpu: "96", ephemeral-storage: 480Gi, memory: 900Gi, pods: "110", nvidia.com/gpu: "8"}
+  allocatable: {cpu: "96", ephemeral-storage: 480Gi, memory: 900Gi, pods: "110", nvidia.com/gpu: "8"}
   conditions: [{type: Ready, status: "True"}]
 ---
 apiVersion: v1
@@ -25,8 +25,8 @@ metadata:
   name: h100-3
   labels: {kubernetes.io/hostname: h100-3, example.com/pool: h100}
 status:
-  capacity: {cpu: "96", memory: 900Gi, pods: "110", nvidia.com/gpu: "8"}
-  allocatable: {cpu: "96", memory: 900Gi, pods: "110", nvidia.com/gpu: "8"}
+  capacity: {cpu: "96", ephemeral-storage: 480Gi, memory: 900Gi, pods: "110", nvidia.com/gpu: "8"}
+  allocatable: {cpu: "96", ephemeral-storage: 480Gi, memory: 900Gi, pods: "110", nvidia.com/gpu: "8"}
   conditions: [{type: Ready, status: "True"}]
 ---
 apiVersion: v1
@@ -35,8 +35,8 @@ metadata:
   name: h100-4
   labels: {kubernetes.io/hostname: h100-4, example.com/pool: h100}
 status:
-  capacity: {cpu: "96", memory: 900Gi, pods: "110", nvidia.com/gpu: "8"}
-  allocatable: {cpu: "96", memory: 900Gi, pods: "110", nvidia.com/gpu: "8"}
+  capacity: {cpu: "96", ephemeral-storage: 480Gi, memory: 900Gi, pods: "110", nvidia.com/gpu: "8"}
+  allocatable: {cpu: "96", ephemeral-storage: 480Gi, memory: 900Gi, pods: "110", nvidia.com/gpu: "8"}
   conditions: [{type: Ready, status: "True"}]
 ---
 apiVersion: springtide.io/v1alpha1
