@@ -53,6 +53,7 @@ pods:
     pods: []
     moves: []
     command: ''
+    pool: ''
   - kind: AddNode
     text: add 1 more node to group h100 (1 → 2)
     subject: h100
@@ -62,6 +63,7 @@ pods:
     pods: []
     moves: []
     command: ''
+    pool: ''
   - kind: AskLess
     text: 'request nvidia.com/gpumem: 15360 instead of 73728'
     subject: nvidia.com/gpumem
@@ -71,6 +73,7 @@ pods:
     pods: []
     moves: []
     command: ''
+    pool: ''
   - kind: ReleaseDevices
     text: stop team-d/finetune-0 to free devices
     subject: gpu-h100-1
@@ -81,6 +84,7 @@ pods:
     - team-d/finetune-0
     moves: []
     command: ''
+    pool: ''
   groups:
   - group: t4
     reason: 8/8 CardInsufficientMemory
@@ -157,6 +161,7 @@ pods:
     pods: []
     moves: []
     command: ''
+    pool: ''
   - kind: AskLess
     text: 'request nvidia.com/gpumem: 15360 instead of 90000'
     subject: nvidia.com/gpumem
@@ -166,6 +171,7 @@ pods:
     pods: []
     moves: []
     command: ''
+    pool: ''
   groups:
   - group: a100-80g
     reason: 8/8 CardInsufficientMemory
@@ -253,6 +259,7 @@ pods:
     pods: []
     moves: []
     command: ''
+    pool: ''
   - kind: AddNode
     text: add 1 more node to group h100 (1 → 2)
     subject: h100
@@ -262,6 +269,7 @@ pods:
     pods: []
     moves: []
     command: ''
+    pool: ''
   - kind: AskLess
     text: 'request nvidia.com/gpumem: 15360 instead of 65536'
     subject: nvidia.com/gpumem
@@ -271,6 +279,7 @@ pods:
     pods: []
     moves: []
     command: ''
+    pool: ''
   - kind: ReleaseDevices
     text: stop team-d/finetune-0 to free devices
     subject: gpu-h100-1
@@ -281,6 +290,7 @@ pods:
     - team-d/finetune-0
     moves: []
     command: ''
+    pool: ''
   groups:
   - group: t4
     reason: 8/8 CardInsufficientMemory

@@ -150,9 +150,9 @@ def test_a_holder_of_equal_priority_is_named_but_not_stopped_if_it_is_of_the_sam
 
     assert code == 1
     assert by_node(pod, "sentence")["gpu-1"].endswith("; devices held by ml/llm-5d8f7-a")
-    assert [(change["kind"], change["after"], change["pods"]) for change in pod["changes"]] == [
-        ("RaiseMaxSize", "2", []),
-    ]
+    changes = [(change["kind"], change["after"], change["pods"]) for change in pod["changes"]]
+    sharing = [] if replacements else [("ShareDevices", "12288", [])]
+    assert changes == [*sharing, ("RaiseMaxSize", "2", [])]
     assert plan(case)[1]["stuck"][0]["causes"] == ["On node gpu-1: devices held by ml/llm-5d8f7-a."]
 
 

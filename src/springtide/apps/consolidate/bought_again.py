@@ -10,7 +10,7 @@ from springtide.base.clock import Clock
 from springtide.edge.machine import SeededRng
 from springtide.engine.explain.tolerations import (
     describe_condition,
-    has_condition_taint,
+    is_condition_taint,
     missing_tolerations,
     tolerating_all,
 )
@@ -51,7 +51,7 @@ def closed_nodes(
             for name in closed.keys() - needed.keys():
                 row = ledger.rows[name]
                 missing = missing_tolerations(pod, ledger.nodes[row])
-                is_temporary = all(has_condition_taint(frozenset({taint})) for taint in missing)
+                is_temporary = all(map(is_condition_taint, missing))
                 if missing and is_temporary and tables.fit(tolerant, row):
                     detail = f"it is {describe_condition(missing)}"
                     needed[name] = Unremovable(UnremovableReason.CLOSED, pod, detail=detail)

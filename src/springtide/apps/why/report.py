@@ -129,7 +129,8 @@ class ChangeReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
     `text` describes it. `subject` changes from `before` to `after`, where applicable. The pod then
     fits `node`; `pods` would be evicted. `moves` has their destinations, in the order to follow.
-    `command` makes the change, and is quoted for a POSIX shell.
+    `command` makes the change, and is quoted for a POSIX shell. If the pod would leave the nodes
+    that it selects, `pool` is where it would run.
     """
 
     kind: ChangeKind
@@ -141,6 +142,7 @@ class ChangeReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     pods: tuple[str, ...] = ()
     moves: tuple[MoveReport, ...] = ()
     command: str = ""
+    pool: str = ""
 
 
 class PodDemand(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

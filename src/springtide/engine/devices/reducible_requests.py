@@ -91,7 +91,7 @@ def _reduce_container(container: Container, request: ReducibleRequest, value: in
     if requested is None or requested <= value:
         return container
     if requested == request.requested and request.whole_only:
-        container = _without(container, request.whole_only)
+        container = without_resources(container, request.whole_only)
     return replace(
         container,
         limits=with_quantity(container.limits, request.resource, from_int(value)),
@@ -114,9 +114,9 @@ def requested_amount(container: Container, request: ReducibleRequest) -> int | N
     return quantity.nano // NANO
 
 
-def _without(container: Container, name: str) -> Container:
+def without_resources(container: Container, *names: str) -> Container:
     return replace(
         container,
-        limits=tuple(pair for pair in container.limits if pair[0] != name),
-        requests=tuple(pair for pair in container.requests if pair[0] != name),
+        limits=tuple(pair for pair in container.limits if pair[0] not in names),
+        requests=tuple(pair for pair in container.requests if pair[0] not in names),
     )

@@ -1,8 +1,10 @@
 """Suggested changes, in the order in which an operator would try them.
 
-What keeps the pod's intent comes first: a new node, which an autoscaler adds by itself; what the
-owner evidently meant; and what an operator can do. Then come changes to the pod, and last the end
-of pods that preemption would not evict. Within a tier, the smaller change is first.
+What keeps the pod's intent comes first: a setting that shares the present devices; a new node, which
+an autoscaler adds by itself; what an operator can do; and what the owner evidently meant. Then come
+changes to the pod, of which leaving its pool is the last, as another may have other devices. The
+end of pods that preemption would not evict is the last resort. Within a tier, the smaller change is
+first.
 """
 
 from enum import IntEnum, StrEnum, auto
@@ -31,6 +33,7 @@ class ChangeKind(StrEnum):
     RELEASE_DEVICES = "ReleaseDevices"
     SWITCH_RESOURCE = "SwitchResource"
     MOVE_PODS = "MovePods"
+    SHARE_DEVICES = "ShareDevices"
 
 
 class ObstacleKind(StrEnum):
@@ -54,9 +57,10 @@ HALF: Final = 0.5
 
 
 class _Tier(IntEnum):
+    SHARE = auto()
     ADD_NODE = auto()
-    INTENDED = auto()
     RESTORE = auto()
+    INTENDED = auto()
     QUOTA = auto()
     MOVE = auto()
     MAX_SIZE = auto()
@@ -64,10 +68,13 @@ class _Tier(IntEnum):
     RELAX = auto()
     REDUCE = auto()
     REWORK = auto()
+    COMPOUND = auto()
+    LEAVE = auto()
     STOP = auto()
 
 
 _TIERS: Final = {
+    ChangeKind.SHARE_DEVICES: _Tier.SHARE,
     ChangeKind.ADD_NODE: _Tier.ADD_NODE,
     ChangeKind.LIFT_GATES: _Tier.INTENDED,
     ChangeKind.RESTORE_NODE: _Tier.RESTORE,
@@ -76,7 +83,7 @@ _TIERS: Final = {
     ChangeKind.RAISE_MAX_SIZE: _Tier.MAX_SIZE,
     ChangeKind.FREE_PODS: _Tier.PREEMPT,
     ChangeKind.ADD_TOLERATION: _Tier.RELAX,
-    ChangeKind.DROP_NODE_SELECTOR: _Tier.RELAX,
+    ChangeKind.DROP_NODE_SELECTOR: _Tier.LEAVE,
     ChangeKind.DROP_AFFINITY: _Tier.RELAX,
     ChangeKind.DROP_ANNOTATION: _Tier.RELAX,
     ChangeKind.DROP_HOST_PORT: _Tier.RELAX,
@@ -100,7 +107,9 @@ class SuggestedChange(msgspec.Struct, frozen=True, kw_only=True):
     `subject` (a resource, taint, label, annotation, node or group) changes from `before` to
     `after`, where it has a value. The pod then fits `node`. `pods` are the pods to remove, or to
     move as in `moves`. `pod` is the modified pod, if it changes. `size` ranks changes within a tier.
-    A change to the pod `is_intended` if its owner evidently meant it. `command` makes the change.
+    A change to the pod `is_intended` if its owner evidently meant it. One that `leaves_pool`
+    drops a part of the pod's choice of nodes. One that `is_compound` removes two obstacles at once.
+    `command` makes the change.
     """
 
     kind: ChangeKind
@@ -114,6 +123,8 @@ class SuggestedChange(msgspec.Struct, frozen=True, kw_only=True):
     pod: Pod | None = None
     size: float = 1.0
     is_intended: bool = False
+    leaves_pool: bool = False
+    is_compound: bool = False
     command: tuple[str, ...] = ()
 
 
@@ -123,6 +134,10 @@ def smallest_first(changes: list[SuggestedChange]) -> tuple[SuggestedChange, ...
 
 
 def _tier(change: SuggestedChange) -> _Tier:
+    if change.leaves_pool:
+        return _Tier.LEAVE
+    if change.is_compound:
+        return _Tier.COMPOUND
     if change.is_intended and change.kind is not ChangeKind.RESTORE_NODE:
         return _Tier.INTENDED
     if change.kind is ChangeKind.ASK_LESS and change.size > HALF:

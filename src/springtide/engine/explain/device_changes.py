@@ -11,8 +11,15 @@ from msgspec.structs import replace
 from springtide.base.quantity import from_int
 from springtide.engine.devices.reducible_requests import edit_containers, with_quantity
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange
-from springtide.engine.explain.trial import PodTrial
+from springtide.engine.explain.tolerations import (
+    is_condition_taint,
+    missing_tolerations,
+    tolerating_all,
+)
+from springtide.engine.explain.trial import PodTrial, swap_node
+from springtide.engine.scaleup.causes import format_taint
 from springtide.engine.scaleup.device_causes import DeviceCauses, short_accelerators
+from springtide.model.accelerators import accelerator_family
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Container, Pod
 from springtide.model.rejection import Rejection
@@ -29,7 +36,8 @@ def suggest_device_changes(
     pod: Pod, trial: PodTrial, causes: DeviceCauses, overlay: Overlay
 ) -> Iterator[SuggestedChange]:
     """Yield one repair and the substitute resources that make the pod fit."""
-    yield from suggest_repairs(pod, trial, causes, overlay)
+    repairs = list(suggest_repairs(pod, trial, causes, overlay))
+    yield from repairs or _repairs_behind_taints(pod, trial, causes, overlay)
     for resource, rows in _rows_short_of_one_resource(trial.rejections(pod)).items():
         switches = (
             _switch(pod, resource, name, trial) for name in causes.substitutes(resource, rows)
@@ -52,6 +60,28 @@ def suggest_repairs(
             for row in islice(faulty, REPAIRED_NODES_MAX)
         )
         yield from islice(filter(None, repairs), 1)
+
+
+def _repairs_behind_taints(
+    pod: Pod, trial: PodTrial, causes: DeviceCauses, overlay: Overlay
+) -> Iterator[SuggestedChange]:
+    """Yield one repair that makes the pod fit if it also tolerates the node's taints."""
+    tolerant = tolerating_all(pod)
+    for resource in filter(accelerator_family, dict(trial.class_of(pod).amounts)):
+        if not causes.faults(resource):
+            continue
+        for change in suggest_repairs(tolerant, trial, causes, overlay):
+            row = overlay.ledger.rows[change.node]
+            missing = missing_tolerations(pod, overlay.ledger.nodes[row])
+            if not missing or any(map(is_condition_taint, missing)):
+                continue
+            fault = causes.faults(resource).get(row)
+            tolerate = f"tolerate the taint {' and '.join(sorted(map(format_taint, missing)))}"
+            text = f"{tolerate}, and {change.text}"
+            if fault and missing == {fault.taint}:
+                text = f"{tolerate} in the pod and in DaemonSet {fault.repelled}"
+            yield replace(change, text=text, is_compound=True)
+            return
 
 
 def _misspellings(pod: Pod, trial: PodTrial) -> Iterator[tuple[str, str]]:
@@ -91,18 +121,17 @@ def _repair(
         return None
     allocatable = with_quantity(node.allocatable, resource, from_int(needed))
     with overlay.trial():
-        holdings = overlay.release_all(
-            [uid for uid, holding in ledger.holdings.items() if holding.row == row]
-        )
-        overlay.replace_node(
-            row, replace(node, allocatable=allocatable), ledger.inventories_at(row)
-        )
-        overlay.hold_all(holdings)
+        swap_node(overlay, row, replace(node, allocatable=allocatable), ledger.inventories_at(row))
         if not trial.fits_row(pod, row):
             return None
+    text = fault.repair
+    if fault.taint:
+        text = f"let DaemonSet {fault.repelled} tolerate the taint {format_taint(fault.taint)}"
+    elif not capacity:
+        text += f", so that it offers {needed} {resource}"
     return SuggestedChange(
         kind=ChangeKind.RESTORE_NODE,
-        text=fault.repair if capacity else f"{fault.repair}, so that it offers {needed} {resource}",
+        text=text,
         subject=node.name,
         node=node.name,
     )

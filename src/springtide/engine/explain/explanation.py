@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from springtide.engine.devices.reasons import DeviceReason
 from springtide.engine.devices.standard import StandardFamily
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange, smallest_first
+from springtide.engine.explain.conflicts import suggest_foreign_relaxation
 from springtide.engine.explain.device_changes import suggest_device_changes
 from springtide.engine.explain.device_claims import describe_cards, suggest_fewer_devices
 from springtide.engine.explain.device_messages import (
@@ -18,6 +19,7 @@ from springtide.engine.explain.device_messages import (
     describe_missing_slots,
 )
 from springtide.engine.explain.device_results import cells_of, confirmed_rows
+from springtide.engine.explain.device_sharing import suggest_sharing
 from springtide.engine.explain.moves import MoveSearch, device_resource
 from springtide.engine.explain.plugin_messages import describe_plugin_rejection
 from springtide.engine.explain.preempt import release_devices, suggest_preemption
@@ -256,6 +258,8 @@ def _changes(
     yield from _pod_changes(pod, trial)
     yield from suggest_fewer_devices(pod_class, tables)
     yield from suggest_device_changes(pod, trial, inputs.device_causes, overlay)
+    yield from suggest_sharing(pod, trial, evictable.residents, overlay)
+    yield from suggest_foreign_relaxation(pod, trial, evictable.residents, overlay)
     if inputs.move_search is not None and device_resource(pod_class):
         yield from inputs.move_search().suggest(pod)
     lower = list(suggest_preemption(pod, pod_class, tables, overlay=overlay, evictable=evictable))

@@ -1,7 +1,7 @@
 """Finds the obstacle that decides for a pod: that of the nodes which come nearest to taking it."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 import msgspec
@@ -10,15 +10,16 @@ from msgspec.structs import replace
 
 from springtide.base.resource_names import is_extended_resource
 from springtide.engine.devices.reasons import NODE_UNREGISTERED
+from springtide.engine.devices.reducible_requests import edit_containers, without_resources
 from springtide.engine.explain.changes import ObstacleKind
 from springtide.engine.explain.tolerations import (
-    has_condition_taint,
+    is_condition_taint,
     missing_tolerations,
     tolerating_all,
 )
 from springtide.engine.explain.trial import PodTrial
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.scaleup.device_causes import DeviceCauses
+from springtide.engine.scaleup.device_causes import DeviceCauses, pool_and_type
 from springtide.engine.scheduler.framework.dynamic_resources import DynamicResources
 from springtide.model.accelerators import accelerator_family
 from springtide.model.ledger import Ledger
@@ -39,50 +40,132 @@ UNSUITABLE: Final = frozenset(
     }
 )
 """Such nodes are of the wrong kind, whatever their state."""
+_LASTING: Final = UNSUITABLE | {ObstacleKind.CONSTRAINT}
+"""Neither a repair nor the end of other pods removes such an obstacle."""
+_ABOUT_ALL_NODES: Final = frozenset({ObstacleKind.NOT_OFFERED, ObstacleKind.SELECTOR})
+"""These obstacles read "no node has", which any node can disprove."""
 
 
 class RejectedRows(msgspec.Struct, frozen=True, kw_only=True):
-    """Rows with the same rejection and kind of obstacle. `resources` are those that are short."""
+    """Rows with the same rejection and kind of obstacle. `resources` are those that are short.
+
+    A broken, unavailable or tainted node `is_bystander` if mending that would not be enough. It
+    is filed under the obstacle that would remain. `hidden` is what a pod would meet next.
+    """
 
     kind: ObstacleKind
     rejection: Rejection
     rows: Sequence[int]
     resources: tuple[str, ...] = ()
+    is_bystander: bool = False
+    hidden: "RejectedRows | None" = None
 
 
-def by_obstacle(
-    pod: Pod, trial: PodTrial, causes: DeviceCauses
-) -> dict[ObstacleKind, list[RejectedRows]]:
-    """Return the rows that reject a pod by their kind of obstacle, the nearest first."""
-    by_kind = defaultdict(list)
-    for item in _rejected(pod, trial, causes):
-        if item.rows:
-            by_kind[item.kind].append(item)
-    return {kind: by_kind[kind] for kind in sorted(by_kind, key=_RANKS.__getitem__)}
-
-
-def _rejected(pod: Pod, trial: PodTrial, causes: DeviceCauses) -> Iterator[RejectedRows]:
-    ledger, tainted = trial.tables.ledger, dict[int, Rejection]()
-    for item in _classified(pod, trial, causes):
+def rejected_rows(pod: Pod, trial: PodTrial, causes: DeviceCauses) -> list[RejectedRows]:
+    """Return the rows that reject a pod, the nearest first."""
+    items, tainted = [], []
+    for item in _behind_faults(pod, trial, causes):
         if item.kind is ObstacleKind.TAINT:
-            tainted |= dict.fromkeys(item.rows, item.rejection)
+            tainted.append(item)
         else:
+            items.append(item)
+    if tainted:
+        items += _behind_taints(pod, tainted, trial, causes)
+    return sorted((item for item in items if item.rows), key=lambda item: _RANKS[item.kind])
+
+
+def nearest_rows(items: Sequence[RejectedRows]) -> list[RejectedRows]:
+    """Return those of the `rejected_rows` that decide, which are all of one kind."""
+    deciding = [item for item in items if not item.is_bystander]
+    if not deciding or deciding[0].kind in _ABOUT_ALL_NODES:
+        deciding = list(items)
+    nearest = [item for item in deciding if item.kind is deciding[0].kind]
+    # A node that takes the pod once it is mended is nearer than one that is also full.
+    return [item for item in nearest if item.hidden is None] or nearest
+
+
+def _behind_faults(pod: Pod, trial: PodTrial, causes: DeviceCauses) -> Iterator[RejectedRows]:
+    """Classify the rows. A faulty one is judged by the filters that missing devices hide."""
+    items = [item for item in _classified(pod, trial, causes) if item.rows]
+    for item in items:
+        if item.kind is not ObstacleKind.DEVICE_FAULT:
             yield item
-    if not tainted:
-        return
-    # Taints are checked first, and would hide that a node is of no use to the pod anyway.
-    for item in _classified(tolerating_all(pod), trial, causes):
-        if item.kind in UNSUITABLE:
-            rows = [row for row in item.rows if tainted.pop(row, None)]
-            yield replace(item, rows=rows)
-    by_taints = defaultdict(list)
+        elif item.resources:
+            others = _classified(_without_devices(pod, item.resources[0], trial), trial, causes)
+            for rows, hidden in _split(item.rows, others):
+                if hidden and hidden.kind in _LASTING:
+                    yield replace(hidden, is_bystander=True)
+                else:
+                    yield replace(item, rows=rows, hidden=hidden)
+        else:
+            yield from _unregistered(item, items, trial.tables.ledger)
+
+
+def _unregistered(
+    item: RejectedRows, items: Sequence[RejectedRows], ledger: Ledger
+) -> Iterator[RejectedRows]:
+    """Judge nodes without registered devices by their peers. They have passed the other filters."""
+    unsuitable = set[tuple[str, str]]()
+    for other in items:
+        if other.kind is ObstacleKind.WRONG_DEVICES:
+            unsuitable.update(pool_and_type(ledger.nodes[row]) for row in other.rows)
+    faulty = []
+    for row in item.rows:
+        key = pool_and_type(ledger.nodes[row])
+        if any(key) and key in unsuitable:
+            yield replace(item, kind=ObstacleKind.WRONG_DEVICES, rows=[row], is_bystander=True)
+        else:
+            faulty.append(row)
+    yield replace(item, rows=faulty)
+
+
+def _behind_taints(
+    pod: Pod, tainted: Sequence[RejectedRows], trial: PodTrial, causes: DeviceCauses
+) -> Iterator[RejectedRows]:
+    """Judge tainted rows by the other filters. Taints are checked first, and hide those."""
+    others = list(_behind_faults(tolerating_all(pod), trial, causes))
+    for item in tainted:
+        for rows, hidden in _split(item.rows, others):
+            if hidden and hidden.kind in _LASTING:
+                yield replace(hidden, is_bystander=True)
+            else:
+                yield from _by_taints(pod, replace(item, rows=rows, hidden=hidden), trial)
+
+
+def _by_taints(pod: Pod, item: RejectedRows, trial: PodTrial) -> Iterator[RejectedRows]:
+    ledger, by_taints = trial.tables.ledger, defaultdict(list)
     taintsets, cordons = ledger.taintset.tolist(), ledger.unschedulable.tolist()
-    for row in tainted:
+    for row in item.rows:
         by_taints[taintsets[row], cordons[row]].append(row)
+    is_faulty = item.hidden is not None and item.hidden.kind is ObstacleKind.DEVICE_FAULT
     for rows in by_taints.values():
-        is_condition = has_condition_taint(missing_tolerations(pod, ledger.nodes[rows[0]]))
-        kind = ObstacleKind.UNAVAILABLE if is_condition else ObstacleKind.TAINT
-        yield RejectedRows(kind=kind, rejection=tainted[rows[0]], rows=rows)
+        missing = missing_tolerations(pod, ledger.nodes[rows[0]])
+        if all(map(is_condition_taint, missing)):
+            yield replace(item, kind=ObstacleKind.UNAVAILABLE, rows=rows)
+        else:
+            is_broken = is_faulty or any(map(is_condition_taint, missing))
+            yield replace(item, rows=rows, is_bystander=is_broken)
+
+
+def _split(
+    rows: Sequence[int], others: Iterable[RejectedRows]
+) -> Iterator[tuple[Sequence[int], RejectedRows | None]]:
+    """Split rows by the item of `others` that has them. Those in none come last, with None."""
+    remaining = set(rows)
+    for other in others:
+        if shared := sorted(remaining.intersection(other.rows)):
+            remaining.difference_update(shared)
+            yield shared, replace(other, rows=shared)
+    yield sorted(remaining), None
+
+
+def _without_devices(pod: Pod, resource: str, trial: PodTrial) -> Pod:
+    """Return the pod without its request for a resource, and for shares of those devices."""
+    names = {resource}
+    for family in trial.tables.families.values():
+        if resource in family.resource_names():
+            names |= family.resource_names()
+    return edit_containers(pod, lambda container: without_resources(container, *names))
 
 
 def _classified(pod: Pod, trial: PodTrial, causes: DeviceCauses) -> Iterator[RejectedRows]:
@@ -120,27 +203,38 @@ def _shortages(
     ledger: Ledger,
     causes: DeviceCauses,
 ) -> Iterator[RejectedRows]:
-    """Split rows into those that lack a resource, have too little of it, or have it in use."""
-    requested, remaining = dict(pod_class.amounts), np.array(rows)
+    """File each row under the shortage that is hardest to mend."""
+    requested = dict(pod_class.amounts)
     resources = sorted(rejection.short_resources, key=devices_first)
+    # 1. Find what each node would offer in good repair.
+    all_rows, offered, repaired = np.array(rows), {}, {}
     for name in resources:
-        needed = requested.get(name, 1)
-        sizes = np.array(allocatable(ledger, name, remaining.tolist()), np.int64)
-        is_short = sizes < needed
+        offered[name] = np.array(allocatable(ledger, name, rows), np.int64)
+        repaired[name] = offered[name].copy()
         faults = causes.faults(name) if accelerator_family(name) else {}
-        by_kind = defaultdict(list)
-        for row, size in zip(remaining[is_short].tolist(), sizes[is_short].tolist(), strict=True):
-            if row in faults and not 0 < causes.repaired_size(row, name) < needed:
-                by_kind[ObstacleKind.DEVICE_FAULT].append(row)
-            else:
-                by_kind[ObstacleKind.TOO_SMALL if size else ObstacleKind.NOT_OFFERED].append(row)
-        for kind, short in by_kind.items():
-            yield RejectedRows(kind=kind, rejection=rejection, rows=short, resources=(name,))
-        remaining = remaining[~is_short]
+        for index in np.flatnonzero(np.isin(all_rows, list(faults))).tolist():
+            # Devices of an unknown number may be enough.
+            repaired[name][index] = causes.repaired_size(rows[index], name) or requested[name]
+    is_faulty = np.any([offered[name] < repaired[name] for name in resources], axis=0)
+    # 2. Test the kinds from the farthest to the nearest.
+    needed = {name: requested.get(name, 1) for name in resources}
+    tests = [(ObstacleKind.NOT_OFFERED, name, repaired[name] == 0) for name in resources]
+    tests += [(ObstacleKind.TOO_SMALL, name, repaired[name] < needed[name]) for name in resources]
+    tests += [(ObstacleKind.DEVICE_FAULT, name, offered[name] < needed[name]) for name in resources]
+    remains = np.ones(len(rows), np.bool_)
+    for kind, name, is_short in tests:
+        short = remains & is_short
+        if not short.any():
+            continue
+        remains &= ~short
+        item = RejectedRows(kind=kind, rejection=rejection, rows=(), resources=(name,))
+        is_bystander = is_faulty & (kind is not ObstacleKind.DEVICE_FAULT)
+        yield replace(item, rows=all_rows[short & ~is_bystander].tolist())
+        yield replace(item, rows=all_rows[short & is_bystander].tolist(), is_bystander=True)
     yield RejectedRows(
         kind=ObstacleKind.IN_USE,
         rejection=rejection,
-        rows=remaining.tolist(),
+        rows=all_rows[remains].tolist(),
         resources=tuple(resources),
     )
 

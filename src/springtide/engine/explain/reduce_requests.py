@@ -44,6 +44,27 @@ Amounts = npt.NDArray[np.int32] | npt.NDArray[np.int64]
 
 def suggest_reductions(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
     """Yield a change for each request whose reduction makes the pod fit."""
+    for change in _reductions(pod, trial):
+        assert change.pod is not None
+        pairs = zip(named_containers(pod), named_containers(change.pod), strict=True)
+        edited = [
+            name
+            for (name, before), (_, after) in pairs
+            if lookup(before.requests, change.subject) != lookup(after.requests, change.subject)
+        ]
+        if len(edited) == 1 and len(named_containers(pod)) > 1:
+            yield replace(change, text=f"{change.text} in {edited[0]}")
+        else:
+            yield change
+
+
+def named_containers(pod: Pod) -> list[tuple[str, Container]]:
+    """Return each container with its name in a sentence, such as `init container download`."""
+    named = [(f"init container {item.name}", item) for item in pod.spec.init_containers]
+    return named + [(f"container {item.name}", item) for item in pod.spec.containers]
+
+
+def _reductions(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
     families, containers = trial.tables.families, (*pod.spec.init_containers, *pod.spec.containers)
     declared = {name for each in containers for name, _ in (*each.requests, *each.limits)}
     for family in families.values():

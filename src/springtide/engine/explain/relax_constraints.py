@@ -1,6 +1,6 @@
 """Suggests removing one selector, affinity term, annotation or host port."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from typing import Final
 
@@ -26,13 +26,24 @@ _INTER_POD_RULES: Final = frozenset({"PodTopologySpread", "InterPodAffinity", ""
 def suggest_relaxations(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
     """Yield each single removal that makes the pod fit."""
     is_excluded = any(rejection.rule in _INTER_POD_RULES for rejection in trial.rejections(pod))
-    for kind, subject, text, changed in (
-        *_selector(pod),
-        *_node_affinity(pod),
+    within_pool = (
         *(_inter_pod_constraints(pod) if is_excluded else ()),
         *_annotations(pod, trial),
         *_ports(pod),
-    ):
+    )
+    yield from _fitting(within_pool, trial)
+    for change in _fitting(wider_selections(pod), trial):
+        yield replace(change, leaves_pool=True)
+
+
+def wider_selections(pod: Pod) -> Iterator[Relaxation]:
+    """Yield the pod without each part of its node selector and node affinity."""
+    yield from _selector(pod)
+    yield from _node_affinity(pod)
+
+
+def _fitting(relaxations: Iterable[Relaxation], trial: PodTrial) -> Iterator[SuggestedChange]:
+    for kind, subject, text, changed in relaxations:
         if BOOKING_LABEL in subject:
             continue  # Kueue and the autoscaler set it, so the job's owner has nothing to drop.
         row = trial.row(changed)

@@ -14,6 +14,7 @@ from springtide.base.taints import Taint, Toleration
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange
 from springtide.engine.explain.trial import PodTrial
 from springtide.engine.scaleup.causes import format_taint, untolerated
+from springtide.engine.scaleup.device_causes import CONDITION_TAINT_PREFIX
 from springtide.engine.scheduler.framework.node_unschedulable import UNSCHEDULABLE
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates.sanitize import REMOVED_TAINTS, TRANSIENT_TAINTS
@@ -21,7 +22,6 @@ from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.resources import lookup
 
-CONDITION_TAINT_PREFIX: Final = "node.kubernetes.io/"
 _TEMPORARY: Final = REMOVED_TAINTS.union(TRANSIENT_TAINTS)
 _ALL: Final = Toleration(operator="Exists")
 
@@ -49,7 +49,7 @@ def suggest_tolerations(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
         changes = (
             _change(pod, group, trial)
             for group in groups
-            if has_condition_taint(group.missing) is is_condition
+            if _has_condition_taint(group.missing) is is_condition
         )
         change = next((item for item in changes if item is not None), None)
         if change is not None:
@@ -68,7 +68,7 @@ def _taint_groups(pod: Pod, trial: PodTrial) -> list[_TaintGroup]:
             known[kind] = missing_tolerations(pod, ledger.nodes[row])
         by_taints.setdefault(known[kind], []).append(row)
     groups = [_TaintGroup(missing, rows) for missing, rows in by_taints.items() if missing]
-    return sorted(groups, key=lambda group: len(group.missing))
+    return sorted(groups, key=lambda group: (_is_mixed(group.missing), len(group.missing)))
 
 
 def missing_tolerations(pod: Pod, node: Node) -> Missing:
@@ -79,10 +79,17 @@ def missing_tolerations(pod: Pod, node: Node) -> Missing:
     return frozenset((*missing, *(untolerated(cordon, tolerations) if cordon else ())))
 
 
-def has_condition_taint(missing: Missing) -> bool:
-    return any(
-        taint.key.startswith(CONDITION_TAINT_PREFIX) or taint.key in _TEMPORARY for taint in missing
-    )
+def is_condition_taint(taint: Taint) -> bool:
+    return taint.key.startswith(CONDITION_TAINT_PREFIX) or taint.key in _TEMPORARY
+
+
+def _has_condition_taint(missing: Missing) -> bool:
+    return any(map(is_condition_taint, missing))
+
+
+def _is_mixed(missing: Missing) -> bool:
+    """Return whether a restored node would still have a taint that the pod does not tolerate."""
+    return _has_condition_taint(missing) and not all(map(is_condition_taint, missing))
 
 
 def tolerating_all(pod: Pod) -> Pod:
@@ -101,7 +108,7 @@ def _change(pod: Pod, group: _TaintGroup, trial: PodTrial) -> SuggestedChange | 
     if row is None:
         return None
     names = " and ".join(map(format_taint, taints))
-    is_condition = has_condition_taint(group.missing)
+    is_condition = _has_condition_taint(group.missing)
     node = trial.name(row)
     return SuggestedChange(
         kind=ChangeKind.RESTORE_NODE if is_condition else ChangeKind.ADD_TOLERATION,
@@ -111,6 +118,7 @@ def _change(pod: Pod, group: _TaintGroup, trial: PodTrial) -> SuggestedChange | 
         pod=changed,
         size=float(len(taints)),
         is_intended=_is_meant_for(pod, trial.tables.ledger.nodes[row]),
+        is_compound=_is_mixed(group.missing),
         command=("kubectl", "uncordon", node) if _is_cordon(taints) else (),
     )
 

@@ -7,6 +7,9 @@ from springtide.engine.explain.device_results import confirmed_rows
 from springtide.engine.placement.classes import PodClass, PodClassifier
 from springtide.engine.placement.tables import ClassTables
 from springtide.model.columns import Rows
+from springtide.model.device import Inventory
+from springtide.model.node import Node
+from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 
@@ -63,3 +66,11 @@ class PodTrial:
     def name(self, row: int) -> str:
         """Return the row's display name."""
         return self.new.get(row) or self.tables.ledger.names[row]
+
+
+def swap_node(overlay: Overlay, row: int, node: Node, inventories: Mapping[str, Inventory]) -> None:
+    """Replace the node of a row, and keep its pods."""
+    uids = [uid for uid, holding in overlay.ledger.holdings.items() if holding.row == row]
+    holdings = overlay.release_all(uids)
+    overlay.replace_node(row, node, inventories)
+    overlay.hold_all(holdings)

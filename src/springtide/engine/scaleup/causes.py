@@ -23,6 +23,7 @@ from springtide.model.accelerators import accelerator_family
 from springtide.model.ledger import Ledger
 from springtide.model.node import Node
 from springtide.model.pod import Pod, PodSpec
+from springtide.model.pod_affinity import AffinityTerm
 from springtide.model.rejection import Rejection
 
 _ENFORCED: Final = "node(s) didn't match scheduler-enforced node affinity"
@@ -79,12 +80,16 @@ def _pod_affinity(spec: PodSpec, rejection: Rejection) -> Iterator[str]:
     ):
         for term in terms if reason in rejection.reasons else ():
             selector = format_label_selector(term.selector)
-            if unit := next(
-                (name for key, name in _EXCLUSIVE.items() if f"{key} notin" in selector), ""
-            ):
+            if unit := exclusive_unit(term):
                 yield f"each {unit} needs a {term.topology_key} of its own, and none is left"
                 continue
             yield f"the pod {verb} matching {selector} in the same {term.topology_key}"
+
+
+def exclusive_unit(term: AffinityTerm) -> str:
+    """Return what gets a domain of its own, if an operator has written this term; or ''."""
+    selector = format_label_selector(term.selector)
+    return next((name for key, name in _EXCLUSIVE.items() if f"{key} notin" in selector), "")
 
 
 def device_holders(

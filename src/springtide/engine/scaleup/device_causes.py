@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from springtide.base.formatting import join_truncated
 from springtide.base.selectors import any_term_matches
-from springtide.base.taints import first_untolerated
+from springtide.base.taints import Taint, first_untolerated
 from springtide.engine.devices.reasons import NODE_UNREGISTERED
-from springtide.engine.scaleup.causes import format_terms
+from springtide.engine.scaleup.causes import format_taint, format_terms, untolerated
 from springtide.engine.scheduler.dra.cards import Card, cards_by_node
 from springtide.engine.scheduler.preemption.pods_by_node import PodsByNode
 from springtide.model.accelerators import (
@@ -35,6 +35,7 @@ from springtide.model.resources import amount_list
 from springtide.model.workload import DaemonSet
 
 NAMED_NODES_MAX: Final = 2
+CONDITION_TAINT_PREFIX: Final = "node.kubernetes.io/"
 _OPERATOR_SELECTOR: Final = "nvidia.com/gpu.deploy.device-plugin"
 _PLUGIN_OFF_LABELS: Final = (
     ("nvidia.com/gpu.deploy.device-plugin", "false"),
@@ -46,12 +47,15 @@ _PLUGIN_OFF_LABELS: Final = (
 class DeviceFault(msgspec.Struct, frozen=True, kw_only=True):
     """Devices that a node does not offer. `repair` is an imperative phrase, if one is known.
 
-    `capacity` is the number of units that the node reports, healthy or not.
+    `capacity` is the number of units that the node reports, healthy or not. `repelled` is the
+    plugin's DaemonSet, if only the node's `taint` keeps it off.
     """
 
     cause: str
     repair: str = ""
     capacity: int = 0
+    repelled: str = ""
+    taint: Taint | None = None
 
 
 class DeviceCauses:
@@ -85,8 +89,13 @@ class DeviceCauses:
         """Return the DRA cards by node name."""
         return cards_by_node(self._devices)
 
-    def describe(self, rejection: Rejection, rows: Sequence[int]) -> str:
-        """Return the faults and substitutes behind a shortage on these rows, or ''."""
+    def describe(
+        self, rejection: Rejection, rows: Sequence[int], requested: Mapping[str, int] | None = None
+    ) -> str:
+        """Return the faults and substitutes behind a shortage on these rows, or ''.
+
+        With the `requested` amounts, a node that would be too small even if repaired is left out.
+        """
         if NODE_UNREGISTERED in rejection.text:
             family = "Ascend" if rejection.rule.startswith("Ascend") else rejection.rule
             if family not in self._failing:
@@ -101,7 +110,11 @@ class DeviceCauses:
         parts = []
         for resource in short_accelerators(rejection):
             faults = self.faults(resource)
-            causes = [faults[row].cause for row in rows if row in faults] if faults else []
+            faulty = [row for row in rows if row in faults] if faults else []
+            if requested:
+                short = {name: requested.get(name, 1) for name in rejection.short_resources}
+                faulty = [row for row in faulty if self._has_once_repaired(row, short)]
+            causes = [faults[row].cause for row in faulty]
             parts += [_first_causes(causes), self._describe_substitutes(resource, rows)]
         return "; ".join(filter(None, parts))
 
@@ -135,10 +148,10 @@ class DeviceCauses:
         if resource not in self._sizes:
             sizes = self._sizes[resource] = {}
             for node in self._nodes:
-                if any(key := _pool_and_type(node)):
+                if any(key := pool_and_type(node)):
                     size = dict(amount_list(node.allocatable)).get(resource, 0)
                     sizes[key] = max(size, sizes.get(key, 0))
-        return self._sizes[resource].get(_pool_and_type(self._nodes[row]), 0)
+        return self._sizes[resource].get(pool_and_type(self._nodes[row]), 0)
 
     def running_plugin(self, family: str) -> Pod | None:
         pods = (pod for row in range(len(self._nodes)) for pod in self._plugins(row, family))
@@ -158,6 +171,13 @@ class DeviceCauses:
                     )
         return dict(sorted(free.items()))
 
+    def _has_once_repaired(self, row: int, amounts: Mapping[str, int]) -> bool:
+        offered = dict(amount_list(self._nodes[row].allocatable))
+        for name, amount in amounts.items():
+            if accelerator_family(name) and row in self.faults(name):
+                offered[name] = self.repaired_size(row, name) or amount
+        return all(offered.get(name, 0) >= amount for name, amount in amounts.items())
+
     def _describe_substitutes(self, resource: str, rows: Sequence[int]) -> str:
         substitutes = sorted(self.substitutes(resource, rows).items(), key=lambda item: not item[1])
         names = [f"{name} ({free} free)" for name, free in substitutes]
@@ -172,6 +192,7 @@ class DeviceCauses:
         ]
         advertises = resources.allocatable[indices].sum(axis=0).tolist()
         is_known = any(advertises[: len(self._nodes)])
+        idle_plugin = None if is_known else self._plugin_without_nodes(family)
         for row, node in enumerate(self._nodes):
             capacity = dict(amount_list(node.capacity)).get(resource, 0)
             if advertises[row]:
@@ -188,6 +209,18 @@ class DeviceCauses:
                     f"if {node.name} has {family} devices, none is advertised: {self._status(pods)}"
                 )
                 yield row, DeviceFault(cause=cause)
+            elif idle_plugin and (fault := _kept_off(idle_plugin, node, family)):
+                yield row, fault
+
+    def _plugin_without_nodes(self, family: str) -> DaemonSet | None:
+        """Return the plugin's DaemonSet, if its own rules exclude every node."""
+        daemons = [daemon for daemon in self._daemon_sets if _is_plugin(daemon, family)]
+        if not daemons or self.running_plugin(family):
+            return None
+        for daemon in daemons:
+            if not all(_excluding_rule(daemon.spec, node) for node in self._nodes):
+                return None
+        return daemons[0]
 
     def _not_advertised(self, row: int, family: str, evidence: str, capacity: int) -> DeviceFault:
         node = self._nodes[row]
@@ -195,7 +228,7 @@ class DeviceCauses:
             return DeviceFault(
                 cause=f"{node.name} offers its devices to ResourceClaims, by the driver {card.driver}"
             )
-        plugins = self._plugins(row, family)
+        plugins, repelled, taint = self._plugins(row, family), "", None
         if failing := self._failing_plugins(row, family):
             status, repair = self._status(failing), f"fix pod {failing[0].key}"
         elif running := [pod for pod in plugins if "plugin" in pod.name]:
@@ -207,10 +240,16 @@ class DeviceCauses:
                 f", and {obstacle}" if (obstacle := self._plugin_obstacle(node, family)) else ""
             )
             repair = f"run the {family} device plugin"
+            for daemon in self._daemon_sets:
+                if _is_plugin(daemon, family) and (taint := _repelling_taint(daemon, node)):
+                    repelled = daemon.key
+                    break
         return DeviceFault(
             cause=f"{node.name} has {family} devices ({evidence}) but advertises none: {status}",
             repair=f"{repair} on node {node.name}",
             capacity=capacity,
+            repelled=repelled,
+            taint=taint,
         )
 
     def _plugin_obstacle(self, node: Node, family: str) -> str:
@@ -234,8 +273,7 @@ class DeviceCauses:
         pod = self.running_plugin(family)
         name = pod.owner.name if pod and pod.owner else ""
         for daemon in self._daemon_sets:
-            is_plugin = "plugin" in daemon.name and is_plugin_name(daemon.key, family)
-            if is_plugin and name in {"", daemon.name}:
+            if _is_plugin(daemon, family) and name in {"", daemon.name}:
                 return daemon.name, daemon.spec
         # A pod's own affinity names its node.
         return (name, replace(pod.spec, required_node_terms=None)) if pod and name else None
@@ -262,6 +300,33 @@ class DeviceCauses:
         return sorted(failing, key=lambda pod: ("driver" not in pod.name, "plugin" in pod.name))
 
 
+def _is_plugin(daemon: DaemonSet, family: str) -> bool:
+    return "plugin" in daemon.name and is_plugin_name(daemon.key, family)
+
+
+def _repelling_taint(daemon: DaemonSet, node: Node) -> Taint | None:
+    """Return the taint that is all that keeps a DaemonSet off a node."""
+    taints = untolerated(node, daemon.spec.tolerations)
+    if len(taints) != 1 or taints[0].key.startswith(CONDITION_TAINT_PREFIX):
+        return None
+    return None if _excluding_rule(daemon.spec, replace(node, taints=())) else taints[0]
+
+
+def _kept_off(plugin: DaemonSet, node: Node, family: str) -> DeviceFault | None:
+    """Return the fault of a node that may have devices, which only the plugin would show."""
+    taint = _repelling_taint(plugin, node)
+    # A cloud labels the nodes that have devices, and this one has no such label.
+    if taint is None or pool_and_type(node)[0] or "." in node.labels.get(INSTANCE_TYPE, ""):
+        return None
+    return DeviceFault(
+        cause=f"if {node.name} has {family} devices, none is advertised: DaemonSet {plugin.key} "
+        f"runs on no node, as it does not tolerate the taint {format_taint(taint)}",
+        repair=f"run the {family} device plugin on node {node.name}",
+        repelled=plugin.key,
+        taint=taint,
+    )
+
+
 def _excluding_rule(spec: PodSpec, node: Node) -> str:
     for key, value in spec.node_selector:
         if node.labels.get(key) != value:
@@ -273,7 +338,7 @@ def _excluding_rule(spec: PodSpec, node: Node) -> str:
     return "" if index is None else f"does not tolerate {node.taints[index].key}"
 
 
-def _pool_and_type(node: Node) -> tuple[str, str]:
+def pool_and_type(node: Node) -> tuple[str, str]:
     pool = next(filter(None, map(node.labels.get, POOL_LABELS)), "")
     return pool, node.labels.get(INSTANCE_TYPE, "")
 

@@ -257,7 +257,7 @@ class GroupEvaluator:
                 volume_cause(
                     pod_class.info, rejection, self._tables.framework.storage, ledger, rows
                 ),
-                self._device_causes.describe(rejection, rows),
+                self._device_causes.describe(rejection, rows, dict(pod_class.amounts)),
                 holder_cause(rejection, ledger, rows, running_pods),
             )
             if cause := "; ".join(filter(None, causes)):

@@ -66,12 +66,19 @@ def test_unhealthy_devices_are_counted_and_their_repair_is_advised():
     ("faulty", "others"),
     [
         (degraded(7), [pod("other", gpu=1, on="gpu-1")]),
-        (degraded(7, taints=[Taint(key="team", effect="NoSchedule")]), []),
         (node("gpu-1", labels={**PRESENT, "nvidia.com/gpu.count": "4"}), []),
     ],
 )
 def test_a_repair_that_would_not_make_the_pod_fit_is_not_advised(faulty, others):
     assert changes(explained([faulty], pod(gpu=8), *others), ChangeKind.RESTORE_NODE) == []
+
+
+def test_the_repair_of_a_tainted_node_is_advised_only_with_the_toleration():
+    faulty = degraded(7, taints=[Taint(key="team", effect="NoSchedule")])
+
+    assert changes(explained([faulty], pod(gpu=8)), ChangeKind.RESTORE_NODE) == [
+        f"tolerate the taint team:NoSchedule, and repair the 1 unhealthy {GPU} of node gpu-1"
+    ]
 
 
 @pytest.mark.parametrize(

@@ -119,6 +119,25 @@ def asking(gpus=1, **resources):
         (
             [node("a"), cpu_node("b"), cpu_node("c"), asking(**{"example.com/rdma": "1"})],
             "NotOffered",
+            "no node offers example.com/rdma",
+        ),
+        (
+            [
+                node("a"),
+                cpu_node("b")
+                | {
+                    "status": {
+                        "allocatable": {
+                            "cpu": "64",
+                            "memory": "256Gi",
+                            "pods": "110",
+                            "example.com/rdma": "1",
+                        }
+                    }
+                },
+                asking(**{"example.com/rdma": "1"}),
+            ],
+            "NotOffered",
             f"no node with {GPU} offers example.com/rdma",
         ),
         (

@@ -10,8 +10,9 @@ def change(kind: ChangeKind, size: float = 1.0) -> SuggestedChange:
 
 def test_order_is_scale_up_then_repair_then_eviction_then_changes_to_the_pod() -> None:
     kinds = [
-        ChangeKind.ASK_LESS,
         ChangeKind.DROP_NODE_SELECTOR,
+        ChangeKind.ASK_LESS,
+        ChangeKind.DROP_HOST_PORT,
         ChangeKind.FREE_PODS,
         ChangeKind.MOVE_PODS,
         ChangeKind.RESTORE_NODE,

@@ -1,7 +1,6 @@
 """Checks advice that was found for one pod against the whole job, by planning again."""
 
 from collections.abc import Sequence
-from itertools import chain
 
 from msgspec.structs import replace
 
@@ -9,15 +8,13 @@ from springtide.apps.plan.run import PlanRequest, solve
 from springtide.apps.why.causes.job_plan import JobPlan
 from springtide.apps.why.causes.room import Growth, LeftOut
 from springtide.apps.why.report import ChangeReport, PodWhy
-from springtide.apps.why.wording.advice import TO_OTHER_POOLS
+from springtide.apps.why.wording.pools import Pools, describe_leaving
 from springtide.base.clock import Clock
 from springtide.edge.machine import SeededRng
-from springtide.engine.explain.changes import ChangeKind
-from springtide.engine.explain.scale_up import higher_limit, new_node_name
+from springtide.engine.explain.relax_constraints import wider_selections
+from springtide.engine.explain.scale_up import higher_limit
 from springtide.engine.scaleup.plan_types import ScaleUpPlan
 from springtide.engine.scaleup.unschedulable import LIMIT
-from springtide.engine.templates.builder import group_nodes
-from springtide.model.node_labels import POOL_LABELS
 from springtide.model.pod import Pod
 from springtide.state.evaluation import Evaluation
 from springtide.state.snapshot import ClusterSnapshot
@@ -59,18 +56,39 @@ class AdviceChecker:
         )
 
     def checked(self, alone: PodWhy, changed: Pod | None) -> PodWhy:
-        """Add where the first change leads, or that it is not enough, if it makes a `changed` pod."""
-        if changed is None:
-            return alone
-        first, *others = alone.changes
-        text = self._after_change(alone.pods[0], first, changed)
-        return replace(alone, changes=(replace(first, text=text), *others))
-
-    def _after_change(self, key: str, change: ChangeReport, changed: Pod) -> str:
-        snapshot = self._snapshot
-        before = next((pod for pod in snapshot.pending if pod.key == key), None)
+        """Say what the changes do for the whole job. The first one may make a `changed` pod."""
+        before = next((pod for pod in self._snapshot.pending if pod.key == alone.pods[0]), None)
         if before is None:
-            return change.text  # Its queue holds it.
+            return alone  # Its queue holds it.
+        changes = list(alone.changes)
+        if changed and not changes[0].pool and not self._places(before, changed):
+            text = f"{changes[0].text}; that alone does not start the job"
+            changes[0] = replace(changes[0], text=text)
+        # Each check takes a plan, and only the first change that leaves the pool is shown.
+        index = next((index for index, change in enumerate(changes) if change.pool), None)
+        if index is not None:
+            changes[index] = self._after_leaving(before, changes[index])
+        return replace(alone, changes=tuple(changes))
+
+    def _after_leaving(self, before: Pod, change: ChangeReport) -> ChangeReport:
+        """Return a change with the pools in which the whole job would run, or wait."""
+        pools = Pools(self._snapshot)
+        for kind, subject, text, changed in wider_selections(before):
+            if (kind, subject) != (change.kind, change.subject):
+                continue
+            places = self._places(before, changed)
+            if not places:
+                where = pools.describe(changed, change.node)
+                return replace(change, text=f"{text}; it then still waits, for {where}")
+            first = min(places, key=pools.name)
+            where = pools.describe(changed, first, places)
+            text_with_pools = describe_leaving(kind, subject, text, where)
+            return replace(change, text=text_with_pools, pool=pools.name(first))
+        return change
+
+    def _places(self, before: Pod, changed: Pod) -> list[str]:
+        """Return the nodes and groups that take the job after a change; none if a pod is left out."""
+        snapshot = self._snapshot
 
         def apply(pod: Pod) -> Pod:
             if pod.key not in self._keys or pod.spec != before.spec:
@@ -85,24 +103,7 @@ class AdviceChecker:
             replace(snapshot, pending=tuple(map(apply, snapshot.pending)), gangs=gangs)
         )
         nodes = _nodes_by_pod(plan)
-        is_enough = self._keys <= nodes.keys()
-        if change.kind not in TO_OTHER_POOLS:
-            return change.text if is_enough else f"{change.text}; that alone does not start the job"
-        places = {nodes[key] for key in self._keys} if is_enough else {change.node}
-        first, *others = sorted(set(map(self._pool, places)))
-        pools = f"{first} and others" if others else first
-        if not is_enough:
-            return f"{change.text}; it then still waits, for {pools}"
-        is_selector = change.kind is ChangeKind.DROP_NODE_SELECTOR
-        return f"{f'drop the selector {change.subject}' if is_selector else change.text} to run on {pools}"
-
-    def _pool(self, place: str) -> str:
-        """Return the pool of a node, or of a group's new one."""
-        nodes = [node for node in self._evaluation.decoded.nodes if node.name == place]
-        groups = (item.group for item in self._snapshot.groups)
-        labelled = (node.labels.get(key) for node in nodes for key in POOL_LABELS)
-        named = (g.name for g in groups if group_nodes(g, nodes) or place == new_node_name(g.name))
-        return next(filter(None, chain(labelled, named)), place)
+        return sorted({nodes[key] for key in self._keys}) if self._keys <= nodes.keys() else []
 
     def _solve(self, snapshot: ClusterSnapshot) -> ScaleUpPlan:
         state = replace(self._planned.state, snapshot=snapshot)

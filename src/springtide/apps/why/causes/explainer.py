@@ -7,20 +7,23 @@ from msgspec.structs import replace
 
 from springtide.apps.why.report import ChangeReport, PodWhy, State
 from springtide.apps.why.selection.pod_selection import SelectedPod
-from springtide.apps.why.wording.advice import TO_OTHER_POOLS
 from springtide.apps.why.wording.compose import ClassExplanation, compose_explanation
 from springtide.apps.why.wording.demand import Demands
 from springtide.apps.why.wording.obstacle import find_obstacle
+from springtide.apps.why.wording.pools import Pools
 from springtide.engine.explain import ExplainInput, PodExplanation, explain
 from springtide.engine.explain.changes import ChangeKind
 from springtide.engine.explain.device_results import confirmed_rows
 from springtide.engine.explain.explanation import with_templates
 from springtide.engine.explain.moves import MoveSearch, device_resource
 from springtide.engine.placement.classes import PodClass
+from springtide.engine.scaleup.causes import exclusive_unit
 from springtide.engine.scaleup.failed_scheduling import ExistingRows, failed_scheduling_message
 from springtide.engine.scaleup.volume_causes import VOLUME_PLUGINS, volume_advice
+from springtide.engine.scheduler.framework.inter_pod_affinity import ANTI_AFFINITY_MISMATCH
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
+from springtide.model.rejection import Rejection
 from springtide.state.checks.completeness import unevaluated_test
 from springtide.state.checks.devices import webhook_remedy
 from springtide.state.checks.remedies import accelerator_remedy, config_remedy
@@ -52,6 +55,7 @@ class PodExplainer:
         self._shows_all_nodes = shows_all_nodes
         self._overlay = Overlay(state.snapshot.ledger)
         self.demands = Demands(state.snapshot)
+        self._pools = Pools(state.snapshot)
         self.prices = prices = PriceList.of(decoded)
         self._explain_input = ExplainInput(
             tables=state.tables,
@@ -118,6 +122,7 @@ class PodExplainer:
         """Return what an explanation reads of a pod. Many workloads differ only in their names."""
         pod, state = selected.pod, self._state
         pod_class = state.classifier.classify(pod)
+        containers = (*pod.spec.init_containers, *pod.spec.containers)
         # A quota may limit the devices that a change would request.
         is_limited = bool(state.snapshot.ledger.quotas.limits_of(pod.namespace))
         return (
@@ -125,6 +130,8 @@ class PodExplainer:
             selected.state,
             searches,
             is_limited and pod.namespace,
+            # The answer may name one of several containers.
+            len(containers) > 1 and containers,
             webhook_remedy(pod, state.device_models),
             searches and bool(device_resource(pod_class)) and self._is_unevaluated(pod),
         )
@@ -142,6 +149,7 @@ class PodExplainer:
             selected.pod,
             explanation,
             tables=state.tables,
+            pools=self._pools,
             message=message,
             remedy=_invalid_request_remedy(explanation.pod_class)
             or webhook_remedy(selected.pod, state.device_models)
@@ -155,10 +163,10 @@ class PodExplainer:
         return self._with_awaited(composed)
 
     def _with_awaited(self, composed: ClassExplanation) -> ClassExplanation:
-        """Name the node on its way, if the first change is to wait for it."""
-        if not composed.changes or composed.changes[0].kind is not ChangeKind.ADD_NODE:
+        """Name the node on its way, if the first scale-up is to wait for it."""
+        first = next((c for c in composed.changes if c.kind is ChangeKind.ADD_NODE), None)
+        if first is None:
             return composed
-        first = composed.changes[0]
         sized = next(g for g in self._state.snapshot.groups if g.group.name == first.subject)
         if not sized.upcoming:
             return composed
@@ -186,7 +194,7 @@ class PodExplainer:
 
     def _missing_node_remedy(self, explanation: PodExplanation) -> str:
         """Name the kind of node that is missing, if no change to those that the pod selects helps."""
-        if explanation.fits or any(item.kind not in TO_OTHER_POOLS for item in explanation.changes):
+        if explanation.fits or not all(item.leaves_pool for item in explanation.changes):
             return ""
         snapshot, pod_class = self._state.snapshot, explanation.pod_class
         storage = self._state.tables.framework.storage
@@ -201,8 +209,10 @@ class PodExplainer:
         nodes = [snapshot.ledger.nodes[row] for row in rows]
         if explanation.changes:
             return volume_advice(pod_class.info, storage, nodes) if nodes else ""
-        return volume_advice(pod_class.info, storage, snapshot.ledger.nodes) or accelerator_remedy(
-            rejections, snapshot, self._explain_input.device_causes
+        return (
+            volume_advice(pod_class.info, storage, snapshot.ledger.nodes)
+            or accelerator_remedy(rejections, snapshot, self._explain_input.device_causes)
+            or _missing_domain_remedy(pod_class, rejections)
         )
 
     def _message(self, pod: Pod, explanation: PodExplanation) -> str:
@@ -214,6 +224,15 @@ class PodExplainer:
         return failed_scheduling_message(
             pod, explanation.pod_class, tables=self._state.tables, existing=existing
         )
+
+
+def _missing_domain_remedy(pod_class: PodClass, rejections: Iterable[Rejection]) -> str:
+    """Return the remedy for a pod that finds no rack or other domain of its own, or ''."""
+    if any(ANTI_AFFINITY_MISMATCH in rejection.reasons for rejection in rejections):
+        for term in pod_class.info.spec.neighbours.anti_affinity:
+            if unit := exclusive_unit(term):
+                return f"Add nodes in another {term.topology_key}, or run fewer {unit}s at once."
+    return ""
 
 
 def _invalid_request_remedy(pod_class: PodClass) -> str:

@@ -10,7 +10,7 @@ from springtide.apps.plan.compose import format_added
 from springtide.apps.plan.gang_report import gang_report
 from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, quoted_remedy
 from springtide.apps.why.report import Advice, ChangeReport, ObstacleReport, PodWhy, Verdict
-from springtide.apps.why.wording.advice import ADD_NODES, pod_advice, sentence
+from springtide.apps.why.wording.advice import WAIT, pod_advice, sentence
 from springtide.apps.why.wording.obstacle import describe_obstacle
 from springtide.base.formatting import pluralize
 from springtide.engine.explain.changes import ChangeKind
@@ -24,7 +24,11 @@ from springtide.state.reporting.text import format_price, join_words, with_detai
 from springtide.state.timeline.autoscalers import AFTER_FAILURE
 from springtide.state.timeline.steps import Prediction
 
-_WITHOUT_NEW_NODES: Final = {ChangeKind.RESTORE_NODE, ChangeKind.MOVE_PODS}
+_WITHOUT_NEW_NODES: Final = {
+    ChangeKind.SHARE_DEVICES,
+    ChangeKind.RESTORE_NODE,
+    ChangeKind.MOVE_PODS,
+}
 
 
 class LeftOut(msgspec.Struct, frozen=True):
@@ -171,8 +175,11 @@ class ScaleUp(LacksRoom, frozen=True, kw_only=True):
         if self.hourly_price is not None:
             amount = f"{format_price(self.hourly_price)} {self.currency}".rstrip()
             text += f", for {amount} per hour"
+        advice = list(super().advice(job))
+        # A setting that shares the present devices costs nothing.
+        yield from (item for item in advice if item.kind == ChangeKind.SHARE_DEVICES)
         yield Advice(kind=ChangeKind.ADD_NODE.value, text=sentence(text))
-        yield from super().advice(job)
+        yield from (item for item in advice if item.kind != ChangeKind.SHARE_DEVICES)
 
 
 class ScaleUpFailed(LacksRoom, frozen=True, kw_only=True):
@@ -268,8 +275,7 @@ class NodesInUse(LacksRoom, frozen=True, kw_only=True):
             place = sum(item.kind in cheaper for item in advice)
             raised = Advice(kind=ChangeKind.RAISE_MAX_SIZE.value, text=sentence(self.growth.remedy))
             advice.insert(place, raised)
-        wait = Advice(kind=ADD_NODES, text="Wait for other jobs to end, or add nodes that fit it.")
-        return iter(advice or [wait])
+        return iter(advice or [WAIT])
 
 
 class ChipHoldersUnknown(Cause, frozen=True, kw_only=True):

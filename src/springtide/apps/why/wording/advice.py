@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from springtide.apps.why.report import Advice, ChangeReport, PodWhy
+from springtide.apps.why.report import Advice, ChangeReport, ObstacleReport, PodWhy
 from springtide.base.formatting import pluralize
 from springtide.engine.explain.changes import ChangeKind, ObstacleKind
 
@@ -11,13 +11,14 @@ ADVICE_MAX: Final = 3
 OTHER: Final = "Other"
 ADD_NODES: Final = "AddNodes"
 _OF_POOLS: Final = {ChangeKind.ADD_NODE, ChangeKind.RAISE_MAX_SIZE}
-TO_OTHER_POOLS: Final = frozenset({ChangeKind.DROP_NODE_SELECTOR, ChangeKind.DROP_AFFINITY})
+WAIT: Final = Advice(kind=ADD_NODES, text="Wait for other jobs to end, or add nodes that fit it.")
 _FOR_ONE_POD: Final = {
     ChangeKind.RAISE_MAX_SIZE,
     ChangeKind.RESTORE_NODE,
     ChangeKind.MOVE_PODS,
     ChangeKind.FREE_PODS,
     ChangeKind.RELEASE_DEVICES,
+    ChangeKind.SHARE_DEVICES,
 }
 
 
@@ -40,8 +41,10 @@ def pod_advice(
         yield pool
     seen = set()
     for change in entry.changes if changes is None else changes:
-        if change.kind not in seen:
-            seen.add(change.kind)
+        # Node affinity and pod affinity share a kind.
+        key = change.kind, bool(change.pool)
+        if key not in seen:
+            seen.add(key)
             text = _describe(change)
             if is_partial and change.kind in _FOR_ONE_POD:
                 text = f"for one pod, {text}"
@@ -58,10 +61,19 @@ def _pool_advice(entry: PodWhy) -> Advice | None:
         return None
     if obstacle.limit and not kinds:
         return Advice(kind=OTHER, text=f"Remove what keeps {obstacle.group} from growing.")
+    if obstacle.kind in {ObstacleKind.IN_USE, ObstacleKind.CONFLICT}:
+        # To leave a pool does not end its shortage, so that is not the first advice.
+        return WAIT if entry.changes and entry.changes[0].pool else None
+    return _for_unsuitable_nodes(obstacle, entry.changes)
+
+
+def _for_unsuitable_nodes(
+    obstacle: ObstacleReport, changes: Sequence[ChangeReport]
+) -> Advice | None:
     # A pod that selects its pool would not select a new one.
-    if obstacle.kind is ObstacleKind.TOO_SMALL and not kinds & TO_OTHER_POOLS:
+    if obstacle.kind is ObstacleKind.TOO_SMALL and not any(item.pool for item in changes):
         return Advice(kind=ADD_NODES, text=f"Add a pool whose nodes have more {obstacle.resource}.")
-    if obstacle.kind is ObstacleKind.NOT_OFFERED and obstacle.resource and not kinds:
+    if obstacle.kind is ObstacleKind.NOT_OFFERED and obstacle.resource and not changes:
         text = f"Make the nodes advertise {obstacle.resource}, or remove that request."
         return Advice(kind=OTHER, text=text)
     if obstacle.kind is ObstacleKind.SELECTOR:

@@ -23,6 +23,7 @@ from springtide.apps.why.report import (
 )
 from springtide.apps.why.selection.pod_selection import SelectedPod
 from springtide.apps.why.wording.obstacle import describe_obstacle
+from springtide.apps.why.wording.pools import Pools, describe_leaving
 from springtide.base.formatting import pluralize
 from springtide.engine.explain import PodExplanation, SuggestedChange
 from springtide.engine.explain.changes import ChangeKind, ObstacleKind
@@ -108,7 +109,7 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
     def _headline(self, state: State, gang: GangPlaces | None) -> str:
         if self.obstacle:
             verdict = "fits no node"
-            if self.changes and self.changes[0].kind is ChangeKind.ADD_NODE:
+            if any(change.kind is ChangeKind.ADD_NODE for change in self.changes):
                 verdict = f"waits for {self.awaited}" if self.awaited else "needs a new node"
             elif self.obstacle.kind is ObstacleKind.IN_USE:
                 verdict = "waits for nodes"
@@ -206,6 +207,7 @@ def compose_explanation(
     explanation: PodExplanation,
     *,
     tables: ClassTables,
+    pools: Pools,
     message: str,
     remedy: str,
     shows_all_nodes: bool,
@@ -219,6 +221,7 @@ def compose_explanation(
     shown = explanation.verdicts
     if shows_all_nodes:
         shown = tuple(_by_node(pod, explanation, tables))
+    changes = [_with_pool(change, explanation, pools) for change in explanation.changes]
     return ClassExplanation(
         fits=explanation.fits,
         nodes=tables.ledger.count,
@@ -227,7 +230,7 @@ def compose_explanation(
             _verdict(verdict, explanation.pod_class, tables, has_devices=shows_all_nodes)
             for verdict in shown
         ),
-        changes=tuple(map(_change, explanation.changes)),
+        changes=tuple(changes),
         groups=tuple(
             GroupVerdict(
                 group=verdict.group.group.name,
@@ -240,7 +243,11 @@ def compose_explanation(
         message=message,
         remedy=remedy,
         obstacle=obstacle,
-        changed_pods={change.text: change.pod for change in explanation.changes if change.pod},
+        changed_pods={
+            report.text: change.pod
+            for report, change in zip(changes, explanation.changes, strict=True)
+            if change.pod
+        },
         victim_jobs={
             victim.key: workload_name(victim)
             for change in explanation.changes
@@ -308,6 +315,17 @@ def _device(verdict: DeviceResult) -> DeviceReport:
         slots_free=device.slots - use.slots,
         slots=device.slots,
     )
+
+
+def _with_pool(change: SuggestedChange, explanation: PodExplanation, pools: Pools) -> ChangeReport:
+    """Return the report of a change. One that leaves the pod's pool says where it leads."""
+    if not change.leaves_pool or change.pod is None:
+        return _change(change)
+    trial = explanation.trial
+    others = map(trial.name, trial.candidates(change.pod).tolist())
+    where = pools.describe(change.pod, change.node, others)
+    text = describe_leaving(change.kind, change.subject, change.text, where)
+    return replace(_change(change), text=text, pool=pools.name(change.node))
 
 
 def _change(change: SuggestedChange) -> ChangeReport:

@@ -66,7 +66,7 @@ class Demands:
             return ""
         key = resource, spec.node_selector, spec.required_node_terms
         if key not in self._models:
-            models = {_short_model(*item) for item in set(self._products(spec, resource))}
+            models = {short_model(*item) for item in set(self._products(spec, resource))}
             self._models[key] = models.pop() if len(models) == 1 else ""
         return self._models[key]
 
@@ -100,7 +100,7 @@ def main_request(spec: PodSpec) -> tuple[str, int]:
     return (_CLAIMS, len(spec.device_claims)) if spec.device_claims else (CPU, requests.get(CPU, 0))
 
 
-def _short_model(product: str, partition: str) -> str:
+def short_model(product: str, partition: str) -> str:
     """Return `H100` for `NVIDIA-H100-80GB-HBM3`, `A100 MIG 1g.5gb` for a slice, or '' if unknown."""
     model, mig = _MODEL.search(product.upper()), _MIG.search(product)
     partition = mig[1] if mig else partition

@@ -14,24 +14,33 @@ from springtide.base.formatting import join_truncated, pluralize
 from springtide.base.resource_names import PODS
 from springtide.engine.explain import ExplainInput, PodExplanation
 from springtide.engine.explain.changes import ObstacleKind
+from springtide.engine.explain.conflicts import conflicting_pods
 from springtide.engine.explain.device_changes import suggest_repairs
 from springtide.engine.explain.explanation import describe_rejection
 from springtide.engine.explain.nearest import (
     UNSUITABLE,
     RejectedRows,
     allocatable,
-    by_obstacle,
     devices_first,
     free,
+    nearest_rows,
+    rejected_rows,
 )
+from springtide.engine.explain.reduce_requests import named_containers
 from springtide.engine.explain.scale_up import add_template_nodes
-from springtide.engine.explain.tolerations import describe_condition, missing_tolerations
+from springtide.engine.explain.tolerations import (
+    describe_condition,
+    is_condition_taint,
+    missing_tolerations,
+)
 from springtide.engine.explain.trial import PodTrial
 from springtide.engine.scaleup.causes import device_holders, format_taint, format_terms
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.engine.scaleup.volume_causes import VOLUME_PLUGINS
 from springtide.engine.scheduler.framework.requests import pod_requests
+from springtide.model.accelerators import accelerator_family
 from springtide.model.pod import Pod
+from springtide.model.resources import amount_list
 from springtide.state.pod_owners import PodOwners, workload_name
 from springtide.state.reporting.text import join_words, with_detail
 
@@ -96,13 +105,14 @@ class _Obstacles:
         self._pod, self._inputs, self._ledger = pod, inputs, inputs.tables.ledger
         self._trial = trial
         self._class = self._trial.class_of(pod)
-        self._by_kind = by_obstacle(pod, self._trial, inputs.device_causes)
+        self._items = rejected_rows(pod, self._trial, inputs.device_causes)
 
     def report(self, *, is_final: bool) -> ObstacleReport:
         """Return the nearest obstacle. Unless it `is_final`, a new node would not have it."""
-        if not self._by_kind:
+        if not self._items:
             return ObstacleReport(kind=ObstacleKind.NO_NODES, text="there is no node")
-        kind, items = next(iter(self._by_kind.items()))
+        items = nearest_rows(self._items)
+        kind = items[0].kind
         largest = max(items, key=lambda item: (self._device_memory_mib(item), len(item.rows)))
         noun = "node" if is_final else "existing node"
         match kind:
@@ -113,25 +123,28 @@ class _Obstacles:
             case ObstacleKind.NOT_OFFERED:
                 report = self._not_offered(items, largest, noun)
             case ObstacleKind.SELECTOR:
-                report = self._not_selected(_rows(items), noun)
+                report = self._not_selected(items, noun)
             case ObstacleKind.TAINT | ObstacleKind.UNAVAILABLE:
                 report = self._tainted(largest)
             case _:
                 report = self._rejected(largest)
-        evidence = (*report.evidence, *self._set_aside(kind))
+        evidence = (*report.evidence, *_also_busy(largest), *self._set_aside(items))
         return replace(report, nodes=self._count(_rows(items)), evidence=evidence)
 
     def with_fault(self, report: ObstacleReport) -> ObstacleReport:
         """Add the fault of a farther node, if its repair lets the pod fit."""
         causes, kind = self._inputs.device_causes, ObstacleKind.DEVICE_FAULT
-        if kind is report.kind or kind not in self._by_kind:
+        if kind is report.kind or not self._of_kind(kind):
             return report
         for change in suggest_repairs(self._pod, self._trial, causes, self._inputs.overlay):
             row = self._ledger.rows[change.node]
-            for item in self._by_kind[kind]:
+            for item in self._of_kind(kind):
                 if item.resources and row in item.rows:
                     return replace(report, fault=causes.faults(item.resources[0])[row].cause)
         return report
+
+    def _of_kind(self, kind: ObstacleKind) -> list[RejectedRows]:
+        return [item for item in self._items if item.kind is kind and not item.is_bystander]
 
     def _device_memory_mib(self, item: RejectedRows) -> int:
         """Return the size of the largest shared device that rejects the pod, or 0."""
@@ -172,7 +185,7 @@ class _Obstacles:
 
     def _why_not_elsewhere(self) -> str:
         """Return a clause on the rule that keeps a pod off the existing nodes with room, or ''."""
-        items = self._by_kind.get(ObstacleKind.CONSTRAINT, ())
+        items = self._of_kind(ObstacleKind.CONSTRAINT)
         item = max(items, key=lambda item: self._count(item.rows), default=None)
         return f"; {self._rejected(item).text}" if item and self._count(item.rows) else ""
 
@@ -180,10 +193,10 @@ class _Obstacles:
         """Return a clause on the domains that a spread counts although the pod cannot use them."""
         for constraint in self._pod.spec.neighbours.hard_spread:
             lacking, others = set[str](), set[str]()
-            for kind, items in self._by_kind.items():
-                labels = (self._ledger.nodes[row].labels for row in _rows(items))
+            for item in self._items:
+                labels = (self._ledger.nodes[row].labels for row in item.rows)
                 values = filter(None, (each.get(constraint.topology_key) for each in labels))
-                (lacking if kind is ObstacleKind.NOT_OFFERED else others).update(values)
+                (lacking if item.kind is ObstacleKind.NOT_OFFERED else others).update(values)
             if names := sorted(lacking - others):
                 return f", which also counts {join_truncated(names)}, where no node has its devices"
         return ""
@@ -218,14 +231,31 @@ class _Obstacles:
         # Nodes that are short of CPU or memory have the devices.
         resource = min((item.resources[0] for item in items), key=lambda name: "/" in name)
         rows = _rows([item for item in items if item.resources[0] == resource])
-        size, row = self._most(allocatable(self._ledger, resource, rows), rows)
+        size, row = self._most(self._sizes(resource, rows), rows)
         report = self._with_amounts(ObstacleKind.TOO_SMALL, resource, row)
         text = (
-            f"a pod needs {self._quantity(resource)}, and the largest eligible {noun} has "
+            f"{self._requester(resource)} needs {self._quantity(resource)}, and the largest eligible {noun} has "
             f"{round_amount(resource, size)}"
         )
         evidence = (f"That is {report.node}.",) if row in self._trial.new else ()
         return replace(report, text=text, evidence=evidence)
+
+    def _sizes(self, resource: str, rows: Sequence[int]) -> list[int]:
+        """Return what the rows offer, with the devices that a repair would bring back."""
+        causes = self._inputs.device_causes
+        faults = causes.faults(resource) if accelerator_family(resource) else {}
+        sizes = zip(rows, allocatable(self._ledger, resource, rows), strict=True)
+        return [causes.repaired_size(row, resource) if row in faults else n for row, n in sizes]
+
+    def _requester(self, resource: str) -> str:
+        """Name the one of several containers whose request is that of the whole pod."""
+        containers, names = named_containers(self._pod), []
+        for name, container in containers:
+            if dict(amount_list(container.requests)).get(resource) == self._requested(resource):
+                names.append(name)
+        # That an app container has the request goes without saying.
+        is_init = len(names) == 1 and names[0].startswith("init ")
+        return f"its {names[0]}" if is_init else "a pod"
 
     def _not_offered(
         self, items: Sequence[RejectedRows], largest: RejectedRows, noun: str
@@ -235,21 +265,29 @@ class _Obstacles:
         # Each node is filed under the first resource that it lacks, so the last one is nearest.
         *present, resource = sorted({n for i in items for n in i.resources}, key=devices_first)
         nearest = [item for item in items if item.resources == (resource,)]
-        # A node that does not exist yet has no free devices to count.
-        rows = [row for row in _rows(nearest) if row not in self._trial.new]
-        describe = self._inputs.device_causes.describe
-        instead = describe(nearest[0].rejection, rows) or describe(
-            nearest[0].rejection, _rows(nearest)
-        )
-        selects = self._selection() if ObstacleKind.SELECTOR in self._by_kind else ""
-        nodes = f"{'selected ' if ObstacleKind.SELECTOR in self._by_kind else ''}{noun}"
-        nodes += f" with {join_words(present)}" if present else ""
+        instead = self._offered_instead(nearest) if accelerator_family(resource) else ""
+        is_elsewhere = any(allocatable(self._ledger, resource, _rows(self._items)))
+        unselected = [item for item in self._items if item.kind is ObstacleKind.SELECTOR]
+        nodes, selects = noun, ""
+        if any(is_elsewhere or not item.is_bystander for item in unselected):
+            nodes, selects = f"selected {noun}", self._selection()
+        if present and is_elsewhere:
+            nodes += f" with {join_words(present)}"
         clauses = (
             f"no {nodes} offers {resource}",
             instead or (selects and f"it selects {selects}"),
         )
         report = self._with_amounts(ObstacleKind.NOT_OFFERED, resource, nearest[0].rows[0])
         return replace(report, text="; ".join(filter(None, clauses)))
+
+    def _offered_instead(self, items: Sequence[RejectedRows]) -> str:
+        """Return a clause on the devices that these rows have under other names, or ''."""
+        rows = _rows(items)
+        # A node that does not exist yet has no free devices to count.
+        existing = [row for row in rows if row not in self._trial.new]
+        causes, requested = self._inputs.device_causes, dict(self._class.amounts)
+        instead = causes.describe(items[0].rejection, existing, requested)
+        return instead or causes.describe(items[0].rejection, rows, requested)
 
     def _selection(self) -> str:
         """Return the pod's node selector and required node affinity, or ''."""
@@ -258,8 +296,8 @@ class _Obstacles:
         terms += [format_terms(spec.required_node_terms)] if spec.required_node_terms else []
         return " and ".join(terms)
 
-    def _not_selected(self, rows: Sequence[int], noun: str) -> ObstacleReport:
-        spec, nodes = self._pod.spec, [self._ledger.nodes[row] for row in rows]
+    def _not_selected(self, items: Sequence[RejectedRows], noun: str) -> ObstacleReport:
+        spec, nodes = self._pod.spec, [self._ledger.nodes[row] for row in _rows(items)]
         report = ObstacleReport(kind=ObstacleKind.SELECTOR, text="")
         for key, value in spec.node_selector:
             values = {node.labels[key] for node in nodes if key in node.labels}
@@ -267,20 +305,32 @@ class _Obstacles:
                 text = f"no {noun} has the label {key}={value}"
                 return replace(report, text=text, evidence=(_other_values(value, values),))
         if not (selection := self._selection()):
-            return self._rejected(self._by_kind[ObstacleKind.SELECTOR][0])
+            return self._rejected(items[0])
         return replace(report, text=f"no {noun} matches {selection}")
 
     def _tainted(self, item: RejectedRows) -> ObstacleReport:
         node, name = self._ledger.nodes[item.rows[0]], self._trial.name(item.rows[0])
         missing = missing_tolerations(self._pod, node)
-        taints = join_words(sorted(map(format_taint, missing)))
-        where = self._where(item.rows)
+        conditions = set(filter(is_condition_taint, missing))
+        state = "cordoned" if node.is_unschedulable else describe_condition(conditions)
+        where, verb = self._where(item.rows), "is" if len(item.rows) == 1 else "are"
         if item.kind is ObstacleKind.TAINT:
-            text = f"it does not tolerate the taint {taints} of {where}"
+            taints = join_words(sorted(map(format_taint, missing - conditions)))
+            also = f", which {verb} also {state}" if conditions else self._also_faulty(item)
+            text = f"it does not tolerate the taint {taints} of {where}{also}"
         else:
-            state = "cordoned" if node.is_unschedulable else describe_condition(missing)
-            text = f"{where} would suit it, but {'is' if len(item.rows) == 1 else 'are'} {state}"
+            text = f"{where} would suit it, but {verb} {state}"
         return ObstacleReport(kind=item.kind, text=text, node=name)
+
+    def _also_faulty(self, item: RejectedRows) -> str:
+        """Return a clause on the device fault behind a taint, or ''."""
+        hidden = item.hidden
+        if hidden is None or hidden.kind is not ObstacleKind.DEVICE_FAULT or not hidden.resources:
+            return ""
+        fault = self._inputs.device_causes.faults(hidden.resources[0])[item.rows[0]]
+        if fault.repelled:
+            return f", nor does DaemonSet {fault.repelled}, so no device is advertised there"
+        return f", and {fault.cause}"
 
     def _rejected(self, item: RejectedRows, lead: str = "") -> ObstacleReport:
         """Return an obstacle that its filter describes."""
@@ -301,26 +351,33 @@ class _Obstacles:
         )
         if item.rejection.rule == "PodTopologySpread" and item.kind is ObstacleKind.CONFLICT:
             detail += self._domains_without_devices()
-        holders = self._holders(item, row)
         # A claim that no node can use is at fault itself.
-        is_everywhere = sum(map(len, self._by_kind.values())) == 1
+        is_everywhere = all(other is item or other.is_bystander for other in self._items)
         if not lead and not (is_everywhere and item.rejection.rule in VOLUME_PLUGINS):
             lead = f"on {self._where(item.rows)},"
-        return replace(
-            report,
-            text=f"{lead} {detail}".lstrip(),
-            evidence=(f"On {report.node}, the devices are held by {holders}.",) if holders else (),
-        )
+        evidence = tuple(self._in_the_way(item, row))
+        return replace(report, text=f"{lead} {detail}".lstrip(), evidence=evidence)
 
-    def _set_aside(self, nearest: ObstacleKind) -> Iterator[str]:
+    def _in_the_way(self, item: RejectedRows, row: int) -> Iterator[str]:
+        """Yield a sentence that names the pods behind a row's rejection."""
+        node, residents = self._trial.name(row), self._inputs.evictable.residents
+        if holders := self._holders(item, row):
+            yield f"On {node}, the devices are held by {holders}."
+        elif self._inputs.searches:
+            pods = conflicting_pods(self._pod, item.rejection, row, self._trial, residents)
+            if keys := sorted({pod.key for pod in pods}):
+                names = join_truncated(keys, limit=HOLDERS_MAX)
+                yield f"On {node}, it conflicts with {'pods' if keys[1:] else 'pod'} {names}."
+
+    def _set_aside(self, nearest: Sequence[RejectedRows]) -> Iterator[str]:
         """Yield one sentence for all nodes that are farther from taking the pod."""
-        counts = {kind: self._count(_rows(items)) for kind, items in self._by_kind.items()}
-        parts = [
-            f"{count} {_SET_ASIDE[kind]}"
-            for kind, count in counts.items()
-            if count and kind is not nearest
-        ]
-        if parts:
+        counts = Counter[str]()
+        for item in self._items:
+            # The sentence on nodes of the wrong kind holds for the broken ones too.
+            is_covered = item.kind is nearest[0].kind and item.kind in UNSUITABLE
+            if not is_covered and item not in nearest:
+                counts[_describe_set_aside(item)] += self._count(item.rows)
+        if parts := [f"{count} {words}" for words, count in counts.items() if count]:
             yield f"Other nodes: {', '.join(parts)}."
 
     def _with_amounts(self, kind: ObstacleKind, resource: str, row: int) -> ObstacleReport:
@@ -352,6 +409,18 @@ class _Obstacles:
     def _where(self, rows: Sequence[int]) -> str:
         count = self._count(rows)
         return f"{count} nodes" if count > 1 else self._trial.name(min(rows))
+
+
+def _also_busy(item: RejectedRows) -> Iterator[str]:
+    if item.hidden and item.hidden.kind in {ObstacleKind.IN_USE, ObstacleKind.CONFLICT}:
+        yield "Other pods also leave no room for it there."
+
+
+def _describe_set_aside(item: RejectedRows) -> str:
+    is_missing = item.kind is ObstacleKind.NOT_OFFERED and item.resources
+    if is_missing and not accelerator_family(item.resources[0]):
+        return f"without {item.resources[0]}"
+    return _SET_ASIDE[item.kind]
 
 
 def _other_values(wanted: str, values: set[str]) -> str:
