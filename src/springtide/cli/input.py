@@ -41,6 +41,12 @@ class InputFlags(Flags, frozen=True):
             cluster = self.cluster._replace(fallback_for=paths)
         return (*paths, *self.groups), cluster
 
+    def has_objects(self) -> bool:
+        """Return whether files or a pipe are read, apart from `--groups`."""
+        if self.paths or self.filenames:
+            return True
+        return not self.cluster.is_named and is_piped()
+
     def as_arguments(self) -> list[str]:
         """Return the arguments that make a suggested command read the same files and cluster."""
         options = [
@@ -55,7 +61,7 @@ class InputFlags(Flags, frozen=True):
     def resolve_report(self) -> tuple[tuple[str, ...], ClusterOptions | None]:
         """Like `resolve`, but with a kubeconfig at hand, its cluster needs no flag."""
         # Manifests and --groups alone plan for a cluster that has no nodes yet.
-        is_planned = self.groups and (self.paths or self.filenames or is_piped())
+        is_planned = self.groups and self.has_objects()
         if is_planned or self.cluster.has_all_namespaces or not default_kubeconfigs(os.environ):
             return self.resolve()
         cluster = self.cluster._replace(has_all_namespaces=True, is_implied=True)

@@ -22,6 +22,8 @@ from springtide.cli.output.verbosity import verbose_option
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
+    from springtide.cli.standard_input import StandardInput
+
 ResultT = TypeVar("ResultT")
 
 STDIN: Final = "-"
@@ -70,13 +72,14 @@ class ClusterOptions(NamedTuple):
             raise click.UsageError("--namespace and --all-namespaces are mutually exclusive.")
         return self._replace(namespace=namespace)
 
-    def is_selected(self, *, has_paths: bool) -> bool:
-        """Return whether to read the cluster.
+    @property
+    def is_named(self) -> bool:
+        """Return whether a flag selects the cluster whatever other input there is."""
+        return bool(self.kubeconfig or self.context or self.has_dry_run)
 
-        `--kubeconfig`, `--context` and `--server-dry-run` always select it; `-n`, `-A` and `--as` only
-        without other input.
-        """
-        if self.kubeconfig or self.context or self.has_dry_run:
+    def is_selected(self, *, has_paths: bool) -> bool:
+        """Return whether to read the cluster. `-n`, `-A` and `--as` select it without other input."""
+        if self.is_named:
             return True
         is_meant = bool(self.namespace) or self.has_all_namespaces or any(self.acts_as)
         return is_meant and not has_paths and not is_piped()
@@ -85,26 +88,43 @@ class ClusterOptions(NamedTuple):
 def resolve_inputs(
     paths: tuple[str, ...], cluster: ClusterOptions
 ) -> tuple[tuple[str, ...], ClusterOptions | None]:
-    """Return the paths to read, by default standard input, and the cluster if it is selected."""
-    if cluster.is_selected(has_paths=bool(paths)):
-        return paths, cluster
-    if not paths and (sys.stdin is None or sys.stdin.isatty()):
+    """Return the paths to read, by default standard input, and the cluster if it is selected.
+
+    Objects on standard input that would not be read are an error.
+    """
+    stdin = _standard_input()
+    is_selected = cluster.is_selected(has_paths=bool(paths))
+    if paths or is_selected:
+        stdin.leave_unread(was_expected=not paths and not cluster.is_named)
+        return paths, cluster if is_selected else None
+    if sys.stdin is None or sys.stdin.isatty() or stdin.is_missing():
         raise click.UsageError(
             "No input: pass a file or directory, pipe in "
             "'kubectl get nodes,pods,daemonsets -A -o json', or read a live cluster with -A. "
             "If there is no ~/.kube/config, name the kubeconfig with KUBECONFIG or --kubeconfig."
         )
-    return paths or (STDIN,), None
+    return (STDIN,), None
 
 
 def is_piped() -> bool:
-    """Return whether standard input is a pipe or a file, rather than a terminal or nothing."""
+    """Return whether standard input is a pipe or a file, rather than a terminal or nothing.
+
+    A pipe that nothing writes to is nothing, which can take seconds to find out.
+    """
     if sys.stdin is None or sys.stdin.isatty():
         return False
     try:
-        return not stat.S_ISCHR(os.fstat(sys.stdin.fileno()).st_mode)
+        is_device = stat.S_ISCHR(os.fstat(sys.stdin.fileno()).st_mode)
     except (OSError, ValueError):
         return True
+    return not is_device and not _standard_input().is_idle
+
+
+def _standard_input() -> StandardInput:
+    # Imported late to keep --help fast.
+    from springtide.cli.standard_input import standard_input  # noqa: PLC0415
+
+    return standard_input()
 
 
 class DurationParam(click.ParamType[float]):
@@ -240,7 +260,14 @@ def whole_cluster_options(command: Callable[..., ResultT]) -> Callable[..., Resu
             autoscaler_namespace,
             acts_as=acts_as,
         )
-        return command(*args, cluster=cluster, **kwargs)
+        # Objects may have been piped in while the command ran. Then its exit code must not stand.
+        try:
+            result = command(*args, cluster=cluster, **kwargs)
+        except click.exceptions.Exit:
+            _standard_input().check_unread()
+            raise
+        _standard_input().check_unread()
+        return result
 
     decorated = impersonation_options(with_cluster)
     if command.__name__ in _EVALUATES_MANIFESTS:

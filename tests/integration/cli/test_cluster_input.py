@@ -18,6 +18,7 @@ from springtide.cli.usage.run import SKIPPED_KINDS
 from springtide.edge.kube.connection import ConnectionOptions
 from springtide.edge.kube.session import run_connected
 from springtide.wire.k8s.installation import INSTALLATION_RESOURCES
+from tests.support.fakes.list_objects import NODE, pod, write_list
 from tests.support.fakes.list_server import PATHS, ListReply, Object, api_server, kubeconfig, status
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -33,17 +34,6 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 sys.argv[0] = "springtide"
 main()
 """
-NODE: Object = {
-    "kind": "Node",
-    "metadata": {"name": "a"},
-    "status": {"allocatable": {"cpu": "4", "pods": "10"}},
-}
-
-
-def pod(namespace: str, name: str, *, cpu: str = "1") -> Object:
-    container = {"name": "main", "resources": {"requests": {"cpu": cpu}}}
-    metadata = {"namespace": namespace, "name": name, "uid": f"{namespace}-{name}"}
-    return {"kind": "Pod", "metadata": metadata, "spec": {"containers": [container]}}
 
 
 def report(printed: str) -> dict[str, object]:
@@ -55,11 +45,6 @@ def report(printed: str) -> dict[str, object]:
 def recorded_objects() -> list[Object]:
     dump = json.loads(gzip.decompress((DUMP / "after.json.gz").read_bytes()))
     return [item for item in dump["items"] if item["kind"] in PATHS]
-
-
-def write_list(path: Path, objects: list[Object]) -> str:
-    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
-    return str(path)
 
 
 @pytest.mark.exhaustive

@@ -13,6 +13,7 @@ from springtide.base.selectors import MalformedSelectorError, parse_selector
 from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.flags import Flags, PolicyFlags
 from springtide.cli.input import InputFlags, read_input
+from springtide.cli.namespace_check import require_namespace
 from springtide.cli.output.formats import DisplayFlags, print_report
 from springtide.cli.output.progress import Stopwatch, open_reporter
 from springtide.cli.output.warning import print_problems
@@ -45,6 +46,7 @@ def execute(flags: UsageFlags) -> UsageReport:
         decoded = read_input(
             *flags.input.resolve_report(), reporter=reporter, skipped_kinds=SKIPPED_KINDS
         )
+        require_namespace(decoded, flags.input.cluster.namespace)
         decoded = resolve_groups(replace(decoded, prices=prices), label=flags.input.group_by_label)
         measurement = measure(prometheus, reporter)
         stopwatch.end_reading()

@@ -6,9 +6,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.apps.why.selection.job_names import is_job_name, job_label
+from springtide.apps.why.selection.job_names import is_job_name, namespace_of
 from springtide.apps.why.selection.job_selection import new_pods, owner_kind
-from springtide.apps.why.selection.pod_names import DEFAULT_NAMESPACE, PodSelection, key_of
+from springtide.apps.why.selection.pod_names import DEFAULT_NAMESPACE, PodSelection
 from springtide.base import kueue_keys
 from springtide.cli import cluster_input
 from springtide.cli.access_error import ClusterWideError
@@ -85,19 +85,12 @@ def _read(  # noqa: PLR0917 - all but the last are bound once
 def _candidates(selection: PodSelection, files: DecodedInput, current: str) -> Iterator[list[str]]:
     """Yield the namespaces to try, in turn. The role `view` may cover all, but no node."""
     if selection.pods:
-        yield sorted({_namespace_of(name, selection.namespace) for name in selection.pods})
+        yield sorted({namespace_of(name, selection.namespace) for name in selection.pods})
     elif selection.namespace:
         yield [selection.namespace]
     else:
         yield sorted({pod.namespace for pod in new_pods(files)}) or [_ALL]
         yield [current]
-
-
-def _namespace_of(name: str, default: str) -> str:
-    """Return the namespace of `KIND/NAMESPACE/NAME`, `NAMESPACE/POD`, `KIND/NAME` or `POD`."""
-    if is_job_name(name):
-        return job_label(name, default).split("/")[1]
-    return key_of(name, default).split("/")[-2]
 
 
 def _unseen(

@@ -9,13 +9,14 @@ from msgspec.structs import replace
 
 from springtide.apps.groups import resolve_groups
 from springtide.apps.why.report import State, WhyReport
-from springtide.apps.why.selection.job_names import is_job_name
+from springtide.apps.why.selection.job_names import is_job_name, namespace_of
 from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.base.escaping import escape_controls
 from springtide.cli.access_error import ClusterWideError
 from springtide.cli.flags import Flags, PolicyFlags
 from springtide.cli.input import InputFlags, current_time_s, default_namespace, read_input
-from springtide.cli.options import ClusterOptions, is_piped
+from springtide.cli.namespace_check import require_namespace
+from springtide.cli.options import ClusterOptions
 from springtide.cli.output.formats import DisplayFlags, print_report
 from springtide.cli.output.layout import ROWS_MAX
 from springtide.cli.output.progress import Stopwatch, open_reporter
@@ -58,13 +59,14 @@ class WhyFlags(Flags, frozen=True):
 
 def execute(flags: WhyFlags, *, queries_extender: bool) -> WhyReport:
     """Print and return the report. With `queries_extender`, a running extender is tried first."""
-    source = flags.input
-    if flags.pods and not (source.groups or source.paths or source.filenames or is_piped()):
-        # Like -A, a pod name without other input refers to the current cluster.
-        source = replace(source, cluster=source.cluster._replace(has_all_namespaces=True))
-    _, cluster = source.resolve_report()
+    source, cluster = flags.input, None
+    if not flags.server:
+        if flags.pods and not (source.groups or source.has_objects()):
+            # Like -A, a pod name without other input refers to the current cluster.
+            source = replace(source, cluster=source.cluster._replace(has_all_namespaces=True))
+        _, cluster = source.resolve_report()
     is_live = cluster is not None and not cluster.fallback_for
-    if cluster and is_live and not flags.server:
+    if cluster and is_live:
         flags = _with_default_namespace(flags, cluster)
     if not is_live and not flags.server:
         # Not to be reported as time spent on the files.
@@ -145,6 +147,10 @@ def _evaluate(
     from springtide.apps.why.run import run  # noqa: PLC0415 - see _ENGINE
     from springtide.state.present import present_s  # noqa: PLC0415 - as above
 
+    # `source` has only what the user typed, not the context's namespace. Names may bring their own.
+    typed = source.cluster.namespace
+    if not flags.pods or any(namespace_of(name, typed) == typed for name in flags.pods):
+        require_namespace(decoded, typed)
     if cluster and cluster.fallback_for and decoded.is_live:
         flags = _with_default_namespace(flags, cluster)
     decoded = resolve_groups(decoded, label=flags.input.group_by_label)

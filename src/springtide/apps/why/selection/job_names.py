@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from functools import cache
 from typing import Final
 
+from springtide.apps.why.selection.pod_names import key_of
 from springtide.model.capacity_request import CapacityBuffer, ProvisioningRequest
 from springtide.wire.k8s.kinds import API_KINDS
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
@@ -62,3 +63,10 @@ def parse_kind(name: str) -> tuple[str, str] | None:
     prefix = name.partition("/")[0].lower()
     resource, _, group = _SHORT_NAMES.get(prefix, prefix).partition(".")
     return (_kinds()[resource], group) if resource in _kinds() else None
+
+
+def namespace_of(name: str, default: str) -> str:
+    """Return the namespace of `KIND/NAMESPACE/NAME`, `NAMESPACE/POD`, `KIND/NAME` or `POD`."""
+    if is_job_name(name):
+        return job_label(name, default).split("/")[1]
+    return key_of(name, default).split("/")[-2]
