@@ -540,3 +540,26 @@ def test_rejected_pod_is_said_to_lack_an_allocation_only_on_a_hami_node(cli, nod
 
     assert report["exit"] == 1
     assert ("without a device allocation" in json.dumps(report)) == (node == "hami-1")
+
+
+@pytest.mark.parametrize("config", [[], [HAMI_CONFIG]], ids=["bare", "configured"])
+@pytest.mark.parametrize("resource", ["amd.com/gpucores", "hygon.com/dcucores", GPU_MEMORY])
+def test_a_pod_with_a_share_but_no_count_fits_no_node_without_devices(cli, resource, config):
+    pod = manifest("p", {resource: 25})
+
+    assert fitting_nodes(cli("why", [plain_node("cpu-1"), *config, pod])) == set()
+
+
+@pytest.mark.parametrize("resource", ["amd.com/gpucores", "hygon.com/dcucores", GPU_MEMORY])
+@pytest.mark.parametrize(("scheduler", "nodes"), [("default-scheduler", set()), (HAMI, {"cpu-1"})])
+def test_only_hami_binds_a_stored_pod_with_a_share_but_no_count(cli, resource, scheduler, nodes):
+    pod = stored("p", {resource: 25}, schedulerName=scheduler)
+    pod["metadata"]["creationTimestamp"] = "2026-03-01T10:00:00Z"
+
+    assert fitting_nodes(cli("why", [plain_node("cpu-1"), pod])) == nodes
+
+
+def test_a_share_that_the_webhook_ignores_is_told_to_get_a_count(cli):
+    objects = [hami_node("hami-1", 2), manifest("p", {"hygon.com/dcucores": 25})]
+
+    assert "without a number of devices" in json.dumps(cli("why", objects))

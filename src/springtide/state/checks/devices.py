@@ -25,6 +25,9 @@ def webhook_remedy(pod: Pod, selector: DeviceModelSelector) -> str:
     nodes, names = selector.nodes, selector.device_resources(pod.spec)
     if names <= nodes.plain_resources | (nodes.family_of.keys() - nodes.hami_resources):
         return ""
+    if selector.is_unclaimed(pod):
+        shares = ", ".join(sorted(names))
+        return f"HAMi's webhook ignores {shares} without a number of devices. Request one too."
     scheduler = f"schedulerName: {selector.hami_scheduler}"
     if not any(nodes.hami_nodes.values()):
         extra = ", ".join(sorted(names.difference(nodes.family_of)))

@@ -61,6 +61,9 @@ class DeviceModelSelector:
         is_mixed = option == "auto" and not self.nodes.plain_resources.isdisjoint(self._resources)
         self._whole = WholeDevices(families) if decoded.has_own_extender and is_mixed else None
         self._by_spec: dict[PodSpec, DeviceModel] = {}
+        self._counted_names = frozenset(
+            kind.count for family in families.values() for kind in family.registrations()
+        )
 
     def select(self, pod: Pod) -> DeviceModel:
         """Return the device model of a stored or admitted pod."""
@@ -85,6 +88,7 @@ class DeviceModelSelector:
             self.managed
             and self._uses_plain_default_scheduler(manifest.spec)
             and not self.opts_out(manifest)
+            and not self.is_unclaimed(manifest)
             and self.option != "plain"
         ):
             manifest = replace(manifest, spec=_with_scheduler(manifest.spec, self.hami_scheduler))
@@ -128,13 +132,35 @@ class DeviceModelSelector:
         names = self.device_resources(pod.spec)
         if not names or NODE in pod.annotations:
             return False
-        if self.managed or self.opts_out(pod):
+        if self.managed or self.opts_out(pod) or self.is_unclaimed(pod):
+            return True
+        # Had the webhook seen this stored pod, it would have a count or HAMi's scheduler.
+        if pod.created and self._lacks_count(pod) and not self._requests_devices(pod):
             return True
         # A scheduler with HAMi's extender never looks for HAMi-only resources on nodes.
         return "Insufficient" in pod.scheduled_message and any(
             f"Insufficient {name}" in pod.scheduled_message
             for name in names.difference(self.nodes.family_of)
         )
+
+    def is_unclaimed(self, pod: Pod) -> bool:
+        """Return whether HAMi's webhook passes over a pod, which has memory or cores but no count.
+
+        Only some vendors' `MutateAdmission` takes such a pod.
+        """
+        if not self._lacks_count(pod):
+            return False
+        admitted = admit_pod(pod, self._families)
+        if isinstance(admitted, Rejection):
+            return False
+        return not any(family.additions(admitted).is_claimed for family in self._families.values())
+
+    def _lacks_count(self, pod: Pod) -> bool:
+        # A bound pod shows that its scheduler did without one.
+        return not pod.node_name and self._counted_names.isdisjoint(self.device_resources(pod.spec))
+
+    def _requests_devices(self, pod: Pod) -> bool:
+        return any(family.parse_pod_request(pod) is not None for family in self._families.values())
 
     def _uses_plain_default_scheduler(self, spec: PodSpec) -> bool:
         return spec.scheduler_name == DEFAULT_SCHEDULER and DEFAULT_SCHEDULER not in self.profiles
