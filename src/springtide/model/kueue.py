@@ -130,6 +130,7 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """An unfinished job as Kueue sees it. `cluster_queue` is where it holds quota, if it does.
 
     - `queued`: the time that orders it in its queue; empty for a job that is not submitted yet
+    - `may_be_queued`: the other time that may order it, if the input lacks Kueue's Configuration
     - `hold`: why Kueue does not consider it for now, as a clause
     - `message`: Kueue's reason for not admitting it
     - `pending_checks`: the admission checks that are not ready, with their messages
@@ -146,6 +147,7 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     pod_sets: tuple[PodSet, ...]
     priority: int = 0
     queued: str = ""
+    may_be_queued: str = ""
     job: str = ""
     job_kind: str = ""
     owner_uids: tuple[str, ...] = ()
@@ -217,6 +219,7 @@ class KueueConfig(msgspec.Struct, frozen=True, kw_only=True):
     ignores_undeclared: bool = False
     has_fair_sharing: bool = False
     blocks_until_ready: bool = False
+    requeues_by_creation: bool = False
     manages_unlabelled: bool = False
     frameworks: frozenset[str] | None = None
     namespaces: Selector | None = None

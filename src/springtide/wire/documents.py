@@ -288,7 +288,9 @@ class InputDecoder:
 
     def finish(self, *, with_queued_pods: bool = True, with_held_pods: bool = True) -> DecodedInput:
         objects, custom = self._objects, self._custom
-        objects.finish(with_queued_pods=with_queued_pods, with_held_pods=with_held_pods)
+        objects.finish(
+            self._kueue_config, with_queued_pods=with_queued_pods, with_held_pods=with_held_pods
+        )
         records: dict[str, Any] = {
             field: tuple(by_key.values()) for field, by_key in objects.records.items()
         }

@@ -65,6 +65,7 @@ class KueueDecisions:
     ) -> None:
         self._decoded = decoded
         self._jobs = jobs
+        self._groups = groups
         self.has_new_jobs = any(job.is_new for job in jobs)
         self.queues = queues = KueueQueues(decoded)
         self._objects = objects = queues.objects
@@ -132,7 +133,39 @@ class KueueDecisions:
     def wait_of(self, admission: Admission, now_s: float) -> Wait | None:
         """Return when a job that waits for quota or room starts. This runs the admission again."""
         entry = self._by_pod.get(admission.pods[0])
-        return self._line.wait_of(entry, now_s) if entry and not entry.admitted else None
+        if entry is None or entry.admitted:
+            return None
+        wait = self._line.wait_of(entry, now_s)
+        if wait is None or self._by_creation is None:
+            return wait
+        # Say only what holds whichever `requeuingStrategy.timestamp` Kueue has.
+        other = self._by_creation.wait_of(admission, now_s)
+        if other is None or set(other.ahead) != set(wait.ahead):
+            return None
+        if replace(other, ahead=wait.ahead) != wait:
+            return Wait(ahead=wait.ahead)
+        return wait
+
+    @cached_property
+    def _by_creation(self) -> "KueueDecisions | None":
+        """Return the decisions if requeued Workloads keep their place, where the input leaves that open."""
+        moved = {
+            id(item): replace(item, queued=item.may_be_queued, may_be_queued="")
+            for item in self._objects.workloads
+            if item.may_be_queued
+        }
+        if not moved:
+            return None
+
+        def reordered(workload: Workload) -> Workload:
+            return moved.get(id(workload), workload)
+
+        objects = replace(self._objects, workloads=tuple(map(reordered, self._objects.workloads)))
+        jobs = []
+        for job in self._jobs:
+            replaces = reordered(job.replaces) if job.replaces else None
+            jobs.append(replace(job, workload=reordered(job.workload), replaces=replaces))
+        return KueueDecisions(replace(self._decoded, kueue=objects), jobs, self._groups)
 
     def race_of(self, admission: Admission) -> Race | None:
         """Return what timing can change for a job with victims. This runs the admission again."""

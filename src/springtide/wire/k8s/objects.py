@@ -70,7 +70,7 @@ from springtide.wire.k8s.workloads import (
 from springtide.wire.validation import without_nulls
 
 if TYPE_CHECKING:
-    from springtide.model.kueue import HeldJob, KueueObjects, Workload
+    from springtide.model.kueue import HeldJob, KueueConfig, KueueObjects, Workload
     from springtide.wire.k8s.controllers.expansion import WorkloadExpander
     from springtide.wire.k8s.controllers.missing import MissingPods
     from springtide.wire.k8s.controllers.rollouts import Rollout
@@ -388,7 +388,13 @@ class ObjectCollector:
     def workloads(self) -> Mapping[WorkloadKey, WorkloadEntry]:
         return self._workloads.entries
 
-    def finish(self, *, with_queued_pods: bool = True, with_held_pods: bool = True) -> None:
+    def finish(
+        self,
+        kueue_config: "KueueConfig | None" = None,
+        *,
+        with_queued_pods: bool = True,
+        with_held_pods: bool = True,
+    ) -> None:
         """Expand workloads and apply classes to DaemonSets, once all objects have been added."""
         self._generate_names()
         for name, raw, source in self._cron_jobs:
@@ -396,7 +402,7 @@ class ObjectCollector:
         self._apply_updates()
         for buffer in self.records["capacity_buffers"].values():
             self._add_scalable(buffer.namespace, buffer.template)
-        queued = self._read_kueue(with_pods=with_queued_pods) if self._kueue_items else []
+        queued = self._read_kueue(kueue_config, with_pods=with_queued_pods)
         if self._workloads.unsupported:
             uids = {missing.entry.uid for missing in queued}
             for source, obj in self._workloads.dropped(self.pods.values(), uids):
@@ -501,12 +507,14 @@ class ObjectCollector:
             self.pods.values(), by_key, self._pod_groups, GANG_SCHEDULER
         )
 
-    def _read_kueue(self, *, with_pods: bool) -> "list[MissingPods]":
+    def _read_kueue(self, config: "KueueConfig | None", *, with_pods: bool) -> "list[MissingPods]":
         """Decode Kueue's objects, and return the pods that only a Workload describes."""
+        if not self._kueue_items:
+            return []
         # Imported late to keep start-up fast for inputs without Kueue's objects.
         from springtide.wire.k8s.kueue.reader import KueueReader  # noqa: PLC0415
 
-        reader = KueueReader(self._kueue_items, self.cache, self.admission.objects)
+        reader = KueueReader(self._kueue_items, self.cache, self.admission.objects, config)
         self.kueue = reader.objects
         self.problems += reader.problems
         if not with_pods:

@@ -265,6 +265,52 @@ def test_a_waiting_job_gets_its_place_and_the_latest_start(ask):
     assert "if every job runs to its limit" in job["answer"]
 
 
+def requeued(name, pods, reason="PodsReadyTimeout", **spec):
+    """Return a Workload that was created at `START`, evicted at 10:10 and queued again."""
+    item = waiting(name, pods, **spec)
+    evicted = {"type": "Evicted", "status": "True", "reason": reason}
+    item["status"]["conditions"].append(evicted | {"lastTransitionTime": "2026-03-01T10:10:00Z"})
+    return item
+
+
+def requeuing_by(timestamp):
+    strategy = {"timestamp": timestamp} if timestamp else {}
+    return kueue.configuration(waitForPodsReady={"requeuingStrategy": strategy})
+
+
+@pytest.mark.parametrize(
+    ("config", "reason", "place"),
+    [
+        ([requeuing_by("Creation")], "PodsReadyTimeout", 2),
+        ([requeuing_by("Eviction")], "PodsReadyTimeout", 1),
+        ([requeuing_by(None)], "PodsReadyTimeout", 1),
+        ([requeuing_by("Creation")], "AdmissionCheck", 1),
+        ([], "AdmissionCheck", 1),
+    ],
+)
+def test_a_requeued_job_is_ordered_by_the_configured_timestamp(ask, config, reason, place):
+    objects = [*cluster(), *running("x", "a0 a1", minutes=30), requeued("old", 2, reason)]
+
+    assert ask([*objects, *config, waiting("j", 2, minute=5)])[1]["place"] == place
+
+
+def test_no_place_is_given_if_it_depends_on_an_unknown_requeuing_timestamp(ask):
+    objects = [*cluster(), *running("x", "a0 a1", minutes=30), requeued("old", 2)]
+
+    job = ask([*objects, waiting("j", 2, minute=5)])[1]
+
+    assert (job["verdict"], job["place"], job["latestStart"]) == ("WaitsForQuota", None, "")
+
+
+def test_an_unknown_requeuing_timestamp_leaves_a_younger_job_its_place_and_time(ask):
+    old = requeued("old", 2, maximumExecutionTimeSeconds=600)
+    objects = [*cluster(), *running("x", "a0 a1", minutes=30), old]
+
+    job = ask([*objects, waiting("j", 2, minute=15)])[1]
+
+    assert (job["place"], job["latestStart"]) == (2, "2026-03-01T10:40:00Z")
+
+
 @pytest.mark.parametrize(("limit", "expected"), [(600, "2026-03-01T10:40:00Z"), (None, "")])
 def test_the_limit_of_a_job_ahead_counts_from_its_own_start(ask, limit, expected):
     objects = [*cluster(), *running("x", "a0 a1", minutes=30)]

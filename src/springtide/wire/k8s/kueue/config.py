@@ -59,6 +59,7 @@ def _to_config(data: bytes) -> KueueConfig:
         return section is not None and (bool(section.enable) or not is_v1beta1)
 
     wait = config.wait_for_pods_ready if is_enabled(config.wait_for_pods_ready) else None
+    requeuing = wait.requeuing_strategy if wait else None
     selector = config.managed_jobs_namespace_selector
     disabled = sorted(name for name in GATES if not config.feature_gates.get(name, True))
     return KueueConfig(
@@ -75,6 +76,7 @@ def _to_config(data: bytes) -> KueueConfig:
         has_fair_sharing=is_enabled(config.fair_sharing),
         blocks_until_ready=wait is not None
         and (is_v1beta1 if wait.block_admission is None else wait.block_admission),
+        requeues_by_creation=requeuing is not None and requeuing.timestamp == "Creation",
         manages_unlabelled=config.manage_jobs_without_queue_name,
         frameworks=frozenset(config.integrations.frameworks or ("batch/job",)),
         namespaces=None

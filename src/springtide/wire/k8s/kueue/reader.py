@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from springtide.model.kueue import KueueObjects, Workload
+from springtide.model.kueue import KueueConfig, KueueObjects, Workload
 from springtide.model.problem import InputProblem, Reach
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.admission_input import AdmissionObjects
@@ -37,10 +37,14 @@ class KueueReader:
     """Decodes `objects`, with a warning in `problems` for each that is malformed."""
 
     def __init__(
-        self, items: Iterable[CustomObject], decode_cache: DecodeCache, admission: AdmissionObjects
+        self,
+        items: Iterable[CustomObject],
+        decode_cache: DecodeCache,
+        admission: AdmissionObjects,
+        config: KueueConfig | None,
     ) -> None:
         self.problems: list[InputProblem] = []
-        self._converter = WorkloadConverter(decode_cache, admission)
+        self._converter = WorkloadConverter(decode_cache, admission, config)
         self._records: dict[str, dict[Any, Any]] = {kind: {} for kind in _CONVERTERS}
         self._workloads: list[tuple[CustomObject, Workload]] = []
         self._malformed: dict[str, tuple[CustomObject, str]] = {}

@@ -212,8 +212,13 @@ class Switch(ApiStruct, frozen=True):
     enable: bool | None = None
 
 
+class RequeuingStrategy(ApiStruct, frozen=True):
+    timestamp: Literal["Eviction", "Creation"] | None = None
+
+
 class WaitForPodsReady(Switch, frozen=True):
     block_admission: bool | None = None
+    requeuing_strategy: RequeuingStrategy | None = None
 
 
 class Integrations(ApiStruct, frozen=True):

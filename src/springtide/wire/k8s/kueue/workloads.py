@@ -48,8 +48,14 @@ class _Template(NamedTuple):
 class WorkloadConverter:
     """Converts the Workloads of one input, whose pod templates are mostly alike."""
 
-    def __init__(self, decode_cache: DecodeCache, admission: AdmissionObjects) -> None:
+    def __init__(
+        self,
+        decode_cache: DecodeCache,
+        admission: AdmissionObjects,
+        config: kueue.KueueConfig | None,
+    ) -> None:
         self._cache = decode_cache
+        self._config = config
         self._runtimes = admission.runtimes
         self._limit_ranges: dict[str, dict[str, tuple[LimitRule, ...]]] = defaultdict(dict)
         for key, rules in admission.limit_ranges.items():
@@ -82,16 +88,15 @@ class WorkloadConverter:
             raise MalformedObjectError("spec.podSets", "two have the same name; rename one.")
         rejection = unmet.get("QuotaReserved") or unmet.get("Admitted")
         evicted = met.get("Evicted")
-        is_requeued = evicted and evicted.reason in {"PodsReadyTimeout", "AdmissionCheck"}
+        queued, may_be_queued = self._queue_times(metadata.creation_timestamp or "", evicted)
         return kueue.Workload(
             namespace=namespace,
             name=metadata.name,
             queue=spec.queue_name,
             pod_sets=pod_sets,
             priority=spec.priority,
-            queued=(evicted and is_requeued and evicted.last_transition_time)
-            or metadata.creation_timestamp
-            or "",
+            queued=queued,
+            may_be_queued=may_be_queued,
             job=job.name,
             job_kind=job.kind,
             owner_uids=(job.uid, *(owner.uid for owner in metadata.owner_references)),
@@ -118,6 +123,21 @@ class WorkloadConverter:
             evicted_at=_since(evicted),
             limit_s=_limit_s(spec, status),
         )
+
+    def _queue_times(self, created: str, evicted: Condition | None) -> tuple[str, str]:
+        """Return the time that orders a Workload, as `GetQueueOrderTimestamp`, and any other that may."""
+        if evicted is None or not evicted.last_transition_time:
+            return created, ""
+        if evicted.reason == "AdmissionCheck":
+            return evicted.last_transition_time, ""
+        if evicted.reason != "PodsReadyTimeout":
+            return created, ""
+        if self._config is None:
+            # Kueue's default is the time of the eviction.
+            return evicted.last_transition_time, created
+        if self._config.requeues_by_creation:
+            return created, ""
+        return evicted.last_transition_time, ""
 
     def missing_pods(self, item: CustomObject, workload: kueue.Workload) -> MissingPods:
         """Return the pods of a converted Workload, as its job would create them."""
