@@ -1,7 +1,8 @@
 """Compare `why`, `plan`, `headroom` and `consolidate` with a real control plane.
 
 Generates clusters and manifests, runs the installed executable on their dumps, and then creates the
-pods, adds the planned nodes and drains the removable ones. With --manifests, kubectl applies whole
+pods, adds the planned nodes and drains the removable ones. The dumps also get objects that cannot
+affect a case, and needless doubts are counted. With --manifests, kubectl applies whole
 manifests instead: updates, suspended and misspelt ones. Exits with 1 if a goal is missed.
 With --karpenter, the real Karpenter of `make addons` decides on the scale-ups of jobs, and with
 --consolidation it consolidates the clusters on which `consolidate` has run.

@@ -2,7 +2,7 @@
 
 | Part | Modules |
 | --- | --- |
-| Generator: a seed becomes clusters and cases | `scenario`, `clusters`, `features`, `generator` |
+| Generator: a seed becomes clusters and cases | `scenario`, `clusters`, `features`, `generator`, `bystanders` |
 | Testbed: they become objects on a control plane | `api`, `node_agents`, `steering`, `testbed` |
 | Checker: an answer is compared with what happens | `checker` |
 | Runner: control planes, the executable, the results | `runner`, `summary` |

@@ -9,6 +9,7 @@
 
 kube-scheduler breaks ties at random, so pods may stay pending by chance. Such a yes is tried again,
 and is false if they do in every attempt. A no needs no second attempt: one success disproves it.
+A doubt of `why` is needless if the job starts in every attempt.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -50,9 +51,12 @@ class Response(NamedTuple):
 
 
 class Result(NamedTuple):
+    """`starts` is set for a job of `why` that has started in every attempt."""
+
     verdict: Verdict
     is_yes: bool | None = None
     detail: str = ""
+    starts: bool = False
 
 
 class Failure(NamedTuple):
@@ -77,7 +81,13 @@ def applied(testbed: Testbed, case: Case) -> Iterator[None]:
 
 def check(testbed: Testbed, cluster: Cluster, case: Case, response: Response) -> Result:
     """Check a response against the cluster that the testbed has built."""
-    return unanswered(response) or CHECKS[case.command](testbed, cluster, case, response)
+    result = unanswered(response) or _unknown(response)
+    if result is None:
+        return CHECKS[case.command](testbed, cluster, case, response)
+    is_doubted = case.command == "why" and result.verdict is Verdict.INCOMPLETE
+    if is_doubted and _always_starts(testbed, case):
+        return result._replace(detail=f"needless: {result.detail}", starts=True)
+    return result
 
 
 def unanswered(response: Response) -> Result | None:
@@ -91,10 +101,23 @@ def unanswered(response: Response) -> Result | None:
     return None
 
 
+def _unknown(response: Response) -> Result | None:
+    for job in response.report.get("jobs", ()):
+        if job["verdict"] == "Unknown" and response.exit_code != 0:
+            return Result(Verdict.INCOMPLETE, detail=job["answer"])
+    return None
+
+
+def _always_starts(testbed: Testbed, case: Case) -> bool:
+    return all(_try_pods(testbed, case, {}) is None for _ in range(ATTEMPTS))
+
+
 def _check_why(testbed: Testbed, _: Cluster, case: Case, response: Response) -> Result:
     if response.exit_code == 0:
-        return _check_yes(lambda chooser: _run_pods(testbed, case, {}, chooser))
-    return _check_no(_try_pods(testbed, case, {}), "every pod is bound")
+        result = _check_yes(lambda chooser: _run_pods(testbed, case, {}, chooser))
+        return result._replace(starts=result.verdict is Verdict.AGREE)
+    result = _check_no(_try_pods(testbed, case, {}), "every pod is bound")
+    return result._replace(starts=result.verdict is Verdict.FALSE_NO)
 
 
 def _check_plan(testbed: Testbed, cluster: Cluster, case: Case, response: Response) -> Result:

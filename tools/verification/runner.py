@@ -7,7 +7,7 @@ import shutil
 import subprocess
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -18,6 +18,7 @@ import yaml
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import control_plane
 from tools.verification.api import ApiError, Client, Object
+from tools.verification.bystanders import with_bystanders
 from tools.verification.checker import Response, Result, Verdict, applied, check
 from tools.verification.generator import COMMANDS, generate
 from tools.verification.scenario import Case, Cluster
@@ -147,17 +148,16 @@ def run_cluster(
         try:
             testbed.build(cluster)
             dump, groups = testbed.dump(), cluster.node_groups(testbed.nodes)
-            responses = {
-                case.name: pool.submit(execute, options, case, dump, groups)
-                for case in cases
-                if not case.is_applied
-            }
+
+            def ask(case: Case, dump: bytes) -> Future[Response]:
+                crowded = with_bystanders(dump, options.seed, cluster, case)
+                return pool.submit(execute, options, case, crowded, groups)
+
+            responses = {case.name: ask(case, dump) for case in cases if not case.is_applied}
             for case in cases:
                 if case.is_applied:
                     with applied(testbed, case):
-                        responses[case.name] = pool.submit(
-                            execute, options, case, testbed.dump(), groups
-                        )
+                        responses[case.name] = ask(case, testbed.dump())
             for case in cases:
                 result = check(testbed, cluster, case, responses[case.name].result())
                 _keep_or_discard(options, case, result)

@@ -13,6 +13,8 @@ MAX_SHARES = {
 }
 # An executable or a generator that leans to one answer would make the other goals easy.
 MIN_ANSWER_SHARE = 0.2
+# Of the jobs that start in every try. A check that doubts more of them gets switched off.
+MAX_DOUBTED_SHARE = 0.02
 
 Results = Sequence[tuple[str, Result]]
 
@@ -29,7 +31,17 @@ def table(results: Results) -> str:
         shares = [f"{answers[is_yes] / len(selected):.0%}" for is_yes in (True, False)]
         rows.append([command, str(len(selected)), *shares, *(str(verdicts[v]) for v in columns)])
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return "\n".join("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
+    lines = ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+    doubted, starting = _doubts(results)
+    if starting:
+        lines += ["", f"Doubted: {doubted} of the {starting} jobs that start in every try."]
+    return "\n".join(lines)
+
+
+def _doubts(results: Results) -> tuple[int, int]:
+    """Return how many jobs are doubted although they start in every try, and how many start so."""
+    verdicts = [result.verdict for _, result in results if result.starts]
+    return verdicts.count(Verdict.INCOMPLETE), len(verdicts)
 
 
 def missed_goals(
@@ -44,6 +56,12 @@ def missed_goals(
         for verdict, share in max_shares.items()
         if verdicts[verdict] > share * total
     ]
+    doubted, starting = _doubts(results)
+    if doubted > MAX_DOUBTED_SHARE * starting:
+        missed.append(
+            f"doubted: {doubted} of {starting} jobs that start in every try; "
+            f"the goal is at most {MAX_DOUBTED_SHARE:.0%}"
+        )
     if is_sample:
         missed += [
             f"{label}: {answers[is_yes]} of {total} answers; the goal is at least {MIN_ANSWER_SHARE:.0%}"

@@ -162,6 +162,22 @@ def test_cheapest_plan_comes_true_without_the_nodes_that_the_scheduler_passes_ov
         assert [testbed.apply([workload])[0].bound for workload in case.workloads] == [2, 0]
 
 
+@pytest.mark.parametrize(("gpus", "is_needless"), [(1, True), (4, False)])
+@pytest.mark.parametrize(
+    "report",
+    [
+        {"problems": [{"message": "not modelled", "isBlocking": True}]},
+        {"jobs": [{"verdict": "Unknown", "answer": "It may not start."}]},
+    ],
+)
+def test_doubt_is_needless_if_the_job_starts(evaluate, report, gpus, is_needless):
+    case = Case(name="0.0", command="why", workloads=[deployment("chat", 1, gpus=gpus)])
+
+    result = evaluate(case, 1, report)
+
+    assert (result.verdict, result.starts) == (Verdict.INCOMPLETE, is_needless)
+
+
 def test_disagreement_is_kept_with_the_inputs_of_its_command(evaluate, tmp_path):
     case = Case(name="0.0", command="why", workloads=[deployment("chat", 1)])
     evaluate(case, 0, {})

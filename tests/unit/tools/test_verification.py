@@ -1,11 +1,13 @@
 """The generator and the goals of tools/verify.py."""
 
+import json
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
+from tools.verification.bystanders import with_bystanders
 from tools.verification.checker import Result, Verdict
 from tools.verification.features import FEATURES
 from tools.verification.generator import generate
@@ -61,3 +63,53 @@ def test_goal_is_missed_by_one_case_too_many(verdict, allowed):
 def test_goal_is_missed_when_every_result_is_no():
     (missed,) = missed_goals([("why", Result(Verdict.AGREE, is_yes=False))] * 10)
     assert missed.startswith("yes: 0 of 10")
+
+
+@pytest.mark.parametrize(("doubted", "is_missed"), [(2, False), (3, True)])
+def test_goal_is_missed_when_more_than_2_of_100_starting_jobs_are_doubted(doubted, is_missed):
+    results = [("why", Result(Verdict.AGREE, is_yes=False))] * 100
+    results += [("why", Result(Verdict.AGREE, is_yes=True, starts=True))] * (100 - doubted)
+    results += [("why", Result(Verdict.INCOMPLETE, starts=True))] * doubted
+    results += [("why", Result(Verdict.INCOMPLETE))] * 5
+
+    assert bool(missed_goals(results)) == is_missed
+
+
+def bystanders(command, spec=None, *, has_quota=False):
+    """Return the bystanders of a case with one workload, over many seeds."""
+    cluster, cases = generate(1, 0)
+    case = next(case for case in cases if case.command == command)
+    case.workloads[1:] = []
+    case.workloads[0].spec, case.workloads[0].namespace = spec or {}, "own"
+    stored = {"metadata": {"namespace": "own", "creationTimestamp": "2026-01-01T00:00:00Z"}}
+    kind = "ResourceQuotaList" if has_quota else "ServiceList"
+    dump = json.dumps({"kind": kind, "items": [stored]}).encode() + b"\n"
+    lines = [with_bystanders(dump, seed, cluster, case).removeprefix(dump) for seed in range(20)]
+    return [item for line in lines for item in json.loads(line)["items"]]
+
+
+def test_why_gets_bystanders_of_every_kind():
+    kinds = {item["kind"] for item in bystanders("why")}
+
+    assert kinds == {"Namespace", "Node", "Pod", "JobSet", "TrainingRun", "LimitRange"}
+
+
+def test_plan_gets_no_bystander_that_waits():
+    items = bystanders("plan")
+
+    assert {item["kind"] for item in items} == {"Namespace", "Node", "Pod", "LimitRange"}
+    assert {item["status"]["phase"] for item in items if item["kind"] == "Pod"} == {"Failed"}
+
+
+@pytest.mark.parametrize(
+    "spec", [{"tolerations": [{"operator": "Exists"}]}, {"topologySpreadConstraints": [{}]}]
+)
+def test_pods_that_notice_a_tainted_node_get_none(spec):
+    assert "Node" not in {item["kind"] for item in bystanders("why", spec)}
+
+
+@pytest.mark.parametrize("has_quota", [False, True])
+def test_bystanders_share_only_a_namespace_without_a_quota(has_quota):
+    items = bystanders("why", has_quota=has_quota)
+
+    assert any(item["metadata"].get("namespace") == "own" for item in items) != has_quota
