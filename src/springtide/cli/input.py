@@ -1,5 +1,6 @@
 """Reads a command's input from files and, if requested, from a live cluster."""
 
+import io
 import os
 import sys
 from collections.abc import Callable, Collection, Sequence
@@ -194,6 +195,8 @@ def file_loader(reporter: Reporter) -> FileLoader:
     def load(paths: Sequence[str]) -> list[InputSource]:
         progress = reporter.progress
         progress.begin(READING)
-        return read_lazily(paths, sys.stdin.buffer, lambda n: progress.begin(reading_message(n)))
+        # Standard input may be closed.
+        stdin = sys.stdin.buffer if sys.stdin else io.BytesIO()
+        return read_lazily(paths, stdin, lambda n: progress.begin(reading_message(n)))
 
     return load

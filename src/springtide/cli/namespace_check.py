@@ -26,6 +26,11 @@ def require_namespace(decoded: DecodedInput, namespace: str) -> None:
     raise CommandError(problem + (suggestion or remedy), USAGE)
 
 
+def has_new_pods(decoded: DecodedInput) -> bool:
+    """Return whether there are manifests to check. They get their verdict in any namespace."""
+    return any(not template.is_stored for template in decoded.admission.templates.values())
+
+
 def _used_namespaces(decoded: DecodedInput) -> set[str]:
     """Return the namespaces of all objects, also of manifests and of malformed ones."""
     used = {pod.namespace for pod in (*decoded.pods, *decoded.manifests)}

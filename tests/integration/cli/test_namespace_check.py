@@ -17,7 +17,9 @@ def namespace(name: str) -> Object:
 
 
 def dump(folder: Path, *objects: Object) -> str:
-    items = [NODE, pod("research", "train"), *objects]
+    stored = pod("research", "train")
+    stored["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
+    items = [NODE, stored, *objects]
     return write_list(folder / "dump.json", [{"apiVersion": "v1", **item} for item in items])
 
 

@@ -131,6 +131,12 @@ def test_a_file_that_a_loop_has_begun_to_read_is_left_alone(stdin, dump, tmp_pat
     assert run(["why", "-f", dump]) == 0
 
 
+def test_closed_standard_input_beside_a_file_is_ignored(dump, monkeypatch):
+    monkeypatch.setattr(sys, "stdin", None)
+
+    assert run(["why", "-f", dump]) == 0
+
+
 def test_an_open_empty_pipe_beside_a_file_is_ignored(stdin, dump, capsys):
     stdin.open_pipe()
 

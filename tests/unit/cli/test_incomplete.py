@@ -34,7 +34,7 @@ def test_missing_dra_objects_are_named_without_breaking_json(command, verdict, c
 
 
 @pytest.mark.parametrize("command", ["plan", "why"])
-@pytest.mark.parametrize(("namespace", "code"), [("ml", 1), ("other", 0)])
+@pytest.mark.parametrize(("namespace", "code"), [("ml", 1), ("default", 0)])
 def test_a_dropped_workload_counts_only_in_its_namespace(command, namespace, code):
     assert run([command, "-f", str(CASES / "broken-manifest"), "-n", namespace]) == code
 

@@ -281,6 +281,7 @@ def test_namespace_and_selector_choose_the_pods_but_not_the_totals(usage, flags,
         running("p", 1, namespace="a", labels={"team": "x"}),
         running("q", 2, namespace="a"),
         running("r", 4, namespace="b", labels={"team": "x"}),
+        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "c"}},
     )
 
     report = usage(*items, flags=("-o", "json", *flags))

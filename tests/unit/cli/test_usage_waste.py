@@ -202,8 +202,9 @@ def test_waste_is_ranked_by_cost_and_not_by_devices():
 @pytest.mark.parametrize(("namespace", "items"), [("default", 1), ("other", 0)])
 def test_namespace_sees_only_its_own_waste(namespace, items):
     cluster = cloud_node("a", P5, 8), holder("p", "a", 1, main=CRASHING)
+    other = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "other"}}
 
-    assert len(usage(*cluster, flags=("-n", namespace))["waste"]) == items
+    assert len(usage(*cluster, other, flags=("-n", namespace))["waste"]) == items
 
 
 def test_anonymized_snapshot_has_the_same_bill(tmp_path, capsys):

@@ -9,7 +9,7 @@ from springtide.apps.plan import PlanReport, PlanRequest, run
 from springtide.cli.flags import Flags, PolicyFlags
 from springtide.cli.input import InputFlags, current_time_s, read_input
 from springtide.cli.limits import CapacityRange
-from springtide.cli.namespace_check import require_namespace
+from springtide.cli.namespace_check import has_new_pods, require_namespace
 from springtide.cli.output.formats import DisplayFlags, print_report
 from springtide.cli.output.progress import Stopwatch, open_reporter
 from springtide.cli.output.stderr import write_error
@@ -59,7 +59,8 @@ def execute(flags: PlanFlags) -> PlanReport:
             with_held_pods=False,
             events_in=[cluster.namespace] if cluster and cluster.namespace else (),
         )
-        require_namespace(decoded, flags.input.cluster.namespace)
+        if not has_new_pods(decoded):
+            require_namespace(decoded, flags.input.cluster.namespace)
         decoded = resolve_groups(replace(decoded, prices=prices), label=flags.input.group_by_label)
         stopwatch.end_reading()
         rng = SeededRng(flags.seed)

@@ -15,7 +15,7 @@ from springtide.base.escaping import escape_controls
 from springtide.cli.access_error import ClusterWideError
 from springtide.cli.flags import Flags, PolicyFlags
 from springtide.cli.input import InputFlags, current_time_s, default_namespace, read_input
-from springtide.cli.namespace_check import require_namespace
+from springtide.cli.namespace_check import has_new_pods, require_namespace
 from springtide.cli.options import ClusterOptions
 from springtide.cli.output.formats import DisplayFlags, print_report
 from springtide.cli.output.layout import ROWS_MAX
@@ -147,16 +147,24 @@ def _evaluate(
     from springtide.apps.why.run import run  # noqa: PLC0415 - see _ENGINE
     from springtide.state.present import present_s  # noqa: PLC0415 - as above
 
-    # `source` has only what the user typed, not the context's namespace. Names may bring their own.
-    typed = source.cluster.namespace
-    if not flags.pods or any(namespace_of(name, typed) == typed for name in flags.pods):
-        require_namespace(decoded, typed)
+    # `source` has only what the user typed, not the context's namespace.
+    _check_namespace(decoded, source.cluster.namespace, flags.pods)
     if cluster and cluster.fallback_for and decoded.is_live:
         flags = _with_default_namespace(flags, cluster)
     decoded = resolve_groups(decoded, label=flags.input.group_by_label)
     stopwatch.end_reading()
     report = run(decoded, _request(flags, decoded), clock=stopwatch.clock, onlooker=reporter)
     return report, present_s(decoded)
+
+
+def _check_namespace(decoded: DecodedInput, namespace: str, names: tuple[str, ...]) -> None:
+    """Require the namespace, unless the names or the manifests can do without it."""
+    if names:
+        is_needed = any(namespace_of(name, namespace) == namespace for name in names)
+    else:
+        is_needed = not has_new_pods(decoded)
+    if is_needed:
+        require_namespace(decoded, namespace)
 
 
 def _request(flags: WhyFlags, decoded: DecodedInput) -> "WhyRequest":

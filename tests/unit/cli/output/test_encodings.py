@@ -62,7 +62,11 @@ def test_csv_has_the_same_cells_with_escapes(output):
 
 @pytest.mark.exhaustive
 def test_file_names_and_arguments_outside_the_locale_are_reported_in_json(tmp_path):
-    (tmp_path / "cluster.json").write_text(json.dumps([NODE, POD]))
+    # No namespace has such a name, but beside a manifest -n is only a default.
+    spec = {"containers": [{"name": "main", "image": "app"}]}
+    metadata = {"name": "new", "namespace": "default"}
+    manifest = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
+    (tmp_path / "cluster.json").write_text(json.dumps([NODE, POD, manifest]))
     (tmp_path / os.fsdecode(f"{TEXT}.yaml".encode())).write_text("replicaCount: 2\n")
     locale = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
     command = [

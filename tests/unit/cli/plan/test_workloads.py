@@ -102,7 +102,7 @@ def test_a_dropped_workload_is_reported_after_the_plan(case, text, capsys):
     assert text in printed.partition("Incomplete:")[2]
 
 
-@pytest.mark.parametrize(("namespace", "code"), [("ml", 1), ("other", 0)])
+@pytest.mark.parametrize(("namespace", "code"), [("ml", 1), ("default", 0)])
 def test_a_dropped_workload_blocks_only_its_own_namespace(plan, namespace, code):
     assert plan(CASES / "broken-manifest", "-n", namespace)[0] == code
 
