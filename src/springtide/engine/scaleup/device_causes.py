@@ -202,7 +202,8 @@ class DeviceCauses:
             elif family in self._ledger.inventories_at(row) and not capacity:
                 continue
             elif evidence := accelerator_evidence(node, family):
-                yield row, self._not_advertised(row, family, evidence, capacity)
+                if capacity or self._may_offer(row, resource, is_known=is_known):
+                    yield row, self._not_advertised(row, family, evidence, capacity)
             elif not is_known and (pods := self._failing_plugins(row, family)):
                 # Such a pod also fails on nodes without devices, so it proves nothing.
                 cause = (
@@ -211,6 +212,27 @@ class DeviceCauses:
                 yield row, DeviceFault(cause=cause)
             elif idle_plugin and (fault := _kept_off(idle_plugin, node, family)):
                 yield row, fault
+
+    def _may_offer(self, row: int, resource: str, *, is_known: bool) -> bool:
+        """Return whether a repair may give a node this resource, and not another of its family.
+
+        The family `is_known` if some node advertises any of its resources.
+        """
+        node = self._nodes[row]
+        # The GPU Operator labels a node with its MIG profiles, such as `all-1g.10gb`.
+        profile = resource.partition("/mig-")[2]
+        if profile and any(profile in key or profile in text for key, text in node.labels.items()):
+            return True
+        if self.peer_size(row, resource) or labelled_count(node, resource):
+            return True
+        for name, amount in amount_list(node.capacity):
+            if amount and is_substitute(name, resource):
+                return False
+        if resource in WHOLE_DEVICE_RESOURCES or not is_known:
+            return True
+        resources = self._ledger.resources
+        index = resources.find(resource)
+        return index is not None and bool(resources.allocatable[index].any())
 
     def _plugin_without_nodes(self, family: str) -> DaemonSet | None:
         """Return the plugin's DaemonSet, if its own rules exclude every node."""

@@ -281,6 +281,28 @@ def test_broken_node_that_the_job_could_not_use_changes_neither_cause_nor_first_
     assert (with_broken, later_advice[0]) == (headline, advice[0])
 
 
+@pytest.mark.parametrize("resource", [MIG, f"{GPU}.shared"])
+@pytest.mark.parametrize(
+    "broken", [{"offers": {GPU: "0"}}, {"has": {GPU: ""}, "labels": {f"{GPU}.present": "true"}}]
+)
+def test_broken_node_is_not_blamed_for_a_resource_that_no_repair_gives(reports, resource, broken):
+    objects = [node(), node("own-2", **broken), FIXED_POOL, job(**requesting({resource: "1"}))]
+
+    headline, _, advice = answer(reports, objects, "job/train")
+
+    assert f"offers {resource}" in headline
+    assert advice[0] == f"Request {GPU} instead of {resource}."
+
+
+def test_broken_node_is_blamed_for_the_profile_that_its_label_promises(reports):
+    labels = {f"{GPU}.present": "true", "nvidia.com/mig.config": "all-1g.10gb"}
+    objects = [node(), node("own-2", has={GPU: ""}, labels=labels), FIXED_POOL]
+
+    headline, *_ = answer(reports, [*objects, job(**requesting({MIG: "1"}))], "job/train")
+
+    assert "own-2 has NVIDIA devices" in headline
+
+
 def test_device_fault_is_not_quoted_when_huge_pages_are_missing(reports):
     nodes = [node(offers={GPU: "0"}), node("cpu-1", has={GPU: ""}), node("own-2", has={GPU: ""})]
     waiting = job(**requesting({"memory": "1Gi", "hugepages-2Mi": "1Gi"}))

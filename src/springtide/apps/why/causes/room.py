@@ -48,14 +48,9 @@ class LeftOut(msgspec.Struct, frozen=True):
 
     @property
     def launch_refusal(self) -> Rejection | None:
-        """Return why a new node that would fit the pod is not launched for it."""
-        rejections = dict(self.obstacle.on_groups) if self.obstacle else {}
-        closest = rejections.get(self.closest)
-        # A group that is at its limit comes nearer. One whose nodes do not fit says nothing.
-        if closest and closest.rule == LIMIT:
-            return None
-        found = (item for item in (closest, *rejections.values()) if item)
-        return next((item for item in found if item.rule == launch.RULE), None)
+        """Return the `rejection`, if a new node would fit the pod but is not launched for it."""
+        rejection = self.rejection
+        return rejection if rejection and rejection.rule == launch.RULE else None
 
     def describe(self) -> str:
         """Return a clause, or ''."""
