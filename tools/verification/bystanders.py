@@ -85,6 +85,9 @@ class Bystanders:
         return [_custom("example.com/v1", "TrainingRun", spec)]
 
     def invalid_object(self) -> list[Object]:
+        # To an answer about every namespace, none is another one.
+        if self._is_about_all_pods:
+            return []
         limits = [{"type": "Container", "max": {"memory": "a lot"}}]
         return [new_object("LimitRange", "invalid", NAMESPACE, spec={"limits": limits})]
 

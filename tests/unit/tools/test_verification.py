@@ -97,7 +97,7 @@ def test_why_gets_bystanders_of_every_kind():
 def test_plan_gets_no_bystander_that_waits():
     items = bystanders("plan")
 
-    assert {item["kind"] for item in items} == {"Namespace", "Node", "Pod", "LimitRange"}
+    assert {item["kind"] for item in items} == {"Namespace", "Node", "Pod"}
     assert {item["status"]["phase"] for item in items if item["kind"] == "Pod"} == {"Failed"}
 
 
