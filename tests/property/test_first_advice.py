@@ -12,7 +12,7 @@ from tests.support.harness.reports import Reports
 from tests.support.sampling import exhaustive
 
 NOT_ENOUGH = re.compile(
-    "For one pod|alone does not start|still waits|may take that room|of its pods then fit"
+    "For one pod|alone does not start|still wait|may take that room|of its pods then fit"
 )
 TAINT = {"key": "dedicated", "effect": "NoSchedule"}
 CORDON = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
@@ -89,11 +89,10 @@ class Cluster:
             gpus = int(re.search(r"(\d+) instead of", text)[1])
             self.spec["containers"] = pod_spec(gpus)["containers"]
         elif kind == "RestoreNode":
-            spec = self.nodes[re.search(r"\b[ab]\d", advice["command"] or text)[0]]["spec"]
-            spec |= {
-                "unschedulable": False,
-                "taints": spec["taints"][:-1] * bool(advice["command"]),
-            }
+            for name in re.findall(r"\b[ab]\d", advice["command"] or text):
+                spec = self.nodes[name]["spec"]
+                keeps_taint = "tainted" not in text
+                spec |= {"unschedulable": False, "taints": spec["taints"][:-1] * keeps_taint}
         elif kind == "MovePods":
             for move in (move for node in verdict["reused"] for move in node["moves"]):
                 self.pods[move["pod"].partition("/")[2]]["spec"]["nodeName"] = move["destination"]

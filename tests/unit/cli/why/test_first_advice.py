@@ -303,6 +303,37 @@ def test_broken_node_is_blamed_for_the_profile_that_its_label_promises(reports):
     assert "own-2 has NVIDIA devices" in headline
 
 
+@pytest.mark.parametrize(
+    ("state", "cause", "first"),
+    [
+        ("cordoned", "is cordoned", "Uncordon node own-2."),
+        ("no device plugin", "does not offer all", "Run the NVIDIA device plugin on node own-2."),
+    ],
+)
+@pytest.mark.parametrize("pods", [2, 3])
+def test_broken_node_is_named_only_if_the_whole_job_fits_with_it(
+    reports, state, cause, first, pods
+):
+    objects = [node(), node("own-2", **BROKEN[state]), FIXED_POOL]
+
+    headline, _, advice = answer(
+        reports, [*objects, job(pods, **requesting({GPU: "4"}))], "job/train"
+    )
+
+    assert (f"the others need own-2, which {cause}" in headline) is (pods == 2)
+    assert advice[0] == (first if pods == 2 else "Add nodes that fit its pods.")
+
+
+@pytest.mark.parametrize("state", ["cordoned", "no device plugin"])
+def test_only_node_that_takes_a_pod_is_not_the_cause_if_the_job_needs_more(reports, state):
+    objects = [node(), node("own-2", has={GPU: "8"}, **BROKEN[state]), FIXED_POOL]
+
+    verdict = reports.job([*objects, job(4, **requesting({GPU: "8"}))], "-n", "ml", "job/train")
+
+    assert verdict["cause"]["kind"] == "TooLarge"
+    assert "1 of its 4 pods would fit if nothing else ran, even after a repair" in verdict["answer"]
+
+
 def test_device_fault_is_not_quoted_when_huge_pages_are_missing(reports):
     nodes = [node(offers={GPU: "0"}), node("cpu-1", has={GPU: ""}), node("own-2", has={GPU: ""})]
     waiting = job(**requesting({"memory": "1Gi", "hugepages-2Mi": "1Gi"}))

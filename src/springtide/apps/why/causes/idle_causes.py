@@ -15,6 +15,7 @@ from springtide.apps.why.causes.never import (
     PodFitsNowhere,
     TooLarge,
 )
+from springtide.apps.why.causes.repairs import find_repair
 from springtide.apps.why.causes.room import ChipHoldersUnknown
 from springtide.apps.why.report import State
 from springtide.apps.why.selection.pod_selection import SelectedPod
@@ -40,7 +41,7 @@ def never_cause(
     for pod in unplaced:
         if pod.key in idle.denied:
             return PodDenied(unplaced=len(unplaced), pod=pod.name, denial=idle.denied[pod.key])
-    return _lack_of_room(cluster, idle, details, pending)
+    return _lack_of_room(cluster, idle, details, job)
 
 
 def _runs_in_turns(idle: JobPlan, job: Sequence[Pod], unplaced: Sequence[Pod]) -> bool:
@@ -52,11 +53,12 @@ def _runs_in_turns(idle: JobPlan, job: Sequence[Pod], unplaced: Sequence[Pod]) -
 
 
 def _lack_of_room(
-    cluster: JobCluster, idle: JobPlan, details: CauseDetails, pending: Sequence[Pod]
+    cluster: JobCluster, idle: JobPlan, details: CauseDetails, job: Sequence[Pod]
 ) -> Never:
+    pending = [pod for pod in job if pod.key in cluster.unscheduled]
     unplaced = idle.unplaced(pending)
     count, left_out = len(unplaced), idle.left_out(unplaced[0])
-    gang, obstacle = left_out.gang, left_out.obstacle
+    obstacle = left_out.obstacle
     assigned = _assigned_nodes(cluster, pending, count)
     if obstacle is None or not (obstacle.on_nodes or obstacle.on_groups):
         return assigned or Constraint(unplaced=count, left_out=left_out)
@@ -66,23 +68,27 @@ def _lack_of_room(
     pod, explainer = obstacle.pods[0], explainer_in(idle.decoded, idle.state)
     selected = SelectedPod(pod=pod, state=State.WAITING)
     alone = explainer.explain(selected, searches=cluster.advises)
+    # A broken node is the cause only if its repair starts the whole job.
+    repair = find_repair(cluster, idle, job, pod) if len(pending) > 1 else None
     if not alone.fits and all(change.kind is not ChangeKind.ADD_NODE for change in alone.changes):
+        if repair and 0 < repair.fitting < len(pending):
+            return TooLarge(
+                unplaced=count, left_out=left_out, fitting=repair.fitting, repair=repair
+            )
         if alone.changes and cluster.advises:
             alone = details.checked(alone, explainer.changed_pod(pod, alone.changes[0]))
         return PodFitsNowhere(unplaced=count, alone=alone)
 
     # Each pod fits, but not all together.
-    if assigned:
-        return assigned
-    fitting = gang.tally.running - gang.gang.scheduled_count if gang else len(pending) - count
     now = cluster.explainer.explain(selected, searches=False).obstacle
     is_busy = alone.fits and now and now.kind is ObstacleKind.IN_USE
-    return TooLarge(
+    return assigned or TooLarge(
         unplaced=count,
         left_out=left_out,
-        fitting=fitting,
+        fitting=left_out.fitting(len(pending) - count),
         busy=now if is_busy else None,
         growth=details.growth(left_out),
+        repair=repair if repair and repair.state else None,
     )
 
 

@@ -1,7 +1,7 @@
 """The cluster as it would be if only one job ran. A job that does not fit it waits in vain."""
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 
 from msgspec.structs import replace
@@ -12,6 +12,7 @@ from springtide.base.selectors import compile_selector
 from springtide.base.selectors.index import SelectorIndex
 from springtide.engine.gang_planning.allocation import allocate_gangs
 from springtide.engine.gang_planning.target import ExistingNodes, trial
+from springtide.model.node import Node
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.storage import WAIT_FOR_FIRST_CONSUMER, StorageObjects
@@ -52,6 +53,10 @@ class IdleClusters:
             return JobPlan(_IdleCluster(self._evaluation, [job]).evaluation, self._clock)
         return JobPlan(shared.evaluation, self._clock, without=others)
 
+    def plan_with(self, job: Sequence[Pod], nodes: Mapping[str, Node]) -> JobPlan:
+        """Return the plan for a job's pods if these nodes replaced those of their names."""
+        return JobPlan(_IdleCluster(self._evaluation, [job], nodes).evaluation, self._clock)
+
     @cached_property
     def _with_all(self) -> "_IdleCluster":
         return _IdleCluster(self._evaluation, self._jobs)
@@ -85,9 +90,16 @@ class IdleClusters:
 class _IdleCluster:
     """The cluster with only some jobs, which their queues have admitted."""
 
-    def __init__(self, busy: Evaluation, jobs: Sequence[Sequence[Pod]]) -> None:
+    def __init__(
+        self,
+        busy: Evaluation,
+        jobs: Sequence[Sequence[Pod]],
+        nodes: Mapping[str, Node] | None = None,
+    ) -> None:
         pods = [pod for job in jobs for pod in _as_admitted(job, busy)]
         decoded = _idle_input(busy.decoded, pods)
+        if nodes:
+            decoded = replace(decoded, nodes=tuple(nodes.get(n.name, n) for n in decoded.nodes))
         state = build_cluster_state(decoded, policies=busy.policies)
         state = replace(state, snapshot=_with_queue_gangs(state.snapshot, busy.state.snapshot))
         self.uids = {pod.uid for pod in pods}

@@ -4,6 +4,8 @@ from abc import abstractmethod
 from collections.abc import Container, Iterator, Sequence
 from typing import ClassVar, Final
 
+import msgspec
+
 from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, Stage, quoted_remedy
 from springtide.apps.why.causes.room import Growth, LeftOut
 from springtide.apps.why.report import Advice, ObstacleReport, PodWhy, Verdict
@@ -142,16 +144,30 @@ class AssignedNodes(Never, frozen=True, kw_only=True):
         return (Remedy("FillNodes", text),)
 
 
+class Repair(msgspec.Struct, frozen=True, kw_only=True):
+    """With some broken `nodes`, `fitting` pods would fit.
+
+    If that is all of them, `state` is a clause on these nodes, and `remedy` mends them.
+    """
+
+    nodes: str
+    fitting: int
+    state: str = ""
+    remedy: str = ""
+
+
 class TooLarge(Never, frozen=True, kw_only=True):
     """The pods fit one by one, but only `fitting` of them together.
 
-    `busy` is what keeps even a single one off the nodes now.
+    `busy` is what keeps even a single one off the nodes now. A `repair` is given if it starts the job,
+    or if no pod fits without it.
     """
 
     left_out: LeftOut
     fitting: int
     growth: Growth | None = None
     busy: ObstacleReport | None = None
+    repair: Repair | None = None
     kind: ClassVar[str] = "TooLarge"
     moves_may_help: ClassVar[bool] = True
 
@@ -161,7 +177,13 @@ class TooLarge(Never, frozen=True, kw_only=True):
     def reason(self, job: Diagnosis) -> str:
         pods, gang = pluralize(len(job.pending), "pod"), self.left_out.gang
         text = f"{self.fitting} of its {pods} would fit if nothing else ran"
-        return f"{text} ({gang.constraint})" if gang and gang.constraint else text
+        if self.repair and not self.repair.state:
+            text += f", even after a repair of {self.repair.nodes}"
+        if gang and gang.constraint:
+            text += f" ({gang.constraint})"
+        if self.repair and self.repair.state:
+            text += f"; the others need {self.repair.nodes}, which {self.repair.state}"
+        return text
 
     def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
         gang, rejection = self.left_out.gang, self.left_out.rejection
@@ -173,7 +195,13 @@ class TooLarge(Never, frozen=True, kw_only=True):
             nodes = pluralize(more, "more node") if more else "more nodes"
             text = f"allow {nodes} in group {self.left_out.closest}"
             larger = Remedy("LargerGroup", text, is_clause=True)
-        return (_fewer_pods(self.fitting), larger) if self.fitting > 0 else (larger,)
+        remedies = [larger]
+        if self.repair and self.repair.state:
+            text = self.repair.remedy
+            remedies.insert(0, Remedy(ChangeKind.RESTORE_NODE.value, text, is_clause=True))
+        elif self.repair:
+            return remedies  # Fewer pods would need the repair too.
+        return (_fewer_pods(self.fitting), *remedies) if self.fitting > 0 else remedies
 
 
 def _fewer_pods(count: int) -> Remedy:

@@ -52,6 +52,10 @@ class LeftOut(msgspec.Struct, frozen=True):
         rejection = self.rejection
         return rejection if rejection and rejection.rule == launch.RULE else None
 
+    def fitting(self, placed: int) -> int:
+        """Return how many pending pods fit, of which the plan has `placed` none if they are a gang."""
+        return self.gang.tally.running - self.gang.gang.scheduled_count if self.gang else placed
+
     def describe(self) -> str:
         """Return a clause, or ''."""
         gang, obstacle = self.gang, self.obstacle
