@@ -21,6 +21,7 @@ class Reach(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     - `holds_room`: it takes room on nodes that are unknown.
     - `devices_only`: pods without devices are not affected.
     - `only_narrows`: its pods are known, and may only fit fewer nodes than they seem to.
+    - `node_selectors`: those of the templates of a workload whose pods are otherwise unknown.
     - `unlisted_kinds`: the workloads of these kinds are missing.
     """
 
@@ -32,6 +33,7 @@ class Reach(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     holds_room: bool = False
     devices_only: bool = False
     only_narrows: bool = False
+    node_selectors: tuple[tuple[tuple[str, str], ...], ...] = ()
     unlisted_kinds: tuple[str, ...] = ()
 
 

@@ -75,21 +75,17 @@ class NodeHolds:
         self._rules = DrainRules.of(cluster, options, now_s)
         self._pools = dict(pool_rules(decoded.pool_objects))
         self._relevance = evaluation.relevance
-        self._missing = (*missing_cluster(decoded), *_missing_pods(decoded))
         self._is_unevaluated = unevaluated_test(decoded, state)
         checks = PodChecks(decoded, state)
         self.queued = {pod.uid for pod in state.held_pods() if not checks.queue_gaps(pod)}
         released = [pod for pod in state.snapshot.pending if pod.uid not in self.queued]
         pending = self._unevaluated_pending(released)
         self._pending = {cause.problem: self._feasible_rows(cause.pods) for cause in pending}
+        self._general = [*missing_cluster(decoded), *_missing_pods(decoded)]
         self._gaps: list[InputProblem] = []
         for problem in state.problems:
-            pods = self._relevance.predicted_pods(problem)
-            if pods and problem.reach.only_narrows:
-                self._pending[problem] = self._feasible_rows(pods)
-            elif problem.is_blocking:
-                self._gaps.append(problem)
-        self._general = [*self._missing, *self._general_gaps(released, removes=removes)]
+            if problem.is_blocking:
+                self._add_problem(problem, released, removes=removes)
         # Pending pods have the first claim on free capacity. Unevaluated ones may need any of it.
         unevaluated = {pod.uid: pod for cause in pending for pod in cause.pods}
         evaluated = [pod for pod in released if pod.uid not in unevaluated]
@@ -167,16 +163,30 @@ class NodeHolds:
 
         return sorted(self._ledger.rows, key=key)
 
-    def _general_gaps(self, pending: Sequence[Pod], *, removes: bool) -> Iterator[InputProblem]:
-        """Yield the problems that hold every node."""
-        for problem in self._gaps:
-            # A node that is in doubt holds the others only if the pending pods may need it.
-            subject = Subject(pods=pending, counts_nodes=not problem.reach.nodes)
-            if self._relevance.is_about_workload(problem):
-                if removes:
-                    yield problem
-            elif self._relevance.counts(problem, subject):
-                yield problem
+    def _add_problem(self, problem: InputProblem, pending: Sequence[Pod], *, removes: bool) -> None:
+        """Let a problem of the input hold all nodes, or those that its pods may need."""
+        relevance, reach = self._relevance, problem.reach
+        if relevance.is_about_workload(problem):
+            pods = relevance.predicted_pods(problem)
+            if pods and reach.only_narrows:
+                self._pending[problem] = self._feasible_rows(pods)
+            elif removes and reach.node_selectors:
+                self._pending[problem] = self._selected_rows(reach.node_selectors)
+            elif removes:
+                self._general.append(problem)
+        elif not reach.nodes and relevance.counts(problem, Subject(counts_nodes=True)):
+            self._general.append(problem)
+        else:
+            self._gaps.append(problem)
+            shapes = {(pod.namespace, pod.spec): pod for pod in pending}.values()
+            if pods := [pod for pod in shapes if relevance.counts(problem, Subject(pods=[pod]))]:
+                self._pending[problem] = self._feasible_rows(pods)
+
+    def _selected_rows(self, selectors: Sequence[Sequence[tuple[str, str]]]) -> Bool:
+        rows: Bool = np.zeros(self._ledger.count, np.bool_)
+        for row, node in enumerate(self._ledger.nodes):
+            rows[row] = any(set(selector) <= node.labels.items() for selector in selectors)
+        return rows
 
     def _node_gaps(self, name: str) -> Iterator[InputProblem]:
         """Yield the problems with a node, with its pods, or with the nodes that these may move to."""

@@ -41,6 +41,16 @@ def new_job_set(**spec):
     return job_set
 
 
+def pending_pod(name, gpus, namespace):
+    status = lives.rejected(lives.NOON)
+    return lives.stored("v1", "Pod", name, pod_spec(gpus), status=status, namespace=namespace)
+
+
+def unknown_workload(**spec):
+    template = {"template": {"spec": pod_spec(1, **spec)}}
+    return lives.stored("example.com/v1", "Trainer", "odd", template, namespace="other")
+
+
 def blocking(report):
     return [item["object"] for item in report["problems"] if item["isBlocking"]]
 
@@ -182,7 +192,11 @@ def test_counts_depend_on_nodes_and_their_pods_but_not_on_waiting_jobs(
         (bystanders.invalid_storage("other"), True),
         ([bystanders.exclusive_job_set("other", pods=1)], False),
         (bystanders.missing_runtime("other"), False),
-        (bystanders.unknown_workload("other"), False),
+        (bystanders.unknown_workload("other"), True),
+        ([unknown_workload(nodeSelector={"pool": "gpu"})], False),
+        ([unknown_workload()], False),
+        ([*bystanders.invalid_quota(""), *bystanders.stuck_pods("third-team")], True),
+        ([*bystanders.invalid_quota(""), pending_pod("waits", 1, "third-team")], False),
     ],
 )
 def test_consolidate_keeps_only_the_nodes_that_a_doubted_job_may_need(reports, added, is_removed):
@@ -192,11 +206,6 @@ def test_consolidate_keeps_only_the_nodes_that_a_doubted_job_may_need(reports, a
 
     assert ("n2" in [node["name"] for node in report["removable"]]) is is_removed
     assert code == (0 if is_removed else 1)
-
-
-def pending_pod(name, gpus, namespace):
-    status = lives.rejected(lives.NOON)
-    return lives.stored("v1", "Pod", name, pod_spec(gpus), status=status, namespace=namespace)
 
 
 def test_a_job_with_room_in_every_order_starts_although_another_teams_pod_may_not(reports):

@@ -53,7 +53,7 @@ from springtide.wire.k8s.kinds import (
 from springtide.wire.k8s.pod_groups import PodGroup, PodGroupCollector
 from springtide.wire.k8s.pod_selectors import SelectorCollector
 from springtide.wire.k8s.pods import is_manifest, to_owner, to_pod
-from springtide.wire.k8s.reach import reach_of, reach_of_object
+from springtide.wire.k8s.reach import reach_of, reach_of_object, reach_of_workload
 from springtide.wire.k8s.resource_quotas import ResourceQuota
 from springtide.wire.k8s.storage import StorageCollector
 from springtide.wire.k8s.storage_schema import StorageClass
@@ -406,7 +406,7 @@ class ObjectCollector:
         if self._workloads.unsupported:
             uids = {missing.entry.uid for missing in queued}
             for source, obj in self._workloads.dropped(self.pods.values(), uids):
-                error, reach = unsupported_kind(obj.kind), Reach(is_stored=bool(obj.metadata.uid))
+                error, reach = unsupported_kind(obj.kind), reach_of_workload(obj)
                 self.problem(source, name_of(obj, ""), error, is_blocking=True, reach=reach)
         if self.manifests:
             # Imported late to keep start-up fast for inputs without manifests.

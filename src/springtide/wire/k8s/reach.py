@@ -4,6 +4,7 @@ import msgspec
 
 from springtide.base.taints import Taint
 from springtide.model.problem import Reach
+from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.kinds import Object
 from springtide.wire.k8s.pods import to_owner
@@ -36,6 +37,22 @@ def reach_of_object(obj: Object) -> Reach:
     elif isinstance(obj, schema.Node):
         spec = _Spec(taints=obj.spec.taints)
     return _reach(kind_of(obj), obj.metadata, spec)
+
+
+def reach_of_workload(obj: schema.CustomResource) -> Reach:
+    """Return the reach of a workload of an unknown kind. An operator adds to a node selector at most."""
+    # Imported late to keep start-up fast.
+    from springtide.wire.k8s.controllers import fields, other_kinds  # noqa: PLC0415
+
+    selectors = []
+    try:
+        for template in other_kinds.pod_templates(fields.to_field(obj)["spec"]):
+            spec = template if "containers" in template.mapping() else template["spec"]
+            selector = spec["nodeSelector"].mapping()
+            selectors.append(tuple((key, str(value)) for key, value in selector.items()))
+    except MalformedObjectError:
+        selectors = []
+    return Reach(is_stored=bool(obj.metadata.uid), node_selectors=tuple(selectors))
 
 
 def _reach(kind: str, metadata: schema.Metadata, spec: _Spec) -> Reach:
