@@ -72,6 +72,8 @@ class Bystanders:
         if self._is_about_all_pods:
             return []
         template = {"spec": _spec(restartPolicy="Never")}
+        # The API server would deny a pod whose policy is not that of its class.
+        del template["spec"]["preemptionPolicy"]
         job = {"spec": {"parallelism": 2, "completions": 2, "template": template}}
         spec = {"replicatedJobs": [{"name": "slice", "replicas": 2, "template": job}]}
         job_set = _custom("jobset.x-k8s.io/v1alpha2", "JobSet", spec)

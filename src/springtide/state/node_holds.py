@@ -167,9 +167,8 @@ class NodeHolds:
         """Let a problem of the input hold all nodes, or those that its pods may need."""
         relevance, reach = self._relevance, problem.reach
         if relevance.is_about_workload(problem):
-            pods = relevance.predicted_pods(problem)
-            if pods and reach.only_narrows:
-                self._pending[problem] = self._feasible_rows(pods)
+            if reach.only_narrows:
+                self._pending[problem] = self._feasible_rows(relevance.predicted_pods(problem))
             elif removes and reach.node_selectors:
                 self._pending[problem] = self._selected_rows(reach.node_selectors)
             elif removes:

@@ -5,6 +5,8 @@ import json
 import pytest
 
 from springtide.cli.main import run
+from springtide.engine.placement.schedulable import fill_nodes
+from springtide.model.overlay import Overlay
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.inputs import input_report
 from springtide.wire.documents import admit, decode
@@ -309,12 +311,17 @@ def test_claim_manifest_does_not_make_the_claims_of_stored_pods_missing():
     assert [pod.spec.fields for pod in state.snapshot.pending] == [(CLAIM_VOLUMES,), ()]
 
 
-def test_replicas_that_compete_for_static_volumes_are_incomplete():
+@pytest.mark.parametrize(("volumes", "placed"), [(1, 1), (2, 2)])
+def test_each_replica_needs_a_static_volume_of_its_own(volumes, placed):
     static = storage_class(provisioner="kubernetes.io/no-provisioner")
-    cluster = [*ZONES, static, volume("pv", "b", storageClassName="disk")]
+    existing = [volume(f"pv-{n}", "b", storageClassName="disk") for n in range(volumes)]
+    decoded = read([*ZONES, static, *existing], [stateful_set(replicas=2)])
+    state = build_cluster_state(decoded)
 
-    assert "2 new claims compete" in blocking(read(cluster, [stateful_set(replicas=2)]))
-    assert blocking(read(cluster, [stateful_set()])) == ""
+    overlay = Overlay(state.snapshot.ledger)
+    filled = fill_nodes(state.snapshot.pending, state.tables, overlay, state.classifier)
+
+    assert (len(filled.placed), blocking(decoded)) == (placed, "")
 
 
 def after_dry_run(decoded, result):

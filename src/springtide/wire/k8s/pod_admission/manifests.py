@@ -68,7 +68,6 @@ def admit_manifests(
             server_admitted.add(key)
         # Equal specs are compared by identity.
         pods.append(replace(pod, spec=specs.setdefault(pod.spec, pod.spec)))
-    problems |= {(object_of(pod), message): None for pod, message in claims.contention()}
     problems |= {
         (label, f"it cannot be applied: {text}."): None for label, text in unreported.items()
     }

@@ -4,8 +4,6 @@ A claim is new if it comes from a template or a manifest. The scheduler's volume
 it like any other.
 """
 
-from collections import defaultdict
-from collections.abc import Iterator
 from typing import Final
 
 import msgspec
@@ -67,7 +65,6 @@ class ClaimCreator:
         self._default_class = max(
             defaults, key=lambda cls: (not cls.created, cls.created), default=None
         )
-        self._static_users: dict[str, dict[str, Pod]] = defaultdict(dict)
         self.immediate_classes: set[str] = set()
 
     def storage(self) -> StorageObjects:
@@ -115,17 +112,6 @@ class ClaimCreator:
             return pod
         return replace(pod, spec=replace(pod.spec, volumes=evaluated, fields=fields))
 
-    def contention(self) -> Iterator[tuple[Pod, str]]:
-        """Yield a pod and a message where several pods may count on the same existing volume."""
-        for name, users in self._static_users.items():
-            pods = {pod.key: pod for pod in users.values()}
-            if len(pods) > 1 and any(v.class_name == name for v in self._available.values()):
-                message = (
-                    f"{len(users)} new claims compete for the existing volumes of StorageClass "
-                    f"{name}, and each was evaluated alone. Check that every pod has its own."
-                )
-                yield next(iter(pods.values())), message
-
     def _input_has_claims(self) -> bool:
         is_listed = "PersistentVolumeClaim" in self._complete_kinds
         return is_listed or len(self._claims) > len(self._new_keys)
@@ -143,11 +129,8 @@ class ClaimCreator:
                 return False
             claim = self._claims[key] = created
             self._new_keys.add(key)
-        if (storage_class := self._classes.get(claim.class_name)) is not None:
-            if not claim.is_bound and not storage_class.can_provision:
-                self._static_users[claim.class_name].setdefault(key, pod)
-            elif claim.volume == claim.provisioned_name:
-                self.immediate_classes.add(claim.class_name)
+        if claim.class_name in self._classes and claim.volume == claim.provisioned_name:
+            self.immediate_classes.add(claim.class_name)
         return True
 
     def _create(self, claim: VolumeClaim) -> VolumeClaim | None:
