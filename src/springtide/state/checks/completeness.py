@@ -12,6 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.base.formatting import pluralize
+from springtide.engine.scheduler.framework.volume_claims import held_claims
 from springtide.model.admission import Admission, AdmissionState
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
@@ -104,6 +105,7 @@ def headroom_problems(
     yield from pending_problems(
         decoded, state, [pod for pod in pods if not pod.node_name], fitting=()
     )
+    yield from _problems(decoded, _static_volume_users(decoded, pods))
     # A running pod only lends its shape. A share that its resources do not show has no shape.
     running = [pod for pod in pods if pod.node_name]
     requested_uids = {pod.uid for pod in pods}
@@ -114,6 +116,23 @@ def headroom_problems(
     ]
     gaps = ((pod, gap) for pod in (*running, *hidden) for gap in checks.sharing_gaps(pod))
     yield from (group.problem for group in _by_cause(decoded, gaps))
+
+
+def _static_volume_users(decoded: DecodedInput, pods: Iterable[Pod]) -> Iterator[tuple[Pod, str]]:
+    """Yield the pods whose new claims need existing volumes. A count lets every replica choose freely."""
+    storage = decoded.storage
+    for pod in pods:
+        for key in storage.new_claims.intersection(held_claims(pod)):
+            claim = storage.claims[key]
+            storage_class = storage.classes.get(claim.class_name)
+            if claim.is_bound or storage_class is None or storage_class.can_provision:
+                continue
+            if any(volume.class_name == claim.class_name for volume in storage.volumes.values()):
+                message = (
+                    f"the count ignores how many volumes of StorageClass {claim.class_name} are left, "
+                    "which has no provisioner. `springtide why` checks the replicas together."
+                )
+                yield pod, message
 
 
 def backlog_problems(

@@ -1,5 +1,7 @@
 """A job does not start with a volume that never arrives, although the scheduler accepts a node."""
 
+import json
+
 import pytest
 
 from tests.support.builders.applied import running, service, template
@@ -185,3 +187,18 @@ def test_some_machines_attach_only_hyperdisk(reports, disk, machines, expected):
     objects = [*nodes, storage_class | {"parameters": {"type": disk}}, *drivers, claim(), JOB]
 
     assert reports.job(objects)["verdict"] == expected
+
+
+@pytest.mark.parametrize(("provisioner", "code"), [("kubernetes.io/no-provisioner", 1), (EBS, 0)])
+def test_headroom_does_not_count_replicas_on_one_existing_volume(
+    reports, tmp_path, provisioner, code
+):
+    ephemeral = {"volumeClaimTemplate": {"spec": claim()["spec"]}}
+    job = batch_job("train", 1, 1, volumes=[{"name": "data", "ephemeral": ephemeral}])
+    (manifest := tmp_path / "job.json").write_text(json.dumps(job))
+    objects = [*cluster(provisioner), volume()]
+
+    result, text = reports.text("headroom", objects, "--manifest", str(manifest))
+
+    assert (result, "StorageClass disk" in text) == (code, bool(code))
+    assert reports.job([*objects, job])["verdict"] == "StartsNow"
