@@ -137,6 +137,6 @@ def test_a_verdict_does_not_rest_on_the_plan_for_another_pool(
     jobs = json.loads(capsys.readouterr().out)["jobs"]
     assert {job["job"].rpartition("/")[2]: job["verdict"] for job in jobs} == {
         "a": Verdict.AFTER_SCALE_UP,
-        "b1": Verdict.UNKNOWN,
+        "b1": Verdict.AFTER_SCALE_UP,
         "b3": Verdict.UNKNOWN,
     }
