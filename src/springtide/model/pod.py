@@ -184,6 +184,7 @@ class Pod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     - `preferences`: populated only when decoding for scoring.
     - `deleted`, `grace_s`: the deletion timestamp and the termination grace period.
     - `local_volumes`: the names of hostPath and disk-backed emptyDir volumes.
+    - `has_visible_devices`: a container's NVIDIA_VISIBLE_DEVICES names GPUs, or has an unknown value.
     """
 
     namespace: str
@@ -221,6 +222,7 @@ class Pod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     deleted: str = ""
     grace_s: int | None = None
     local_volumes: tuple[str, ...] = ()
+    has_visible_devices: bool = False
 
     @property
     def key(self) -> str:

@@ -1,7 +1,8 @@
 """What keeps a node that the scale-down rules would let go.
 
-A node is held if its pool forbids disruption, if a pod waits for its devices, or if its removal
-depends on something that is missing or not modelled. Only the last makes the result incomplete.
+A node is held if its pool forbids disruption, if a pod waits for its devices or may use them without
+a request, or if its removal depends on something that is missing or not modelled. Only the last
+makes the result incomplete.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -25,7 +26,7 @@ from springtide.engine.scaledown.results import BlockingReason, Rule
 from springtide.engine.scaleup.device_causes import DeviceCauses
 from springtide.engine.scheduler.framework.interface import select_rows
 from springtide.engine.scheduler.framework.node_affinity import NodeAffinity
-from springtide.model.accelerators import accelerator_family
+from springtide.model.accelerators import accelerator_evidence, accelerator_family, driver_family
 from springtide.model.capacity_request import is_spare
 from springtide.model.columns import Bool
 from springtide.model.node_labels import KARPENTER_POOL
@@ -44,6 +45,7 @@ from springtide.state.evaluation import Evaluation
 from springtide.state.gangs.definition import with_excess_resources
 from springtide.state.node_managers import is_uninitialized
 from springtide.state.relevance import Subject
+from springtide.state.usage.unrequested import may_use_unrequested_devices
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.capacity_holds import pool_rules
 
@@ -112,6 +114,8 @@ class NodeHolds:
                 return obstacle
         if pod := self._waiting_for_devices.get(name):
             return Unremovable(UnremovableReason.DEVICES_DOWN, pod)
+        if pod := self._unrequested_user(name):
+            return Unremovable(UnremovableReason.UNREQUESTED_DEVICES, pod)
         job = self._unknown_job(name)
         if job and "Job" in self._decoded.listed_kinds:
             return job
@@ -268,6 +272,19 @@ class NodeHolds:
             if not budget.reasons or ("Empty" if is_empty else "Underutilized") in budget.reasons:
                 detail = f"{pool}, on the schedule {budget.schedule}" if budget.schedule else pool
                 yield Unremovable(UnremovableReason.POOL_BUDGET, detail=detail)
+
+    def _unrequested_user(self, name: str) -> Pod | None:
+        """Return a pod that may work on the node's GPUs, but could be moved to a node without any."""
+        pod = next(filter(may_use_unrequested_devices, self._workload(name)), None)
+        if pod is None:
+            return None
+        if accelerator_evidence(self._ledger.nodes[self._ledger.rows[name]], "NVIDIA"):
+            return pod
+        for device_slice in self._cluster.devices.slices.values():
+            is_local = device_slice.scope.node_name == name
+            if is_local and driver_family(device_slice.driver) == "NVIDIA":
+                return pod
+        return None
 
     def _unknown_job(self, name: str) -> Unremovable | None:
         jobs = (pod for pod in self._workload(name) if pod.owner and pod.owner.kind == "Job")

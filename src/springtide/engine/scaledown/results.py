@@ -40,6 +40,7 @@ class UnremovableReason(StrEnum):
     NOT_INITIALIZED = "NodeNotInitialized"
     TURNED_OFF = "ScaleDownDisabled"
     NOT_TRIED = "NotTried"
+    UNREQUESTED_DEVICES = "DevicesUsedWithoutRequest"
 
 
 class BlockingReason(StrEnum):
@@ -97,6 +98,7 @@ _MESSAGES: Final[dict[Rule, str]] = {
     UnremovableReason.POOL_POLICY: "its NodePool does not consolidate it",
     UnremovableReason.NOT_INITIALIZED: "it is starting or failed to start, so Karpenter does not consolidate it",
     UnremovableReason.NOT_TRIED: "it is busy, and one run tries only so many; run again after the removals",
+    UnremovableReason.UNREQUESTED_DEVICES: "may use GPUs that it does not request; request them, or set its NVIDIA_VISIBLE_DEVICES to void",
     UnremovableReason.TURNED_OFF: "the autoscaler's scale-down is disabled",
     BlockingReason.CONTROLLER_NOT_FOUND: "has a controller that no longer exists",
     BlockingReason.MIN_REPLICAS: "has a controller with too few replicas",

@@ -30,6 +30,7 @@ from springtide.wire.k8s.gang_links import gang_links
 from springtide.wire.k8s.pod_affinity import merge_label_keys
 from springtide.wire.k8s.pod_specs import to_spec
 from springtide.wire.k8s.preferences import to_preferences
+from springtide.wire.k8s.visible_devices import has_visible_devices
 
 RESIZE_PENDING: Final = "PodResizePending"
 INFEASIBLE: Final = "Infeasible"
@@ -98,6 +99,7 @@ def to_pod(pod: schema.Pod, cache: DecodeCache, *, is_manifest: bool = False) ->
         deleted=deleted,
         grace_s=pod.spec.termination_grace_period_seconds,
         local_volumes=_local_volumes(pod.spec.volumes),
+        has_visible_devices=has_visible_devices(pod.spec.containers + pod.spec.init_containers),
         gang_links=gang_links(metadata, pod.spec, owner),
         preferences=to_preferences(
             pod.spec, cache, labels=metadata.labels if is_manifest else None

@@ -20,6 +20,7 @@ from springtide.wire.go_regexp import MalformedPatternError, compile_pattern
 from springtide.wire.k8s import platforms
 from springtide.wire.k8s.kueue.topology import read_assignment
 from springtide.wire.k8s.pod_admission.namespace_policies import parse_selector
+from springtide.wire.k8s.visible_devices import REDACTED_ENTRY, exposes_devices
 from springtide.wire.snapshot import annotation_rules, fields, npu_reports, npu_words, statuses
 from springtide.wire.snapshot.expressions import ExpressionAnonymizer
 from springtide.wire.snapshot.objects import Object
@@ -149,6 +150,9 @@ class _Anonymizer:
             elif name == "message":
                 if message := statuses.anonymize_message(str(item), self._labels.key):
                     result[name] = message
+            elif name == "env":
+                if exposes_devices(item):
+                    result[name] = [dict(REDACTED_ENTRY)]
             elif (field, name) == ("ports", "name"):
                 # A pseudonym is too long for the name of a port.
                 continue

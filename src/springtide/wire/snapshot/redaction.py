@@ -2,12 +2,13 @@
 
 These are environment variable values, commands and arguments (unless requested), probes, lifecycle
 hooks, managed fields, the last applied configuration and driver parameters. Everything else is
-unchanged, even in malformed objects.
+unchanged, even in malformed objects. Of NVIDIA_VISIBLE_DEVICES, it stays known whether it names GPUs.
 """
 
 from typing import Any, Final
 
 from springtide.wire.k8s.controllers.kserve import CLAIM_SCHEME
+from springtide.wire.k8s.visible_devices import REDACTED_ENTRY, exposes_devices
 from springtide.wire.snapshot.objects import Object
 
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
@@ -74,4 +75,6 @@ def _container(value: Any, keeps_arguments: bool) -> Any:  # noqa: FBT001  hande
 def _variable(value: Any) -> Any:
     if not isinstance(value, dict):
         return {}
+    if "valueFrom" not in value and exposes_devices([value]):
+        return dict(REDACTED_ENTRY)
     return {key: item for key, item in value.items() if key in {"name", "valueFrom"}}

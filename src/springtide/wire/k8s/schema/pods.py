@@ -103,6 +103,7 @@ class Container(ApiStruct, frozen=True):
     image: str = ""
     resources: Raw = ABSENT
     ports: Raw = ABSENT
+    env: Raw = ABSENT
     restart_policy: str = ""
     restart_policy_rules: tuple[RestartRule, ...] = ()
 
