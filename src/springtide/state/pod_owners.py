@@ -6,14 +6,12 @@ from typing import Final
 from springtide.base.kueue_keys import POD_GROUP_LABEL
 from springtide.model.pod import Pod
 from springtide.wire.documents import DecodedInput
-from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.ownership import implied_owners
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
-from springtide.wire.k8s.custom_objects import conditions_of
+from springtide.wire.k8s.job_endings import ended_condition
 from springtide.wire.k8s.job_owners import marked_job
 from springtide.wire.k8s.workloads import WorkloadEntry
 
-_ENDED: Final = frozenset({"Complete", "Completed", "Succeeded", "Failed"})
 _CHILD_KINDS: Final = frozenset({"Job", "StatefulSet", "ReplicaSet"})
 _PARENT_LABELS: Final = {
     row.name_labels[0]: row.kind
@@ -37,14 +35,6 @@ def workload_name(pod: Pod) -> str:
     implied = implied_owners(owner, labels) if owner.kind == "ReplicaSet" else iter(())
     kind, name = next(implied, (owner.kind, owner.name))
     return f"{kind}/{pod.namespace}/{name}"
-
-
-def ended_condition(entry: WorkloadEntry) -> schema.Condition | None:
-    """Return the condition by which a workload reports that it has finished."""
-    conditions = conditions_of(entry.workload)
-    return next(
-        (item for item in conditions if item.type in _ENDED and item.status == "True"), None
-    )
 
 
 class PodOwners:
@@ -71,6 +61,14 @@ class PodOwners:
         """Return the workload that owns another, if the input has it."""
         owners = (self._by_uid.get(item.uid) for item in entry.workload.metadata.owner_references)
         return next(filter(None, owners), None)
+
+    def outermost(self, entry: WorkloadEntry) -> WorkloadEntry:
+        """Return the last workload in the chain of owners, as far as the input has it."""
+        seen = {entry.key}
+        while (parent := self.parent(entry)) and parent.key not in seen:
+            seen.add(parent.key)
+            entry = parent
+        return entry
 
     def has_ended(self, pod: Pod) -> bool:
         """Return whether a pod's controller reports that it has finished."""

@@ -2,20 +2,20 @@
 
 import re
 from collections import defaultdict
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Final
 
 import msgspec
 
 from springtide.apps.usage.devices import DeviceCell, NodeCells
-from springtide.apps.usage.holders import UNUSED_CLAIM, Fault, pod_fault
 from springtide.apps.usage.report import DeviceUsage, NodeUsage
 from springtide.base import kueue_keys
 from springtide.base.selectors import Selector
 from springtide.model.pod import Pod
 from springtide.state.checks.pods import has_hidden_request
 from springtide.state.pod_owners import workload_name
+from springtide.state.usage.holders import UNUSED_CLAIM, Fault
 from springtide.state.usage.records import CLAIM, DeviceState
 
 _CRON_RUN: Final = re.compile(r"(.+)-([0-9]{8})")
@@ -151,12 +151,12 @@ def node_account(
     node: NodeCells,
     pool: str,
     pods: Sequence[Pod],
-    new: Container[str],
+    faults: Mapping[str, Fault],
     price: float | None,
     *,
     selection: PodFilter | None,
 ) -> NodeAccount:
-    """Return the account of a node whose hourly price is `price`. `new` pods may still start."""
+    """Return the account of a node whose hourly price is `price`. `faults` are by pod key."""
     by_key = {pod.key: pod for pod in pods}
     # Memory tells apart the sizes of MIG instances.
     has_sizes = all(device.memory_mib for device in node.devices)
@@ -167,7 +167,7 @@ def node_account(
     for device, weight in zip(node.devices, weights, strict=True):
         for share in device.shares:
             if share.pod not in holders:
-                holders[share.pod] = _holder(share.pod, by_key.get(share.pod), new)
+                holders[share.pod] = _holder(share.pod, by_key.get(share.pod), faults)
         device_price = None if price is None else price * weight / total_weight
         _count_device(device, device_price, models[device.type], holders)
     totals = Totals()
@@ -241,10 +241,12 @@ def _parts(device: DeviceCell) -> list[float]:
     return [part / total for part in parts] if total > 1 else parts
 
 
-def _holder(name: str, pod: Pod | None, new: Container[str]) -> Holder:
+def _holder(name: str, pod: Pod | None, faults: Mapping[str, Fault]) -> Holder:
     """Without a `pod`, it is a claim that no pod uses, or a pod that is not on the device's node."""
     if pod:
-        key, fault = _charge_key(pod), pod_fault(pod, is_new=name in new)
+        key, fault = _charge_key(pod), faults.get(name)
+        if fault and fault.job:
+            key = fault.job, key[1]
     elif name.startswith(CLAIM):
         key, fault = (f"ResourceClaim/{name.removeprefix(CLAIM)}", ""), UNUSED_CLAIM
     else:

@@ -17,7 +17,6 @@ from springtide.apps.usage.accounts import (
     node_account,
 )
 from springtide.apps.usage.devices import ClusterDevices, DeviceLister, name_order
-from springtide.apps.usage.holders import new_pods
 from springtide.apps.usage.measured.compose import compose
 from springtide.apps.usage.measured.history import Measurement
 from springtide.apps.usage.report import (
@@ -39,12 +38,12 @@ from springtide.model.node_labels import POOL_LABELS
 from springtide.model.pod import Pod
 from springtide.state.checks.completeness import headroom_problems
 from springtide.state.evaluation import Demand, Evaluation, evaluate
-from springtide.state.present import present_s
 from springtide.state.queues.admission import Queues
 from springtide.state.registry import PlacementPolicies
 from springtide.state.relevance import Subject
 from springtide.state.reporting.prices import Price, PriceList, explain_unknown, price_sources
 from springtide.state.reporting.text import format_devices, format_hourly, format_monthly
+from springtide.state.usage.holders import HolderFaults
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION
 
@@ -136,16 +135,14 @@ class UsageCounter:
         count, accounts = partial(node_account, selection=selection), []
         prices: dict[tuple[str, Price], None] = {}
         self._accounts.advance()
-        # Without either, the newest pod would set the present, and always seem to be starting.
-        is_dated = evaluation.decoded.read_at_s or evaluation.decoded.heartbeats
-        now_s = present_s(evaluation.decoded) if is_dated else 0.0
+        holder_faults = HolderFaults(evaluation.decoded)
         for row, cells in enumerate(devices.nodes):
             if not cells.devices and cells.status is not NodeStatus.DEGRADED:
                 continue
             node, group = snapshot.ledger.nodes[row], groups.get(cells.group)
             price, pods = price_list.node_price(node, group), snapshot.evictable.residents.on(row)
-            pool, new = _pool(node, group), new_pods(pods, now_s)
-            account = self._accounts.get(node.name, count, cells, pool, pods, new, price.hourly)
+            pool, faults = _pool(node, group), holder_faults.on(pods)
+            account = self._accounts.get(node.name, count, cells, pool, pods, faults, price.hourly)
             accounts.append(account)
             if selection is None or account.holders:
                 prices[group.name if group else node.name, price] = None

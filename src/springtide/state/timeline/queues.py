@@ -9,11 +9,12 @@ from springtide.model.kueue import MULTIKUEUE, Workload
 from springtide.model.pod import Pod
 from springtide.model.step import Delay, DelayKind, Stall, Step
 from springtide.model.timeline import Stage, Timeline, due
-from springtide.state.pod_owners import PodOwners, ended_condition
+from springtide.state.pod_owners import PodOwners
 from springtide.state.timeline.actors import Actors
 from springtide.state.timeline.facts import Timelines
 from springtide.state.timeline.names import KUEUE
 from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s.job_endings import ended_condition
 
 _KUEUE_PODS: Final = "kueue-controller"
 

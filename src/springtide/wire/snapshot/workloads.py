@@ -5,7 +5,7 @@ from typing import Any, Final
 
 import msgspec
 
-from springtide.wire.k8s import unknown_workloads
+from springtide.wire.k8s import job_endings, unknown_workloads
 from springtide.wire.k8s.controllers import kserve, ray, trainer
 from springtide.wire.k8s.controllers.fields import steps
 from springtide.wire.k8s.controllers.table import COMPLETION_INDEX, TABLE
@@ -29,7 +29,14 @@ def _strings(value: object) -> Iterator[str]:
 TERMS: Final = frozenset(
     term
     for text in _strings(
-        (TABLE, _REPLICA_TYPES, kserve.SNAPSHOT_PATHS, ray.SNAPSHOT_PATHS, trainer.SNAPSHOT_PATHS)
+        (
+            TABLE,
+            _REPLICA_TYPES,
+            kserve.SNAPSHOT_PATHS,
+            ray.SNAPSHOT_PATHS,
+            trainer.SNAPSHOT_PATHS,
+            job_endings.SNAPSHOT_PATHS,
+        )
     )
     for term in (text, *steps(text))
 )

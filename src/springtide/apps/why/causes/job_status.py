@@ -1,9 +1,7 @@
 """The causes that come before any planning: a job's own status, or a manifest without pods."""
 
 from collections.abc import Callable
-from contextlib import suppress
 from functools import cached_property
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -22,22 +20,14 @@ from springtide.apps.why.selection.job_selection import SelectedJob
 from springtide.base.formatting import format_age
 from springtide.base.timestamps import parse_timestamp
 from springtide.state.evaluation import Evaluation
-from springtide.state.pod_owners import PodOwners, ended_condition
+from springtide.state.pod_owners import PodOwners
 from springtide.state.timeline.containers import job_failure
 from springtide.state.timeline.workloads import cluster_of, is_starting, stored_state
 from springtide.state.workload_demand import queue_test
-from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.admission_input import submitted_labels
-from springtide.wire.k8s.controllers.fields import to_field
-from springtide.wire.k8s.custom_objects import conditions_of
+from springtide.wire.k8s.job_endings import ending_of
 from springtide.wire.k8s.workloads import WorkloadEntry
-
-_FAILED: Final = frozenset({"Failed", "FailureTarget"})
-# Where KubeRay and Volcano write a state: the parent of its reason and message, and its field.
-_STATES: Final = (("status", "jobDeploymentStatus"), ("status.state", "phase"))
-_FAILED_STATES: Final = ("Failed", "ValidationFailed", "Aborted", "Terminated")
-_FINISHED_STATES: Final = ("Complete", "Completed")
 
 
 class JobStatuses:
@@ -100,16 +90,17 @@ class JobStatuses:
         return None if entry is None or entry.is_manifest else entry
 
     def _ended(self, entry: WorkloadEntry) -> Cause | None:
-        timelines = self._steps.timelines
-        if failed := _failure(entry):
+        timelines, ending = self._steps.timelines, ending_of(entry)
+        if ending is None:
+            return None
+        if ending.has_failed:
+            failed = Failed(state=ending.reason, message=ending.message)
             # At a deadline the pods are killed, which says nothing about them.
             if "Deadline" in failed.state:
                 return failed
             return replace(failed, container=job_failure(timelines.pods(entry), timelines.now_s))
-        how, time = _success(entry)
-        if not how:
-            return None
-        if (ended_s := parse_timestamp(time)) and timelines.now_s - ended_s >= 1:
+        how = ending.how
+        if (ended_s := parse_timestamp(ending.time)) and timelines.now_s - ended_s >= 1:
             how += f", {format_age(timelines.now_s - ended_s)} ago"
         return Finished(how=how)
 
@@ -121,34 +112,3 @@ class JobStatuses:
 def _elsewhere(entry: WorkloadEntry, job: SelectedJob) -> Cause | None:
     manager = "" if job.pods else stored_state(entry).managed_by
     return ManagedElsewhere(manager=manager) if manager else None
-
-
-def _failure(entry: WorkloadEntry) -> Failed | None:
-    workload = entry.workload
-    for item in conditions_of(workload):
-        if item.type in _FAILED and item.status == "True":
-            return Failed(state=item.reason or item.type, message=item.message)
-    if isinstance(workload, schema.CustomResource):
-        with suppress(MalformedObjectError):
-            root = to_field(workload)
-            for path, field in _STATES:
-                if (state := root[path][field].text()) in _FAILED_STATES:
-                    reason, message = root[path]["reason"].text(), root[path]["message"].text()
-                    return Failed(state=reason or state, message=message)
-    return None
-
-
-def _success(entry: WorkloadEntry) -> tuple[str, str | None]:
-    """Return how a workload that has not failed has ended, and when; or '' if it has not."""
-    if condition := ended_condition(entry):
-        return "succeeded", condition.last_transition_time
-    if isinstance(entry.workload, schema.CustomResource):
-        with suppress(MalformedObjectError):
-            root = to_field(entry.workload)
-            if any(root[path][field].text() in _FINISHED_STATES for path, field in _STATES):
-                is_stopped = root["status.jobStatus"].text() == "STOPPED"
-                time = (
-                    root["status.endTime"].text() or root["status.state.lastTransitionTime"].text()
-                )
-                return "been stopped" if is_stopped else "succeeded", time
-    return "", None

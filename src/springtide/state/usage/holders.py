@@ -1,0 +1,199 @@
+"""Says why the holder of a device does not run, and what to do about it."""
+
+import shlex
+from collections.abc import Mapping, Sequence
+from functools import cached_property
+from math import inf
+from typing import Final
+
+import msgspec
+
+from springtide.base.formatting import format_age, pluralize
+from springtide.base.timestamps import parse_timestamp
+from springtide.model.pod import Owner, Pod, StatusReason
+from springtide.model.step import Step
+from springtide.state.pod_owners import PodOwners
+from springtide.state.present import present_s
+from springtide.state.timeline.containers import device_containers
+from springtide.state.timeline.workloads import cluster_of
+from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s.controllers.ownership import implied_owners
+from springtide.wire.k8s.job_endings import cleanup_of, created_cluster, ending_of
+from springtide.wire.k8s.workloads import WorkloadEntry
+
+_STARTING: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
+_IMAGE_ERRORS: Final = frozenset(
+    {"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"}
+)
+_ENDLESS_KINDS: Final = frozenset({"DaemonSet", "ReplicaSet", "StatefulSet", "Node"})
+_CLEANUP_S: Final = 5 * 60
+"""The time that an operator or a script gets to remove the pods of a finished job."""
+_HOUR_S: Final = 3_600
+_DAY_S: Final = 24 * _HOUR_S
+
+
+class Fault(msgspec.Struct, frozen=True, gc=False):
+    """A pod's `problem` completes the sentence "The pod is".
+
+    `job` is `Kind/namespace/name` of the finished job that has left the pod behind, if one has.
+    """
+
+    problem: str
+    remedy: str
+    is_starting: bool = False
+    job: str = ""
+
+
+UNUSED_CLAIM: Final = Fault("It is allocated, but no pod uses it.", "Delete it if no pod will.")
+
+
+class HolderFaults:
+    """Finds the bound pods of one input that the cluster's own evidence shows to do no work."""
+
+    def __init__(self, decoded: DecodedInput) -> None:
+        self._decoded = decoded
+        self._owners = PodOwners(decoded)
+        # Without either, the newest object sets the present, and would always seem to be new.
+        self._is_dated = bool(decoded.read_at_s or decoded.heartbeats)
+        self._by_owner: dict[tuple[str, Owner], Fault | None] = {}
+
+    def on(self, pods: Sequence[Pod]) -> Mapping[str, Fault]:
+        """Return the faults of these bound pods, by pod key."""
+        return {pod.key: fault for pod in pods if (fault := self._fault(pod))}
+
+    def _fault(self, pod: Pod) -> Fault | None:
+        # Whatever else is wrong with a terminating pod, it is about to free its devices.
+        if pod.is_terminating:
+            return self._stuck(pod)
+        # The pods of a finished job need no repair, even if they crash.
+        if fault := self._left_over(pod):
+            return fault
+        fault = _container_fault(pod)
+        if fault and fault.is_starting and self._is_new(pod):
+            return None
+        return fault
+
+    @cached_property
+    def _now_s(self) -> float:
+        """Return the present. Without a date, it is only known to be no earlier than this."""
+        return present_s(self._decoded)
+
+    def _is_new(self, pod: Pod) -> bool:
+        """Return whether a pod has not had its time to start."""
+        started_s = parse_timestamp(pod.started or pod.created)
+        if not (self._is_dated and started_s and pod.phase == "Pending"):
+            return False
+        return abs(self._now_s - started_s) < Step.START.normal_s
+
+    def _stuck(self, pod: Pod) -> Fault | None:
+        # The deletion timestamp is the end of the grace period.
+        due_s = parse_timestamp(pod.deleted)
+        if not due_s or self._now_s - due_s < Step.LEAVE.normal_s:
+            return None
+        remedy = f"Check the finalizers of {pod.key}, and the kubelet's log on its node."
+        return Fault(f"stuck terminating for {_coarse_age(self._now_s - due_s)}", remedy)
+
+    def _left_over(self, pod: Pod) -> Fault | None:
+        if pod.owner is None or pod.owner.kind in _ENDLESS_KINDS:
+            return None
+        key = pod.namespace, pod.owner
+        if key not in self._by_owner:
+            # The outermost job decides, because it may restart or outlive the ones that it owns.
+            job = self._job(pod, pod.owner)
+            self._by_owner[key] = self._finished(job) if job else None
+        return self._by_owner[key]
+
+    def _job(self, pod: Pod, owner: Owner) -> WorkloadEntry | None:
+        """Return the outermost stored owner of a pod, unless other jobs use the pod too."""
+        entry = self._owners.workload(pod)
+        if owner.kind == "RayCluster":
+            if (pod.namespace, owner.name) in self._selected_clusters:
+                return None
+            entry = entry or self._ray_job(pod, owner)
+        # A job that was created again under its name is not the owner of the old pods.
+        elif entry and entry.uid and owner.uid and entry.uid != owner.uid:
+            return None
+        entry = self._owners.outermost(entry) if entry else None
+        return None if entry is None or entry.is_manifest else entry
+
+    def _ray_job(self, pod: Pod, cluster: Owner) -> WorkloadEntry | None:
+        """Return the RayJob that has created a cluster which the input lacks."""
+        name = dict(implied_owners(cluster, pod.labels)).get("RayJob", "")
+        job = self._owners.named("RayJob", pod.namespace, name)
+        return job if job and created_cluster(job) == cluster.name else None
+
+    @cached_property
+    def _selected_clusters(self) -> frozenset[tuple[str, str]]:
+        """Return the RayClusters on which unfinished RayJobs run without owning them."""
+        return frozenset(
+            (key.namespace, name)
+            for key, entry in self._decoded.workloads.items()
+            if (name := cluster_of(entry)) and not ending_of(entry)
+        )
+
+    def _finished(self, job: WorkloadEntry) -> Fault | None:
+        ending = ending_of(job)
+        cleanup = cleanup_of(job) if ending else None
+        if ending is None or cleanup is None:
+            return None
+        ended_s, key = parse_timestamp(ending.time), job.key
+        remedy = f"Delete the {key.kind}"
+        if cleanup.delay_s == inf:
+            if self._is_dated and ended_s and self._now_s - ended_s < _CLEANUP_S:
+                return None
+            remedy += f"; in the next one, set {cleanup.setting}."
+        elif ended_s and self._now_s - ended_s >= cleanup.delay_s + _CLEANUP_S:
+            remedy += ", and check why its controller has not removed the pods."
+        else:
+            return None
+        problem = f"left over after the {key.kind} has {ending.how}"
+        return Fault(problem, remedy, job=key.label)
+
+
+def _coarse_age(seconds: float) -> str:
+    """Round a time down so far that the pods of a workload read alike, and seldom change."""
+    if days := int(seconds // _DAY_S):
+        return pluralize(days, "day")
+    return "over an hour" if seconds >= _HOUR_S else f"over {format_age(Step.LEAVE.normal_s)}"
+
+
+def _container_fault(pod: Pod) -> Fault | None:
+    """Return why the containers of a bound pod cannot be using its devices, if they cannot."""
+    status = None if pod.ready == "True" else _stopped(pod)
+    if status is None:
+        return None
+    target = shlex.join(("-n", pod.namespace, pod.name))
+    if status.reason in _STARTING:
+        remedy = f"See `kubectl describe pod {target}`."
+        return Fault("still starting", remedy, is_starting=True)
+    if status.reason == "Completed":
+        problem = f"kept alive after the container {status.container} has completed"
+        return Fault(problem, "Make the other containers exit, or declare them as sidecars.")
+    if status.reason in _IMAGE_ERRORS:
+        remedy = "Correct the image or its pull secret, or stop the workload."
+    elif status.reason in {"CrashLoopBackOff", "Error"}:
+        remedy = f"Fix or stop it; see `kubectl logs {target} -c {shlex.quote(status.container)}`."
+    else:
+        remedy = f"Fix or stop it; see `kubectl describe pod {target}`."
+    return Fault(f"in {status.reason}", remedy)
+
+
+def _stopped(pod: Pod) -> StatusReason | None:
+    stopped = {}
+    for item in pod.container_statuses:
+        if item.is_init:
+            continue
+        if item.waiting is not None:
+            stopped[item.name] = StatusReason(reason=item.waiting, container=item.name)
+        elif item.has_exited and item.last_exit:
+            reason = "Error" if item.last_exit.code else "Completed"
+            stopped[item.name] = StatusReason(reason=reason, container=item.name)
+    if not stopped:
+        return (pod.status_reason or StatusReason(reason="")) if pod.is_starting else None
+    # Another container, such as a log shipper, may fail while the devices work.
+    names = device_containers(pod) or [container.name for container in pod.spec.containers]
+    if not names or not all(name in stopped for name in names):
+        return None
+    # Until the init containers finish, the others only report PodInitializing.
+    status = stopped[names[0]]
+    return pod.status_reason if status.reason == "PodInitializing" else status
