@@ -90,6 +90,7 @@ _CLOUD_PRODUCT_LABELS: Final = (
     "k8s.amazonaws.com/accelerator",
     "karpenter.k8s.aws/instance-gpu-name",
 )
+_GKE_PARTITION_LABEL: Final = "cloud.google.com/gke-gpu-partition-size"
 _GKE_REPLICAS_LABEL: Final = "cloud.google.com/gke-max-shared-clients-per-gpu"
 
 
@@ -203,8 +204,22 @@ def labelled_count(node: Node, resource: str) -> int:
     """Return how many units of a whole-GPU resource a node's labels promise, or 0 if unknown."""
     if not resource.endswith("/gpu"):
         return 0
-    return _replicas(node.labels, resource) * max(
-        _number(node.labels, key) for key in _COUNT_LABELS
+    return _replicas(node.labels, resource) * labelled_cards(node)
+
+
+def labelled_cards(node: Node) -> int:
+    """Return how many GPUs a node's labels count, or 0 if unknown."""
+    return max(_number(node.labels, key) for key in _COUNT_LABELS)
+
+
+def has_mig(node: Node) -> bool:
+    """Return whether a node shows that its NVIDIA cards are divided, under either MIG strategy."""
+    labels = node.labels
+    return (
+        "MIG" in labels.get(f"{_NVIDIA_GPU}.product", "")
+        or labels.get("nvidia.com/mig.config", "all-disabled") != "all-disabled"
+        or bool(labels.get(_GKE_PARTITION_LABEL))
+        or any("/mig-" in name and units.nano for name, units in node.allocatable)
     )
 
 

@@ -21,6 +21,11 @@ def present_s(decoded: DecodedInput) -> float:
     return decoded.read_at_s or max(_control_plane_s(decoded), _kubelets_s(decoded))
 
 
+def is_dated(decoded: DecodedInput) -> bool:
+    """Return whether the present is known. If not, the newest object sets it, and seems new."""
+    return bool(decoded.read_at_s or decoded.heartbeats)
+
+
 def _control_plane_s(decoded: DecodedInput) -> float:
     """Return the latest time that the API server or a controller wrote."""
     workloads = decoded.kueue.workloads if decoded.kueue else ()

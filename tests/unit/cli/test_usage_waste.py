@@ -133,7 +133,7 @@ def test_claim_that_no_pod_uses_is_waste():
         (plain_node("a", {}, {f"{GPU}.present": "true"}), 1, 1),
         (cloud_node("a", P5, 1) | {"spec": {"providerID": "openstack:///a"}}, 1, 0),
         (cloud_node("a", P5, 4, {f"{GPU}.product": "H100-MIG-7g.80gb"}), 4, 0),
-        (cloud_node("a", P5, 800), 1, 0),
+        (cloud_node("a", P5, 800), 8, 0),
         (cloud_node("a", "m5.large", 0), 0, 0),
     ],
 )

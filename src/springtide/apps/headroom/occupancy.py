@@ -38,7 +38,8 @@ def _devices(
         if state is DeviceState.IDLE:
             histogram[-1] += 1
         elif state is DeviceState.ALLOCATED:
-            histogram[math.ceil(max(1 - device.used, 0) * QUARTERS)] += 1
+            free = 0 if device.is_unhealthy else max(1 - device.used, 0)
+            histogram[math.ceil(free * QUARTERS)] += 1
     devices = [device for device, _ in counted]
     shares = [share for device in devices for share in device.shares]
     return DevicesReport(

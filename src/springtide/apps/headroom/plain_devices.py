@@ -18,6 +18,7 @@ from springtide.model.ledger import Ledger
 from springtide.model.node import Node
 from springtide.model.resource_claims import DraObjects
 from springtide.model.resources import Resources
+from springtide.state.usage.hardware import plain_supplies
 
 UnitsByRow = Mapping[PlainAccelerator, Mapping[int, int]]
 
@@ -77,10 +78,12 @@ def _units(ledger: Ledger, resources: Callable[[Node], Resources]) -> UnitsByRow
     units: dict[PlainAccelerator, dict[int, int]] = defaultdict(dict)
     for row, node in enumerate(ledger.nodes):
         hami = [family for family, names in ledger.hami_nodes.items() if node.name in names]
+        supplies = plain_supplies(node, hami)
+        corrected = {item.accelerator.resource: item.accelerator for item in supplies}
         for accelerator, count in plain_accelerators(
             resources(node), node.labels, hami_families=hami
         ):
-            units[accelerator][row] = count
+            units[corrected.get(accelerator.resource, accelerator)][row] = count
     return {
         accelerator: units[accelerator]
         for accelerator in sorted(units, key=msgspec.structs.astuple)

@@ -12,6 +12,7 @@ from springtide.apps.plan.compose import format_added
 from springtide.apps.plan.moves_report import describe_moves
 from springtide.apps.ui.autoscaler import AutoscalerState
 from springtide.apps.ui.waiting import CAUSES, WaitingJob
+from springtide.apps.usage.node_status import STARTING
 from springtide.apps.usage.report import NodeStatus, NodeUsage, UsageReport
 from springtide.apps.why.report import HELD_UP, Verdict, without_subject
 from springtide.base.formatting import join_truncated, pluralize
@@ -93,6 +94,7 @@ def _default_remedy(job: WaitingJob) -> str:
 
 
 def _nodes(nodes: Sequence[NodeUsage]) -> Iterator[AttentionItem]:
+    nodes = [node for node in nodes if node.problem != STARTING]
     for status, (severity, title) in _NODE_TITLES.items():
         members = sorted(
             (node for node in nodes if node.status is status), key=lambda node: -node.unavailable

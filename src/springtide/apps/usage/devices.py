@@ -4,12 +4,13 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from functools import partial
 from itertools import chain
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from springtide.apps.headroom.pools import GROUP, assign_pools
-from springtide.apps.usage.node_status import node_status
+from springtide.apps.usage.node_status import STARTING, may_be_starting, node_status
 from springtide.apps.usage.report import NodeStatus
 from springtide.apps.usage.uncounted import (
     CountingGap,
@@ -19,14 +20,17 @@ from springtide.apps.usage.uncounted import (
 )
 from springtide.base.generations import GenerationCache
 from springtide.base.resource_names import CPU, MEMORY, PODS
+from springtide.base.timestamps import parse_timestamp
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.ledger import Holding
 from springtide.model.node import Node
 from springtide.model.node_labels import ZONE
 from springtide.model.problem import InputProblem
 from springtide.model.resources import amounts
+from springtide.model.step import Step
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.gang_jobs import accelerator_request
+from springtide.state.present import is_dated, present_s
 from springtide.state.usage.devices import NodeInput, node_devices, node_inputs
 from springtide.state.usage.dra_devices import dra_devices
 from springtide.state.usage.hardware import device_model
@@ -58,7 +62,10 @@ class DeviceCell(msgspec.Struct, frozen=True, kw_only=True, array_like=True, gc=
 
 
 class NodeCells(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """A node, its place in the cluster and its devices. `problem` explains its `status`."""
+    """A node, its place in the cluster and its devices. `problem` explains its `status`.
+
+    A node that `is_starting` offers no devices yet, and is too young for that to be a fault.
+    """
 
     name: str
     group: str
@@ -68,9 +75,15 @@ class NodeCells(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     status: NodeStatus = NodeStatus.READY
     problem: str = ""
     remedy: str = ""
+    is_starting: bool = False
 
 
-_Listing = tuple[NodeCells, CountingGap | None]
+class _Listing(NamedTuple):
+    """What is known of a node without the time, which decides whether it is still starting."""
+
+    cells: NodeCells
+    gap: CountingGap | None
+    may_be_starting: bool
 
 
 class ClusterDevices(msgspec.Struct, frozen=True):
@@ -107,8 +120,23 @@ class DeviceLister:
         for source, pool in zip(sources, pools.of_row, strict=True):
             group = pools.names[pool]
             listed.append(self._cells.get(source.node.name, cells, source, group, smallest))
-        gaps = gap_problems((node.name, gap) for node, gap in listed if gap)
-        return ClusterDevices([node for node, _ in listed], (*dra.problems, *gaps))
+        gaps = gap_problems((item.cells.name, item.gap) for item in listed if item.gap)
+        return ClusterDevices(_with_starting(listed, ledger.nodes, decoded), (*dra.problems, *gaps))
+
+
+def _with_starting(
+    listed: Sequence[_Listing], nodes: Sequence[Node], decoded: DecodedInput
+) -> list[NodeCells]:
+    """Return the cells, with the nodes marked that have not had their time to offer devices."""
+    cells = [item.cells for item in listed]
+    rows = [row for row, item in enumerate(listed) if item.may_be_starting and nodes[row].created]
+    if not rows or not is_dated(decoded):
+        return cells
+    now_s = present_s(decoded)
+    for row in rows:
+        if now_s - parse_timestamp(nodes[row].created) < Step.JOIN.normal_s:
+            cells[row] = replace(cells[row], is_starting=True, problem=STARTING, remedy="")
+    return cells
 
 
 def _node_cells(
@@ -122,8 +150,7 @@ def _node_cells(
     blocker = _node_blocker(node, holdings, smallest) if counted.devices else ""
 
     def cell(device: CountedDevice) -> DeviceCell:
-        device_state = counted.state_of(device)
-        is_open = not counted.is_closed and device_state is not DeviceState.UNAVAILABLE
+        is_open = not (counted.is_closed or counted.is_down or device.is_unhealthy)
         return DeviceCell(
             id=device.id,
             type=device_model(node, device.kind),
@@ -133,7 +160,7 @@ def _node_cells(
             is_unhealthy=device.is_unhealthy,
             stranded=_stranded(device, blocker) if is_open else "",
             shares=device.shares,
-            state=device_state,
+            state=counted.state_of(device),
         )
 
     cells = NodeCells(
@@ -146,7 +173,7 @@ def _node_cells(
         problem=problem,
         remedy=remedy,
     )
-    return cells, gap
+    return _Listing(cells, gap, may_be_starting(node, counted))
 
 
 def _counting_gap(
@@ -155,7 +182,7 @@ def _counting_gap(
     holders = {share.pod for device in devices for share in device.shares}
     uncharged = (holding for pod, holding in holdings.items() if pod not in holders)
     unknown = unknown_resources(node, uncharged, has_devices=bool(devices))
-    return unknown or unlabelled_replicas(node)
+    return unknown or unlabelled_replicas(node, len(devices))
 
 
 def _smallest_requests(decoded: DecodedInput, state: ClusterState) -> dict[str, int]:

@@ -1,5 +1,7 @@
 """Says whether a node's devices can take new pods, and what to do if not."""
 
+from typing import Final
+
 from springtide.apps.usage.report import NodeStatus
 from springtide.base.formatting import pluralize
 from springtide.model.accelerators import accelerator_evidence
@@ -11,6 +13,19 @@ from springtide.state.usage.availability import (
     is_down,
 )
 from springtide.state.usage.records import NodeDevices
+
+STARTING: Final = "It is starting."
+
+
+def may_be_starting(node: Node, counted: NodeDevices) -> bool:
+    """Return whether a node is in a state through which every new one passes."""
+    # A kubelet that has fallen silent, or whose pods hold devices, has been up before.
+    if is_cordoned(node) or node.conditions.get("Ready") == "Unknown":
+        return False
+    if any(device.shares for device in counted.devices):
+        return False
+    offers_none = bool(counted.devices) and all(item.is_unhealthy for item in counted.devices)
+    return offers_none or counted.is_down
 
 
 def node_status(node: Node, counted: NodeDevices) -> tuple[NodeStatus, str, str]:

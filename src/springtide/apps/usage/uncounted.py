@@ -6,6 +6,7 @@ from typing import Final
 
 import msgspec
 
+from springtide.base.formatting import pluralize
 from springtide.model.accelerators import labelled_count
 from springtide.model.ledger import Holding
 from springtide.model.node import Node
@@ -39,14 +40,14 @@ def unknown_resources(
     return CountingGap(message, is_blocking=True)
 
 
-def unlabelled_replicas(node: Node) -> CountingGap | None:
-    """Warn of more GPUs than the labels count. They are shared, or of several models."""
+def unlabelled_replicas(node: Node, counted: int) -> CountingGap | None:
+    """Warn of more GPUs than the labels count. They are shared, or of several models or parts."""
     units, labelled = amounts(node.allocatable).get(_GPU, 0), labelled_count(node, _GPU)
     if not 0 < labelled < units:
         return None
     message = (
-        f"it offers {units} {_GPU}, but its labels account for {labelled}, so too many devices "
-        f"may be counted. If they are shared, correct the label {_GPU}.replicas."
+        f"it offers {units} {_GPU}, but its labels account for {labelled}, so they count as "
+        f"{pluralize(counted, 'device')}. If they are shared, correct the label {_GPU}.replicas."
     )
     return CountingGap(message, is_blocking=False)
 

@@ -1,10 +1,12 @@
-"""Whether a node runs its pods and takes new ones."""
+"""Whether a node and its pods run, and whether it takes new ones."""
 
 from collections.abc import Container
 from typing import Final
 
 from springtide.base.taints import BLOCKING_EFFECTS, DELETION_TAINT
 from springtide.model.node import Node
+from springtide.model.pod import Pod
+from springtide.state.timeline.containers import device_containers
 
 _DOWN_TAINTS: Final = frozenset(
     f"node.kubernetes.io/{name}" for name in ("not-ready", "unreachable", "out-of-service")
@@ -27,6 +29,14 @@ def blocking_condition(node: Node) -> str:
 
 def is_down(node: Node) -> bool:
     return not node.is_ready or _has_taint(node, _DOWN_TAINTS)
+
+
+def is_running(pod: Pod) -> bool:
+    """Return whether the kubelet reports a pod as ready, or a container with devices as running."""
+    if pod.ready == "True":
+        return True
+    names = device_containers(pod) or [container.name for container in pod.spec.containers]
+    return any(item.is_running and item.name in names for item in pod.container_statuses)
 
 
 def is_cordoned(node: Node) -> bool:

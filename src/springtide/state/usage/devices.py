@@ -3,30 +3,31 @@
 Only bound pods and allocated claims hold devices. Bookings and nominations do not.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from springtide.model.accelerators import (
     NEURON_CORES,
     PlainAccelerator,
-    device_capacity,
-    plain_accelerators,
+    accelerator_family,
 )
-from springtide.model.device import Inventory, model_name
+from springtide.model.device import DeviceShare, Inventory, model_name
 from springtide.model.ledger import Holding, Ledger
 from springtide.model.node import Node
 from springtide.model.npu import has_npus
 from springtide.model.pod import Pod
+from springtide.model.rejection import Rejection
 from springtide.model.resources import amounts
 from springtide.state.cluster_state import ClusterState
 from springtide.state.node_groups import registered_on
-from springtide.state.usage.availability import blocking_condition, is_cordoned, is_down
+from springtide.state.usage.availability import blocking_condition, is_cordoned, is_down, is_running
 from springtide.state.usage.dra_devices import DraDevices
-from springtide.state.usage.hardware import missing_devices
+from springtide.state.usage.hardware import PlainSupply, missing_devices, plain_supplies
 from springtide.state.usage.records import (
     CLAIM,
     CountedDevice,
@@ -93,17 +94,16 @@ def node_devices(source: NodeInput, state: ClusterState) -> NodeDevices:
     error = f"It takes no device pods: {source.errors[0]}" if source.errors else ""
     is_closed = bool(error or blocking_condition(node)) or is_cordoned(node)
     devices = list(_hami_devices(source, state))
-    capacity = device_capacity(node)
-    plain = dict(plain_accelerators(capacity, node.labels, hami_families=source.hami_families))
+    ledger, plain = state.snapshot.ledger, plain_supplies(node, source.hami_families)
     # Static vNPUs have resources of their own, and their pods name no chips.
-    has_only_chips = npu and all(kind.resource == npu.node.resource for kind in plain)
+    has_only_chips = npu and all(item.accelerator.resource == npu.node.resource for item in plain)
     if npu and npu.chips and has_only_chips and not (devices or source.claimable):
         devices += npu.chips
         error = npu.node.error and f"MindCluster places no pods on it: {npu.node.error}"
         is_closed |= npu.is_closed
     else:
-        for accelerator, units in plain.items():
-            devices += _plain_devices(source, accelerator, units, state.snapshot.ledger)
+        for supply in plain:
+            devices += _plain_devices(source, supply, ledger)
     for family in dict.fromkeys(card.kind.family for card in source.claimable):
         cards = [card for card in source.claimable if card.kind.family == family]
         advertised = [device for device in devices if device.kind.family == family]
@@ -111,9 +111,14 @@ def node_devices(source: NodeInput, state: ClusterState) -> NodeDevices:
         devices += _counted_once(advertised, cards)
         if not all(device.is_unhealthy for device in advertised):
             error = error or _OFFERED_TWICE
-    missing = [] if source.has_unlisted and not devices else missing_devices(node, devices)
+    missing = []
+    if devices or not source.has_unlisted:
+        missing = missing_devices(node, devices, {} if devices else _held_units(source, ledger))
+    devices = _with_missing(source, devices, missing, ledger) if missing else devices
+    has_unhealthy = any(device.is_unhealthy for device in devices)
     return NodeDevices(
-        devices=devices + missing,
+        devices=devices,
+        running=frozenset(pod.key for pod in source.pods if has_unhealthy and is_running(pod)),
         missing=len(missing),
         error=error,
         is_down=is_down(node),
@@ -155,7 +160,8 @@ def _hami_devices(source: NodeInput, state: ClusterState) -> Iterator[CountedDev
         return
     shares, opaque = defaultdict(list), set()
     for pod in source.pods:
-        for family, family_shares in state.snapshot.ledger.holdings[pod.uid].shares:
+        held = state.snapshot.ledger.holdings[pod.uid].shares
+        for family, family_shares in held or _recorded_shares(pod, inventories, state):
             for share in family_shares:
                 key = family, share.position
                 shares[key].append(PodShare(pod.key, share.memory_mib, share.cores, share.slots))
@@ -178,39 +184,101 @@ def _hami_devices(source: NodeInput, state: ClusterState) -> Iterator[CountedDev
             )
 
 
-def _plain_devices(
-    source: NodeInput, accelerator: PlainAccelerator, units: int, ledger: Ledger
-) -> Iterator[CountedDevice]:
-    """Spread the pods evenly, since the API does not say. `allocatable` lacks unhealthy devices."""
-    node, name = source.node, accelerator.type
+def _recorded_shares(
+    pod: Pod, inventories: Mapping[str, Inventory], state: ClusterState
+) -> Iterator[tuple[str, tuple[DeviceShare, ...]]]:
+    """Yield what a pod's annotations say that it holds of devices that the ledger omits."""
+    for name, inventory in inventories.items() if pod.annotations else ():
+        allocation = state.families[name].decode(pod)
+        if allocation is not None and not isinstance(allocation, Rejection):
+            yield name, state.families[name].shares(allocation, inventory)
+
+
+def _plain_devices(source: NodeInput, supply: PlainSupply, ledger: Ledger) -> list[CountedDevice]:
+    """Return the devices behind one resource. `allocatable` lacks the unhealthy ones."""
+    node, accelerator, name = source.node, supply.accelerator, supply.accelerator.type
+    count, slots = supply.count, accelerator.replicas
+    if count > PLAIN_DEVICES_MAX:
+        count, slots = 1, supply.units
     kind = DeviceKind(
         manager=Manager.DEVICE_PLUGIN, family=accelerator.family, type=name, model=name
     )
-    slots = accelerator.replicas if accelerator.devices(units) <= PLAIN_DEVICES_MAX else units
-    count = -(-units // slots)
-    healthy = -(-amounts(node.allocatable).get(accelerator.resource, 0) // slots)
-    spans, end = [], 0
-    for pod in source.pods:
-        if requested := _plain_units(node, accelerator, ledger.holdings[pod.uid]):
-            spans.append((pod.key, end, end + requested))
-            end += requested
+    device = CountedDevice(
+        kind=kind,
+        memory_mib=accelerator.memory_mib,
+        slots=slots,
+        is_unhealthy=False,
+        shares=(),
+        used=0.0,
+    )
+    offered = amounts(node.allocatable).get(accelerator.resource, 0)
+    healthy = count if offered >= supply.units else -(-offered // slots)
+    held = [(pod, _plain_units(node, accelerator, ledger.holdings[pod.uid])) for pod in source.pods]
+    return _spread(device, held, count=count, healthy=healthy)
+
+
+def _spread(
+    device: CountedDevice, held: Sequence[tuple[Pod, int]], *, count: int, healthy: int
+) -> list[CountedDevice]:
+    """Spread the pods' units evenly over `count` such devices, since the API does not say."""
+    if healthy < count:
+        # The unhealthy devices come last, and are most likely those of the pods that do not run.
+        held = sorted(held, key=lambda item: not is_running(item[0]))
+    spans, end, slots = [], 0, device.slots
+    for pod, units in held:
+        if units:
+            spans.append((pod.key, end, end + units))
+            end += units
     # Unit n is on device n modulo `spread`.
     spread = healthy if 0 < end <= healthy * slots else count
     shares = defaultdict(list)
     for pod_key, start, stop in spans:
         for unit in range(start, min(stop, start + spread)):
-            held = len(range(unit, stop, spread))
-            memory_mib = accelerator.memory_mib * held // slots
-            shares[unit % spread].append(PodShare(pod_key, memory_mib, slots=held))
-    for index in range(count):
-        yield CountedDevice(
-            kind=kind,
-            memory_mib=accelerator.memory_mib,
-            slots=slots,
+            units = len(range(unit, stop, spread))
+            memory_mib = device.memory_mib * units // slots
+            shares[unit % spread].append(PodShare(pod_key, memory_mib, slots=units))
+    return [
+        replace(
+            device,
             is_unhealthy=index >= healthy,
             shares=shares[index],
             used=len(range(index, end, spread)) / slots if index < spread else 0.0,
         )
+        for index in range(count)
+    ]
+
+
+def _held_units(source: NodeInput, ledger: Ledger) -> Counter[str]:
+    """Return the units of each accelerator resource that the running pods hold."""
+    held = Counter[str]()
+    if any(accelerator_family(name) for name, _ in source.node.capacity):
+        for pod in filter(is_running, source.pods):
+            held.update(dict(ledger.holdings[pod.uid].amounts))
+    return held
+
+
+def _with_missing(
+    source: NodeInput, listed: list[CountedDevice], missing: list[CountedDevice], ledger: Ledger
+) -> list[CountedDevice]:
+    """Join the devices. Pods that hold more than the plugin still lists are on the missing ones."""
+    device, count = missing[0], len(listed) + len(missing)
+    if device.kind.manager is not Manager.DEVICE_PLUGIN:
+        return listed + missing
+    units = Counter[str]()
+    for share in chain.from_iterable(item.shares for item in listed):
+        units[share.pod] += share.slots
+    if not listed:
+        for pod in source.pods:
+            for name, amount in ledger.holdings[pod.uid].amounts:
+                if accelerator_family(name) == device.kind.family:
+                    units[pod.key] += amount
+    held, total = [(pod, units[pod.key]) for pod in source.pods], units.total()
+    if total <= len(listed) * device.slots:
+        return listed + missing
+    # More units than cards are slices or partitions, which the stopped plugin no longer shows.
+    device = replace(device, slots=max(device.slots, -(-total // count)))
+    healthy = sum(not item.is_unhealthy for item in listed)
+    return _spread(device, held, count=count, healthy=healthy)
 
 
 def _plain_units(node: Node, kind: PlainAccelerator, holding: Holding) -> int:

@@ -1,7 +1,7 @@
 """The devices that a node is known to have, whatever its device plugin advertises."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Container, Mapping, Sequence
 from functools import lru_cache
 from typing import Final
 
@@ -11,9 +11,13 @@ from springtide.model.accelerators import (
     WHOLE_DEVICE_RESOURCES,
     PlainAccelerator,
     accelerator_family,
+    device_capacity,
     evident_resource,
+    has_mig,
+    labelled_cards,
     labelled_count,
     plain_accelerator,
+    plain_accelerators,
 )
 from springtide.model.node import Node
 from springtide.state.reporting.prices import cloud_instance_type
@@ -36,6 +40,47 @@ class _Cards(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     count: int
 
 
+class PlainSupply(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """A device plugin offers `count` devices as `units` of a resource, healthy or not."""
+
+    accelerator: PlainAccelerator
+    units: int
+    count: int
+
+
+def plain_supplies(node: Node, hami_families: Container[str]) -> list[PlainSupply]:
+    """Return the devices behind each resource of a node's device plugins."""
+    offered = list(
+        plain_accelerators(device_capacity(node), node.labels, hami_families=hami_families)
+    )
+    # Only NVIDIA's plugin makes replicas. With several resources, the cards of each are unknown.
+    nvidia = [accelerator for accelerator, _ in offered if accelerator.family == "NVIDIA"]
+    supplies = []
+    for accelerator, units in offered:
+        count = accelerator.devices(units)
+        if nvidia == [accelerator] and (cards := _cards_despite_label(node, accelerator, units)):
+            sliced = msgspec.structs.replace(accelerator, replicas=-(-units // cards))
+            supplies.append(PlainSupply(accelerator=sliced, units=units, count=cards))
+        else:
+            supplies.append(PlainSupply(accelerator=accelerator, units=units, count=count))
+    return supplies
+
+
+def _cards_despite_label(node: Node, accelerator: PlainAccelerator, units: int) -> int:
+    """Return the number of cards if it shows the replicas label to be missing or wrong, or else 0."""
+    known, labelled = _cards(cloud_instance_type(node)), labelled_cards(node)
+    cards = known.count if known and known.resource.startswith("nvidia.com/") else 0
+    cards, by_label = cards or labelled, accelerator.devices(units)
+    if not 0 < cards <= units or by_label == cards or has_mig(node):
+        return 0
+    if by_label > cards:
+        return cards
+    # Too few devices may mean that cards have failed. Each of those takes all its replicas along.
+    if units % accelerator.replicas or (units == cards and labelled != by_label):
+        return cards
+    return 0
+
+
 @lru_cache(maxsize=1024)
 def is_unknown_device(resource: str) -> bool:
     """Return whether a resource is named like an accelerator, but is of no known family."""
@@ -51,11 +96,16 @@ def device_model(node: Node, kind: DeviceKind) -> str:
     return kind.model
 
 
-def missing_devices(node: Node, listed: Sequence[CountedDevice]) -> list[CountedDevice]:
-    """Return the devices that the instance type or the labels promise beyond those listed."""
+def missing_devices(
+    node: Node, listed: Sequence[CountedDevice], held: Mapping[str, int]
+) -> list[CountedDevice]:
+    """Return the devices that the instance type or the labels promise beyond those listed.
+
+    Without either, the units that running pods have `held`, by resource, are all that is known.
+    """
     cards = _cards(cloud_instance_type(node))
     if not (listed or (cards and cards.count)):
-        cards = _labelled_cards(node)
+        cards = _evident_cards(node, held)
     if cards is None or cards.count <= len(listed):
         return []
     if any(units.nano and is_unknown_device(name) for name, units in node.allocatable):
@@ -96,11 +146,14 @@ def _unlisted_device(accelerator: PlainAccelerator) -> CountedDevice:
     )
 
 
-def _labelled_cards(node: Node) -> _Cards | None:
+def _evident_cards(node: Node, held: Mapping[str, int]) -> _Cards | None:
     """Without a label that counts them, a node that shows evidence of devices has at least one."""
-    if not (resource := evident_resource(node)):
+    # The kubelet still lists the resource of a plugin that has stopped, with a capacity of 0.
+    in_use = (name for name, _ in node.capacity if name in WHOLE_DEVICE_RESOURCES and name in held)
+    if not (resource := evident_resource(node) or next(in_use, "")):
         return None
-    count = plain_accelerator(resource, node.labels).devices(labelled_count(node, resource))
+    units = labelled_count(node, resource) or held.get(resource, 0)
+    count = plain_accelerator(resource, node.labels).devices(units)
     return _Cards(resource=resource, model="", count=count if 0 < count <= _CARDS_MAX else 1)
 
 

@@ -13,7 +13,7 @@ from springtide.base.timestamps import parse_timestamp
 from springtide.model.pod import Owner, Pod, StatusReason
 from springtide.model.step import Step
 from springtide.state.pod_owners import PodOwners
-from springtide.state.present import present_s
+from springtide.state.present import is_dated, present_s
 from springtide.state.timeline.containers import device_containers
 from springtide.state.timeline.workloads import cluster_of
 from springtide.wire.documents import DecodedInput
@@ -53,8 +53,7 @@ class HolderFaults:
     def __init__(self, decoded: DecodedInput) -> None:
         self._decoded = decoded
         self._owners = PodOwners(decoded)
-        # Without either, the newest object sets the present, and would always seem to be new.
-        self._is_dated = bool(decoded.read_at_s or decoded.heartbeats)
+        self._is_dated = is_dated(decoded)
         self._by_owner: dict[tuple[str, Owner], Fault | None] = {}
 
     def on(self, pods: Sequence[Pod]) -> Mapping[str, Fault]:

@@ -18,6 +18,7 @@ from springtide.policies.gang.vnpu import MODELS
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.gang_input import GangInputBuilder
 from springtide.state.gang_policies.gang_jobs import accelerator_request
+from springtide.state.usage.availability import is_running
 from springtide.state.usage.records import CountedDevice, DeviceKind, Manager, NpuChips, PodShare
 from springtide.wire.ascend.nodes import chip_resource
 from springtide.wire.documents import DecodedInput
@@ -105,4 +106,13 @@ def _as_kubelet_counts(
         else:
             named.append((pod, ChipGrant(free[:count])))
             free = free[count:]
-    return replace(npu, unhealthy=npu.unhealthy | chip_mask(free[max(offered, 0) :])), named
+    withheld = list(free[max(offered, 0) :])
+    if offered < 0:
+        # The pods hold more than it offers. Those that do not run are the likeliest to be affected.
+        by_state = sorted(named, key=lambda item: is_running(item[0]))
+        held = [chip for _, grant in by_state for chip in grant.chips]
+        known = sum(npu.unhealthy >> chip & 1 for chip in held)
+        withheld += [chip for chip in held if not npu.unhealthy >> chip & 1][
+            : max(-offered - known, 0)
+        ]
+    return replace(npu, unhealthy=npu.unhealthy | chip_mask(withheld)), named

@@ -63,7 +63,8 @@ class CountedDevice(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 class NodeDevices(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """The devices of a node. One that `is_closed` takes no new pods. `error` is a scheduler's.
 
-    The last `missing` devices are known only from the instance type or the labels.
+    The last `missing` devices are known only from the instance type or the labels. If a device is
+    unhealthy, `running` has the keys of the pods that run.
     """
 
     devices: Sequence[CountedDevice]
@@ -71,10 +72,14 @@ class NodeDevices(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     error: str
     is_down: bool
     is_closed: bool
+    running: frozenset[str]
 
     def state_of(self, device: CountedDevice) -> DeviceState:
         """Return the state in which every report counts the device."""
-        if device.is_unhealthy or self.is_down:
+        if self.is_down:
+            return DeviceState.UNAVAILABLE
+        # Containers keep a device that its plugin calls unhealthy, or no longer offers.
+        if device.is_unhealthy and self.running.isdisjoint(share.pod for share in device.shares):
             return DeviceState.UNAVAILABLE
         if device.shares:
             return DeviceState.ALLOCATED
