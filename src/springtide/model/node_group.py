@@ -8,7 +8,7 @@ import msgspec
 
 from springtide.base.selectors import Selector
 from springtide.model.node import Node
-from springtide.model.node_labels import GKE_TPU_TOPOLOGY, INSTANCE_TYPE
+from springtide.model.node_labels import GKE_TPU_TOPOLOGY, INSTANCE_TYPE, POOL_LABELS
 from springtide.model.resources import Resources, lookup
 
 UNRANKED: Final = -(2**31)
@@ -132,3 +132,13 @@ class PriorityRules(msgspec.Struct, frozen=True):
             ),
             default=UNRANKED,
         )
+
+
+def pool_name(node: Node, group: NodeGroup | None) -> str:
+    """Name a node's group, or the pool that was split into groups by zone and type; or ''."""
+    if group and not group.is_discovered:
+        return group.name
+    for key in POOL_LABELS:
+        if node.labels.get(key):
+            return node.labels[key]
+    return group.name if group else ""

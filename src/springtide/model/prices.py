@@ -11,6 +11,7 @@ from springtide.model.node_labels import (
     EKS_CAPACITY_TYPE,
     EKSCTL_LIFECYCLE,
     GKE_PROVISIONING,
+    GKE_RESERVATION,
     KARPENTER_CAPACITY_TYPE,
     OPENSHIFT_SPOT,
 )
@@ -59,3 +60,15 @@ def capacity_type(labels: Mapping[str, str]) -> str:
         if key in labels and labels[key] in types:
             return types[labels[key]]
     return ON_DEMAND
+
+
+def is_prepaid(labels: Mapping[str, str]) -> bool:
+    """Return whether a node is in a reservation or a capacity block, which is billed without it too.
+
+    GKE's flex-start nodes have the capacity type `reserved`, but are billed only while they run.
+    """
+    return (
+        labels.get(KARPENTER_CAPACITY_TYPE) == RESERVED
+        or labels.get(EKS_CAPACITY_TYPE) == "CAPACITY_BLOCK"
+        or bool(labels.get(GKE_RESERVATION))
+    )

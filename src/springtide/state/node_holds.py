@@ -64,7 +64,7 @@ class NodeHolds:
         cluster: ScaleDownInput,
         options: ScaleDownOptions,
         now_s: float,
-        overlay: Overlay | None = None,
+        overlay: Overlay,
         *,
         removes: bool = True,
     ) -> None:
@@ -73,7 +73,6 @@ class NodeHolds:
         self._cluster = cluster
         self._ledger = cluster.tables.ledger
         self._now_s = now_s
-        overlay = overlay or Overlay(self._ledger)
         self._rules = DrainRules.of(cluster, options, now_s)
         self._pools = dict(pool_rules(decoded.pool_objects))
         self._relevance = evaluation.relevance
@@ -269,7 +268,7 @@ class NodeHolds:
             if applies:
                 yield Unremovable(UnremovableReason.POOL_POLICY, detail=f"{pool} has {setting}")
         for budget in rules.budgets:
-            if not budget.reasons or ("Empty" if is_empty else "Underutilized") in budget.reasons:
+            if budget.is_zero and budget.applies(is_empty=is_empty):
                 detail = f"{pool}, on the schedule {budget.schedule}" if budget.schedule else pool
                 yield Unremovable(UnremovableReason.POOL_BUDGET, detail=detail)
 
@@ -281,7 +280,7 @@ class NodeHolds:
         if accelerator_evidence(self._ledger.nodes[self._ledger.rows[name]], "NVIDIA"):
             return pod
         for device_slice in self._cluster.devices.slices.values():
-            is_local = device_slice.scope.node_name == name
+            is_local = device_slice.scope is not None and device_slice.scope.node_name == name
             if is_local and driver_family(device_slice.driver) == "NVIDIA":
                 return pod
         return None

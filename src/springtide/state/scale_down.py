@@ -7,11 +7,13 @@ from msgspec.structs import replace
 from springtide.engine.scaledown.inputs import ScaleDownInput
 from springtide.engine.scheduler.preemption import PodsByNode
 from springtide.engine.templates.builder import group_nodes
+from springtide.model.prices import is_prepaid
 from springtide.model.provider import ProviderGroup
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gangs.definition import with_implied_groups
 from springtide.state.node_managers import Overrides, is_uninitialized, node_options
 from springtide.state.prediction import scoring_input
+from springtide.state.reporting.prices import billing_labels
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.replacements import replacement_policies
 
@@ -44,6 +46,12 @@ def scale_down_input(
         for sized in reversed(groups)
         for node in group_nodes(sized.group, decoded.nodes)
     }
+    by_name = {sized.group.name: sized.group for sized in groups}
+    prepaid = {
+        node.name
+        for node in decoded.nodes
+        if is_prepaid(billing_labels(node, by_name.get(group_of.get(node.name, ""))))
+    }
     return ScaleDownInput(
         tables=state.tables,
         classifier=state.classifier,
@@ -54,6 +62,7 @@ def scale_down_input(
             for sized in groups
         },
         group_of=group_of,
+        prepaid=prepaid,
         excluded={node.name for node in decoded.nodes if is_uninitialized(node)},
         node_options=node_options(decoded, group_of, overrides or {}),
         pod_groups=with_implied_groups(decoded.pods, decoded.pod_groups),

@@ -30,7 +30,7 @@ def rule_costs(
     """Return the rules, the most expensive first. `prices` is by node."""
     costs = []
     for rule, savings in further.by_rule.items():
-        hourly = [prices[name].hourly for name in savings.removed]
+        hourly = [prices[name].hourly for name in savings.removed if name not in cluster.prepaid]
         hourly += (node.saving for node in cheaper_nodes(savings.cheaper, cluster))
         costs.append(
             RuleCost(

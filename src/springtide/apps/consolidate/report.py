@@ -22,6 +22,7 @@ class NodeOutcome(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     `utilization` is the requested fraction of `resource`, the busiest one. If a node
     `needs_order`, its pods are sure to fit only if they are evicted one at a time, in the order of
     `moves`, after the nodes that are listed before it. `rules` names the autoscaler whose rules apply.
+    A node that `is_prepaid` is in a reservation, so its `price` is due without it too.
     """
 
     name: str
@@ -35,6 +36,47 @@ class NodeOutcome(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     message: str = ""
     needs_order: bool = False
     rules: str = ""
+    pool: str = ""
+    is_prepaid: bool = False
+
+
+class PoolWaiter(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """A job with a pod that `wants` a number of `devices`, such as "8 H100", and finds no room now.
+
+    If it `fits_after_moves`, the moves that `plan` recommends make room for all such pods.
+    """
+
+    job: str
+    wants: str
+    devices: int
+    fits_after_moves: bool
+
+
+class PoolOutcome(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """The `nodes` of a pool that have devices, or those that have none. Nodes in no pool have no `name`.
+
+    `monthly_saving` is that of the `removable` nodes less the `added` ones. It leaves out those
+    that are `unpriced_nodes` or `prepaid_nodes`. `held_by` says why their autoscaler leaves them.
+    Of the nodes that have free room, `reason_nodes` stay for the commonest `reason`, which `message`
+    words, and `unevaluated_nodes` for lack of input. All are in a reservation if the pool `is_prepaid`.
+    The `waiting` jobs would fit an empty node of the pool.
+    """
+
+    name: str
+    has_devices: bool
+    nodes: int
+    removable: int
+    added: int
+    monthly_saving: float
+    unpriced_nodes: int
+    prepaid_nodes: int
+    held_by: str = ""
+    is_prepaid: bool = False
+    reason: str = ""
+    reason_nodes: int = 0
+    message: str = ""
+    unevaluated_nodes: int = 0
+    waiting: tuple[PoolWaiter, ...] = ()
 
 
 class ReplacementNode(msgspec.Struct, frozen=True, kw_only=True):
@@ -74,7 +116,7 @@ class ConsolidationReport(msgspec.Struct, frozen=True, kw_only=True, rename="cam
     `monthly_saving` is that of 730 hours. `price_sources` are those of the nodes in any saving.
     `currency` is empty if the user has set prices.
     The `reused` nodes are emptied for pending pods along with the removals. They are among the `kept`
-    nodes, and save nothing.
+    nodes, and save nothing. Nor do prepaid nodes. `pools` has the same result by pool.
     """
 
     api_version: Literal["springtide.io/v1alpha1"] = "springtide.io/v1alpha1"
@@ -93,9 +135,10 @@ class ConsolidationReport(msgspec.Struct, frozen=True, kw_only=True, rename="cam
     price_sources: tuple[str, ...] = ()
     currency: str = ""
     reused: tuple[ReusedNode, ...] = ()
+    pools: tuple[PoolOutcome, ...] = ()
 
 
 def known_saving(removable: Sequence[NodeOutcome], added: Sequence[ReplacementNode]) -> float:
     """Return the least that is saved per hour: a removed node without a price counts as free."""
-    removed = sum(node.price or 0.0 for node in removable)
+    removed = sum(node.price or 0.0 for node in removable if not node.is_prepaid)
     return round(removed - sum(node.price for node in added), 6)

@@ -6,7 +6,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.consolidate.further import cheaper_nodes, rule_costs
-from springtide.apps.consolidate.pending import PendingClaims
+from springtide.apps.consolidate.pools import pool_keys, pool_outcomes
+from springtide.apps.consolidate.removals import Removals, evaluate_for_removals, open_removals
 from springtide.apps.consolidate.report import (
     CheaperNode,
     ConsolidationReport,
@@ -21,26 +22,22 @@ from springtide.base.formatting import pluralize
 from springtide.engine.scaledown import (
     ScaleDownInput,
     ScaleDownOptions,
-    Unremovable,
     UnremovableReason,
 )
-from springtide.engine.scaledown.consolidation import Consolidation, consolidate
+from springtide.engine.scaledown.consolidation import Consolidation
 from springtide.engine.scaledown.drainability import DO_NOT_DISRUPT
 from springtide.engine.scaledown.further_savings import FurtherSavings, further_savings
-from springtide.engine.scaledown.holders import held_nodes
 from springtide.engine.scaledown.removal import RemovalSimulator
-from springtide.engine.scaledown.results import BlockingReason, Rule
+from springtide.engine.scaledown.results import BlockingReason
 from springtide.model.prices import HOURS_PER_MONTH
-from springtide.state.evaluation import evaluate
 from springtide.state.node_holds import NodeHolds
 from springtide.state.node_managers import Overrides
 from springtide.state.registry import PlacementPolicies
 from springtide.state.relevance import Subject
-from springtide.state.reporting.prices import Price, PriceList, explain_unknown, price_sources
+from springtide.state.reporting.prices import Price, explain_unknown, price_sources
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
 from springtide.state.reporting.sections import not_evaluated
-from springtide.state.reporting.text import abridge, format_hourly
-from springtide.state.scale_down import scale_down_input
+from springtide.state.reporting.text import abridge, format_hourly, format_monthly
 from springtide.wire.documents import DecodedInput
 
 _DEFAULTS: Final = ScaleDownOptions()
@@ -63,77 +60,59 @@ def run(
     reporter: Reporter = NULL_REPORTER,
 ) -> ConsolidationReport:
     """Return the report. With `optimize_s`, search at most this long for cheaper replacement nodes."""
-    prices, given = PriceList.of(decoded), {group.name: group for group in decoded.groups}
-    decoded = replace(decoded, groups=prices.priced_groups())
-    evaluation = evaluate(decoded, policies, scope=None, reporter=reporter)
+    evaluation = evaluate_for_removals(decoded, policies, reporter=reporter)
+    with open_removals(evaluation, overrides, now_s=now_s, clock=clock) as removals:
+        return _report(removals, clock, optimize_s, reporter)
+
+
+def _report(
+    removals: Removals, clock: Clock, optimize_s: float | None, reporter: Reporter
+) -> ConsolidationReport:
+    evaluation, cluster, prices = removals.evaluation, removals.cluster, removals.prices
     decoded, state = evaluation.decoded, evaluation.state
-    cluster, options = scale_down_input(state, decoded, overrides), ScaleDownOptions(**overrides)
-    pending = PendingClaims(evaluation, cluster, overrides, now_s, clock)
-    cluster = replace(
-        cluster,
-        excluded={*cluster.excluded, *pending.cordoned},
-        claimed=[node.name for node in pending.nodes],
-    )
-    holds = NodeHolds(evaluation, cluster, options, now_s)
-    pending.claim_closed_nodes(holds.unplaced)
-    # A Job that is not in the input holds its node, so that it is reported only where it matters.
-    cluster = replace(cluster, lifted=frozenset({BlockingReason.JOB_UNKNOWN}))
+    holds, pending, hold_of = removals.holds, removals.pending, removals.hold_of
     left_out = () if optimize_s is None else prices.left_out(state.snapshot.groups)
     search_notes: list[str] = []
 
-    def hold_of(name: str, lifted: Rule | None = None) -> Unremovable | None:
-        return holds.of(name, lifted) or pending.hold_of(name)
-
-    def optimize(removals: Consolidation, simulator: RemovalSimulator) -> Consolidation:
+    def optimize(before: Consolidation, simulator: RemovalSimulator) -> Consolidation:
         from springtide.engine.cost import replacement, search  # noqa: PLC0415 - HiGHS is slow to load
 
+        search_notes.clear()
         remaining_s = search.countdown(clock, optimize_s or 0.0)
         groups = state.snapshot.groups
         if left_out and all(sized.group.price is None for sized in groups):
             raise prices.missing_error(left_out)
         groups = prices.without_unpriced(groups)
-        replaced = replacement.replace_nodes(removals, simulator, groups, remaining_s, hold_of)
+        replaced = replacement.replace_nodes(before, simulator, groups, remaining_s, hold_of)
         if remaining_s() <= 0:
             search_notes.append(
                 "The search for cheaper nodes reached its time limit; a longer --optimize-timeout may save more."
             )
         return replaced
 
-    while True:
-        search_notes.clear()
-        result = consolidate(
-            cluster,
-            options,
-            now_s,
-            hold_of,
-            None if optimize_s is None else optimize,
-            progress=reporter.progress,
-            reused=pending.emptied,
-        )
-        if not pending.claim_spare_nodes(result.removed):
-            break
-    moved = [pod for pod in decoded.pods if pod.uid in result.destinations]
-    result = pending.without_reused(result)
+    result, moved = removals.search(reporter.progress, None if optimize_s is None else optimize)
     further = FurtherSavings()
     if not result.added:
         reporter.progress.begin("Pricing the rules that keep nodes")
-        further = further_savings(result, state.snapshot.groups, now_s, hold_of)
+        further = further_savings(result, state.snapshot.groups, removals.now_s, hold_of)
     replaceable = cheaper_nodes(further.cheaper, cluster)
-    held = held_nodes(result.unremovable, decoded.manifests, cluster.tables.ledger)
-    result = replace(result, unremovable={**result.unremovable, **held})
+    result = removals.with_holders(result)
     added = tuple(
         ReplacementNode(name=name, group=group, price=cluster.groups[group].group.price or 0.0)
         for name, group in result.added.items()
     )
-    node_prices = {
-        node.name: prices.node_price(node, given.get(cluster.group_of.get(node.name, "")))
-        for node in decoded.nodes
+    node_prices = {name: removals.price_of(name) for name in result.utilization}
+    keys = pool_keys(removals, result)
+    outcomes = {
+        name: _outcome(name, result, cluster, price, keys[name].name)
+        for name, price in node_prices.items()
     }
     costs = rule_costs(further, cluster, node_prices)
-    removable = tuple(_outcome(name, result, cluster, node_prices[name]) for name in result.removed)
+    removable = tuple(outcomes[name] for name in result.removed)
+    billed = [node for node in removable if not node.is_prepaid]
     least = known_saving(removable, added)
-    saving = least if all(node.price is not None for node in removable) else None
-    removed = [(node.group, node_prices[node.name]) for node in removable]
+    saving = least if all(node.price is not None for node in billed) else None
+    removed = [(node.group, node_prices[node.name]) for node in billed]
     priced = (
         *result.removed,
         *further.cheaper,
@@ -156,17 +135,16 @@ def run(
     )
     return ConsolidationReport(
         summary=_summary(result, _example(result, cluster, costs))
-        + (_saves(saving, least, prices.currency) if removable else "")
+        + (_saves(saving, least, prices.currency) if billed else "")
+        + _prepaid(removable, prices.currency)
         + _then(replaceable, prices.currency)
         + pending.summary,
         reused=pending.nodes,
         saving=saving,
         added=added,
         removable=removable,
-        kept=tuple(
-            _outcome(name, result, cluster, node_prices[name])
-            for name in sorted(result.unremovable)
-        ),
+        kept=tuple(outcomes[name] for name in sorted(result.unremovable)),
+        pools=pool_outcomes(removals, result, keys),
         replaceable=replaceable,
         rule_costs=costs,
         not_evaluated=not_evaluated(moved),
@@ -184,7 +162,7 @@ def run(
 
 
 def _outcome(
-    name: str, result: Consolidation, cluster: ScaleDownInput, price: Price
+    name: str, result: Consolidation, cluster: ScaleDownInput, price: Price, pool: str
 ) -> NodeOutcome:
     group, used = cluster.group_of.get(name, ""), result.utilization[name]
     outcome = NodeOutcome(
@@ -194,6 +172,8 @@ def _outcome(
         utilization=round(used.fraction, 4) if used else None,
         resource=used.resource if used else "",
         rules=cluster.node_options.get(name, _DEFAULTS).manager.value,
+        pool=pool,
+        is_prepaid=name in cluster.prepaid,
     )
     if unremovable := result.unremovable.get(name):
         reason, pod = (
@@ -248,6 +228,18 @@ def _saves(saving: float | None, least: float, currency: str) -> str:
     if saving is not None:
         return f" This saves {format_hourly(saving, currency)}."
     return f" This saves at least {format_hourly(least, currency)}." if least > 0 else ""
+
+
+def _prepaid(removable: Sequence[NodeOutcome], currency: str) -> str:
+    prices = [node.price for node in removable if node.is_prepaid]
+    if not prices:
+        return ""
+    billed = "is billed anyway"
+    if None not in prices:
+        billed += f" ({format_monthly(sum(filter(None, prices)) * HOURS_PER_MONTH, currency)})"
+    if len(prices) == len(removable):
+        return f" This saves nothing: the capacity is reserved, and {billed}."
+    return f" The reservation of {pluralize(len(prices), 'node')} among them {billed}."
 
 
 def _then(replaceable: Sequence[CheaperNode], currency: str) -> str:

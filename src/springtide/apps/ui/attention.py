@@ -165,10 +165,15 @@ def _saving(report: ConsolidationReport) -> Iterator[AttentionItem]:
     if names := [node.name for node in report.removable]:
         moves = sum(len(node.moves) for node in report.removable)
         saving = known_saving(report.removable, report.added) * HOURS_PER_MONTH
+        detail = f"Not needed: {_first(names)}. {pluralize(moves, 'pod')} would move."
+        if prepaid := sum(node.is_prepaid for node in report.removable):
+            detail += f" The reservation of {pluralize(prepaid, 'node')} is billed anyway."
+        if held_by := next((pool.held_by for pool in report.pools if pool.held_by), ""):
+            detail += f" But {held_by}."
         yield AttentionItem(
             severity="info",
             title=f"Remove {pluralize(len(names), 'node')}",
-            detail=f"Not needed: {_first(names)}. {pluralize(moves, 'pod')} would move.",
+            detail=detail,
             remedy=_if_complete(report, "Drain the nodes that springtide consolidate lists."),
             link={"view": "capacity"},
             price=-round(saving, 2) if saving > 0 else None,

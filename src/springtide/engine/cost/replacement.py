@@ -132,8 +132,8 @@ def _candidates(
         is_fixed = (
             atomic_unit(cluster, name) or group.target - leaving[group.name] <= group.group.min_size
         )
-        is_unpriced = group.group.price is None
-        if is_fixed or is_unpriced or check.obstacle or simulator.is_reserved(name):
+        saves_nothing = group.group.price is None or name in cluster.prepaid
+        if is_fixed or saves_nothing or check.obstacle or simulator.is_reserved(name):
             continue
         if hold := holds(name):
             held[name] = hold

@@ -55,6 +55,7 @@ class Consolidation(msgspec.Struct, frozen=True, kw_only=True):
 
 ExtraCheck = Callable[[str], Unremovable | None]
 """Returns what keeps a node that the rules would let go: its pool, or what was not evaluated."""
+Extension = Callable[[Consolidation, RemovalSimulator], Consolidation]
 
 
 def consolidate(
@@ -62,7 +63,7 @@ def consolidate(
     options: ScaleDownOptions,
     now_s: float,
     extra_check: ExtraCheck = lambda _: None,
-    extend: Callable[[Consolidation, RemovalSimulator], Consolidation] | None = None,
+    extend: Extension | None = None,
     *,
     progress: ProgressReporter = _NO_PROGRESS,
     reused: Collection[str] = (),

@@ -80,7 +80,7 @@ class ScaleDownInput(msgspec.Struct, frozen=True, kw_only=True):
     `catalog_gpu` returns the GPU model of an instance type and its memory in MiB.
     Unless a spread constraint `may_honor_taints`, drained nodes need not be tainted, which is faster.
     A node in `node_options` follows those instead of the caller's. `lifted` rules keep no node.
-    The `virtual` pods stand for those of requests and buffers.
+    The `virtual` pods stand for those of requests and buffers. Removing a `prepaid` node saves nothing.
     """
 
     tables: ClassTables
@@ -106,11 +106,14 @@ class ScaleDownInput(msgspec.Struct, frozen=True, kw_only=True):
     node_options: Mapping[str, ScaleDownOptions] = {}
     lifted: frozenset[Rule] = frozenset()
     virtual: Sequence[Pod] = ()
+    prepaid: Collection[str] = ()
 
     def pods_on(self, node: str) -> Sequence[Pod]:
         """Return the pods that are bound to a node."""
         return self.evictable.residents.on(self.tables.ledger.rows[node])
 
     def price_of(self, node: str) -> float:
-        """Return the hourly price of a group's node, or 0 if it is unknown."""
+        """Return what the removal of a group's node saves per hour, or 0 if that is unknown."""
+        if node in self.prepaid:
+            return 0.0
         return self.groups[self.group_of[node]].group.price or 0.0

@@ -168,6 +168,14 @@ class Unremovable(msgspec.Struct, frozen=True):
         text += f" ({self.detail})" if self.detail else ""
         return text if self.pod is None else f"pod {self.pod.key} {text}"
 
+    @property
+    def general_message(self) -> str:
+        """Return the reason in words that hold for every node which stays by this rule."""
+        text = _MESSAGES[self.rule]
+        if self.reason is UnremovableReason.NOT_EVALUATED:
+            return f"it {text}"
+        return text if self.pod is None else f"a pod {text}"
+
 
 class NodeRemoval(msgspec.Struct, frozen=True, kw_only=True):
     """A node whose pods fit elsewhere.

@@ -6,7 +6,7 @@ type, and the bundled list price. An unknown price is None, with the reason.
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from typing import Final, Self
 
@@ -19,7 +19,14 @@ from springtide.engine.templates.builder import NodeTemplate, group_nodes
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.node_labels import INSTANCE_TYPE, OS, REGION, ZONE
-from springtide.model.prices import ON_DEMAND, SPOT, PriceSettings, capacity_type
+from springtide.model.prices import (
+    ON_DEMAND,
+    RESERVED,
+    SPOT,
+    PriceSettings,
+    capacity_type,
+    is_prepaid,
+)
 from springtide.model.rejection import Rejection
 from springtide.wire.documents import DecodedInput
 
@@ -167,10 +174,11 @@ class PriceList:
         if labels.get(OS) == "windows" or _has_attached_gpus(name, node):
             extra = "Windows is" if labels.get(OS) == "windows" else "attached GPUs are"
             return Price(None, f"{extra} billed on top of the instance type", _ADD_GROUP)
-        # A pool's definition may say spot although its nodes have no such label.
-        defined = group.template.labels if group and group.template else {}
-        capacity = capacity_type({**defined, **labels} if defined else labels)
-        if price := self._file_price(name, capacity, node):
+        billing = billing_labels(node, group)
+        capacity = capacity_type(billing)
+        # A GKE reservation has the on-demand price, unless the user gives another.
+        reserved = self._file_price(name, RESERVED, node) if is_prepaid(billing) else None
+        if price := reserved or self._file_price(name, capacity, node):
             return price
         if capacity == ON_DEMAND:
             return _discounted(_list_price(name, node), settings.discount, "")
@@ -187,6 +195,13 @@ class PriceList:
             if (hourly := rows.get((name.lower(), capacity, region))) is not None:
                 return Price(hourly, self._settings.source)
         return None
+
+
+def billing_labels(node: Node, group: NodeGroup | None) -> Mapping[str, str]:
+    """Return the labels that say how a node is paid for."""
+    # A pool's definition may say spot although its nodes have no such label.
+    defined = group.template.labels if group and group.template else {}
+    return {**defined, **node.labels} if defined else node.labels
 
 
 def price_sources(prices: Iterable[Price]) -> tuple[str, ...]:

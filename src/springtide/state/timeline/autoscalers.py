@@ -62,6 +62,12 @@ class AutoscalerSteps:
             return KARPENTER
         return AUTOSCALER if self._has_autoscaler else ""
 
+    def outage(self, actor: str) -> str:
+        """Return why an autoscaler is not working, as a clause; or '' if the input shows no such thing."""
+        if actor == AUTOSCALER and has_status(self._decoded):
+            return self._status_problem
+        return self._actors.outage(_PODS[actor])
+
     def requested(self, pod: Pod, group: str) -> Stall | Delay | None:
         """Return the step for a pod that needs a new node of a group, which may be unknown."""
         status = self._decoded.scale_ups.get(group, ScaleUpStatus())

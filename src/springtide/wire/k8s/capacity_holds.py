@@ -1,12 +1,16 @@
 """Reads the objects that keep nodes although no pod needs them."""
 
+import re
 from collections.abc import Iterable, Iterator
-from typing import Any
+from math import ceil
+from typing import Any, Final
 
 import msgspec
 
 from springtide.wire.k8s.pool_kinds import PoolObject
 from springtide.wire.k8s.schema import ApiStruct
+
+_BUDGET: Final = re.compile(r"([0-9]{1,9})(%?)")
 
 
 class PoolBudget(ApiStruct, frozen=True):
@@ -16,11 +20,27 @@ class PoolBudget(ApiStruct, frozen=True):
     reasons: tuple[str, ...] | None = None
     schedule: str | None = None
 
+    @property
+    def is_zero(self) -> bool:
+        """Return whether it allows no disruption, whatever the size of the pool."""
+        return not str(self.nodes).strip("0%")
+
+    def applies(self, *, is_empty: bool) -> bool:
+        """Return whether it limits the consolidation of an empty node, or of one with pods."""
+        return not self.reasons or ("Empty" if is_empty else "Underutilized") in self.reasons
+
+    def allowed(self, pool_size: int) -> int | None:
+        """Return how many nodes may be disrupted at once, or None if `nodes` is malformed."""
+        if (match := _BUDGET.fullmatch(str(self.nodes))) is None:
+            return None
+        # Karpenter rounds a percentage up, so that a small pool can be disrupted at all.
+        return ceil(int(match[1]) * pool_size / 100) if match[2] else int(match[1])
+
 
 class PoolRules(ApiStruct, frozen=True):
     """What keeps Karpenter from consolidating the nodes of a NodePool.
 
-    `budgets` are those that allow no disruption. A pool with `replicas` has a fixed size.
+    A pool with `replicas` has a fixed size.
     """
 
     budgets: tuple[PoolBudget, ...] = ()
@@ -30,24 +50,25 @@ class PoolRules(ApiStruct, frozen=True):
 
 
 def pool_rules(pool_objects: Iterable[PoolObject]) -> Iterator[tuple[str, PoolRules]]:
-    """Yield the NodePools that restrict consolidation. An unreadable budget allows none."""
+    """Yield the rules of each NodePool. An unreadable budget allows none."""
     for kind, content, _ in pool_objects:
         if kind != "NodePool":
             continue
         disruption = _field(content, "spec", "disruption")
+        if (listed := _field(disruption, "budgets")) is None:
+            listed = [{}]  # The API server fills in one budget with the defaults.
         try:
-            budgets = msgspec.convert(_field(disruption, "budgets") or (), tuple[PoolBudget, ...])
+            budgets = msgspec.convert(listed, tuple[PoolBudget, ...])
         except msgspec.ValidationError:
             budgets = (PoolBudget(nodes=0),)
         replicas = _field(content, "spec", "replicas")
         rules = PoolRules(
-            budgets=tuple(budget for budget in budgets if not str(budget.nodes).strip("0%")),
+            budgets=budgets,
             only_when_empty=_field(disruption, "consolidationPolicy") == "WhenEmpty",
             is_never=_field(disruption, "consolidateAfter") == "Never",
             replicas=replicas if isinstance(replicas, int) else None,
         )
-        if rules != PoolRules():
-            yield str(_field(content, "metadata", "name")), rules
+        yield str(_field(content, "metadata", "name")), rules
 
 
 def _field(value: Any, *path: str) -> Any:

@@ -6,6 +6,7 @@ from functools import lru_cache
 from typing import Final
 
 from springtide.model.accelerators import DRIVER_RESOURCES
+from springtide.model.node_labels import GKE_RESERVATION
 from springtide.model.prices import CAPACITY_LABELS
 from springtide.wire.snapshot import npu_words, workloads
 
@@ -137,6 +138,8 @@ _VALUE: Final = re.compile(
 def is_key_known(key: str) -> bool:
     """Return whether a label key, resource name or domain consists only of public words."""
     if key in workloads.KEYS or key in npu_words.KEYS or key in CAPACITY_LABELS:
+        return True
+    if key == GKE_RESERVATION:
         return True
     parts = PART.findall(key.lower())
     return all(part in _KEY_PARTS or _MODEL_NUMBER.fullmatch(part) for part in parts) and (

@@ -94,13 +94,13 @@ function headroom(report) {
 }
 
 function consolidation(report) {
-  const card = ({ name, moves, utilization, price, needsOrder }) => ({
+  const card = ({ name, moves, utilization, price, isPrepaid, needsOrder }) => ({
     name,
     remark: [
       moves.length > 0 && bar({ allocated: utilization }, 1),
       [
         moves.length ? `${percent(utilization)} requested` : "No moves",
-        price !== null && hourly(price),
+        isPrepaid ? "prepaid" : price !== null && hourly(price),
         needsOrder && "drain last, one pod at a time",
       ]
         .filter(Boolean)
@@ -124,8 +124,10 @@ function consolidation(report) {
       (monthlyCost ? `, for ${atLeast(monthlyCost, unpricedNodes > 0, 0)} per month` : ""),
     "To lift it": (rule) => rule.remedy,
   };
+  const holds = new Set(report.pools.map((pool) => pool.heldBy).filter(Boolean));
   return [
     h("p", { class: "lead" }, report.summary),
+    [...holds].map((cause) => h("p", { class: "warning" }, `But ${cause}.`)),
     nodeCards("Removable nodes", report.removable, card),
     table("Cheaper nodes", report.replaceable, cheaper, { size: 4 }),
     table("What each rule costs", report.ruleCosts, rules, { size: 4 }),

@@ -1,0 +1,75 @@
+"""What keeps an autoscaler from removing the nodes that its rules let go.
+
+These nodes are still removable: a user can drain them, or repair what holds the autoscaler.
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+
+from springtide.engine.scaledown import ScaleDownInput
+from springtide.engine.scaledown.reuse import workload
+from springtide.model.node import Node
+from springtide.model.node_labels import KARPENTER_POOL
+from springtide.state.evaluation import Evaluation
+from springtide.state.node_managers import is_uninitialized
+from springtide.state.timeline.names import AUTOSCALER, KARPENTER
+from springtide.state.usage.availability import is_being_removed
+from springtide.wire.k8s.capacity_holds import PoolRules, pool_rules
+
+
+def autoscaler_holds(
+    evaluation: Evaluation, cluster: ScaleDownInput, removable: Collection[str], now_s: float
+) -> dict[str, str]:
+    """Return by node why its autoscaler leaves it, as a sentence without its full stop."""
+    if not removable:
+        return {}
+    ledger, decoded = cluster.tables.ledger, evaluation.decoded
+    rules = dict(pool_rules(decoded.pool_objects))
+    members = defaultdict[str, list[Node]](list)
+    for node in decoded.nodes:
+        if KARPENTER_POOL in node.labels and not is_uninitialized(node):
+            members[node.labels[KARPENTER_POOL]].append(node)
+    outages: dict[str, str] = {}
+    holds = {}
+    for name in removable:
+        node = ledger.nodes[ledger.rows[name]]
+        if is_being_removed(node):
+            continue
+        pool = node.labels.get(KARPENTER_POOL, "")
+        actor = KARPENTER if pool else AUTOSCALER
+        if actor not in outages:
+            outages[actor] = evaluation.steps.autoscalers.outage(actor)
+        if outages[actor]:
+            holds[name] = f"{actor} removes no node: {outages[actor]}"
+        elif pool in rules:
+            is_empty = not workload(cluster, name, now_s)
+            if cause := _used_up_budget(rules[pool], members[pool], is_empty=is_empty):
+                holds[name] = f"{actor} removes no node of {pool}: {cause}"
+    return holds
+
+
+def _used_up_budget(rules: PoolRules, nodes: Sequence[Node], *, is_empty: bool) -> str:
+    """Return which nodes leave no disruption, as in Karpenter's `BuildDisruptionBudgetMapping`."""
+    # Whether a schedule is active changes by the hour, so such a budget holds nothing for long.
+    limits = [
+        budget.allowed(len(nodes))
+        for budget in rules.budgets
+        if budget.applies(is_empty=is_empty) and not budget.schedule
+    ]
+    allowed = min((limit for limit in limits if limit is not None), default=None)
+    not_ready = [node.name for node in nodes if not node.is_ready]
+    leaving = [node.name for node in nodes if node.is_ready and is_being_removed(node)]
+    disrupted = [*not_ready, *leaving]
+    if not allowed or len(disrupted) < allowed:
+        return ""
+    states = []
+    if not_ready:
+        states.append("not ready")
+    if leaving:
+        states.append("being removed")
+    names, state = disrupted[0], " or ".join(states)
+    if others := len(disrupted) - 1:
+        names += f" and {others} more"
+    verb, uses, them = ("is", "uses", "it") if len(disrupted) == 1 else ("are", "use", "them")
+    cause = f"{names} {verb} {state} and {uses} up the disruption budget of {allowed}"
+    return cause if leaving else f"{cause}; repair or delete {them}"
