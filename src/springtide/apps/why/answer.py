@@ -18,7 +18,7 @@ from springtide.apps.why.report import (
     Verdict,
 )
 from springtide.apps.why.selection.waiting import created
-from springtide.apps.why.wording.advice import ADVICE_MAX, sentence
+from springtide.apps.why.wording.advice import ADVICE_MAX, FREE_WASTED, sentence
 from springtide.apps.why.wording.pod_status import describe_stall, explains_all, overdue_step
 from springtide.apps.why.wording.wait_text import describe_wait
 from springtide.base.formatting import join_truncated
@@ -142,6 +142,8 @@ def _advice(job: Diagnosis) -> Iterator[Advice]:
         yield Advice(kind="Overdue", text=job.stall.remedy)
         if explains_all(job.stall):
             return
+    if job.reclaim:
+        yield Advice(kind=FREE_WASTED, text=sentence(job.reclaim))
     if job.reused:
         own = {pod.key for pod in job.pending}
         starting = sum(pod in own for node in job.reused for pod in node.starting)

@@ -86,6 +86,17 @@ class Forecast:
                 break
         return [holder.workload for holder in fewest] if self._work <= WORK_MAX else []
 
+    def admitted_without(self, ended: Collection[Workload]) -> list[Entry]:
+        """Return the entries that are admitted without preemption once these Workloads have ended."""
+        gone = set(map(id, ended))
+        entries = [Entry(item.workload, item.queue, may_preempt=False) for item in self._waiting]
+        with self._trial():
+            for holder in self._holders():
+                if id(holder.workload) in gone:
+                    holder.end()
+            Scheduler(self._queues, entries).run()
+        return [entry for entry in entries if entry.admitted]
+
     def race(self, preemptor: Entry) -> tuple[list[Workload], Workload | None]:
         """Return whom a preemptor may have to evict too, and who may leave it waiting after all."""
         victims, more = preemptor.victims, list[Holder]()

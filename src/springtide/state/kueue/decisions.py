@@ -172,12 +172,31 @@ class KueueDecisions:
         entry = self._by_pod.get(admission.pods[0])
         return self._line.race_of(entry) if entry else None
 
+    def admitted_without(self, ended: Sequence[Workload]) -> Iterator[Admission]:
+        """Yield the decisions on the waiting jobs that are sure to get these Workloads' quota."""
+        if self.queues.config.blocks_until_ready and self._unready:
+            return
+        for entry in self._line.admitted_without(ended):
+            workload, queue = entry.workload, entry.queue
+            job, before = self._by_workload.get(id(workload), (None, None))
+            if job is None or job.hold or before in self._doubts or not entry.is_whole:
+                continue
+            if self.queues.request_doubt(workload, queue) or self.queues.blind_spot(queue):
+                continue
+            assert entry.admitted is not None
+            assignments = queue.assigner.assignments(entry.admitted)
+            admissions = self._admitted(job, queue.spec.name, assignments, entry)
+            yield from (item for item in admissions if not (item.holds_pods or item.caveat))
+
+    @cached_property
+    def _by_workload(self) -> dict[int, tuple[Job, Entry]]:
+        """Return the jobs in the queues, by the identity of the Workload in their entry."""
+        outcomes = ((job, self._outcomes.get(id(job.workload))) for job in self._jobs)
+        return {id(e.workload): (job, e) for job, e in outcomes if isinstance(e, Entry)}
+
     @cached_property
     def _by_pod(self) -> dict[str, Entry]:
-        outcomes = ((job, self._outcomes.get(id(job.workload))) for job in self._jobs)
-        return {
-            uid: entry for job, entry in outcomes if isinstance(entry, Entry) for uid in _uids(job)
-        }
+        return {uid: entry for job, entry in self._by_workload.values() for uid in _uids(job)}
 
     @cached_property
     def _line(self) -> WaitingLine:

@@ -88,6 +88,14 @@ class WaitingLine:
             Race(victims=names, winner=winner.label if winner else "") if more or winner else None
         )
 
+    def admitted_without(self, ended: Sequence[Workload]) -> list[Entry]:
+        """Return the entries that are admitted once these Workloads have ended."""
+        queues = (self._queues.states.get(item.cluster_queue) for item in ended)
+        arenas = dict.fromkeys(queue.arena for queue in queues if queue)
+        return [
+            entry for arena in arenas for entry in self._forecast(arena).admitted_without(ended)
+        ]
+
     def _to_forecast(self, arena: object) -> Forecast:
         def competes(queue: QueueState) -> bool:
             return queue.arena is arena

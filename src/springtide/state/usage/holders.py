@@ -10,6 +10,8 @@ import msgspec
 
 from springtide.base.formatting import format_age, pluralize
 from springtide.base.timestamps import parse_timestamp
+from springtide.model.accelerators import accelerator_family
+from springtide.model.ledger import Ledger
 from springtide.model.pod import Owner, Pod, StatusReason
 from springtide.model.step import Step
 from springtide.state.pod_owners import PodOwners
@@ -45,6 +47,16 @@ class Fault(msgspec.Struct, frozen=True, gc=False):
 
 
 UNUSED_CLAIM: Final = Fault("It is allocated, but no pod uses it.", "Delete it if no pod will.")
+
+
+def holds_devices(pod: Pod, ledger: Ledger) -> bool:
+    """Return whether a bound pod holds accelerators, under any manager."""
+    holding = ledger.holdings.get(pod.uid)
+    if holding is None:
+        return False
+    return bool(pod.spec.device_claims or holding.shares) or any(
+        amount and accelerator_family(name) for name, amount in holding.amounts
+    )
 
 
 class HolderFaults:

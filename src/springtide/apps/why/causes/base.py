@@ -182,6 +182,7 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     - `news` has the sentences on events that add to the answer.
     - `share` is a sentence on how often the plan held, if one of its pods was left pending.
     - `wait` is its place in Kueue's queue, and `reused` are the nodes that moves would give it.
+    - `reclaim` is a clause on the wasted devices on which it would start.
     """
 
     job: str
@@ -202,6 +203,7 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     share: str = ""
     wait: Wait | None = None
     reused: tuple[ReusedNode, ...] = ()
+    reclaim: str = ""
 
     @property
     def flavors(self) -> tuple[str, ...]:

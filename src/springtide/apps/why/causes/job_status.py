@@ -1,12 +1,12 @@
 """The causes that come before any planning: a job's own status, or a manifest without pods."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import cached_property
 
 from msgspec.structs import replace
 
 from springtide.apps.why.causes.base import Cause
-from springtide.apps.why.causes.starting import Finished, Scheduled
+from springtide.apps.why.causes.starting import Finished, LeftOver, Scheduled
 from springtide.apps.why.causes.workload import (
     Failed,
     ManagedElsewhere,
@@ -17,12 +17,15 @@ from springtide.apps.why.causes.workload import (
 )
 from springtide.apps.why.report import Verdict
 from springtide.apps.why.selection.job_selection import SelectedJob
+from springtide.apps.why.wording.demand import format_devices
 from springtide.base.formatting import format_age
 from springtide.base.timestamps import parse_timestamp
+from springtide.model.pod import Pod
 from springtide.state.evaluation import Evaluation
 from springtide.state.pod_owners import PodOwners
 from springtide.state.timeline.containers import job_failure
 from springtide.state.timeline.workloads import cluster_of, is_starting, stored_state
+from springtide.state.usage.holders import HolderFaults, holds_devices
 from springtide.state.workload_demand import queue_test
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.admission_input import submitted_labels
@@ -34,6 +37,8 @@ class JobStatuses:
     def __init__(self, evaluation: Evaluation) -> None:
         self._decoded = evaluation.decoded
         self._owners = PodOwners(evaluation.decoded)
+        self._ledger = evaluation.state.snapshot.ledger
+        self._faults = HolderFaults(evaluation.decoded)
         self._steps = evaluation.steps
         self._paused = {item.label for item in evaluation.given.rollouts if item.is_paused}
 
@@ -79,6 +84,10 @@ class JobStatuses:
 
     def scheduled(self, job: SelectedJob) -> Cause:
         """Return the cause for a job without unscheduled pods."""
+        faults = self._faults.on(job.pods)
+        if owner := next((fault.job for fault in faults.values() if fault.job), ""):
+            how = f"been left over by {owner.replace('/', ' ', 1)}, which has finished"
+            return Finished(how=how, left_over=self._left_over(job.pods))
         entry = self._owners.named(job.kind, job.namespace, job.name)
         if entry is None or not isinstance(entry.workload, schema.CustomResource):
             return Scheduled()
@@ -93,8 +102,9 @@ class JobStatuses:
         timelines, ending = self._steps.timelines, ending_of(entry)
         if ending is None:
             return None
+        left_over = self._left_over(timelines.pods(entry))
         if ending.has_failed:
-            failed = Failed(state=ending.reason, message=ending.message)
+            failed = Failed(state=ending.reason, message=ending.message, left_over=left_over)
             # At a deadline the pods are killed, which says nothing about them.
             if "Deadline" in failed.state:
                 return failed
@@ -102,7 +112,15 @@ class JobStatuses:
         how = ending.how
         if (ended_s := parse_timestamp(ending.time)) and timelines.now_s - ended_s >= 1:
             how += f", {format_age(timelines.now_s - ended_s)} ago"
-        return Finished(how=how)
+        return Finished(how=how, left_over=left_over)
+
+    def _left_over(self, pods: Sequence[Pod]) -> LeftOver:
+        holders = [pod for pod in pods if pod.node_name and holds_devices(pod, self._ledger)]
+        faults = self._faults.on(holders)
+        # A pod within its grace period is about to free its devices.
+        holders = [pod for pod in holders if not pod.is_terminating or pod.key in faults]
+        remedy = next((fault.remedy for fault in faults.values()), "")
+        return LeftOver(devices=format_devices(holders), remedy=remedy)
 
     @cached_property
     def _is_queued(self) -> Callable[[WorkloadEntry], bool]:

@@ -3,6 +3,8 @@
 from collections.abc import Mapping, Sequence
 from typing import ClassVar
 
+import msgspec
+
 from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, Stage, quoted_remedy
 from springtide.apps.why.report import Verdict
 from springtide.base.formatting import pluralize
@@ -42,16 +44,31 @@ class Scheduled(Cause, frozen=True, kw_only=True):
         return "has no pod left to find room for"
 
 
+class LeftOver(msgspec.Struct, frozen=True, kw_only=True):
+    """The `devices` that a job still holds after its end. If they stay so, there is a `remedy`."""
+
+    devices: str = ""
+    remedy: str = ""
+
+    def describe(self) -> str:
+        """Return what follows a clause on the job's end."""
+        return f". It still holds {self.devices}" if self.devices else ""
+
+
 class Finished(Cause, frozen=True, kw_only=True):
     """The job has ended without a failure. `how` follows "has"."""
 
     verdict: Verdict = Verdict.SCHEDULED
     how: str
+    left_over: LeftOver = LeftOver()
     kind: ClassVar[str] = "Finished"
     stage: ClassVar[Stage] = Stage.NONE
 
     def describe(self, _job: Diagnosis) -> str:
-        return f"has {self.how}"
+        return f"has {self.how}{self.left_over.describe()}"
+
+    def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
+        return quoted_remedy(self.left_over.remedy)
 
 
 class OwnPods(Cause, frozen=True, kw_only=True):

@@ -7,17 +7,20 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.plan.report import ReusedNode
-from springtide.apps.why.causes.base import Diagnosis, Victims
+from springtide.apps.why.causes.base import Cause, Diagnosis, Victims
 from springtide.apps.why.causes.cluster import JobCluster, explainer_in
 from springtide.apps.why.causes.job_plan import JobPlanner
 from springtide.apps.why.causes.job_steps import JobSteps
 from springtide.apps.why.causes.precedence import Finding, JobCauses, quoted_status
 from springtide.apps.why.causes.reused_nodes import ReusedNodes
 from springtide.apps.why.causes.starting import Preemption
+from springtide.apps.why.causes.wasted import WastedRoom
 from springtide.apps.why.report import GETTING_ROOM, Verdict
 from springtide.apps.why.selection.job_selection import SelectedJob
+from springtide.apps.why.wording.pod_status import explains_all
 from springtide.apps.why.wording.victims import evicted_workload
 from springtide.model.admission import Admission
+from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.step import Stall, Step
 
@@ -33,6 +36,7 @@ class JobEvaluator:
         self._evaluation = cluster.evaluation
         self._reused = reused
         self._steps = JobSteps(cluster.evaluation)
+        self._wasted = WastedRoom(cluster.evaluation, cluster.clock)
 
     def diagnose(
         self, job: SelectedJob, known: Sequence[InputProblem]
@@ -74,6 +78,7 @@ class JobEvaluator:
             wait=wait,
             share=planned.solved.caveat_of(pending) if planned else "",
             reused=self._moves(causes, found),
+            reclaim=self._reclaim(job, cause, observed.stall, pending),
             size=len(causes.kept),
             surplus=len(job.pods) - len(causes.kept),
             pending=pending,
@@ -84,6 +89,17 @@ class JobEvaluator:
             doubt=doubt,
         )
         return diagnosis, problems
+
+    def _reclaim(
+        self, job: SelectedJob, cause: Cause, stall: Stall | None, pending: Sequence[Pod]
+    ) -> str:
+        if stall and explains_all(stall):
+            return ""
+        cluster = self._cluster
+        lacks_room = cause.waits_in_line or cause.is_scale_up
+        if not (lacks_room and pending and cluster.advises and cluster.has_few_jobs):
+            return ""
+        return self._wasted.advice(job, pending)
 
     def _moves(self, causes: JobCauses, found: Finding) -> tuple[ReusedNode, ...]:
         # A job that has room only in some orders of arrival comes with a problem.

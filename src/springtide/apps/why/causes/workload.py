@@ -4,6 +4,7 @@ from collections.abc import Container, Iterator, Sequence
 from typing import ClassVar, Final
 
 from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, Stage, quoted_remedy
+from springtide.apps.why.causes.starting import LeftOver
 from springtide.apps.why.report import Advice, PodWhy, Verdict
 from springtide.base.formatting import pluralize
 from springtide.model.problem import InputProblem
@@ -60,16 +61,19 @@ class Failed(Cause, frozen=True, kw_only=True):
     state: str
     message: str
     container: Failure | None = None
+    left_over: LeftOver = LeftOver()
     kind: ClassVar[str] = "Failed"
     stage: ClassVar[Stage] = Stage.NONE
 
     def describe(self, _job: Diagnosis) -> str:
+        text = f"has failed, and starts no more pods: {quote(self.state, self.message)}"
         if self.container:
-            return f"has failed: {self.container.text}. It starts no more pods ({self.state})"
-        return f"has failed, and starts no more pods: {quote(self.state, self.message)}"
+            text = f"has failed: {self.container.text}. It starts no more pods ({self.state})"
+        return text + self.left_over.describe()
 
     def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
-        return quoted_remedy(self.container.remedy if self.container else "")
+        repair = quoted_remedy(self.container.remedy if self.container else "")
+        return (*repair, *quoted_remedy(self.left_over.remedy))
 
 
 class Suspended(Cause, frozen=True, kw_only=True):

@@ -10,6 +10,7 @@ from springtide.engine.explain.changes import ChangeKind, ObstacleKind
 ADVICE_MAX: Final = 3
 OTHER: Final = "Other"
 ADD_NODES: Final = "AddNodes"
+FREE_WASTED: Final = "FreeWastedDevices"
 _OF_POOLS: Final = {ChangeKind.ADD_NODE, ChangeKind.RAISE_MAX_SIZE}
 WAIT: Final = Advice(kind=ADD_NODES, text="Wait for other jobs to end, or add nodes that fit it.")
 _FOR_ONE_POD: Final = {

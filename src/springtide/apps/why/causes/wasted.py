@@ -1,0 +1,150 @@
+"""Finds the fewest workloads that waste the devices or the quota on which a job would start."""
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import cache, cached_property
+from itertools import chain, combinations, islice
+from typing import Final, NamedTuple
+
+from springtide.apps.why.causes.job_plan import JobPlanner
+from springtide.apps.why.selection.job_selection import SelectedJob
+from springtide.apps.why.wording.demand import format_devices, main_request
+from springtide.base.clock import Clock
+from springtide.model.pod import Pod
+from springtide.state.evaluation import Evaluation
+from springtide.state.pod_owners import workload_name
+from springtide.state.reporting.text import join_words, pluralize_is
+from springtide.state.usage.holders import Fault, HolderFaults, holds_devices
+from springtide.state.usage.reclaim import Reclaimer
+
+TRIALS_MAX: Final = 48
+"""Each of the two searches, from all workloads down and from single ones up, has this many."""
+REBUILT_PODS_MAX: Final = 30_000
+NAMED_MAX: Final = 3
+
+
+class _Waster(NamedTuple):
+    """The `pods` of a workload that hold devices in vain. If it `is_partial`, others work."""
+
+    pods: Sequence[Pod]
+    faults: Sequence[Fault]
+    is_partial: bool
+
+
+class WastedRoom:
+    """Advises stopping the holders that fail, have finished or do not terminate."""
+
+    def __init__(self, evaluation: Evaluation, clock: Clock) -> None:
+        self._evaluation = evaluation
+        self._clock = clock
+
+    def advice(self, job: SelectedJob, pending: Sequence[Pod]) -> str:
+        """Return a clause, or '' unless the job's `pending` pods then all start on existing nodes."""
+        own = {job.label, *map(workload_name, job.pods)}
+        wasters = {
+            name: item
+            for name, item in self._wasters.items()
+            if name not in own and own.isdisjoint(map(workload_name, item.pods))
+        }
+        if not wasters:
+            return ""
+        reclaimer = Reclaimer(self._evaluation, rebuilt_pods_max=REBUILT_PODS_MAX)
+
+        def pods_of(names: Sequence[str]) -> list[Pod]:
+            return [pod for name in names for pod in wasters[name].pods]
+
+        @cache
+        def starting(names: tuple[str, ...]) -> list[str]:
+            return reclaimer.starting(pods_of(names))
+
+        with reclaimer.trials():
+            names = _fewest(tuple(wasters), starting, set(map(workload_name, pending)))
+        if not names or not self._starts(reclaimer.evaluate_without(pods_of(names)), pending):
+            return ""
+        return f"{_describe({name: wasters[name] for name in names})}; this job then starts"
+
+    def _starts(self, after: Evaluation, pending: Sequence[Pod]) -> bool:
+        """Check a result with the plan on which verdicts rest."""
+        keys = {pod.key for pod in pending}
+        pods = [pod for pod in after.plannable.snapshot.pending if pod.key in keys]
+        if len(pods) < len(keys) or any(map(after.blocker, pods)):
+            return False
+        plan = JobPlanner(after, self._clock, None).plan_for(pods)
+        return keys <= plan.now and not any(item.is_blocking for item in plan.problems_of(pods))
+
+    @cached_property
+    def _wasters(self) -> dict[str, _Waster]:
+        """Return the workloads that waste devices, those with the fewest first."""
+        decoded, ledger = self._evaluation.decoded, self._evaluation.state.snapshot.ledger
+        bound = [pod for pod in decoded.pods if pod.node_name and pod.uid in ledger.holdings]
+        faults = HolderFaults(decoded).on(bound)
+        by_name = defaultdict(list)
+        for pod in bound if faults else ():
+            fault = faults.get(pod.key)
+            if fault and not fault.is_starting and holds_devices(pod, ledger):
+                by_name[fault.job or workload_name(pod)].append(pod)
+        wasted = {pod.uid for pods in by_name.values() for pod in pods}
+        others = (pod for pod in bound if wasted and pod.uid not in wasted)
+        working = {workload_name(pod) for pod in others if holds_devices(pod, ledger)}
+        sizes = {name: sum(main_request(p.spec)[1] for p in pods) for name, pods in by_name.items()}
+        return {
+            name: _Waster(by_name[name], [faults[p.key] for p in by_name[name]], name in working)
+            for name in sorted(by_name, key=lambda name: (name in working, sizes[name], name))
+        }
+
+
+def _fewest(
+    names: tuple[str, ...], starting: Callable[[tuple[str, ...]], list[str]], jobs: set[str]
+) -> tuple[str, ...]:
+    """Return the fewest of these workloads that let the `jobs` start, the earlier ones if tied."""
+
+    def suffices(chosen: tuple[str, ...]) -> bool:
+        return jobs.issubset(starting(chosen))
+
+    # 1. If nothing starts without all of them, nothing does without some.
+    if not starting(names):
+        return ()
+    # 2. Leave out what is not needed, in ever smaller pieces.
+    best: tuple[str, ...] = ()
+    if suffices(names):
+        best = names
+        for piece in islice(_pieces(names), TRIALS_MAX):
+            rest = tuple(name for name in best if name not in piece)
+            if rest and len(rest) < len(best) and suffices(rest):
+                best = rest
+    # 3. Others may do with fewer, or leave no room for a larger job that is served first.
+    sizes = range(1, len(best) or 2)
+    smaller = chain.from_iterable(combinations(names, size) for size in sizes)
+    return next(filter(suffices, islice(smaller, TRIALS_MAX)), best)
+
+
+def _pieces(names: tuple[str, ...]) -> Iterator[tuple[str, ...]]:
+    """Yield the halves, the quarters and so on down to single names, each time the last first."""
+    size = len(names)
+    while size > 1:
+        size = -(-size // 2)
+        for start in reversed(range(0, len(names), size)):
+            yield names[start : start + size]
+
+
+def _describe(wasters: Mapping[str, _Waster]) -> str:
+    steps = []
+    for name, waster in islice(wasters.items(), NAMED_MAX):
+        label, fault = name.replace("/", " ", 1), waster.faults[0]
+        if waster.pods[0].is_terminating:
+            action = f"clear the old pods of {label}"
+        elif fault.job:
+            action = f"delete {label}"
+        elif waster.is_partial:
+            action = f"stop the failing pods of {label}"
+        else:
+            action = f"stop {label}"
+        alike = sum(other.problem == fault.problem for other in waster.faults)
+        state = f"{pluralize_is(alike, 'pod')} {fault.problem}"
+        if alike < len(waster.pods):
+            state += f", and {len(waster.pods) - alike} more without work"
+        devices = format_devices(waster.pods)
+        steps.append(f"{action} ({devices}: {state})" if devices else f"{action} ({state})")
+    if others := len(wasters) - len(steps):
+        steps.append(f"{others} more that `springtide usage` lists as not running")
+    return join_words(steps)
