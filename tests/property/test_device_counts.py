@@ -14,7 +14,7 @@ from springtide.model.prices import HOURS_PER_MONTH
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import DecodedInput
 from tests.support.builders import dra_manifests as dra
-from tests.support.builders.device_holders import waiting, with_containers
+from tests.support.builders.device_holders import NO_PODS, waiting, with_containers
 from tests.support.builders.gpu_clusters import GPU, hami_node, node_groups, plain_node, stored
 from tests.support.builders.node_groups import decoded
 from tests.support.builders.scale_down import pod_on_card
@@ -170,7 +170,7 @@ def test_states_add_up_to_the_bill_and_items_to_the_waste(nodes):
         sum(prices) * HOURS_PER_MONTH,
     ]
 
-    report = usage.run(decoded(*objects, node_groups(**groups)), PlacementPolicies())
+    report = usage.run(decoded(*objects, NO_PODS, node_groups(**groups)), PlacementPolicies())
 
     bill, total = report.bill, report.total
     wasted = {"NotRunning": bill.not_running, "Idle": bill.idle, "Unavailable": bill.unavailable}

@@ -9,7 +9,10 @@ from springtide.cli.options import DurationParam
 
 ResultT = TypeVar("ResultT")
 
-PROMETHEUS_SECTION: Final = {"Measured use": "--prometheus --prometheus-window --prometheus-query"}
+PROMETHEUS_SECTION: Final = {
+    "Measured use": "--prometheus --prometheus-window --prometheus-matcher --prometheus-query "
+    "--prometheus-token-file --prometheus-headers-file"
+}
 WINDOW_DAYS: Final = 7
 _WINDOW_DAYS_MAX: Final = 366
 _HOUR_S: Final = 3600
@@ -52,4 +55,20 @@ def prometheus_options(command: Callable[..., ResultT]) -> Callable[..., ResultT
         help="Use this instead of NVIDIA's DCGM exporter: the utilization of each device from 0 to "
         "1, with the labels namespace, pod and UUID.",
     )
-    return address(window(query(command)))
+    matcher = click.option(
+        "--prometheus-matcher",
+        metavar="MATCHERS",
+        help="Read only the series with these labels, such as cluster=prod.",
+    )
+    token = click.option(
+        "--prometheus-token-file",
+        metavar="FILE",
+        help="Send this bearer token.  [default: $SPRINGTIDE_PROMETHEUS_TOKEN]",
+    )
+    headers = click.option(
+        "--prometheus-headers-file",
+        metavar="FILE",
+        help="Send these headers, one 'Name: value' on each line.  "
+        "[default: $SPRINGTIDE_PROMETHEUS_HEADERS]",
+    )
+    return address(window(matcher(query(token(headers(command))))))

@@ -37,6 +37,7 @@ from springtide.state.capacity.bookings import pack_spare
 from springtide.state.checks.completeness import (
     UnevaluatedPods,
     missing_cluster,
+    missing_pods,
     unevaluated_pods,
     unevaluated_test,
 )
@@ -46,7 +47,6 @@ from springtide.state.gangs.definition import with_excess_resources
 from springtide.state.node_managers import is_uninitialized
 from springtide.state.relevance import Subject
 from springtide.state.usage.unrequested import may_use_unrequested_devices
-from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.capacity_holds import pool_rules
 
 
@@ -82,7 +82,7 @@ class NodeHolds:
         released = [pod for pod in state.snapshot.pending if pod.uid not in self.queued]
         pending = self._unevaluated_pending(released)
         self._pending = {cause.problem: self._feasible_rows(cause.pods) for cause in pending}
-        self._general = [*missing_cluster(decoded), *_missing_pods(decoded)]
+        self._general = [*missing_cluster(decoded), *missing_pods(decoded)]
         self._gaps: list[InputProblem] = []
         for problem in state.problems:
             if problem.is_blocking:
@@ -292,15 +292,6 @@ class NodeHolds:
 
     def _workload(self, name: str) -> list[Pod]:
         return [pod for pod in self._cluster.pods_on(name) if is_workload(pod, self._now_s)]
-
-
-def _missing_pods(decoded: DecodedInput) -> Iterator[InputProblem]:
-    if decoded.nodes and not (decoded.pods or "Pod" in decoded.listed_kinds):
-        message = (
-            "No running pod was read, so every node looks empty. "
-            "Add the output of `kubectl get pods -A -o json` to the input."
-        )
-        yield _blocking("", message)
 
 
 def _job_problems(pods: Sequence[Pod]) -> Iterator[InputProblem]:

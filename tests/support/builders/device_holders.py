@@ -3,6 +3,8 @@
 from springtide.model.node_labels import EKS_POOL, INSTANCE_TYPE
 from tests.support.builders.gpu_clusters import GPU, plain_node, stored
 
+NO_PODS = {"apiVersion": "v1", "kind": "PodList", "items": []}
+"""Says that the pods were listed, even if there are none."""
 RUNNING = {"running": {}}
 
 

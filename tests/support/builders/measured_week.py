@@ -57,7 +57,7 @@ RUNS = (
     Run("slice-b/second", "k", _constant(0.5), start=-5 * DAY - 100),
     Run("process/blind-0", "l", _constant(0.7), style="per-process"),
     Run("process/blind-1", "l", _constant(0.7), style="per-process"),
-    Run("honor/quiet", "m", _constant(0), start=-DAY, style="honor-labels"),
+    Run("honor/quiet", "m", _constant(0), start=-2 * DAY, style="honor-labels"),
     Run("old/busy", "n", _constant(0.4), style="old-namespace"),
     Run("twice/busy", "o", _constant(0.3), style="two-jobs"),
     Run("lab/crashing", "p", _constant(0)),

@@ -8,6 +8,7 @@ import pytest
 from bench import clusters
 from springtide.cli.main import run
 from tests.support.builders import manifests
+from tests.support.builders.device_holders import NO_PODS
 
 EXAMPLES = Path(__file__).parents[3] / "examples"
 GPU = "nvidia.com/gpu"
@@ -17,7 +18,9 @@ STATES = ("allocated", "idle", "unavailable")
 @pytest.fixture
 def usage(tmp_path, capsys):
     def report(*items, flags=("-o", "json"), code=0):
-        (tmp_path / "cluster.json").write_text(json.dumps({"kind": "List", "items": items}))
+        (tmp_path / "cluster.json").write_text(
+            json.dumps({"kind": "List", "items": [*items, NO_PODS]})
+        )
         assert run(["usage", str(tmp_path), *flags]) == code
         output = capsys.readouterr().out
         return json.loads(output) if "json" in flags else output

@@ -12,6 +12,7 @@ from springtide.cli.output.layout import TableStyle
 from springtide.cli.usage.waste import waste_table
 from tests.support.builders import dra_manifests as dra
 from tests.support.builders.device_holders import (
+    NO_PODS,
     RUNNING,
     cloud_node,
     exited,
@@ -27,7 +28,7 @@ CRASHING = waiting("CrashLoopBackOff")
 
 
 def output(*items, flags=()):
-    return invoke("usage", {"kind": "List", "items": items}, *flags).stdout
+    return invoke("usage", {"kind": "List", "items": [*items, NO_PODS]}, *flags).stdout
 
 
 def usage(*items, flags=()):

@@ -21,8 +21,8 @@ from springtide.apps.ui.autoscaler import autoscaler_state
 from springtide.apps.ui.gangs import GangTracker
 from springtide.apps.ui.waiting import QueueQuotas, jobs_to_evaluate, pending_jobs, waiting_jobs
 from springtide.apps.usage.devices import DeviceLister, name_order
-from springtide.apps.usage.measured.history import Measurement
 from springtide.apps.usage.run import UsageCounter
+from springtide.apps.usage.samples.history import Measurement
 from springtide.apps.why.report import JobWhy
 from springtide.apps.why.run import explain
 from springtide.apps.why.selection.job_selection import new_jobs

@@ -11,7 +11,7 @@ from springtide.apps.groups.published import with_published_groups
 from springtide.apps.ui.feed import ReportFeed
 from springtide.apps.ui.node_reader import NodeReader
 from springtide.apps.ui.reports import Reports
-from springtide.apps.usage.measured.history import Measurement
+from springtide.apps.usage.samples.history import Measurement
 from springtide.edge.json_log import Log, log_exception
 from springtide.edge.machine import MachineClock, MachineWallClock
 from springtide.engine.scaleup.plan_types import SizedGroup

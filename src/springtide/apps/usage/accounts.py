@@ -2,22 +2,28 @@
 
 import re
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Final
 
 import msgspec
 
+from springtide.apps.usage.amounts import Amount, Charge, Totals
+from springtide.apps.usage.cards import Card, NodeDoubts, judge
 from springtide.apps.usage.devices import DeviceCell, NodeCells
-from springtide.apps.usage.report import DeviceUsage, NodeUsage
+from springtide.apps.usage.report import CardState, NodeUsage
+from springtide.apps.usage.samples.join import JoinedNode, NodeSamples, join
 from springtide.base import kueue_keys
 from springtide.base.selectors import Selector
 from springtide.model.pod import Pod
 from springtide.state.checks.pods import has_hidden_request
 from springtide.state.pod_owners import workload_name
 from springtide.state.usage.holders import UNUSED_CLAIM, Fault
-from springtide.state.usage.records import CLAIM, DeviceState
+from springtide.state.usage.records import CLAIM
+from springtide.state.usage.unrequested import may_use_unrequested_devices
 
+NO_LABEL: Final = "(none)"
+"""The row of the pods that lack a label. No value of a label has parentheses."""
 _CRON_RUN: Final = re.compile(r"(.+)-([0-9]{8})")
 _CRON_DELAY_S_MAX: Final = 30 * 86_400
 """A number that is further from the pod's creation is something else, such as a date."""
@@ -34,93 +40,11 @@ class PodFilter(msgspec.Struct, frozen=True):
         is_inside = self.namespace in {"", holder.split("/")[1]}
         return is_inside and self.selector.matches(pod.labels if pod else {})
 
-
-class Amount(msgspec.Struct, gc=False):
-    """Devices, and the hourly price of those that are not `unpriced`."""
-
-    devices: float = 0.0
-    unpriced: float = 0.0
-    price: float = 0.0
-
-    def count(self, devices: float, unit_price: float | None) -> None:
-        self.devices += devices
-        if unit_price is None:
-            self.unpriced += devices
-        else:
-            self.price += devices * unit_price
-
-    def add(self, other: "Amount") -> None:
-        self.devices += other.devices
-        self.unpriced += other.unpriced
-        self.price += other.price
-
-    @property
-    def known_price(self) -> float:
-        return round(self.price, 6)
-
-    @property
-    def full_price(self) -> float | None:
-        """Return the price, or None if a part of it is unknown."""
-        return None if self.unpriced else self.known_price
-
-
-class Totals(msgspec.Struct, gc=False):
-    """Devices by state. Each is in exactly one, or is divided between the first two."""
-
-    running: Amount = msgspec.field(default_factory=Amount)
-    not_running: Amount = msgspec.field(default_factory=Amount)
-    idle: Amount = msgspec.field(default_factory=Amount)
-    unavailable: Amount = msgspec.field(default_factory=Amount)
-    memory_mib: int = 0
-    memory_allocated_mib: int = 0
-
-    def add(self, other: "Totals") -> None:
-        self.running.add(other.running)
-        self.not_running.add(other.not_running)
-        self.idle.add(other.idle)
-        self.unavailable.add(other.unavailable)
-        self.memory_mib += other.memory_mib
-        self.memory_allocated_mib += other.memory_allocated_mib
-
-    def bill(self) -> Amount:
-        """Return the sum of all states."""
-        total = Amount()
-        for amount in self.running, self.not_running, self.idle, self.unavailable:
-            total.add(amount)
-        return total
-
-    def usage(self, name: str) -> DeviceUsage:
-        allocated = round(self.running.devices + self.not_running.devices)
-        idle, unavailable = round(self.idle.devices), round(self.unavailable.devices)
-        return DeviceUsage(
-            name=name,
-            devices=allocated + idle + unavailable,
-            usable=allocated + idle,
-            allocated=allocated,
-            idle=idle,
-            unavailable=unavailable,
-            memory_mib=self.memory_mib,
-            memory_allocated_mib=self.memory_allocated_mib,
-            price=self.bill().full_price,
-            idle_price=self.idle.full_price,
-        )
-
-
-class Charge(Amount, gc=False):
-    """What one pod holds on its node, or the sum for several. A claim may have no `pod`."""
-
-    pod: Pod | None = None
-    pods: int = 0
-    memory_mib: int = 0
-    models: frozenset[str] = frozenset()
-
-    def merge(self, other: "Charge") -> None:
-        self.add(other)
-        self.pod = self.pod or other.pod
-        self.pods += other.pods
-        self.memory_mib += other.memory_mib
-        if not other.models <= self.models:
-            self.models |= other.models
+    def covers_past(self, namespace: str, pod: Pod | None) -> bool:
+        """Return whether a pod counts that may have ended. Its labels are then unknown."""
+        if self.namespace not in {"", namespace}:
+            return False
+        return self.selector.matches(pod.labels) if pod else self.selector.is_empty
 
 
 ChargeKey = tuple[str, str]
@@ -128,53 +52,74 @@ ChargeKey = tuple[str, str]
 
 
 class Holder(msgspec.Struct, kw_only=True, gc=False):
-    """A pod or claim on one node. With a `fault`, `wasted` is what it keeps from other pods."""
+    """A pod or claim on one node. What it wastes is not running if it has a `fault`, or else unused."""
 
+    name: str
     key: ChargeKey
     charge: Charge
     fault: Fault | None
-    wasted: Amount
+    cards: list[tuple[Card, float]] = []
+    """Each with the part that it holds."""
+
+
+class NodeEvidence(msgspec.Struct, frozen=True, kw_only=True):
+    """All that is known of a node with devices. `price` is per hour, and `faults` are by pod key.
+
+    If it `lacks_holders`, the input may not show all that hold its devices.
+    """
+
+    cells: NodeCells
+    pool: str
+    price: float | None
+    pods: Sequence[Pod]
+    faults: Mapping[str, Fault]
+    lacks_holders: bool
+    samples: NodeSamples | None
 
 
 class NodeAccount(msgspec.Struct, frozen=True, kw_only=True):
-    """`holders` are the selected ones. `uncounted` pods share devices that no resource shows."""
+    """`holders` are the selected ones. `ownerless` devices are unused, but their pods are not known.
+
+    `uncounted` pods share devices that no resource shows, and `suspects` see devices without a request.
+    """
 
     pool: str
     usage: NodeUsage
     totals: Totals
     models: Mapping[str, Totals]
+    cards: Sequence[Card]
     holders: Sequence[Holder]
     uncounted: Sequence[Pod]
+    suspects: Sequence[Pod]
+    joined: JoinedNode
+    ownerless: Amount
 
 
-def node_account(
-    node: NodeCells,
-    pool: str,
-    pods: Sequence[Pod],
-    faults: Mapping[str, Fault],
-    price: float | None,
-    *,
-    selection: PodFilter | None,
-) -> NodeAccount:
-    """Return the account of a node whose hourly price is `price`. `faults` are by pod key."""
-    by_key = {pod.key: pod for pod in pods}
-    # Memory tells apart the sizes of MIG instances.
-    has_sizes = all(device.memory_mib for device in node.devices)
-    weights = [device.memory_mib if has_sizes else 1 for device in node.devices]
-    total_weight = sum(weights)
-    models = defaultdict[str, Totals](Totals)
-    holders: dict[str, Holder] = {}
-    for device, weight in zip(node.devices, weights, strict=True):
-        for share in device.shares:
-            if share.pod not in holders:
-                holders[share.pod] = _holder(share.pod, by_key.get(share.pod), faults)
-        device_price = None if price is None else price * weight / total_weight
-        _count_device(device, device_price, models[device.type], holders)
-    totals = Totals()
+def node_account(evidence: NodeEvidence, *, selection: PodFilter | None) -> NodeAccount:
+    """Return the account of a node."""
+    node, by_key = evidence.cells, {pod.key: pod for pod in evidence.pods}
+    holders = {
+        name: _holder(name, by_key.get(name), evidence.faults)
+        for name in dict.fromkeys(share.pod for cell in node.devices for share in cell.shares)
+    }
+    faulty = {name for name, holder in holders.items() if holder.fault}
+    joined = join(node.devices, by_key, faulty, evidence.samples)
+    uncounted = list(filter(has_hidden_request, evidence.pods))
+    suspects = list(filter(may_use_unrequested_devices, evidence.pods))
+    hidden = [pod for pod in uncounted if pod.key not in holders]
+    doubts = NodeDoubts(
+        is_starting=node.is_starting,
+        may_have_users=bool(evidence.lacks_holders or hidden or suspects or joined.cards_found),
+    )
+    prices, ownerless = _device_prices(node.devices, evidence.price), Amount()
+    cards, models, totals = [], defaultdict[str, Totals](Totals), Totals()
+    for cell, price, reading in zip(joined.devices, prices, joined.readings, strict=True):
+        cards.append(judge(cell, price, reading, faulty, doubts))
+        _count_card(cards[-1], models[cell.type], holders, ownerless)
     for row in models.values():
         totals.add(row)
     usage = NodeUsage(
-        **msgspec.structs.asdict(totals.usage(node.name)) | {"price": price},
+        **msgspec.structs.asdict(totals.usage(node.name)) | {"price": evidence.price},
         group=node.group,
         models=tuple(models),
         status=node.status,
@@ -183,62 +128,74 @@ def node_account(
         pods=len(holders.keys() & by_key.keys()),
     )
     return NodeAccount(
-        pool=pool,
+        pool=evidence.pool,
         usage=usage,
         totals=totals,
         models=models,
+        cards=cards,
         holders=[
             holder
             for holder in holders.values()
             if selection is None or selection.covers(holder.key[0], holder.charge.pod)
         ],
-        uncounted=list(filter(has_hidden_request, pods)),
+        uncounted=uncounted,
+        suspects=suspects,
+        joined=joined,
+        ownerless=ownerless,
     )
 
 
-def _count_device(
-    device: DeviceCell, price: float | None, totals: Totals, holders: Mapping[str, Holder]
+def _device_prices(devices: Sequence[DeviceCell], price: float | None) -> Sequence[float | None]:
+    if price is None:
+        return [None] * len(devices)
+    # Memory tells apart the sizes of MIG instances.
+    has_sizes = all(device.memory_mib for device in devices)
+    weights = [device.memory_mib if has_sizes else 1 for device in devices]
+    total_weight = sum(weights)
+    return [price * weight / total_weight for weight in weights]
+
+
+def _count_card(
+    card: Card, totals: Totals, holders: Mapping[str, Holder], ownerless: Amount
 ) -> None:
-    stopped, allocated_mib = [], 0
-    for share, part in zip(device.shares, _parts(device), strict=True):
+    cell, price = card.cell, card.price
+    running: list[tuple[Holder, float]] = []
+    stopped: list[tuple[Holder, float]] = []
+    for share, part in zip(cell.shares, card.parts, strict=True):
         holder = holders[share.pod]
+        holder.cards.append((card, part))
         holder.charge.count(part, price)
         holder.charge.memory_mib += share.memory_mib
-        allocated_mib += share.memory_mib
-        if device.type not in holder.charge.models:
-            holder.charge.models |= {device.type}
-        if holder.fault:
-            stopped.append((holder, part))
-    if device.state is DeviceState.UNAVAILABLE:
-        totals.unavailable.count(1, price)
+        if cell.type not in holder.charge.models:
+            holder.charge.models |= {cell.type}
+        (stopped if holder.fault and not card.is_disputed else running).append((holder, part))
+    if card.state not in {CardState.UNAVAILABLE, CardState.STARTING}:
+        totals.memory_mib += cell.memory_mib
+        totals.memory_allocated_mib += sum(share.memory_mib for share in cell.shares)
+    rest = 1.0
+    if stopped and card.state is not CardState.UNAVAILABLE:
+        # A device on which nothing runs is wasted as a whole, however little of it is held.
+        wasted = sum(part for _, part in stopped) if running else 1.0
+        totals.states[CardState.NOT_RUNNING].count(wasted, price)
+        for holder, devices in _divided(wasted, stopped):
+            holder.charge.wasted.count(devices, price)
+        rest -= wasted
+    totals.states[card.state].count(rest, price)
+    if card.state is not CardState.UNUSED:
         return
-    totals.memory_mib += device.memory_mib
-    totals.memory_allocated_mib += allocated_mib
-    if not stopped:
-        (totals.running if device.shares else totals.idle).count(1, price)
-        return
-    held = sum(part for _, part in stopped)
-    # A device on which nothing runs is wasted as a whole, however little of it is held.
-    wasted = 1 if len(stopped) == len(device.shares) else held
-    totals.running.count(1 - wasted, price)
-    totals.not_running.count(wasted, price)
-    for holder, part in stopped:
-        holder.wasted.count(wasted * part / held if held else wasted / len(stopped), price)
+    if card.reading and card.reading.is_certain:
+        for holder, devices in _divided(rest, running):
+            holder.charge.wasted.count(devices, price)
+    else:
+        ownerless.count(rest, price)
 
 
-def _parts(device: DeviceCell) -> list[float]:
-    """Return each holder's fraction: of memory or cores, whichever is larger, or else of slots."""
-    parts = [
-        share.fraction
-        or max(
-            share.memory_mib / device.memory_mib if device.memory_mib else 0.0,
-            share.cores / device.cores if device.cores else 0.0,
-        )
-        or share.slots / (device.slots or 1)
-        for share in device.shares
-    ]
-    total = sum(parts)
-    return [part / total for part in parts] if total > 1 else parts
+def _divided(
+    devices: float, parts: Sequence[tuple[Holder, float]]
+) -> Iterator[tuple[Holder, float]]:
+    held = sum(part for _, part in parts)
+    for holder, part in parts:
+        yield holder, devices * part / held if held else devices / len(parts)
 
 
 def _holder(name: str, pod: Pod | None, faults: Mapping[str, Fault]) -> Holder:
@@ -252,7 +209,7 @@ def _holder(name: str, pod: Pod | None, faults: Mapping[str, Fault]) -> Holder:
     else:
         key, fault = (f"Pod/{name}", ""), None
     charge = Charge(pod=pod, pods=int(pod is not None))
-    return Holder(key=key, charge=charge, fault=fault, wasted=Amount())
+    return Holder(name=name, key=key, charge=charge, fault=fault)
 
 
 def _charge_key(pod: Pod) -> ChargeKey:

@@ -61,7 +61,7 @@ class NodeUsage(DeviceUsage, frozen=True, kw_only=True):
 class ConsumerUsage(msgspec.Struct, frozen=True, kw_only=True, rename="camel", gc=False):
     """What the pods of a namespace, workload or queue hold. A shared device counts in part.
 
-    `known_price` leaves out the devices that have no price.
+    `known_price` leaves out the devices that have no price, as does `monthly_waste`.
     """
 
     name: str
@@ -71,6 +71,8 @@ class ConsumerUsage(msgspec.Struct, frozen=True, kw_only=True, rename="camel", g
     price: float | None
     models: tuple[str, ...]
     known_price: float
+    wasted_devices: float = 0.0
+    monthly_waste: float = 0.0
 
 
 class Cost(msgspec.Struct, frozen=True, kw_only=True, rename="camel", gc=False):
@@ -81,10 +83,32 @@ class Cost(msgspec.Struct, frozen=True, kw_only=True, rename="camel", gc=False):
     monthly_price: float
 
 
-class Bill(msgspec.Struct, frozen=True, kw_only=True, rename="camel", gc=False):
-    """All devices by state. The four states add up to `total`, and the last three to `wasted`.
+class CardState(StrEnum):
+    """What all sources together say of a device. The values are public API."""
 
-    Allocated devices are `running`, or `not_running` if the pods that hold them do not run.
+    RUNNING = "Running"
+    UNREQUESTED = "Unrequested"
+    STARTING = "Starting"
+    UNKNOWN = "Unknown"
+    UNUSED = "Unused"
+    NOT_RUNNING = "NotRunning"
+    IDLE = "Idle"
+    UNAVAILABLE = "Unavailable"
+
+
+class StateCost(msgspec.Struct, frozen=True, kw_only=True, rename="camel", gc=False):
+    """The devices in one state."""
+
+    state: CardState
+    cost: Cost
+    is_waste: bool
+
+
+class Bill(msgspec.Struct, frozen=True, kw_only=True, rename="camel", gc=False):
+    """All devices. The `states` add up to `total`, and those that are waste to `wasted`.
+
+    The first four add up to `total` too. `running` includes the states `Unused` and `Unrequested`,
+    `idle` includes `Unknown`, and `unavailable` includes `Starting`.
     """
 
     running: Cost
@@ -93,6 +117,7 @@ class Bill(msgspec.Struct, frozen=True, kw_only=True, rename="camel", gc=False):
     unavailable: Cost
     wasted: Cost
     total: Cost
+    states: tuple[StateCost, ...] = ()
 
 
 class WasteKind(StrEnum):
@@ -116,23 +141,56 @@ class WasteItem(msgspec.Struct, frozen=True, kw_only=True, rename="camel", gc=Fa
     remedy: str
 
 
+class DoubtKind(StrEnum):
+    """Why devices that may look wasted are not counted as waste. The values are public API."""
+
+    LOW_USE = "LowUse"
+    TOO_EARLY = "TooEarly"
+    UNREQUESTED = "Unrequested"
+    DISPUTED = "Disputed"
+
+
+class DoubtItem(msgspec.Struct, frozen=True, kw_only=True, rename="camel", gc=False):
+    """Devices that deserve a look, but that work or may work. The fields are a `WasteItem`'s."""
+
+    kind: DoubtKind
+    owner: str
+    cost: Cost
+    models: tuple[str, ...]
+    nodes: tuple[str, ...]
+    problem: str
+    remedy: str
+
+
 class MeasuredHours(msgspec.Struct, frozen=True, kw_only=True, rename="camel", gc=False):
-    """Device-hours for which there are samples. An hour at 25% utilization is 0.25 `used_hours`."""
+    """Device-hours for which there are samples. An hour at 25% utilization is 0.25 `used_hours`.
+
+    The costs are at today's prices, and leave out the `unpriced_hours`. The memory is that of the
+    devices that are held now, as far as it is measured.
+    """
 
     name: str
     allocated_hours: float
     used_hours: float
+    allocated_cost: float = 0.0
+    used_cost: float = 0.0
+    unpriced_hours: float = 0.0
+    memory_used_mib: int = 0
+    memory_mib: int = 0
 
 
 class MeasuredWorkload(MeasuredHours, frozen=True, kw_only=True):
-    """The `devices` that a workload's running pods hold, and the hours of these pods on them.
+    """The `devices` that a workload's running pods hold, and the hours of its pods in the input.
 
     `unknown_devices` have too few samples to say whether they are among the `unused_devices`.
+    `peak`, from 0 to 1, and `last_work` are those of its devices, and null if there is none.
     """
 
     devices: float
     unused_devices: float
     unknown_devices: float
+    peak: float | None = None
+    last_work: str | None = None
 
 
 class MeasuredPeriod(msgspec.Struct, frozen=True, kw_only=True, rename="camel", gc=False):
@@ -147,8 +205,8 @@ class MeasuredPeriod(msgspec.Struct, frozen=True, kw_only=True, rename="camel", 
 class MeasuredUse(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """What the Prometheus at `source` has measured from `start` to `end`.
 
-    `total`, `namespaces` and `periods` include pods that have ended. With `-n` or `-l`, `total` and
-    `periods` are still those of the cluster, and each of the `namespaces` is counted whole.
+    `total`, `namespaces`, `labels` and `periods` include pods that have ended. With `-n` or `-l`,
+    `total` and `periods` are still those of the cluster. `-l` selects only pods in the input.
     """
 
     source: str
@@ -159,19 +217,20 @@ class MeasuredUse(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     namespaces: tuple[MeasuredHours, ...]
     workloads: tuple[MeasuredWorkload, ...]
     periods: tuple[MeasuredPeriod, ...]
+    labels: tuple[MeasuredHours, ...] = ()
 
 
 class UsageReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The result of `springtide usage`. Workloads are named `Kind/namespace/name`.
 
-    `waste` is ranked by cost. With `-n` or `-l`, `bill`, `total` and `models` are still those of the
+    `waste` and `not_waste` are ranked by cost. With `-n` or `-l`, `bill`, `total` and `models` are still those of the
     cluster, and `waste` and `nodes` are those of the selected pods. `currency` is empty if the user
     has set prices.
 
     Prices outside a `Cost` are per hour, and null if one is unknown. `monthly_idle_price` is what
     the idle devices cost in 730 hours, and `price_sources` say where the prices come from.
 
-    `measured` needs `--prometheus`. The devices of its `Unused` waste are `running` in the `bill`.
+    `measured` needs `--prometheus`, and `labels` needs `--by label:KEY`.
     """
 
     api_version: Literal["springtide.io/v1alpha1"] = "springtide.io/v1alpha1"
@@ -190,4 +249,6 @@ class UsageReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     monthly_idle_price: float | None = None
     currency: str = ""
     price_sources: tuple[str, ...] = ()
+    not_waste: tuple[DoubtItem, ...] = ()
+    labels: tuple[ConsumerUsage, ...] = ()
     measured: MeasuredUse | msgspec.UnsetType = msgspec.UNSET

@@ -2,27 +2,19 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final
+from typing import Final, TypeVar
 
 from springtide.apps.headroom.pools import NO_GROUP
-from springtide.apps.usage.accounts import Amount, Holder, NodeAccount
-from springtide.apps.usage.report import Cost, WasteItem, WasteKind
-from springtide.model.prices import HOURS_PER_MONTH
+from springtide.apps.usage.accounts import Holder, NodeAccount
+from springtide.apps.usage.amounts import Amount, total
+from springtide.apps.usage.report import CardState, Cost, DoubtItem, WasteItem, WasteKind
 from springtide.state.reporting.text import pluralize_is
 
+_ItemT = TypeVar("_ItemT", WasteItem, DoubtItem)
 _CONSOLIDATE: Final = "Run `springtide consolidate`."
 
 
-def cost(amount: Amount) -> Cost:
-    """Return an amount as it is reported."""
-    return Cost(
-        devices=round(amount.devices, 3),
-        unpriced_devices=round(amount.unpriced, 3),
-        monthly_price=round(amount.price * HOURS_PER_MONTH, 2),
-    )
-
-
-def ranked(items: Iterable[WasteItem]) -> tuple[WasteItem, ...]:
+def ranked(items: Iterable[_ItemT]) -> tuple[_ItemT, ...]:
     """Return the items by their known cost, and then by their number of devices."""
     return tuple(
         sorted(items, key=lambda item: (-item.cost.monthly_price, -item.cost.devices, item.owner))
@@ -34,7 +26,7 @@ def not_running(accounts: Sequence[NodeAccount]) -> Iterator[WasteItem]:
     by_workload = defaultdict[str, list[tuple[Holder, str]]](list)
     for account in accounts:
         for holder in account.holders:
-            if holder.wasted.devices:
+            if holder.fault and holder.charge.wasted.devices:
                 by_workload[holder.key[0]].append((holder, account.usage.name))
     for workload, members in by_workload.items():
         holders = [holder for holder, _ in members]
@@ -48,7 +40,7 @@ def not_running(accounts: Sequence[NodeAccount]) -> Iterator[WasteItem]:
         yield WasteItem(
             kind=WasteKind.NOT_RUNNING,
             owner=workload,
-            cost=_sum(holder.wasted for holder in holders),
+            cost=_sum(holder.charge.wasted for holder in holders),
             models=tuple(sorted({model for holder in holders for model in holder.charge.models})),
             nodes=tuple(dict.fromkeys(node for _, node in members)),
             problem=f"{problem}." if holders[0].charge.pod else fault.problem,
@@ -60,7 +52,7 @@ def idle(accounts: Sequence[NodeAccount]) -> Iterator[WasteItem]:
     """Yield an item for each pool and model with idle devices."""
     by_pool = defaultdict(list)
     for account in accounts:
-        if account.usage.idle:
+        if CardState.IDLE in account.totals.states:
             by_pool[account.pool, account.usage.models].append(account)
     for members in by_pool.values():
         unused = sum(not account.usage.allocated for account in members)
@@ -71,7 +63,7 @@ def idle(accounts: Sequence[NodeAccount]) -> Iterator[WasteItem]:
         yield _node_item(
             WasteKind.IDLE,
             members,
-            _sum(account.totals.idle for account in members),
+            _sum(account.totals.of(CardState.IDLE) for account in members),
             f"{problem}.",
             _CONSOLIDATE,
         )
@@ -82,21 +74,21 @@ def unavailable(accounts: Sequence[NodeAccount]) -> Iterator[WasteItem]:
     by_problem = defaultdict(list)
     for account in accounts:
         node = account.usage
-        if node.unavailable:
+        if CardState.UNAVAILABLE in account.totals.states:
             by_problem[account.pool, node.problem, node.remedy].append(account)
     for (_, problem, remedy), members in by_problem.items():
         first, others = members[0].usage.name, len(members) - 1
         yield _node_item(
             WasteKind.UNAVAILABLE,
             members,
-            _sum(account.totals.unavailable for account in members),
+            _sum(account.totals.of(CardState.UNAVAILABLE) for account in members),
             f"{first} and {others} more: {problem}" if others else problem,
             remedy,
         )
 
 
 def _node_item(
-    kind: WasteKind, members: Sequence[NodeAccount], total: Cost, problem: str, remedy: str
+    kind: WasteKind, members: Sequence[NodeAccount], cost: Cost, problem: str, remedy: str
 ) -> WasteItem:
     nodes = [account.usage for account in members]
     pool = members[0].pool
@@ -104,7 +96,7 @@ def _node_item(
     return WasteItem(
         kind=kind,
         owner=f"Node/{nodes[0].name}" if is_one_node else f"NodeGroup/{pool or NO_GROUP}",
-        cost=total,
+        cost=cost,
         models=tuple(sorted({model for node in nodes for model in node.models})),
         nodes=tuple(node.name for node in nodes),
         problem=problem,
@@ -113,7 +105,4 @@ def _node_item(
 
 
 def _sum(amounts: Iterable[Amount]) -> Cost:
-    total = Amount()
-    for amount in amounts:
-        total.add(amount)
-    return cost(total)
+    return total(amounts).cost()

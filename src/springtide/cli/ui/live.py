@@ -23,7 +23,7 @@ from springtide.wire.k8s.api_resources import REPORT_RESOURCES, ApiResource, pla
 from springtide.wire.k8s.pool_kinds import POOL_KINDS
 
 if TYPE_CHECKING:
-    from springtide.apps.usage.measured.reader import PrometheusReader
+    from springtide.apps.usage.samples.reader import PrometheusReader
 
 _WATCH_PAUSE_S: Final = 0.1
 _WORKLOADS_NOTE: Final = (

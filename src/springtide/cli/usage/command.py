@@ -4,6 +4,7 @@ from typing import Any, Final
 
 import click
 
+from springtide.base.labels import label_key_errors
 from springtide.cli.exit_codes import INCOMPLETE
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
@@ -22,6 +23,7 @@ from springtide.cli.options import (
 from springtide.cli.output.verbosity import verbose_option
 from springtide.cli.prometheus_options import PROMETHEUS_SECTION, prometheus_options
 
+LABEL_PREFIX: Final = "label:"
 HELP: Final = """Show which GPUs and NPUs are wasted, who holds the others, and what they cost.
 
 Counts allocations; --prometheus adds measured use. Reads files, standard input or a live cluster.
@@ -29,13 +31,30 @@ Read-only.
 
 \b
   springtide usage
-  springtide usage -n team-a --by workload -o csv
+  springtide usage -n team-a --by workload
   springtide usage --prometheus monitoring/prometheus-operated:9090
+  springtide usage --prometheus http://localhost:9090 --by label:team -o csv
   kubectl get nodes,pods -A -o json | springtide usage --by node
 
 Exit codes: 0 success, 1 the result is incomplete, 2 invalid usage or input, 3 cluster unreachable,
 4 access to nodes or pods denied.
 """
+
+
+class _Rows(SuggestingChoice):
+    """One of the choices, or any label's key after the prefix."""
+
+    def convert(
+        self, value: object, param: click.Parameter | None, ctx: click.Context | None
+    ) -> str:
+        text = str(value)
+        if not text.startswith(LABEL_PREFIX):
+            return super().convert(value, param, ctx)
+        if errors := label_key_errors(text.removeprefix(LABEL_PREFIX)):
+            self.fail(
+                f"{text!r} has no valid key: {errors[0]}. Write, say, label:team.", param, ctx
+            )
+        return text
 
 
 @click.command(
@@ -53,10 +72,10 @@ Exit codes: 0 success, 1 the result is incomplete, 2 invalid usage or input, 3 c
 @prometheus_options
 @click.option(
     "--by",
-    type=SuggestingChoice(("namespace", "workload", "queue", "node", "model")),
+    type=_Rows(("namespace", "workload", "queue", "node", "model", f"{LABEL_PREFIX}KEY")),
     default="namespace",
     show_default=True,
-    help="Rows of the table and of CSV. JSON and YAML have them all.",
+    help="Rows of the table and of CSV. JSON and YAML have all but those of a pod label.",
 )
 @click.option(
     "-n", "--namespace", default="", metavar="NAME", help="Count only the pods in this namespace."
@@ -75,6 +94,8 @@ def usage(ctx: click.Context, /, *, allow_incomplete: bool, namespace: str, **op
     from springtide.cli.usage import run  # noqa: PLC0415 - keeps --help fast
 
     options["cluster"] = options["cluster"].in_namespace(namespace)
+    if options["by"].startswith(LABEL_PREFIX):
+        options |= {"by": "label", "label": options["by"].removeprefix(LABEL_PREFIX)}
     report = run.execute(run.UsageFlags.from_options(options))
     if not allow_incomplete and any(problem.is_blocking for problem in report.problems):
         ctx.exit(INCOMPLETE)

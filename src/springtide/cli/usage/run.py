@@ -9,6 +9,7 @@ from springtide.apps.groups import resolve_groups
 from springtide.apps.usage.accounts import PodFilter
 from springtide.apps.usage.report import UsageReport
 from springtide.apps.usage.run import run
+from springtide.apps.usage.samples.history import Interest
 from springtide.base.selectors import MalformedSelectorError, parse_selector
 from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.flags import Flags, PolicyFlags
@@ -19,7 +20,8 @@ from springtide.cli.output.progress import Stopwatch, open_reporter
 from springtide.cli.output.warning import print_problems
 from springtide.cli.prices import PriceFlags
 from springtide.cli.prometheus import PrometheusFlags, measure
-from springtide.cli.usage.table import as_csv, render
+from springtide.cli.usage.csv_rows import as_csv
+from springtide.cli.usage.table import render
 
 SKIPPED_KINDS: Final = frozenset(
     {"CSIDriver", "CSINode", "CSIStorageCapacity", "PodDisruptionBudget", "VolumeAttachment"}
@@ -35,6 +37,7 @@ class UsageFlags(Flags, frozen=True):
     price: PriceFlags
     prometheus: PrometheusFlags
     by: str
+    label: str = ""
     selector: str = ""
 
 
@@ -48,10 +51,11 @@ def execute(flags: UsageFlags) -> UsageReport:
         )
         require_namespace(decoded, flags.input.cluster.namespace)
         decoded = resolve_groups(replace(decoded, prices=prices), label=flags.input.group_by_label)
-        measurement = measure(prometheus, reporter)
+        interest = Interest(pods={pod.key for pod in decoded.pods}, label=flags.label)
+        measurement = measure(prometheus, reporter, interest)
         stopwatch.end_reading()
         reporter.progress.begin("Counting devices")
-        report = run(decoded, flags.policy.to_policies(), selection, measurement)
+        report = run(decoded, flags.policy.to_policies(), selection, measurement, label=flags.label)
     print_report(
         report,
         flags.display,

@@ -3,18 +3,14 @@
 from collections.abc import Sequence
 from typing import Final
 
-import msgspec
-
 from springtide.apps.usage.report import (
     ConsumerUsage,
     DeviceUsage,
     ModelUsage,
-    NodeUsage,
     UsageReport,
     WasteKind,
 )
 from springtide.cli.headroom.table import gib
-from springtide.cli.output.formats import format_csv
 from springtide.cli.output.layout import (
     TableStyle,
     paragraphs,
@@ -25,12 +21,11 @@ from springtide.cli.output.layout import (
 from springtide.cli.output.notes import footer, note_lines, summary_lines
 from springtide.cli.output.progress import CommandTimings
 from springtide.cli.usage.measured import measured_table
-from springtide.cli.usage.waste import bill_table, waste_table
+from springtide.cli.usage.waste import bill_table, doubt_table, waste_table
 from springtide.state.reporting.text import format_devices, format_price, format_sources
 
 _NONE: Final = "-"
 _COUNTS: Final = ("DEVICES", "ALLOCATED", "IDLE", "UNAVAILABLE", "MEMORY")
-_ROW_TYPES: Final[dict[str, type[msgspec.Struct]]] = {"model": ModelUsage, "node": NodeUsage}
 
 
 def render(
@@ -57,6 +52,7 @@ def render(
     sections = (
         summary_lines(report.summary, report.problems, style),
         waste_table(report, style),
+        doubt_table(report, style),
         [] if is_filtered else bill_table(report, style),
         []
         if is_filtered and by != "model"
@@ -72,24 +68,6 @@ def render(
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
 
 
-def as_csv(report: UsageReport, by: str, *, has_headers: bool) -> str:
-    """Return one list of the report, with the field names of its JSON form."""
-    fields = msgspec.structs.fields(_ROW_TYPES.get(by, ConsumerUsage))
-    rows = ([_csv_cell(getattr(row, field.name)) for field in fields] for row in _rows(report, by))
-    return format_csv([field.encode_name for field in fields], rows, has_headers=has_headers)
-
-
-def _rows(report: UsageReport, by: str) -> Sequence[msgspec.Struct]:
-    rows: Sequence[msgspec.Struct] = getattr(report, f"{by}s")
-    return rows
-
-
-def _csv_cell(value: object) -> str:
-    if isinstance(value, tuple):
-        return " + ".join(value)
-    return "" if value is None else str(value)
-
-
 def _breakdown(report: UsageReport, by: str, counts: Sequence[str], style: TableStyle) -> list[str]:
     price = price_header(report.currency)
     if by == "model":
@@ -98,6 +76,7 @@ def _breakdown(report: UsageReport, by: str, counts: Sequence[str], style: Table
         nodes = [(node.name, node.group, node.status, *_counts(node)) for node in report.nodes]
         optional = ("MEMORY", counts[-1], "GROUP", "UNAVAILABLE", price, "DEVICES")
         return sparse_table(("NODE", "GROUP", "STATUS", *counts), nodes, style, optional=optional)
+    consumers: Sequence[ConsumerUsage] = getattr(report, f"{by}s")
     rows = [
         (
             row.name,
@@ -107,8 +86,7 @@ def _breakdown(report: UsageReport, by: str, counts: Sequence[str], style: Table
             _price(row.price, row.known_price),
             ", ".join(row.models),
         )
-        for row in _rows(report, by)
-        if isinstance(row, ConsumerUsage)
+        for row in consumers
     ]
     headers = (by.upper(), "PODS", "DEVICES", "MEMORY", price, "MODELS")
     return sparse_table(headers, rows, style, optional=("MODELS", "MEMORY")) or [

@@ -40,7 +40,6 @@ QUERIES_MAX: Final = 20
 QUEUE_TIMEOUT_S: Final = 2.0
 MARGIN_S: Final = 1.0
 """The server-side timeout is this much shorter than the client's."""
-_PATH: Final = "/api/v1/query"
 
 
 class PrometheusConfig(msgspec.Struct, frozen=True, kw_only=True):
@@ -60,8 +59,7 @@ class PrometheusClient(HttpClientOwner):
     def __init__(self, access: PrometheusConfig) -> None:
         self._config = access
         self._slots = asyncio.Semaphore(access.queries_max)
-        url = urlsplit(access.url)
-        self._url = url._replace(path=url.path.rstrip("/") + _PATH).geturl()
+        self._url = urlsplit(access.url)
         self.request_count = 0
         limits = httpx2.Limits(
             max_connections=access.queries_max, max_keepalive_connections=access.queries_max
@@ -74,23 +72,24 @@ class PrometheusClient(HttpClientOwner):
 
     async def query(self, text: str, *, unix_s: float | None = None) -> InstantVector:
         """Run an instant query, at `unix_s` if given; raises PrometheusError."""
-        status, body = await self._request(text, unix_s)
+        time = {} if unix_s is None else {"time": f"{unix_s:.3f}"}
+        status, body = await self.request("query", {"query": text, **time})
         return read_vector(body, status=status)
 
     async def answer(self, text: str) -> QueryResult:
         """Run an instant query with exact decimal values. Errors are returned, not raised."""
         try:
-            status, body = await self._request(text, None)
+            status, body = await self.request("query", {"query": text})
         except PrometheusError as error:
             return Unreachable(str(error).rstrip("."))
         return read_query_result(status, body)
 
-    async def _request(self, text: str, unix_s: float | None) -> tuple[int, bytes]:
+    async def request(self, endpoint: str, parameters: Mapping[str, str]) -> tuple[int, bytes]:
+        """Return the status and body of `query` or `query_range`; raises PrometheusError."""
+        url = self._url._replace(path=f"{self._url.path.rstrip('/')}/api/v1/{endpoint}").geturl()
         # Prometheus rejects fractions in a duration, such as 0.5s.
         timeout_ms = round(max(0.5, self._config.timeout_s - MARGIN_S) * 1000)
-        form = {"query": text, "timeout": f"{timeout_ms}ms"}
-        if unix_s is not None:
-            form["time"] = f"{unix_s:.3f}"
+        form = {**parameters, "timeout": f"{timeout_ms}ms"}
         try:
             credentials = bearer(self._config.token_file)
         except http.HttpConfigError as error:
@@ -98,7 +97,7 @@ class PrometheusClient(HttpClientOwner):
         async with self._slot():
             try:
                 async with asyncio.timeout(self._config.timeout_s):
-                    return await self._post(form, credentials)
+                    return await self._post(url, form, credentials)
             except TimeoutError as error:
                 raise QueryTimeoutError(
                     f"Prometheus timed out after {self._config.timeout_s:g} s."
@@ -123,11 +122,11 @@ class PrometheusClient(HttpClientOwner):
             self._slots.release()
 
     async def _post(
-        self, form: Mapping[str, str], credentials: Mapping[str, str]
+        self, url: str, form: Mapping[str, str], credentials: Mapping[str, str]
     ) -> tuple[int, bytes]:
         self.request_count += 1
         async with self._client.stream(
-            "POST", self._url, data=dict(form), headers=dict(credentials)
+            "POST", url, data=dict(form), headers=dict(credentials)
         ) as response:
             body = bytearray()
             async for chunk in response.aiter_bytes():

@@ -53,6 +53,18 @@ _SCALAR: Final = msgspec.json.Decoder(tuple[float, str])
 
 def read_vector(body: bytes, *, status: int = _OK) -> InstantVector:
     """Decode a response; raises QueryRejectedError or MalformedQueryResultError."""
+    result_type, result, warnings = read_data(body, status)
+    try:
+        elements = _elements(result_type, result)
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        raise MalformedQueryResultError(
+            f"Prometheus returned values that cannot be read: {error}."
+        ) from error
+    return InstantVector(elements=elements, warnings=warnings)
+
+
+def read_data(body: bytes, status: int) -> tuple[str, msgspec.Raw, tuple[str, ...]]:
+    """Return the type of a result, the result and the warnings. Raises as `read_vector` does."""
     try:
         envelope = _ENVELOPE.decode(body)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
@@ -62,23 +74,16 @@ def read_vector(body: bytes, *, status: int = _OK) -> InstantVector:
         raise QueryRejectedError(kind, envelope.error or "no details were given.")
     if envelope.data is None:
         raise MalformedQueryResultError(f"Prometheus returned no data. {_CHECK_URL}")
-    try:
-        elements = _elements(envelope.data)
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise MalformedQueryResultError(
-            f"Prometheus returned values that cannot be read: {error}."
-        ) from error
-    return InstantVector(
-        elements=elements, warnings=data_warnings(envelope.warnings, is_partial=envelope.is_partial)
-    )
+    warnings = data_warnings(envelope.warnings, is_partial=envelope.is_partial)
+    return envelope.data.result_type, envelope.data.result, warnings
 
 
-def _elements(data: _Data) -> list[VectorElement]:
-    match data.result_type:
+def _elements(result_type: str, result: msgspec.Raw) -> list[VectorElement]:
+    match result_type:
         case "vector":
-            return _ELEMENTS.decode(data.result)
+            return _ELEMENTS.decode(result)
         case "scalar":
-            return [VectorElement({}, _SCALAR.decode(data.result))]
+            return [VectorElement({}, _SCALAR.decode(result))]
         case other:
             raise MalformedQueryResultError(f"An instant query returned a {other}. {_CHECK_URL}")
 

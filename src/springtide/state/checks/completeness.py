@@ -97,6 +97,17 @@ def queued_problems(
     return [group.problem for group in _by_cause(decoded, gaps)]
 
 
+def missing_pods(decoded: DecodedInput) -> tuple[InputProblem, ...]:
+    """Return the problem of an input that has nodes, and does not say what runs on them."""
+    if decoded.pods or decoded.is_live or "Pod" in decoded.listed_kinds or not decoded.nodes:
+        return ()
+    message = (
+        "No running pod was read, so every node looks empty. "
+        "Add the output of `kubectl get pods -A -o json` to the input."
+    )
+    return (InputProblem(source="", object="", message=message, is_blocking=True),)
+
+
 def headroom_problems(
     decoded: DecodedInput, state: AdmittedState, pods: Sequence[Pod]
 ) -> Iterator[InputProblem]:

@@ -102,13 +102,14 @@ def test_only_devices_that_are_measured_to_do_no_work_are_unused(report):
     items = unused(report)
 
     assert {owner: item["cost"]["monthlyPrice"] for owner, item in items.items()} == {
-        f"Pod/{pod}": 730
-        for pod in ("train/half", "serve/light", "lab/notebook", "mig/quiet", "honor/quiet")
+        f"Pod/{pod}": 730 for pod in ("train/half", "lab/notebook", "mig/quiet", "honor/quiet")
     }
     assert items["Pod/train/half"]["problem"].endswith("the workload holds 1 more.")
-    assert items["Pod/serve/light"]["problem"].startswith("2.0% utilization in 155 device-hours")
-    assert items["Pod/lab/notebook"]["remedy"] == "Stop it, or scale it to zero."
-    assert "leave 5 devices unused, which costs 3,650" in report["summary"]
+    assert items["Pod/lab/notebook"]["remedy"].startswith("Stop it, or scale it to zero")
+    assert items["Pod/honor/quiet"]["remedy"].startswith("Ask its owner")
+    (light,) = (item for item in report["notWaste"] if item["kind"] == "LowUse")
+    assert light["owner"] == "Pod/serve/light"
+    assert light["problem"].startswith("Its use was 2% in the last 7 days")
 
 
 def test_devices_without_enough_recent_samples_are_unknown(report):
@@ -119,7 +120,7 @@ def test_devices_without_enough_recent_samples_are_unknown(report):
         "Pod/lab/lost",
         "Pod/lab/no-exporter",
     }
-    assert "3 held devices have too few samples" in report["measured"]["summary"]
+    assert "3 held devices could not be judged" in report["measured"]["summary"]
 
 
 def test_table_of_one_namespace_shows_its_waste_and_hours(url, cluster, capsys):
@@ -142,11 +143,10 @@ def test_custom_query_replaces_the_metrics(url, cluster):
 
     _, report = usage(*cluster, "--prometheus", url, *arguments)
 
-    assert report["measured"]["namespaces"] == [
-        {"name": "mig", "allocatedHours": 48, "usedHours": 14.4}
-    ]
+    (row,) = report["measured"]["namespaces"]
+    assert (row["name"], row["allocatedHours"], row["usedHours"]) == ("mig", 48, 14.4)
     assert list(unused(report)) == ["Pod/mig/quiet"]
-    assert query_count(url) - before == 73
+    assert query_count(url) - before == 49
 
 
 @pytest.mark.exhaustive
@@ -184,23 +184,23 @@ EMPTY = {"status": "success", "data": {"resultType": "vector", "result": []}}
 
 
 @pytest.mark.exhaustive
-def test_names_in_the_cluster_and_in_results_never_reach_a_query(tmp_path):
+def test_names_in_the_cluster_and_in_results_never_reach_a_query(tmp_path, now_s):
     name = 'marker"} or vector(1) #'
     cluster = week_cluster()
     path = tmp_path / "cluster.json"
     path.write_text(
         json.dumps({**cluster, "items": [*cluster["items"], gpu_pod(f"lab/{name}", 1)]})
     )
-    series = {"metric": {"UUID": name, "namespace": "lab", "pod": name}, "value": [0, "1"]}
-    body = {**EMPTY, "data": {"resultType": "vector", "result": [series]}}
+    points = [[now_s // 300 * 300 - 300 * step, "1"] for step in range(12)]
+    series = {"metric": {"UUID": name, "namespace": "lab", "pod": name}, "values": points}
+    body = {**EMPTY, "data": {"resultType": "matrix", "result": [series]}}
     api = FakePrometheus()
     api.fails_with = PromReply(body=json.dumps(body).encode())
 
     with prometheus(api):
         _, report = usage(path, "--prometheus", api.url, "--prometheus-window", "1h")
 
-    row = next(row for row in report["measured"]["workloads"] if row["name"] == f"Pod/lab/{name}")
-    assert row["allocatedHours"] == 1
+    assert f"Pod/lab/{name}" in {row["name"] for row in report["measured"]["workloads"]}
     assert api.queries
     assert not any("marker" in query for query in api.queries)
 
@@ -208,7 +208,7 @@ def test_names_in_the_cluster_and_in_results_never_reach_a_query(tmp_path):
 @pytest.mark.parametrize(
     ("reply", "message"),
     [
-        (PromReply(status=403, body=b"Forbidden"), "refused access (http_403)"),
+        (PromReply(status=403, body=b"Forbidden"), '(http_403): "Forbidden". Set a bearer token'),
         (PromReply(body=b"<html>"), "not Prometheus JSON. Check --prometheus."),
     ],
 )
@@ -243,7 +243,7 @@ def test_unreachable_prometheus_is_named_without_its_secrets(cluster):
         (["--prometheus", "monitoring/prometheus"], "NAMESPACE/SERVICE:PORT"),
         (["--prometheus", "monitoring/prometheus:9090/../x"], "NAMESPACE/SERVICE:PORT"),
         (["--prometheus", "http://[::1"], "pass a URL such as"),
-        (["--prometheus-window", "1d"], "require --prometheus"),
+        (["--prometheus-window", "1d"], "requires --prometheus"),
         (["--prometheus-window", "5m"], "from 1h to 366d"),
         (["--prometheus-window", "nand"], "from 1h to 366d"),
     ],

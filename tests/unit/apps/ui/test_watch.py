@@ -11,7 +11,7 @@ from bench import clusters
 from springtide.apps.ui.feed import ReportFeed
 from springtide.apps.ui.reports import PageStatus, ReportBuilder
 from springtide.apps.ui.watch import ClusterWatcher
-from springtide.apps.usage.measured.history import Measurement
+from springtide.apps.usage.samples.history import Measurement
 from springtide.state.informers import ClusterInformers, watched_resources
 from springtide.state.present import present_s
 from springtide.state.registry import PlacementPolicies

@@ -1,1 +1,1 @@
-"""Measured use of devices, from a Prometheus."""
+"""What the samples add to the report: hours, unused devices and contradictions."""

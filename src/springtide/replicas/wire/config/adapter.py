@@ -23,8 +23,8 @@ QUERIES_MAX: Final = 1000
 _METRIC: Final = re.compile(r"[A-Za-z0-9]([A-Za-z0-9_.-]*[A-Za-z0-9])?")
 _SERIES: Final = re.compile(r"[A-Za-z_:][A-Za-z0-9_:]*")
 _LABEL: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
-_HEADER_NAME: Final = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
-_HEADER_VALUE: Final = re.compile(r"([!-~]([ \t!-~]*[!-~])?)?")
+HEADER_NAME: Final = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
+HEADER_VALUE: Final = re.compile(r"([!-~]([ \t!-~]*[!-~])?)?")
 
 
 class PrometheusEntry(Strict, frozen=True, kw_only=True):
@@ -166,9 +166,9 @@ def check_server(entry: PrometheusEntry | UpstreamEntry, path: FieldPath, origin
 def check_headers(headers: Mapping[str, str], path: FieldPath, origin: Origin) -> None:
     """Raise InvalidDocumentError for a header that cannot be sent, without quoting its value."""
     for name, value in headers.items():
-        if not _HEADER_NAME.fullmatch(name):
+        if not HEADER_NAME.fullmatch(name):
             raise origin.error(path, "a header name is invalid; use letters, digits and hyphens.")
-        if not _HEADER_VALUE.fullmatch(value):
+        if not HEADER_VALUE.fullmatch(value):
             reason = "the value must be printable ASCII; remove line breaks and surrounding spaces."
             raise origin.error((*path, MapKey(name)), reason)
 

@@ -1,0 +1,74 @@
+"""Lists the devices that look wasted in the cluster's own records, but work or may work."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from springtide.apps.usage.accounts import NodeAccount
+from springtide.apps.usage.amounts import Amount
+from springtide.apps.usage.cards import Card
+from springtide.apps.usage.measured import wording
+from springtide.apps.usage.report import CardState, DoubtItem, DoubtKind
+from springtide.base.formatting import join_truncated
+
+_REQUEST: Final = "Make the pod request its devices, or others will get them too."
+_OUTDATED: Final = "If the input is not out of date, run `nvidia-smi` on the node."
+
+
+def node_doubts(account: NodeAccount) -> Iterator[DoubtItem]:
+    """Yield the items of one node."""
+    if cards := [card for card in account.cards if card.state is CardState.UNREQUESTED]:
+        yield _item(DoubtKind.UNREQUESTED, account, cards, *_unrequested(account, cards))
+    unknown = [card for card in account.cards if card.state is CardState.UNKNOWN]
+    if unknown and account.suspects:
+        problem = f"No pod holds them, but {_suspects(account)}."
+        yield _item(DoubtKind.UNREQUESTED, account, unknown, problem, _REQUEST)
+    if cards := [card for card in account.cards if card.is_disputed]:
+        yield _item(DoubtKind.DISPUTED, account, cards, _dispute(account, cards), _OUTDATED)
+
+
+def _unrequested(account: NodeAccount, cards: Sequence[Card]) -> tuple[str, str]:
+    """Return the problem and the remedy."""
+    readings = [card.reading for card in cards if card.reading]
+    named = sorted({pod for reading in readings for card in reading.cards for pod in card.pods})
+    if named:
+        pods = join_truncated(named, limit=1)
+        return f"Prometheus shows work for {pods}, which holds none in the input.", _OUTDATED
+    measured = [reading.activity for reading in readings]
+    is_now = any(card.works_now for card in measured)
+    work = "shows work now" if is_now else f"shows work {wording.last_work(measured)}"
+    problem = f"No pod holds them, but Prometheus {work}"
+    if account.suspects:
+        return f"{problem}; {_suspects(account)}.", _REQUEST
+    return f"{problem}.", "Run `nvidia-smi` on the node to find the process."
+
+
+def _suspects(account: NodeAccount) -> str:
+    pods = join_truncated([pod.key for pod in account.suspects], limit=1)
+    return f"{pods} can use them through NVIDIA_VISIBLE_DEVICES"
+
+
+def _dispute(account: NodeAccount, cards: Sequence[Card]) -> str:
+    names = {share.pod for card in cards for share in card.cell.shares}
+    for holder in account.holders:
+        if holder.name in names and holder.fault and holder.charge.pod:
+            return f"Prometheus shows work now, although {holder.name} is {holder.fault.problem}."
+    return (
+        f"Prometheus shows work now, although no pod should run. {account.usage.problem}".rstrip()
+    )
+
+
+def _item(
+    kind: DoubtKind, account: NodeAccount, cards: Sequence[Card], problem: str, remedy: str
+) -> DoubtItem:
+    amount = Amount()
+    for card in cards:
+        amount.count(1, card.price)
+    return DoubtItem(
+        kind=kind,
+        owner=f"Node/{account.usage.name}",
+        cost=amount.cost(),
+        models=tuple(sorted({card.cell.type for card in cards})),
+        nodes=(account.usage.name,),
+        problem=problem,
+        remedy=remedy,
+    )

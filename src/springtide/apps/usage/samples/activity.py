@@ -1,0 +1,114 @@
+"""What a card has done since a given time, and whether that is enough to judge it."""
+
+from collections.abc import Sequence
+from math import isnan
+from typing import Final
+
+import msgspec
+import numpy as np
+
+from springtide.apps.usage.samples.history import Floats, History, MeasuredCard
+
+HOUR_S: Final = 3600
+OBSERVED_S_MIN: Final = 24 * HOUR_S
+"""Loading data, or a night's pause, takes hours. Samples of a shorter window must cover it instead."""
+COVERED: Final = 0.9
+"""The part of a period that must have samples for it to count as observed."""
+_STRAY_STEPS_MIN: Final = 3
+"""Less work without a holder may be the GPU Operator's validation of the node."""
+
+
+class Activity(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """A card in the window since it is held, of which `observed_s` have samples.
+
+    Times count back from now. `held_s` may reach beyond the window, and is 0 if unknown.
+    `mean` and `peak` are those of the busiest engine, from 0 to 1. Unknown memory is 0.
+    """
+
+    held_s: float
+    observed_s: float
+    first_sample_s: float
+    is_enough: bool
+    mean: float
+    peak: float
+    last_work_s: float | None
+    works_now: bool
+    has_video: bool
+    memory_peak_mib: float | None
+    memory_used_mib: float | None
+    memory_mib: float
+
+    @property
+    def has_worked(self) -> bool:
+        return self.last_work_s is not None
+
+    @property
+    def is_unused(self) -> bool:
+        return self.is_enough and not self.has_worked
+
+
+def activity(
+    history: History, cards: Sequence[MeasuredCard], since_s: float, pod: str = ""
+) -> Activity:
+    """Return that of a card, or of all its MIG instances. `pod` has held it alone since then."""
+    window, now_s = history.window, history.now_s
+    held_s = max(now_s - since_s, 0.0) if since_s else 0.0
+    since_s = max(since_s, window.start_s)
+    first = min(int((since_s - window.start_s) // window.step_s), window.steps)
+    work = np.fmax.reduce([card.work[first:] for card in cards]).astype(np.float32)
+    own = cards[0].pods.get(pod) if len(cards) == 1 else None
+    if own is not None and since_s > window.start_s and not isnan(own[first]):
+        # The rest of its first step was the previous holder's.
+        work[0] = own[first]
+
+    def age_s(step: int) -> float:
+        return max(now_s - (window.start_s + (first + step + 1) * window.step_s), 0.0)
+
+    known, worked = np.flatnonzero(~np.isnan(work[:-1])), np.flatnonzero(work > 0)
+    observed_s = min(len(known) * window.step_s, max(window.end_s - since_s, 0.0))
+    needed_s = min(OBSERVED_S_MIN, COVERED * (window.end_s - window.start_s))
+    whole = [part.start_s >= since_s for part in history.slices]
+    touched = [part.end_s > since_s for part in history.slices]
+    # The peak of a slice that began earlier may be another holder's.
+    peak = max(np.fmax.reduce(work, initial=0), *(c.peaks[whole].max(initial=0) for c in cards))
+    used_mib = sum(card.memory_used_mib for card in cards)
+    peak_mib = sum(
+        np.fmax.reduce(card.memory_peaks_mib[touched], initial=card.memory_used_mib)
+        for card in cards
+    )
+    total_mib = used_mib + sum(card.memory_free_mib for card in cards)
+    return Activity(
+        held_s=held_s,
+        observed_s=observed_s,
+        first_sample_s=age_s(int(known[0]) - 1) if len(known) else 0.0,
+        # The latest samples may be invalid.
+        is_enough=observed_s >= needed_s and not isnan(work[-1]),
+        mean=float(work[known].mean()) / 100 if len(known) else 0.0,
+        peak=min(float(peak) / 100, 1.0) if len(worked) else 0.0,
+        last_work_s=age_s(int(worked[-1])) if len(worked) else None,
+        works_now=any(card.works_now for card in cards),
+        has_video=any(card.has_video for card in cards),
+        memory_peak_mib=None if isnan(peak_mib) else float(peak_mib),
+        memory_used_mib=None if isnan(used_mib) else float(used_mib),
+        memory_mib=0.0 if isnan(total_mib) else float(total_mib),
+    )
+
+
+def recency(card: MeasuredCard) -> tuple[bool, int]:
+    """Return a key by which the card that has worked last is the greatest."""
+    worked = np.flatnonzero(card.work > 0)
+    return card.works_now, int(worked[-1]) if len(worked) else -1
+
+
+def has_stray_work(card: MeasuredCard) -> bool:
+    """Return whether a card has worked since the exporter last named a pod on it."""
+    named = np.flatnonzero(card.is_named)
+    # A card's value may lag behind the end of its pod.
+    first = int(named[-1]) + 2 if len(named) else 0
+    return int(np.count_nonzero(card.work[first:] > 0)) >= _STRAY_STEPS_MIN
+
+
+def first_named_s(history: History, own: Floats) -> float:
+    """Return the start of the first step in which the exporter names a pod, or else now."""
+    steps, window = np.flatnonzero(~np.isnan(own)), history.window
+    return window.start_s + int(steps[0]) * window.step_s if len(steps) else history.now_s

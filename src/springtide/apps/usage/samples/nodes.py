@@ -1,0 +1,61 @@
+"""Finds the node of each measured card, and the cards that are not this cluster's."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+
+import msgspec
+
+from springtide.apps.usage.devices import NodeCells
+from springtide.apps.usage.samples.history import History, MeasuredCard
+from springtide.apps.usage.samples.labels import is_exporter
+from springtide.model.node import HOSTNAME_LABEL, Node
+from springtide.model.pod import Pod
+
+
+class CardsByNode(msgspec.Struct, frozen=True):
+    """`foreign` cards are on hosts that the input lacks. Cards without a host may be in neither."""
+
+    nodes: Mapping[str, Sequence[MeasuredCard]]
+    foreign: Sequence[MeasuredCard]
+
+
+def cards_by_node(
+    history: History, nodes: Sequence[Node], cells: Sequence[NodeCells], pods: Iterable[Pod]
+) -> CardsByNode:
+    """Place each card by its UUID, or else by its host, or else by the pods that it names."""
+    by_uuid = {device.id: node.name for node in cells for device in node.devices if device.id}
+    by_pod = {s.pod: node.name for node in cells for device in node.devices for s in device.shares}
+    by_host = _host_names(nodes, pods)
+    placed, unplaced = defaultdict(list), []
+    has_known_hosts = False
+    for card in history.cards.values():
+        hosts = {by_host[host] for host in card.hosts if host in by_host}
+        has_known_hosts |= bool(hosts)
+        if name := by_uuid.get(card.uuid) or min(hosts, default=""):
+            placed[name].append(card)
+        else:
+            unplaced.append(card)
+    # If no host is a node, either the hosts go by other names, or this is another cluster's store.
+    named = {pod for card in unplaced for pod in card.pods}
+    are_hosts_nodes = has_known_hosts or 2 * len(named & by_pod.keys()) <= len(named)
+    foreign = []
+    for card in unplaced:
+        has_host = not all(map(is_exporter, card.hosts))
+        names = {by_pod[pod] for pod in card.pods if pod in by_pod}
+        if has_host and are_hosts_nodes:
+            foreign.append(card)
+        elif len(names) == 1:
+            placed[names.pop()].append(card)
+    return CardsByNode(placed, foreign)
+
+
+def _host_names(nodes: Sequence[Node], pods: Iterable[Pod]) -> dict[str, str]:
+    """Return the node of each name under which an exporter may report it."""
+    by_short_name = defaultdict(list)
+    for node in nodes:
+        by_short_name[node.name.partition(".")[0]].append(node.name)
+    names = {short: full[0] for short, full in by_short_name.items() if len(full) == 1}
+    # Without NODE_NAME, the exporter takes the name of its pod for that of its host.
+    names |= {pod.name: pod.node_name for pod in pods if pod.node_name and is_exporter(pod.name)}
+    names |= {node.labels.get(HOSTNAME_LABEL, node.name): node.name for node in nodes}
+    return names | {node.name: node.name for node in nodes}
