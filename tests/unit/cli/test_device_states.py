@@ -1,5 +1,7 @@
 """How many cards a node has, and their state when its plugin or the node itself is not up."""
 
+import json
+
 import pytest
 
 from springtide.apps.ui.attention import attention
@@ -27,7 +29,7 @@ from tests.support.builders.device_holders import (
 )
 from tests.support.builders.gpu_clusters import GPU, hami_node
 from tests.support.builders.node_groups import decoded
-from tests.support.builders.scale_down import pod_on_card, report_of
+from tests.support.builders.scale_down import invoke, pod_on_card, report_of
 
 ONE_T4, FOUR_T4, EIGHT_H100 = "g4dn.xlarge", "g4dn.12xlarge", "p5.48xlarge"
 COUNT, REPLICAS = f"{GPU}.count", f"{GPU}.replicas"
@@ -80,7 +82,11 @@ def offering(node, capacity, allocatable):
     ],
 )
 def test_time_slices_do_not_count_as_cards(instance_type, units, labels, expected):
-    assert states(cloud_node("a", instance_type, units, labels), holder("p", "a", 1)) == expected
+    items = cloud_node("a", instance_type, units, labels), holder("p", "a", 1)
+    snapshot = json.loads(invoke("snapshot", {"kind": "List", "items": items}).stdout)
+
+    assert states(*items) == expected
+    assert report_of("usage", snapshot)["total"]["devices"] == sum(expected)
 
 
 @pytest.mark.parametrize("model", [whole, time_sliced, hami, claimed, unnamed_chips, named_chips])

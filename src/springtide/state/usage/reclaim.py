@@ -26,7 +26,7 @@ from springtide.state.usage.holders import holds_devices
 from springtide.state.workload_demand import without_pods
 from springtide.wire.documents import DecodedInput
 
-WORKLOADS_MAX: Final = 40
+WORKLOADS_MAX: Final = 30
 """`unblocked_jobs` tries this many workloads."""
 REBUILT_PODS_MAX: Final = 5_000
 """It evaluates the input again only until that has covered this many pods in all."""

@@ -140,6 +140,15 @@ def test_fewest_workloads_are_named(gpus, names):
     assert [word.partition("/")[2] for word in text.split() if "/" in word] == names
 
 
+def test_workloads_with_the_same_fault_share_a_clause():
+    holders = [holder(name, "a", 4, main=CRASHING) for name in "pq"]
+
+    assert advice(node(), *holders, *pending("train", 8)) == (
+        "Stop Pod default/p and Pod default/q (8 GPUs: 2 pods are in CrashLoopBackOff); "
+        "this job then starts."
+    )
+
+
 def test_workload_with_working_pods_is_not_to_be_stopped_as_a_whole():
     pods = of_job("mixed", holder("p", "a", 4, main=CRASHING), holder("q", "a", 4))
 

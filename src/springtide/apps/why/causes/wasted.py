@@ -20,7 +20,8 @@ from springtide.state.usage.reclaim import Reclaimer
 TRIALS_MAX: Final = 48
 """Each of the two searches, from all workloads down and from single ones up, has this many."""
 REBUILT_PODS_MAX: Final = 30_000
-NAMED_MAX: Final = 3
+NAMED_MAX: Final = 8
+"""To get more workloads stopped is no cheap way to start one job."""
 
 
 class _Waster(NamedTuple):
@@ -59,7 +60,9 @@ class WastedRoom:
 
         with reclaimer.trials():
             names = _fewest(tuple(wasters), starting, set(map(workload_name, pending)))
-        if not names or not self._starts(reclaimer.evaluate_without(pods_of(names)), pending):
+        if not 0 < len(names) <= NAMED_MAX:
+            return ""
+        if not self._starts(reclaimer.evaluate_without(pods_of(names)), pending):
             return ""
         return f"{_describe({name: wasters[name] for name in names})}; this job then starts"
 
@@ -128,23 +131,27 @@ def _pieces(names: tuple[str, ...]) -> Iterator[tuple[str, ...]]:
 
 
 def _describe(wasters: Mapping[str, _Waster]) -> str:
+    """Name all workloads. Those with the same fault share a clause."""
+    alike = defaultdict(list)
+    for name, waster in wasters.items():
+        alike[_action(waster), waster.faults[0].problem].append(name)
     steps = []
-    for name, waster in islice(wasters.items(), NAMED_MAX):
-        label, fault = name.replace("/", " ", 1), waster.faults[0]
-        if waster.pods[0].is_terminating:
-            action = f"clear the old pods of {label}"
-        elif fault.job:
-            action = f"delete {label}"
-        elif waster.is_partial:
-            action = f"stop the failing pods of {label}"
-        else:
-            action = f"stop {label}"
-        alike = sum(other.problem == fault.problem for other in waster.faults)
-        state = f"{pluralize_is(alike, 'pod')} {fault.problem}"
-        if alike < len(waster.pods):
-            state += f", and {len(waster.pods) - alike} more without work"
-        devices = format_devices(waster.pods)
-        steps.append(f"{action} ({devices}: {state})" if devices else f"{action} ({state})")
-    if others := len(wasters) - len(steps):
-        steps.append(f"{others} more that `springtide usage` lists as not running")
+    for (action, problem), names in alike.items():
+        pods = [pod for name in names for pod in wasters[name].pods]
+        count = sum(fault.problem == problem for name in names for fault in wasters[name].faults)
+        state = f"{pluralize_is(count, 'pod')} {problem}"
+        if count < len(pods):
+            state += f", and {len(pods) - count} more without work"
+        if devices := format_devices(pods):
+            state = f"{devices}: {state}"
+        labels = join_words([name.replace("/", " ", 1) for name in names])
+        steps.append(f"{action} {labels} ({state})")
     return join_words(steps)
+
+
+def _action(waster: _Waster) -> str:
+    if waster.pods[0].is_terminating:
+        return "clear the old pods of"
+    if waster.faults[0].job:
+        return "delete"
+    return "stop the failing pods of" if waster.is_partial else "stop"
