@@ -6,6 +6,7 @@ makes the result incomplete.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from functools import cache
 from itertools import chain, filterfalse
 
 import numpy as np
@@ -73,6 +74,7 @@ class NodeHolds:
         self._cluster = cluster
         self._ledger = cluster.tables.ledger
         self._now_s = now_s
+        self._workload = cache(self._workload_on)
         self._rules = DrainRules.of(cluster, options, now_s)
         self._pools = dict(pool_rules(decoded.pool_objects))
         self._relevance = evaluation.relevance
@@ -290,7 +292,7 @@ class NodeHolds:
         blocked = self._rules.check(jobs).blocked
         return blocked if blocked and blocked.pod_reason is BlockingReason.JOB_UNKNOWN else None
 
-    def _workload(self, name: str) -> list[Pod]:
+    def _workload_on(self, name: str) -> Sequence[Pod]:
         return [pod for pod in self._cluster.pods_on(name) if is_workload(pod, self._now_s)]
 
 

@@ -93,6 +93,21 @@ def test_gke_reservation_has_the_list_price_unless_a_row_gives_another(tmp_path)
     assert report_of("consolidate", objects, "--prices", str(prices))["removable"][0]["price"] == 3
 
 
+@pytest.mark.exhaustive
+@pytest.mark.parametrize(
+    ("labels", "savings"), [({}, {"a": 7300, "b": -2920}), (PREPAID[0], {"a": 0})]
+)
+def test_optimize_replaces_a_node_unless_it_is_reserved(labels, savings):
+    template = {"capacity": {"cpu": 64, "memory": "256Gi", "pods": 110, GPU: 8}}
+    groups = node_groups(a={"price": 10}, b={"price": 4, "template": template})
+    objects = [groups, gpu_node("a-1", labels), running_pod("web", "a-1", {GPU: 6})]
+
+    flags = "--optimize=cost", "--scale-down-allow-smaller-devices"
+    pools = report_of("consolidate", objects, *flags)["pools"]
+
+    assert {pool["name"]: pool["monthlySaving"] for pool in pools} == savings
+
+
 def karpenter_pool(budgets, *others, size=3):
     disruption = {} if budgets is None else {"budgets": budgets}
     pool = api_object("NodePool", "gpu", version="karpenter.sh/v1")
@@ -174,6 +189,20 @@ def test_autoscaler_that_does_not_work_is_named_for_its_own_nodes(document, labe
 
     assert len(causes) == bool(expected)
     assert all(f"the autoscaler removes no node: {expected}" in cause for cause in causes)
+
+
+@pytest.mark.parametrize("is_crashing", [True, False])
+def test_karpenter_is_named_if_its_pod_does_not_run(is_crashing):
+    pod = running_pod("karpenter-5d4f8c9b7-x2k4q", "b-1")
+    pod["metadata"]["namespace"] = "kube-system"
+    state = {"waiting": {"reason": "CrashLoopBackOff"}} if is_crashing else {"running": {}}
+    pod["status"] = {"phase": "Running", "containerStatuses": [{"name": "main", "state": state}]}
+
+    causes = held_by(karpenter_pool(None, plain_node("b-1"), pod))
+
+    assert ["is not running (CrashLoopBackOff)" in cause for cause in causes] == [
+        True
+    ] * is_crashing
 
 
 def test_many_nodes_are_counted_by_pool_with_devices_first():
