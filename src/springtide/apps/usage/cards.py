@@ -46,7 +46,7 @@ def judge(
         state = _held_state(cell, faulty)
         if reading and state is CardState.RUNNING and reading.activity.is_unused:
             state = CardState.UNUSED
-        elif reading and state is not CardState.RUNNING and reading.activity.works_now:
+        elif reading and state is not CardState.RUNNING and reading.activity.holder_works_now:
             state, is_disputed = CardState.RUNNING, True
     return Card(
         cell=cell,
@@ -63,7 +63,9 @@ def _free_state(cell: DeviceCell, reading: Reading | None, doubts: NodeDoubts) -
         return CardState.UNREQUESTED
     if cell.state is DeviceState.UNAVAILABLE:
         return CardState.STARTING if doubts.is_starting else CardState.UNAVAILABLE
-    if doubts.may_have_users and not (reading and reading.activity.is_enough):
+    if doubts.may_have_users and not (
+        reading and reading.is_certain and reading.activity.is_enough
+    ):
         return CardState.UNKNOWN
     return CardState.IDLE
 

@@ -8,6 +8,7 @@ import msgspec
 import numpy as np
 
 from springtide.apps.usage.samples.history import Floats, History, MeasuredCard
+from springtide.apps.usage.samples.queries import RECENT_S
 
 HOUR_S: Final = 3600
 OBSERVED_S_MIN: Final = 24 * HOUR_S
@@ -41,6 +42,11 @@ class Activity(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     @property
     def has_worked(self) -> bool:
         return self.last_work_s is not None
+
+    @property
+    def holder_works_now(self) -> bool:
+        """Return whether it works now, and that cannot have been the previous holder."""
+        return self.works_now and not 0 < self.held_s <= RECENT_S
 
     @property
     def is_unused(self) -> bool:

@@ -50,7 +50,7 @@ class NodeSamples(msgspec.Struct, frozen=True, kw_only=True):
 class Reading(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """What was measured on one device, since its first pod started.
 
-    Unless it `is_certain`, the card is one of the node's, but its pods may be on another.
+    Unless it `is_certain`, the card is one of the node's, but may be another of its devices.
     `starts_s` are those of its pods. `idle_pods` do nothing on a card that works for others.
     """
 
@@ -192,7 +192,10 @@ class _Joiner:
         return {share.pod for share in self.devices[index].shares}
 
     def match_the_rest(self, faulty: Set[str]) -> None:
-        """Without knowing who has which card, explain as much of the work by pods as possible."""
+        """Without knowing who has which card, take the work for that of the pods that run.
+
+        Any more goes to the free devices, and only then to the pods that should not be working.
+        """
         cards = self._cards
         if self._samples.is_older:
             # The work of a pod that has ended since says nothing about now.
@@ -201,7 +204,7 @@ class _Joiner:
 
         def claim(index: int) -> tuple[bool, bool, bool]:
             pods = self._pods_on(index)
-            return not pods - faulty, not pods, devices[index].state is _UNAVAILABLE
+            return not pods - faulty, bool(pods), devices[index].state is _UNAVAILABLE
 
         indexes = sorted(self._open, key=claim)
         cards = sorted(cards, key=lambda cards: max(map(recency, cards)), reverse=True)
@@ -216,9 +219,9 @@ class _Joiner:
             len(indexes) == 1 or not any(worked) or (len(pods), held) == (1, len(cards))
         )
         for index, each, has_worked in zip(indexes, cards, worked, strict=False):
-            if is_complete and has_one_answer:
+            if not held or (is_complete and has_one_answer):
                 self._match(index, each)
-            elif is_complete or has_worked or not held:
+            elif is_complete or has_worked:
                 self._match(index, each, since_s=since_s)
 
     def _has_guessed_shares(self) -> bool:
@@ -234,7 +237,7 @@ class _Joiner:
             self.readings[index] = Reading(
                 cards=cards,
                 activity=activity(history, cards, 0.0),
-                is_certain=True,
+                is_certain=since_s is None or not activity(history, cards, since_s).has_worked,
                 is_stray=self._is_stray(device, cards),
             )
         elif since_s is not None:
@@ -249,9 +252,9 @@ class _Joiner:
         first_s, last_s = min(starts_s.values()), max(starts_s.values())
         only_pod = device.shares[0].pod if len(starts_s) == 1 else ""
         measured = activity(history, cards, first_s, only_pod)
-        if last_s > first_s and not activity(history, cards, last_s).is_enough:
+        if last_s > first_s and not measured.has_worked:
             # The newest pod may be about to work.
-            measured = replace(measured, is_enough=False)
+            measured = activity(history, cards, last_s)
         idle_pods = {}
         if measured.has_worked and len(starts_s) > 1 and not self._samples.has_mps:
             for pod, start_s in starts_s.items():
