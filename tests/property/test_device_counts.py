@@ -9,7 +9,6 @@ from hypothesis import strategies as st
 
 from springtide.apps import headroom
 from springtide.apps.ui.reports import ReportBuilder
-from springtide.apps.usage import run as usage
 from springtide.model.prices import HOURS_PER_MONTH
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import DecodedInput
@@ -19,6 +18,7 @@ from tests.support.builders.gpu_clusters import GPU, hami_node, node_groups, pla
 from tests.support.builders.node_groups import decoded
 from tests.support.builders.scale_down import pod_on_card
 from tests.support.fakes.clock import FixedClock
+from tests.support.harness.usage import usage_report
 from tests.support.sampling import examples
 
 NPU = "huawei.com/Ascend910"
@@ -110,7 +110,7 @@ def test_all_reports_count_the_same_idle_and_unavailable_devices(nodes):
     expected = allocated, idle, DEVICES * len(nodes) - allocated - idle
     cluster, policies = decoded(*objects), PlacementPolicies()
 
-    total = usage.run(cluster, policies).total
+    total = usage_report(cluster).total
     request = headroom.HeadroomRequest(about=("given",))
     pools = headroom.run(cluster, request, clock=FixedClock()).pools
     page = ReportBuilder(policies, group_by_label="", previous=DecodedInput()).count(cluster)
@@ -170,7 +170,7 @@ def test_states_add_up_to_the_bill_and_items_to_the_waste(nodes):
         sum(prices) * HOURS_PER_MONTH,
     ]
 
-    report = usage.run(decoded(*objects, NO_PODS, node_groups(**groups)), PlacementPolicies())
+    report = usage_report(decoded(*objects, NO_PODS, node_groups(**groups)))
 
     bill, total = report.bill, report.total
     wasted = {"NotRunning": bill.not_running, "Idle": bill.idle, "Unavailable": bill.unavailable}

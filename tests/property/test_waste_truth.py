@@ -11,12 +11,10 @@ import numpy as np
 import pytest
 
 from springtide.apps.groups import resolve_groups
-from springtide.apps.usage import run as usage
 from springtide.apps.usage.report import UsageReport
 from springtide.cli.main import run
 from springtide.edge.machine import MachineWallClock
 from springtide.model.prices import HOURS_PER_MONTH
-from springtide.state.registry import PlacementPolicies
 from tests.support.builders.card_truth import (
     CARDS,
     DAY,
@@ -32,6 +30,7 @@ from tests.support.builders.measured_week import STALE
 from tests.support.builders.scale_down import decoded
 from tests.support.fakes.sample_store import measurement_of
 from tests.support.harness.prometheus_history import Series, prometheus_with
+from tests.support.harness.usage import usage_report
 from tests.support.sampling import exhaustive
 
 REAL_SEEDS = range(24)
@@ -46,7 +45,7 @@ def now_s():
 def report_of(truth, now_s):
     measurement = measurement_of(samples_of(truth), now_s, 60 * WINDOW)
     cluster = resolve_groups(decoded(cluster_of(truth, now_s)), label="")
-    return usage.run(cluster, PlacementPolicies(), measurement=measurement)
+    return usage_report(cluster, measurement)
 
 
 def check_no_working_card_is_wasted(truth, report):

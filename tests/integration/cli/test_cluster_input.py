@@ -83,11 +83,12 @@ def test_usage_is_the_same_without_the_kinds_that_it_skips(tmp_path, capsys):
     ):
         metadata = {"name": "extra", "namespace": "default", "uid": kind}
         objects.append({"apiVersion": version, "kind": kind, "metadata": metadata, **fields})
+    command = ["usage", "-l", "!absent", "-ojson"]
 
     with api_server(objects) as server:
-        live_code = run(["usage", "--kubeconfig", kubeconfig(tmp_path / "c", server.url), "-ojson"])
+        live_code = run([*command, "--kubeconfig", kubeconfig(tmp_path / "c", server.url)])
     live = report(capsys.readouterr().out)
-    file_code = run(["usage", write_list(tmp_path / "dump.json", objects), "-ojson"])
+    file_code = run([*command, write_list(tmp_path / "dump.json", objects)])
     complete = report(capsys.readouterr().out)
 
     assert not any(server.count(PATHS[kind]) for kind in SKIPPED_KINDS)

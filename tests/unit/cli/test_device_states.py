@@ -5,10 +5,8 @@ import json
 import pytest
 
 from springtide.apps.ui.attention import attention
-from springtide.apps.usage import run as usage
 from springtide.apps.usage.devices import DeviceLister
 from springtide.state.cluster_state import build_cluster_state
-from springtide.state.registry import PlacementPolicies
 from tests.property.test_device_counts import (
     DEVICES,
     claimed,
@@ -30,6 +28,7 @@ from tests.support.builders.device_holders import (
 from tests.support.builders.gpu_clusters import GPU, hami_node
 from tests.support.builders.node_groups import decoded
 from tests.support.builders.scale_down import invoke, pod_on_card, report_of
+from tests.support.harness.usage import usage_report
 
 ONE_T4, FOUR_T4, EIGHT_H100 = "g4dn.xlarge", "g4dn.12xlarge", "p5.48xlarge"
 COUNT, REPLICAS = f"{GPU}.count", f"{GPU}.replicas"
@@ -163,7 +162,7 @@ def test_young_node_without_devices_is_starting(created, condition, gpus, is_dat
     cluster = decoded(node)
 
     (cells,) = DeviceLister().devices(cluster, build_cluster_state(cluster)).nodes
-    alarms = attention(usage.run(cluster, PlacementPolicies()), [], None, None, None)
+    alarms = attention(usage_report(cluster), [], None, None, None)
 
     assert cells.is_starting is is_starting
     assert ((cells.problem, cells.remedy) == ("It is starting.", "")) is is_starting

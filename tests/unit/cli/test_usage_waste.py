@@ -223,7 +223,7 @@ def test_the_dearest_unused_workloads_are_listed_below_dearer_waste():
     for item in report["waste"][8:]:
         item["kind"] = "Unused"
 
-    lines = waste_table(msgspec.convert(report, UsageReport), TableStyle(width=80))
+    lines = waste_table(msgspec.convert(report, UsageReport), TableStyle())
 
     kinds = [line.split()[0] for line in map(click.unstyle, lines[1::2])]
     assert kinds == [*["Idle"] * 6, *["Unused"] * 3, "..."]

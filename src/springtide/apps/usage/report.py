@@ -5,6 +5,7 @@ from typing import Literal
 
 import msgspec
 
+from springtide.apps.usage.outlook import PoolOutlook
 from springtide.state.reporting.sections import InputReport, ProblemReport
 
 
@@ -130,7 +131,10 @@ class WasteKind(StrEnum):
 
 
 class WasteItem(msgspec.Struct, frozen=True, kw_only=True, rename="camel", gc=False):
-    """Devices that do no work. Their `owner` is a workload, `Node/name` or `NodeGroup/name`."""
+    """Devices that do no work. Their `owner` is a workload, `Node/name` or `NodeGroup/name`.
+
+    Each of the waiting jobs in `would_start` gets its nodes if the owner's wasting pods stop.
+    """
 
     kind: WasteKind
     owner: str
@@ -139,6 +143,7 @@ class WasteItem(msgspec.Struct, frozen=True, kw_only=True, rename="camel", gc=Fa
     nodes: tuple[str, ...]
     problem: str
     remedy: str
+    would_start: tuple[str, ...] = ()
 
 
 class DoubtKind(StrEnum):
@@ -223,7 +228,8 @@ class MeasuredUse(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 class UsageReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The result of `springtide usage`. Workloads are named `Kind/namespace/name`.
 
-    `waste` and `not_waste` are ranked by cost. With `-n` or `-l`, `bill`, `total` and `models` are still those of the
+    `waste` and `not_waste` are ranked by cost. `pools` says what can be done about the free devices.
+    With `-n` or `-l`, `bill`, `total` and `models` are still those of the
     cluster, and `waste` and `nodes` are those of the selected pods. `currency` is empty if the user
     has set prices.
 
@@ -249,6 +255,7 @@ class UsageReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     monthly_idle_price: float | None = None
     currency: str = ""
     price_sources: tuple[str, ...] = ()
+    pools: tuple[PoolOutlook, ...] = ()
     not_waste: tuple[DoubtItem, ...] = ()
     labels: tuple[ConsumerUsage, ...] = ()
     measured: MeasuredUse | msgspec.UnsetType = msgspec.UNSET

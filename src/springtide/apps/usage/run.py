@@ -4,8 +4,10 @@ from collections import defaultdict
 from collections.abc import Sequence
 from functools import partial
 
+import msgspec
 from msgspec.structs import asdict, replace
 
+from springtide.apps.consolidate.removals import evaluate_for_removals
 from springtide.apps.usage import waste
 from springtide.apps.usage.accounts import NodeAccount, NodeEvidence, PodFilter, node_account
 from springtide.apps.usage.amounts import Totals
@@ -14,6 +16,7 @@ from springtide.apps.usage.devices import ClusterDevices, DeviceLister, name_ord
 from springtide.apps.usage.doubts import node_doubts
 from springtide.apps.usage.measured.compose import MeasuredCluster, MeasuredResult, failure
 from springtide.apps.usage.measured.items import little_used, unused
+from springtide.apps.usage.outlook import compute_outlooks
 from springtide.apps.usage.report import (
     CardState,
     DoubtItem,
@@ -23,14 +26,19 @@ from springtide.apps.usage.report import (
     WasteItem,
 )
 from springtide.apps.usage.samples.history import Measurement
+from springtide.apps.usage.savings import (
+    jobs_that_would_start,
+    wasting_pods,
+    wasting_pools,
+    with_savings,
+)
 from springtide.apps.usage.summary import selected_summary, summary
+from springtide.base.clock import Clock
 from springtide.base.generations import GenerationCache
 from springtide.engine.scheduler.dra.pod_claims import claim_keys
-from springtide.model.node import Node
-from springtide.model.node_group import NodeGroup
-from springtide.model.node_labels import POOL_LABELS
+from springtide.model.node_group import pool_name
 from springtide.state.checks.completeness import headroom_problems, missing_pods
-from springtide.state.evaluation import Demand, Evaluation, evaluate
+from springtide.state.evaluation import Evaluation
 from springtide.state.queues.admission import Queues
 from springtide.state.registry import PlacementPolicies
 from springtide.state.relevance import Subject
@@ -39,20 +47,35 @@ from springtide.state.usage.holders import HolderFaults
 from springtide.wire.documents import DecodedInput
 
 
+class UsageRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """What to report. There is a row for each value of the pods' `label`."""
+
+    policies: PlacementPolicies
+    now_s: float
+    selection: PodFilter | None = None
+    label: str = ""
+
+
 def run(
     decoded: DecodedInput,
-    policies: PlacementPolicies,
-    selection: PodFilter | None = None,
+    request: UsageRequest,
     measurement: Measurement | None = None,
     *,
-    label: str = "",
+    clock: Clock,
 ) -> UsageReport:
-    """Return the report, with a row for each value of the pods' `label`."""
-    # Only running pods hold devices.
-    evaluation = evaluate(decoded, policies, scope=None, demand=Demand.NONE, queues=Queues.NONE)
-    return UsageCounter(selection, label).report(
-        evaluation, DeviceLister().devices(decoded, evaluation.state), measurement
+    """Return the report."""
+    full = evaluate_for_removals(decoded, request.policies)
+    # Only running pods hold devices, so no queue can make the count incomplete.
+    counted = Evaluation(
+        full.decoded, full.submitted, request.policies, scope=None, queues=Queues.NONE
     )
+    counter = UsageCounter(request.selection, request.label)
+    report = counter.report(counted, DeviceLister().devices(decoded, counted.state), measurement)
+    accounts = counter.accounts
+    pools = wasting_pools(accounts) if request.selection is None else ()
+    outlooks = compute_outlooks(full, pools, now_s=request.now_s, clock=clock)
+    starts = jobs_that_would_start(full, wasting_pods(report, accounts))
+    return with_savings(report, accounts, outlooks, starts)
 
 
 class UsageCounter:
@@ -159,7 +182,7 @@ class UsageCounter:
             price, pods = price_list.node_price(node, group), snapshot.evictable.residents.on(row)
             evidence = NodeEvidence(
                 cells=cells,
-                pool=_pool(node, group),
+                pool=pool_name(node, group),
                 price=price.hourly,
                 pods=pods,
                 faults=faults.on(pods),
@@ -197,14 +220,6 @@ def _items(
         items += (*waste.idle(accounts), *waste.unavailable(accounts))
         doubts += (item for account in accounts for item in node_doubts(account))
     return waste.ranked(items), waste.ranked(doubts)
-
-
-def _pool(node: Node, group: NodeGroup | None) -> str:
-    """Name a node's group, or the pool that was split into groups by zone and type; or ''."""
-    if group and not group.is_discovered:
-        return group.name
-    labelled = next((node.labels[key] for key in POOL_LABELS if key in node.labels), "")
-    return labelled or (group.name if group else "")
 
 
 def _model_usage(name: str, totals: Totals) -> ModelUsage:

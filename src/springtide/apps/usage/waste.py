@@ -49,11 +49,11 @@ def not_running(accounts: Sequence[NodeAccount]) -> Iterator[WasteItem]:
 
 
 def idle(accounts: Sequence[NodeAccount]) -> Iterator[WasteItem]:
-    """Yield an item for each pool and model with idle devices."""
+    """Yield an item for each pool with idle devices."""
     by_pool = defaultdict(list)
     for account in accounts:
         if CardState.IDLE in account.totals.states:
-            by_pool[account.pool, account.usage.models].append(account)
+            by_pool[account.pool].append(account)
     for members in by_pool.values():
         unused = sum(not account.usage.allocated for account in members)
         state = "unused" if unused else "partly used"

@@ -8,12 +8,12 @@ from msgspec.structs import replace
 from springtide.apps.groups import resolve_groups
 from springtide.apps.usage.accounts import PodFilter
 from springtide.apps.usage.report import UsageReport
-from springtide.apps.usage.run import run
+from springtide.apps.usage.run import UsageRequest, run
 from springtide.apps.usage.samples.history import Interest
 from springtide.base.selectors import MalformedSelectorError, parse_selector
 from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.flags import Flags, PolicyFlags
-from springtide.cli.input import InputFlags, read_input
+from springtide.cli.input import InputFlags, current_time_s, read_input
 from springtide.cli.namespace_check import require_namespace
 from springtide.cli.output.formats import DisplayFlags, print_report
 from springtide.cli.output.progress import Stopwatch, open_reporter
@@ -27,7 +27,7 @@ SKIPPED_KINDS: Final = frozenset(
     {"CSIDriver", "CSINode", "CSIStorageCapacity", "PodDisruptionBudget", "VolumeAttachment"}
     | {"NodeClaim"}
 )
-"""Only placing and evicting pods depends on these, and the report does neither."""
+"""These decide which nodes can go, which the report does not say for selected pods."""
 
 
 class UsageFlags(Flags, frozen=True):
@@ -47,7 +47,9 @@ def execute(flags: UsageFlags) -> UsageReport:
     selection, prometheus = _selection(flags), flags.prometheus.to_reader(flags.input.cluster)
     with open_reporter(flags.display.verbosity) as reporter:
         decoded = read_input(
-            *flags.input.resolve_report(), reporter=reporter, skipped_kinds=SKIPPED_KINDS
+            *flags.input.resolve_report(),
+            reporter=reporter,
+            skipped_kinds=SKIPPED_KINDS if selection else frozenset(),
         )
         require_namespace(decoded, flags.input.cluster.namespace)
         decoded = resolve_groups(replace(decoded, prices=prices), label=flags.input.group_by_label)
@@ -55,7 +57,13 @@ def execute(flags: UsageFlags) -> UsageReport:
         measurement = measure(prometheus, reporter, interest)
         stopwatch.end_reading()
         reporter.progress.begin("Counting devices")
-        report = run(decoded, flags.policy.to_policies(), selection, measurement, label=flags.label)
+        request = UsageRequest(
+            policies=flags.policy.to_policies(),
+            now_s=current_time_s(decoded),
+            selection=selection,
+            label=flags.label,
+        )
+        report = run(decoded, request, measurement, clock=stopwatch.clock)
     print_report(
         report,
         flags.display,

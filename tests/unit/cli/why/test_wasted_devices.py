@@ -4,8 +4,8 @@ import pytest
 
 from springtide.state.evaluation import evaluate
 from springtide.state.pod_owners import workload_name
+from springtide.state.reclaim import unblocked_jobs
 from springtide.state.registry import PlacementPolicies
-from springtide.state.usage.reclaim import unblocked_jobs
 from tests.support.builders import dra_manifests as dra
 from tests.support.builders import kueue, queued_jobs
 from tests.support.builders.device_holders import (

@@ -13,9 +13,9 @@ from springtide.base.clock import Clock
 from springtide.model.pod import Pod
 from springtide.state.evaluation import Evaluation
 from springtide.state.pod_owners import workload_name
+from springtide.state.reclaim import Reclaimer
 from springtide.state.reporting.text import join_words, pluralize_is
 from springtide.state.usage.holders import Fault, HolderFaults, holds_devices
-from springtide.state.usage.reclaim import Reclaimer
 
 TRIALS_MAX: Final = 48
 """Each of the two searches, from all workloads down and from single ones up, has this many."""
