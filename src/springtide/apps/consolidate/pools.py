@@ -112,9 +112,9 @@ def _with_cause(
     )
     if not kept:
         return pool
-    ((rule, count),) = Counter(entry.rule for entry in kept).most_common(1)
+    ((rule, _),) = Counter(entry.rule for entry in kept).most_common(1)
     example = next(entry for entry in kept if entry.rule is rule)
-    return replace(pool, reason=str(rule), reason_nodes=count, message=example.general_message)
+    return replace(pool, reason=str(rule), message=example.general_message)
 
 
 def _waiting_jobs(

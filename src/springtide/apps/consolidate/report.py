@@ -57,8 +57,8 @@ class PoolOutcome(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
     `monthly_saving` is that of the `removable` nodes less the `added` ones. It leaves out those
     that are `unpriced_nodes` or `prepaid_nodes`. `held_by` says why their autoscaler leaves them.
-    Of the nodes that have free room, `reason_nodes` stay for the commonest `reason`, which `message`
-    words, and `unevaluated_nodes` for lack of input. All are in a reservation if the pool `is_prepaid`.
+    Of the nodes that have free room, most stay for the `reason` that `message` words, and
+    `unevaluated_nodes` for lack of input. All are in a reservation if the pool `is_prepaid`.
     The `waiting` jobs would fit an empty node of the pool.
     """
 
@@ -73,7 +73,6 @@ class PoolOutcome(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     held_by: str = ""
     is_prepaid: bool = False
     reason: str = ""
-    reason_nodes: int = 0
     message: str = ""
     unevaluated_nodes: int = 0
     waiting: tuple[PoolWaiter, ...] = ()

@@ -99,8 +99,7 @@ def _advice(pool: PoolOutcome, currency: str) -> str:
         return f"No node can go. {_waiting(pool)}"
     if pool.reason == UnremovableReason.MIN_SIZE:
         return "It is paid for anyway, because the group is at its minimum size. Lower that."
-    stay = "1 node stays" if pool.reason_nodes == 1 else f"Each of {pool.reason_nodes} nodes stays"
-    return f"No node can go. {stay} because {pool.message}."
+    return f"No node can go: {pool.message}."
 
 
 def _saving(pool: PoolOutcome, currency: str) -> str:

@@ -40,6 +40,10 @@ class PrometheusSource(msgspec.Struct, frozen=True, kw_only=True):
                 "The API server passes no token on to a Service. Give --prometheus a URL, such as "
                 "that of `kubectl port-forward`."
             )
+        if self.proxy_path and any(name.startswith("impersonate-") for name in headers):
+            raise CredentialsError(
+                "An Impersonate- header is for the API server. Use --as instead."
+            )
         if AUTHORIZATION in headers and urlsplit(self.address).username:
             raise CredentialsError("Pass either a token, or a user and password in the URL.")
         return headers
