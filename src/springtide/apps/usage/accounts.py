@@ -60,6 +60,7 @@ class Holder(msgspec.Struct, kw_only=True, gc=False):
     fault: Fault | None
     cards: list[tuple[Card, float]] = []
     """Each with the part that it holds."""
+    wasted_cards: tuple[Card, ...] = ()
 
 
 class NodeEvidence(msgspec.Struct, frozen=True, kw_only=True):
@@ -179,6 +180,7 @@ def _count_card(
         totals.states[CardState.NOT_RUNNING].count(wasted, price)
         for holder, devices in _divided(wasted, stopped):
             holder.charge.wasted.count(devices, price)
+            holder.wasted_cards += (card,)
         rest -= wasted
     totals.states[card.state].count(rest, price)
     if card.state is not CardState.UNUSED:
@@ -186,6 +188,7 @@ def _count_card(
     if card.reading and card.reading.is_certain:
         for holder, devices in _divided(rest, running):
             holder.charge.wasted.count(devices, price)
+            holder.wasted_cards += (card,)
     else:
         ownerless.count(rest, price)
 

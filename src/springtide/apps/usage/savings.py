@@ -57,7 +57,7 @@ def with_savings(
     starts: Starts,
 ) -> UsageReport:
     """Return the report with the outlook of its `wasting_pools`, and the jobs that would start."""
-    working = {account.pool: account.usage.name for account in accounts if _works_unseen(account)}
+    working = working_nodes(accounts)
     pools = {pool.pool: _vetoed(pool, working.get(pool.pool, "")) for pool in outlooks}
     pool_of = {account.usage.name: account.pool for account in accounts}
     items = []
@@ -75,6 +75,11 @@ def with_savings(
         waste=tuple(items),
         pools=tuple(pools.values()),
     )
+
+
+def working_nodes(accounts: Sequence[NodeAccount]) -> dict[str, str]:
+    """Return, by pool, a node because of which no removal may be advised."""
+    return {account.pool: account.usage.name for account in accounts if _works_unseen(account)}
 
 
 def _works_unseen(account: NodeAccount) -> bool:
