@@ -37,13 +37,15 @@ _DAY_S: Final = 24 * _HOUR_S
 class Fault(msgspec.Struct, frozen=True, gc=False):
     """A pod's `problem` completes the sentence "The pod is".
 
-    `job` is `Kind/namespace/name` of the finished job that has left the pod behind, if one has.
+    `job` is `Kind/namespace/name` of the finished job that has left the pod behind, if one has,
+    and `ended_s` the time of its end, if that is known.
     """
 
     problem: str
     remedy: str
     is_starting: bool = False
     job: str = ""
+    ended_s: float = 0.0
 
 
 UNUSED_CLAIM: Final = Fault("It is allocated, but no pod uses it.", "Delete it if no pod will.")
@@ -158,7 +160,7 @@ class HolderFaults:
         else:
             return None
         problem = f"left over after the {key.kind} has {ending.how}"
-        return Fault(problem, remedy, job=key.label)
+        return Fault(problem, remedy, job=key.label, ended_s=ended_s)
 
 
 def _coarse_age(seconds: float) -> str:
