@@ -99,8 +99,13 @@ def random_truth(seed):
     if rng.random() < 0.15:
         scraped[rng.choice((-150, -2 * DAY)) > MINUTES] = False
     nodes = []
+    setups = ["whole", *EXCLUSIVE, *SLICED, *HAMI]
+    setups.remove("unnamed")
+    if rng.random() < 0.15:
+        # The exporter has the same settings on all nodes.
+        setups = ["unnamed", "unnamed", "hami"]
     for number in range(rng.randint(1, 4)):
-        name, setup = f"n{number}-0", rng.choice(("whole", *EXCLUSIVE, *SLICED, *HAMI))
+        name, setup = f"n{number}-0", rng.choice(setups)
         host_label = rng.choice(("Hostname", "hostname"))
         cards = _cards(rng, name, setup, scraped)
         has_twin = rng.random() < 0.2
@@ -124,7 +129,7 @@ def _cards(rng, node, setup, scraped):
             work = _work(rng, start) * scraped * (not is_crashing) // count
             engine = GPU_UTIL if setup == "mig" else rng.choice((*[GPU_UTIL] * 4, ENCODER, DECODER))
             card.tenancies.append(Tenancy(pod, start, work, engine=engine, is_crashing=is_crashing))
-        end = min((each.start for each in card.tenancies), default=-rng.randrange(30, DAY))
+        end = min((each.start for each in card.tenancies), default=-rng.randrange(75, DAY))
         if setup in {*NAMING_ALL, "hami"} and end > MINUTES[0] and rng.random() < 0.6:
             # A restarted notebook has the name of the pod before it.
             names = [f"ended-{node}-{index}", *(each.pod for each in card.tenancies[:1])]
@@ -147,7 +152,7 @@ def _work(rng, start):
         MINUTES * 0 + rng.choice((3, 45, 97)),
         100 * (MINUTES % DAY < HOUR),
         100 * (-rng.choice((2, 12)) < MINUTES),
-        30 * (rng.randint(max(start, 30 - WINDOW), 0) == MINUTES),
+        30 * (rng.randint(min(max(start + 10, 30 - WINDOW), 0), 0) == MINUTES),
     )
     return rng.choice(patterns) * (start <= MINUTES)
 

@@ -90,6 +90,7 @@ class NodeAccount(msgspec.Struct, frozen=True, kw_only=True):
     models: Mapping[str, Totals]
     cards: Sequence[Card]
     holders: Sequence[Holder]
+    all_holders: Sequence[Holder]
     uncounted: Sequence[Pod]
     suspects: Sequence[Pod]
     joined: JoinedNode
@@ -103,8 +104,8 @@ def node_account(evidence: NodeEvidence, *, selection: PodFilter | None) -> Node
         name: _holder(name, by_key.get(name), evidence.faults)
         for name in dict.fromkeys(share.pod for cell in node.devices for share in cell.shares)
     }
-    faulty = {name for name, holder in holders.items() if holder.fault}
-    joined = join(node.devices, by_key, faulty, evidence.samples)
+    faults = {name: holder.fault for name, holder in holders.items() if holder.fault}
+    joined = join(node.devices, by_key, faults.keys(), evidence.samples)
     uncounted = list(filter(has_hidden_request, evidence.pods))
     suspects = list(filter(may_use_unrequested_devices, evidence.pods))
     hidden = [pod for pod in uncounted if pod.key not in holders]
@@ -115,7 +116,7 @@ def node_account(evidence: NodeEvidence, *, selection: PodFilter | None) -> Node
     prices, ownerless = _device_prices(node.devices, evidence.price), Amount()
     cards, models, totals = [], defaultdict[str, Totals](Totals), Totals()
     for cell, price, reading in zip(joined.devices, prices, joined.readings, strict=True):
-        cards.append(judge(cell, price, reading, faulty, doubts))
+        cards.append(judge(cell, price, reading, faults, doubts))
         _count_card(cards[-1], models[cell.type], holders, ownerless)
     for row in models.values():
         totals.add(row)
@@ -139,6 +140,7 @@ def node_account(evidence: NodeEvidence, *, selection: PodFilter | None) -> Node
             for holder in holders.values()
             if selection is None or selection.covers(holder.key[0], holder.charge.pod)
         ],
+        all_holders=list(holders.values()),
         uncounted=uncounted,
         suspects=suspects,
         joined=joined,

@@ -1,13 +1,18 @@
 """The one record of each device, and the rule that gives its state from all sources."""
 
-from collections.abc import Container, Sequence
+from collections.abc import Container, Mapping, Sequence
+from typing import Final
 
 import msgspec
 
 from springtide.apps.usage.devices import DeviceCell
 from springtide.apps.usage.report import CardState
-from springtide.apps.usage.samples.join import Reading
+from springtide.apps.usage.samples.readings import Reading
+from springtide.state.usage.holders import Fault
 from springtide.state.usage.records import DeviceState
+
+_PAUSE_S: Final = 3600
+"""A process that has requested nothing may pause for this long without seeming to have ended."""
 
 
 class Card(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -35,7 +40,7 @@ def judge(
     cell: DeviceCell,
     price: float | None,
     reading: Reading | None,
-    faulty: Container[str],
+    faults: Mapping[str, Fault],
     doubts: NodeDoubts,
 ) -> Card:
     """Return the record of a device. Any sign of work, and any doubt, comes before waste."""
@@ -43,10 +48,10 @@ def judge(
     if not cell.shares:
         state = _free_state(cell, reading, doubts)
     else:
-        state = _held_state(cell, faulty)
+        state = _held_state(cell, faults)
         if reading and state is CardState.RUNNING and reading.activity.is_unused:
             state = CardState.UNUSED
-        elif reading and state is not CardState.RUNNING and reading.activity.holder_works_now:
+        elif reading and state is not CardState.RUNNING and _contradicts(reading, cell, faults):
             state, is_disputed = CardState.RUNNING, True
     return Card(
         cell=cell,
@@ -63,11 +68,19 @@ def _free_state(cell: DeviceCell, reading: Reading | None, doubts: NodeDoubts) -
         return CardState.UNREQUESTED
     if cell.state is DeviceState.UNAVAILABLE:
         return CardState.STARTING if doubts.is_starting else CardState.UNAVAILABLE
-    if doubts.may_have_users and not (
-        reading and reading.is_certain and reading.activity.is_enough
-    ):
-        return CardState.UNKNOWN
-    return CardState.IDLE
+    if reading and reading.unexplained_s is not None:
+        is_doubted = doubts.may_have_users or reading.unexplained_s < _PAUSE_S
+    else:
+        is_doubted = doubts.may_have_users and not (reading and reading.activity.is_enough)
+    return CardState.UNKNOWN if is_doubted else CardState.IDLE
+
+
+def _contradicts(reading: Reading, cell: DeviceCell, faults: Mapping[str, Fault]) -> bool:
+    """Return whether a card works now, or has worked since the jobs of its pods ended."""
+    if reading.activity.holder_works_now:
+        return True
+    ends_s = [faults[share.pod].ended_s if share.pod in faults else 0 for share in cell.shares]
+    return all(ends_s) and reading.activity.last_step_unix_s >= max(ends_s)
 
 
 def _held_state(cell: DeviceCell, faulty: Container[str]) -> CardState:

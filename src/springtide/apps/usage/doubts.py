@@ -33,13 +33,16 @@ def _unrequested(account: NodeAccount, cards: Sequence[Card]) -> tuple[str, str]
     if named:
         pods = join_truncated(named, limit=1)
         return f"Prometheus shows work for {pods}, which holds none in the input.", _OUTDATED
-    measured = [reading.activity for reading in readings]
-    is_now = any(card.works_now for card in measured)
-    work = "shows work now" if is_now else f"shows work {wording.last_work(measured)}"
-    problem = f"No pod holds them, but Prometheus {work}"
+    problem = f"No pod holds them, but {_work(cards)}"
     if account.suspects:
         return f"{problem}; {_suspects(account)}.", _REQUEST
     return f"{problem}.", "Run `nvidia-smi` on the node to find the process."
+
+
+def _work(cards: Sequence[Card]) -> str:
+    measured = [card.reading.activity for card in cards if card.reading]
+    is_now = any(card.works_now for card in measured)
+    return f"Prometheus shows work {'now' if is_now else wording.last_work(measured)}"
 
 
 def _suspects(account: NodeAccount) -> str:
@@ -51,10 +54,8 @@ def _dispute(account: NodeAccount, cards: Sequence[Card]) -> str:
     names = {share.pod for card in cards for share in card.cell.shares}
     for holder in account.holders:
         if holder.name in names and holder.fault and holder.charge.pod:
-            return f"Prometheus shows work now, although {holder.name} is {holder.fault.problem}."
-    return (
-        f"Prometheus shows work now, although no pod should run. {account.usage.problem}".rstrip()
-    )
+            return f"{_work(cards)}, although {holder.name} is {holder.fault.problem}."
+    return f"{_work(cards)}, although no pod should run. {account.usage.problem}".rstrip()
 
 
 def _item(

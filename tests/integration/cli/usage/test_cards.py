@@ -17,13 +17,20 @@ from springtide.edge.machine import MachineWallClock
 from tests.support.builders import dra_manifests as dra
 from tests.support.builders.card_truth import DAY, ENCODER, HOUR
 from tests.support.builders.dcgm import GPU_UTIL, dcgm_labels
-from tests.support.builders.device_holders import NO_PODS, cloud_node, holder, waiting
-from tests.support.builders.gpu_clusters import GPU, hami_node, node_groups, plain_node, stored
+from tests.support.builders.device_holders import (
+    NO_PODS,
+    cloud_node,
+    finished_ray_job,
+    holder,
+    owned,
+    waiting,
+)
+from tests.support.builders.gpu_clusters import GPU, MIG, hami_node, node_groups, plain_node, stored
 from tests.support.builders.measured_week import STALE
 from tests.support.builders.scale_down import pod_on_card
 from tests.support.harness.prometheus_history import Series, prometheus_with
 
-ALWAYS = 8 * DAY
+ALWAYS, BLANK = 8 * DAY, 0x7FFFFFFFFFFFFFF0
 USED, FREE = "DCGM_FI_DEV_FB_USED", "DCGM_FI_DEV_FB_FREE"
 NIGHTLY = [
     (ALWAYS, 0),
@@ -62,6 +69,14 @@ CASES = {
     "unnamed-of-two": [series(92, pod=""), series(0, pod="", card="a-1")],
     "stray-nightly": [series(50), series(NIGHTLY, pod="", card="a-1")],
     "just-ended": [series([(ALWAYS, 90), (3, None)]), series([(3, 0)], pod="")],
+    "paused": [series([(ALWAYS, 92), (8, 0)], pod="")],
+    "not-scraped": [series([(ALWAYS, 92), (7, None)], pod="")],
+    "blank": [series(92, pod=""), series(BLANK, pod="", metric=ENCODER)],
+    "blank-memory": [series(2), series(BLANK, metric=USED), series(np.inf, metric=FREE)],
+    "handed-over": [series([(ALWAYS, 90), (5 * DAY + 5, 0)], pod="")],
+    "ended": [series([(ALWAYS, 0), (4 * DAY, None)]), series([(4 * DAY, 0)], pod="")],
+    "head": [series(0), series(95, pod="q", card="a-1")],
+    "mig": [series(0, pod=""), series(90, pod="", card="a-1", GPU_I_ID="1")],
     "twins": [series(85, cluster="prod"), series(0, card="b-0", cluster="staging")],
     "other-host": [series(0, pod="q", host="elsewhere")],
     "exporter-host": [series(92, pod="", host="nvidia-dcgm-exporter-abcde")],
@@ -157,12 +172,12 @@ NIGHTLY_USE = (
 @pytest.mark.parametrize(
     ("case", "kind", "text"),
     [
-        ("idle", "Unused", "No work in the last 7 days. Stop it, or scale it to zero."),
+        ("idle", "Unused", "No work in the last 7 days. Stop it, or let it request no device."),
         (
             "no-video",
             "Unused",
             (
-                "No compute work in the last 7 days. Stop it, or scale it to zero, unless it works on "
+                "No compute work in the last 7 days. Stop it, or let it request no device, unless it works on "
                 "video, which was not measured."
             ),
         ),
@@ -177,6 +192,11 @@ NIGHTLY_USE = (
             "nightly-full",
             "LowUse",
             f"{NIGHTLY_USE} It has used 20.0 of 24 GiB, too much to share a device. Free it between its runs.",
+        ),
+        (
+            "blank-memory",
+            "LowUse",
+            "Its use was 2% in the last 7 days, and 2% at its peak. It works now.",
         ),
         ("nightly-no-memory", "LowUse", f"{NIGHTLY_USE} Free it between its runs."),
         (
@@ -245,7 +265,11 @@ def test_work_vetoes_the_status_of_a_node(usage, case, kind):
 
 @pytest.mark.parametrize(
     ("case", "kind"),
-    [("unnamed", "Unrequested"), ("unnamed-quiet", "Idle"), ("just-ended", "Idle")],
+    [
+        *((case, "Unrequested") for case in ("unnamed", "paused", "not-scraped", "blank")),
+        ("unnamed-quiet", "Idle"),
+        ("just-ended", "Idle"),
+    ],
 )
 def test_free_card_is_idle_unless_it_works(usage, case, kind):
     assert [found for found, _ in said(usage(case, cloud_node("a", "g5.xlarge", 1)))] == [kind]
@@ -257,6 +281,83 @@ def test_free_card_that_works_each_night_is_not_idle(usage):
     ((kind, text),) = said(report)
     assert kind == "Unrequested"
     assert "shows work 10 hours ago" in text
+
+
+@pytest.mark.parametrize(("case", "state"), [("paused", "Unknown"), ("handed-over", "Idle")])
+def test_free_card_under_hami_may_only_pause(usage, case, state):
+    assert [row["state"] for row in usage(case, hami_node("a", 1))["bill"]["states"]] == [state]
+
+
+def test_pod_under_hami_does_not_inherit_the_work_of_its_first_step(usage):
+    report = usage("handed-over", hami_node("a", 1), pod_on_card("p", "a", 8192), age=5 * DAY + 5)
+
+    assert [kind for kind, _ in said(report)] == ["Unused"]
+
+
+@pytest.mark.parametrize(("days", "kind"), [(5, "Disputed"), (4, "NotRunning")])
+def test_work_since_the_end_of_a_job_vetoes_its_waste(usage, now_s, days, kind):
+    ended = format_timestamp(now_s - 60 * (days * DAY + 600))
+    job = finished_ray_job("a", 1, endTime=ended)
+
+    report = usage("handed-over", cloud_node("a", "g5.xlarge", 1), *job)
+
+    assert [found for found, _ in said(report)] == [kind]
+
+
+def test_pod_of_an_old_dump_is_not_blamed_once_it_has_ended(usage, now_s):
+    node, pod = one_card()
+    node["status"]["conditions"][0]["lastHeartbeatTime"] = format_timestamp(now_s - 300 * DAY)
+
+    report = usage("ended", node, pod)
+
+    assert (said(report), report["measured"]["total"]["allocatedHours"]) == ([], 72)
+    assert "The input is 5 days older than the samples" in str(report["input"]["notes"])
+
+
+def test_selected_pod_is_not_told_to_stop_its_working_workload(usage):
+    owner = {"apiVersion": "v1", "kind": "RayCluster", "metadata": {"name": "rc", "uid": "rc"}}
+    head, worker = (owned(holder(name, "a", 1), owner) for name in "pq")
+    head["metadata"]["labels"] = {"role": "head"}
+
+    report = usage(
+        "head", plain_node("a", {GPU: 2}), head, worker, flags=("-l", "role=head", "-o", "json")
+    )
+
+    assert report["waste"][0]["remedy"].startswith("Request fewer devices")
+
+
+def test_instances_are_not_taken_for_whole_cards(usage):
+    report = usage("mig", plain_node("a", {GPU: 1, MIG: 1}))
+
+    assert [(item["kind"], item["models"]) for item in report["notWaste"]] == [
+        ("Unrequested", [MIG])
+    ]
+
+
+def test_held_device_of_another_vendor_is_no_problem(usage):
+    other = plain_node("b", {"amd.com/gpu": 1}), stored("r", {"amd.com/gpu": 1}, nodeName="b")
+
+    report = usage("unnamed-quiet", cloud_node("a", "g5.xlarge", 1), *other)
+
+    assert "1 held device could not be judged" in report["measured"]["summary"]
+
+
+def test_pod_that_is_not_named_has_its_part_of_a_shared_card(usage):
+    node = plain_node("a", {GPU: 2}, {f"{GPU}.replicas": "2"})
+
+    measured = usage("busy", node, holder("p", "a", 1), holder("q", "a", 1))["measured"]
+
+    hours = [(row["allocatedHours"], row["usedHours"]) for row in measured["workloads"]]
+    assert hours == [(84, 81.48)] * 2
+
+
+def test_own_query_may_have_several_series_for_a_device(url, now_s, tmp_path, capsys, monkeypatch):
+    monkeypatch.setattr(MachineWallClock, "unix_s", lambda _: now_s)
+    (tmp_path / "in.json").write_text(json.dumps({"kind": "List", "items": one_card()}))
+    query = f'max by(UUID, exported_namespace, exported_pod) ({GPU_UTIL}{{case="twins"}}) / 100'
+
+    assert run(["usage", str(tmp_path), "--prometheus", url, "--prometheus-query", query]) == 0
+    assert "Running pods hold the only device" in capsys.readouterr().out
 
 
 def test_host_may_be_the_pod_of_the_exporter(usage):

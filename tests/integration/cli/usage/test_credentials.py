@@ -1,6 +1,7 @@
 """The token and the headers that `usage` sends to a Prometheus, and what it says of a refusal."""
 
 import json
+from urllib.parse import quote
 
 import pytest
 
@@ -70,6 +71,8 @@ def test_files_replace_the_environment(usage, api, monkeypatch, tmp_path):
     [
         (401, "no org id\n", '(http_401): "no org id". Set a bearer token'),
         (403, f"<h1>Token {SECRET}\x1b[2J expired</h1>", '"Token ***'),
+        (401, f"/login?auth=Bearer%20{quote(SECRET, safe='')}", "Bearer%20***"),
+        (200, json.dumps({"status": "error", "errorType": "x", "error": f"a\n{SECRET}"}), "***"),
         (429, "too many outstanding requests", '"too many outstanding requests". Check'),
         (
             400,
@@ -88,6 +91,15 @@ def test_refusal_is_quoted_without_the_secrets(usage, api, status, body, message
     assert code == 1
     assert message in text
     assert "\x1b" not in text
+
+
+def test_password_is_not_quoted_as_it_was_sent(usage, api):
+    api.fails_with = PromReply(status=401, body=b"bad Basic bWU6czNjcjN0")
+
+    _, text = usage(api.url.replace("//", "//me:s3cr3t@"))
+
+    assert sent(api)["authorization"] == "Basic bWU6czNjcjN0"
+    assert '"bad Basic ***"' in text
 
 
 @pytest.mark.parametrize(

@@ -105,7 +105,7 @@ def test_only_devices_that_are_measured_to_do_no_work_are_unused(report):
         f"Pod/{pod}": 730 for pod in ("train/half", "lab/notebook", "mig/quiet", "honor/quiet")
     }
     assert items["Pod/train/half"]["problem"].endswith("the workload holds 1 more.")
-    assert items["Pod/lab/notebook"]["remedy"].startswith("Stop it, or scale it to zero")
+    assert items["Pod/lab/notebook"]["remedy"].startswith("Stop it, or let it request no device")
     assert items["Pod/honor/quiet"]["remedy"].startswith("Ask its owner")
     (light,) = (item for item in report["notWaste"] if item["kind"] == "LowUse")
     assert light["owner"] == "Pod/serve/light"

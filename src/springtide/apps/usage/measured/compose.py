@@ -14,13 +14,15 @@ from springtide.apps.usage.samples.history import History, Measurement
 from springtide.apps.usage.samples.join import NodeSamples, has_mps
 from springtide.apps.usage.samples.labels import is_exporter
 from springtide.apps.usage.samples.nodes import cards_by_node
-from springtide.base.formatting import join_truncated, pluralize
+from springtide.base.formatting import format_age, join_truncated, pluralize
 from springtide.model.node import Node
 from springtide.model.problem import InputProblem
+from springtide.state.present import is_dated, present_s
 from springtide.state.reporting.text import pluralize_is
 from springtide.wire.documents import DecodedInput
 
 _SAME_TIME_S: Final = 60
+_OLD_INPUT_S: Final = 24 * 3600
 
 
 class MeasuredResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -51,7 +53,12 @@ class MeasuredCluster:
         self._measurement = measurement
         self._history: History = measurement.history
         self._decoded = decoded
-        self._cards = cards_by_node(self._history, nodes, cells, decoded.pods)
+        self._cards = cards_by_node(
+            self._history, nodes, cells, decoded.pods, is_custom=measurement.is_custom
+        )
+        measured = (node for node in cells if node.name in self._cards.nodes)
+        has_plain_holders = any(d.shares and not d.id for node in measured for d in node.devices)
+        self._names_plain_holders = self._history.has_named_pods or not has_plain_holders
 
     def samples(self, node: Node) -> NodeSamples | None:
         if not (cards := self._cards.nodes.get(node.name)):
@@ -61,8 +68,8 @@ class MeasuredCluster:
             cards=cards,
             has_mps=has_mps(node),
             is_older=self._decoded.read_at_s > self._history.now_s + _SAME_TIME_S,
-            has_named_pods=self._history.has_named_pods,
-            has_free_cards=not self._measurement.is_custom,
+            names_plain_holders=self._names_plain_holders,
+            is_custom=self._measurement.is_custom,
         )
 
     def result(
@@ -110,7 +117,9 @@ class MeasuredCluster:
             )
         if self._cards.foreign and not self._cards.nodes:
             return f"{self._foreign_hosts()} Check that it is this cluster's."
-        cards = (card for account in accounts for card in account.cards if card.cell.shares)
+        # The nodes without samples may have another vendor's devices.
+        measured = [a for a in accounts if a.usage.name in self._cards.nodes] or accounts
+        cards = (card for account in measured for card in account.cards if card.cell.shares)
         if all(card.reading and card.reading.is_certain for card in cards):
             return ""
         if self._measurement.is_custom:
@@ -123,6 +132,9 @@ class MeasuredCluster:
         history = self._history
         if history.has_invalid_values:
             yield "Hours with a utilization outside 0 to 100% were left out of the measured use."
+        age_s = history.now_s - present_s(self._decoded) if is_dated(self._decoded) else 0.0
+        if age_s > _OLD_INPUT_S:
+            yield f"The input is {format_age(age_s)} older than the samples, so its pods may have ended."
         if sliced := [account for account in accounts if account.joined.cards_found]:
             first = sliced[0]
             more = f" So do {pluralize(len(sliced) - 1, 'other node')}." if sliced[1:] else ""

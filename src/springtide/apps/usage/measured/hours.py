@@ -119,12 +119,14 @@ class HourCounter:
             for holder in account.holders:
                 self._add_holder(holder)
         prices = _Prices(cards)
+        kept: dict[str, tuple[float, float]] = {}
+        for card in cards:
+            kept |= self._count_unnamed(card)
         for payer, hours in history.hours.items():
             if payer.device not in self._excluded:
-                self._count(payer, hours, prices.of(payer))
-        for card in cards:
-            for payer, hours in self._unnamed_hours(card):
-                self._count(payer, hours, card.price)
+                held, used = kept.get(payer.device, (1.0, 1.0))
+                own = Hours(hours.allocated * held, hours.used * used)
+                self._count(payer, own, prices.of(payer))
         workloads = (self._workload(name, row) for name, row in self._workloads.items())
         return MeasuredUse(
             source=source,
@@ -160,27 +162,42 @@ class HourCounter:
                 row.memory_used_mib += used_mib * fraction
                 row.memory_mib += size_mib * fraction
 
-    def _unnamed_hours(self, card: Card) -> Iterator[tuple[Payer, Hours]]:
-        """Divide the steps in which the exporter names no pod among those that hold the card now."""
+    def _count_unnamed(self, card: Card) -> dict[str, tuple[float, float]]:
+        """Count the hours of a card's present pods in the steps in which no series names them.
+
+        Return, by device, the parts of their held and used hours that are left to the named pods.
+        """
         reading, window = card.reading, self._history.window
         if reading is None or not reading.starts_s:
-            return
+            return {}
+        names = {pod for each in reading.cards for pod in each.pods}
         is_named = np.logical_or.reduce([each.is_named[:-1] for each in reading.cards])
-        if is_named.all():
-            return
+        is_left_out = np.array([[pod not in names] for pod in reading.starts_s])
+        if is_named.all() and not is_left_out.any():
+            return {}
+        # 1. The pods that have started divide each step equally.
         work = np.fmax.reduce([each.work[:-1] for each in reading.cards]).astype(np.float64)
         ends_s = window.start_s + window.step_s * np.arange(1, window.steps + 1)
-        starts_s = np.array(list(reading.starts_s.values()))[:, np.newaxis]
-        holds = (starts_s < ends_s) & ~is_named & ~np.isnan(work)
+        holds = (np.array(list(reading.starts_s.values()))[:, np.newaxis] < ends_s) & ~np.isnan(
+            work
+        )
         held = holds / np.maximum(holds.sum(axis=0), 1) * window.step_s / 3600
-        hours = np.stack((held, held * np.nan_to_num(work) / 100), axis=2)
+        held *= is_left_out | ~is_named
+        # 2. They divide its work too, unless the named pods have reported their own.
+        has_own = any(each.has_own_values for each in reading.cards)
+        used = held * np.nan_to_num(work) / 100 * ~(is_named & has_own)
+        hours = np.stack((held, used), axis=2)
+        for pod, own in zip(reading.starts_s, hours.sum(axis=1).tolist(), strict=True):
+            if own[0] and pod in self._pods:
+                self._count(_payer(pod), Hours(*own), card.price)
+        # 3. The steps that name no pod are new to the sums. The others were counted for the named.
+        by_step = hours.sum(axis=0)
         firsts = [(part.start_s - window.start_s) // window.step_s for part in self._history.slices]
-        self._slices += np.add.reduceat(hours.sum(axis=0), firsts)
-        for pod, (allocated, used) in zip(
-            reading.starts_s, hours.sum(axis=1).tolist(), strict=True
-        ):
-            if allocated and pod in self._pods:
-                yield _payer(pod), Hours(allocated, used)
+        self._slices += np.add.reduceat(by_step * ~is_named[:, np.newaxis], firsts)
+        counted = np.sum([each.hours for each in reading.cards], axis=(0, 1))
+        moved = by_step[is_named].sum(axis=0) / np.where(counted > 0, counted, 1)
+        held_part, used_part = np.maximum(1 - moved, 0).tolist()
+        return {each.device: (held_part, used_part) for each in reading.cards}
 
     def _count(self, payer: Payer, hours: Hours, price: float | None) -> None:
         for row in self._rows(payer):

@@ -29,7 +29,7 @@ def unused(accounts: Sequence[NodeAccount], *, with_nodes: bool) -> Iterator[Was
     """Yield an item for each workload with unused devices, and for each node if its pods are unknown."""
     held = defaultdict[str, float](float)
     for account in accounts:
-        for holder in account.holders:
+        for holder in account.all_holders:
             held[holder.key[0]] += holder.charge.devices
     for workload, measured in _by_workload(accounts).items():
         members = [member for member in measured if member.card.state is CardState.UNUSED]

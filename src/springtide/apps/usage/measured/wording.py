@@ -43,7 +43,7 @@ def duration(seconds: float) -> str:
 def unused_remedy(cards: Sequence[Activity], *, has_others: bool) -> str:
     if min(card.observed_s for card in cards) < STOP_S_MIN:
         return f"Ask its owner; a pause of less than {format_age(STOP_S_MIN)} may be normal."
-    remedy = "Stop it, or scale it to zero"
+    remedy = "Stop it, or let it request no device"
     if has_others:
         remedy = "Request fewer devices, or run fewer pods"
     if all(card.has_video for card in cards):

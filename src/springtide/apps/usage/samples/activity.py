@@ -8,15 +8,13 @@ import msgspec
 import numpy as np
 
 from springtide.apps.usage.samples.history import Floats, History, MeasuredCard
-from springtide.apps.usage.samples.queries import RECENT_S
+from springtide.apps.usage.samples.queries import RECENT_S, Window
 
 HOUR_S: Final = 3600
 OBSERVED_S_MIN: Final = 24 * HOUR_S
 """Loading data, or a night's pause, takes hours. Samples of a shorter window must cover it instead."""
 COVERED: Final = 0.9
 """The part of a period that must have samples for it to count as observed."""
-_STRAY_STEPS_MIN: Final = 3
-"""Less work without a holder may be the GPU Operator's validation of the node."""
 
 
 class Activity(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -33,6 +31,8 @@ class Activity(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     mean: float
     peak: float
     last_work_s: float | None
+    last_step_unix_s: float
+    """The start of the last step that had work, or 0."""
     works_now: bool
     has_video: bool
     memory_peak_mib: float | None
@@ -66,6 +66,8 @@ def activity(
     if own is not None and since_s > window.start_s and not isnan(own[first]):
         # The rest of its first step was the previous holder's.
         work[0] = own[first]
+    elif _is_handed_over(cards, first, window):
+        work[0] = np.nan
 
     def age_s(step: int) -> float:
         return max(now_s - (window.start_s + (first + step + 1) * window.step_s), 0.0)
@@ -92,6 +94,9 @@ def activity(
         mean=float(work[known].mean()) / 100 if len(known) else 0.0,
         peak=min(float(peak) / 100, 1.0) if len(worked) else 0.0,
         last_work_s=age_s(int(worked[-1])) if len(worked) else None,
+        last_step_unix_s=window.start_s + (first + int(worked[-1])) * window.step_s
+        if len(worked)
+        else 0.0,
         works_now=any(card.works_now for card in cards),
         has_video=any(card.has_video for card in cards),
         memory_peak_mib=None if isnan(peak_mib) else float(peak_mib),
@@ -100,18 +105,17 @@ def activity(
     )
 
 
+def _is_handed_over(cards: Sequence[MeasuredCard], step: int, window: Window) -> bool:
+    """Return whether a card came to a pod within a short step, straight from other work."""
+    if not 0 < step < window.steps or window.step_s > HOUR_S:
+        return False
+    return any(card.work[step - 1] > 0 for card in cards)
+
+
 def recency(card: MeasuredCard) -> tuple[bool, int]:
     """Return a key by which the card that has worked last is the greatest."""
     worked = np.flatnonzero(card.work > 0)
     return card.works_now, int(worked[-1]) if len(worked) else -1
-
-
-def has_stray_work(card: MeasuredCard) -> bool:
-    """Return whether a card has worked since the exporter last named a pod on it."""
-    named = np.flatnonzero(card.is_named)
-    # A card's value may lag behind the end of its pod.
-    first = int(named[-1]) + 2 if len(named) else 0
-    return int(np.count_nonzero(card.work[first:] > 0)) >= _STRAY_STEPS_MIN
 
 
 def first_named_s(history: History, own: Floats) -> float:

@@ -2,7 +2,7 @@
 
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
@@ -14,6 +14,7 @@ from springtide.replicas.wire.config.adapter import HEADER_NAME, HEADER_VALUE
 TOKEN_VARIABLE: Final = "SPRINGTIDE_PROMETHEUS_TOKEN"  # noqa: S105 - the name, not a secret
 HEADERS_VARIABLE: Final = "SPRINGTIDE_PROMETHEUS_HEADERS"
 AUTHORIZATION: Final = "authorization"
+_RUN_CHARS_MIN: Final = 5
 _BYTES_MAX: Final = 64 << 10
 _OWN_HEADERS: Final = frozenset({"content-length", "content-type", "transfer-encoding"})
 
@@ -43,14 +44,20 @@ class Credentials(msgspec.Struct, frozen=True, kw_only=True):
         return headers | {AUTHORIZATION: f"Bearer {token}"}
 
 
-def without_secrets(body: bytes, headers: Mapping[str, str]) -> bytes:
-    """Blank the values of the headers in a response, since a server may quote what it refuses."""
-    words = {word for value in headers.values() for word in value.split()} - {"Bearer", "Basic"}
-    for word in sorted(words, key=len, reverse=True):
-        # JSON may have escaped some of its characters.
-        for form in word.encode(), msgspec.json.encode(word)[1:-1]:
-            body = re.sub(rb"(?<![A-Za-z0-9])%s(?![A-Za-z0-9])" % re.escape(form), b"***", body)
-    return body
+def without_secrets(text: str, secrets: Iterable[str]) -> str:
+    """Blank the secrets in a server's words, since it may quote what it refuses."""
+    patterns = set()
+    for secret in filter(None, secrets):
+        for word in set(secret.split()) - {"Bearer", "Basic"}:
+            is_long = len(word) >= _RUN_CHARS_MIN
+            patterns.add(re.escape(word) if is_long else rf"(?<!\w){re.escape(word)}(?!\w)")
+        # However the server escapes the punctuation, the runs between stay as they are.
+        patterns.update(
+            re.findall(f"[A-Za-z0-9]{{{_RUN_CHARS_MIN},}}", secret.removeprefix("Bearer"))
+        )
+    if not patterns:
+        return text
+    return re.sub("|".join(sorted(patterns, key=len, reverse=True)), "***", text)
 
 
 def _read(option: str, path: str, variable: str) -> tuple[str, str]:

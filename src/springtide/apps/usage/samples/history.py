@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 Floats = NDArray[np.floating]
 _FULL: Final = 100.1
 """In percent, with room for rounding."""
+_MEMORY_MIB_MAX: Final = 1 << 24
+"""DCGM reports a value that it lacks as a larger number."""
 _LEAST: Final = np.finfo(np.float16).tiny
 
 
@@ -35,7 +37,7 @@ class Hours(msgspec.Struct, gc=False):
 
 
 class MeasuredCard:
-    """A card or MIG instance that has samples now. Utilization is in percent, and NaN is no sample.
+    """A card or MIG instance that has recent samples. Utilization is in percent, and NaN is no sample.
 
     `work` has the mean of the busiest engine in each step of the window, and then the peak since.
     `pods` has the pods that the exporter names now, each with its part of the work.
@@ -49,7 +51,7 @@ class MeasuredCard:
         self.work: Floats = np.full(window.steps + 1, np.nan, np.float16)
         self.is_named = np.zeros(window.steps + 1, np.bool_)
         self.pods: dict[str, Floats] = {}
-        self.works_now = self.has_video = False
+        self.is_present = self.works_now = self.has_video = self.has_own_values = False
         self.memory_used_mib = self.memory_free_mib = np.nan
         # By slice.
         self.peaks: Floats = np.zeros(slices, np.float32)
@@ -104,8 +106,8 @@ class History:
             figure = series.labels.get(FIGURE, Figure.PRESENT)
             if not device:
                 self.has_unknown_devices = True
-            elif figure == Figure.PRESENT:
-                self._add_card(device, series.labels)
+            elif figure in {Figure.PRESENT, Figure.SEEN}:
+                self._add_card(device, series.labels, is_present=figure == Figure.PRESENT)
             else:
                 figures.append((device, figure, series))
         for device, figure, series in figures:
@@ -113,11 +115,12 @@ class History:
                 _set_current(card, figure, series.values[0])
                 card.is_named[-1] |= bool(labels.pod_of(series.labels))
 
-    def _add_card(self, device: str, found: labels.Labels) -> None:
+    def _add_card(self, device: str, found: labels.Labels, *, is_present: bool) -> None:
         if device not in self.cards:
             self.cards[device] = MeasuredCard(device, self.window, len(self.slices))
         card = self.cards[device]
-        card.work[-1] = 0
+        if is_present:
+            card.is_present, card.work[-1] = True, 0
         card.hosts |= labels.hosts_of(found)
         card.model = card.model or labels.model_of(found)
         card.cluster = card.cluster or found.get(labels.CLUSTER, "")
@@ -133,7 +136,7 @@ class History:
             if card is None:
                 continue
             if series.labels.get(FIGURE) == Figure.MEMORY_USED:
-                card.memory_peaks_mib[index] = np.fmax(card.memory_peaks_mib[index], value)
+                card.memory_peaks_mib[index] = _more_memory(card.memory_peaks_mib[index], value)
             elif 0 <= value <= _FULL:
                 card.peaks[index] = max(card.peaks[index], value)
 
@@ -150,6 +153,7 @@ class History:
         for device, number in table.devices.items():
             if card := self.cards.get(device):
                 card.work[span], card.is_named[span] = steps.card_work[number], steps.named[number]
+                card.has_own_values |= bool(steps.own_sums[number].any())
         hours = np.stack((steps.held.sum(axis=1), np.nansum(steps.used, axis=1) / 100), axis=1)
         hours *= part.step_s / 3600
         self.slice_hours[index] = hours.sum(axis=0)
@@ -172,14 +176,18 @@ def _set_current(card: MeasuredCard, figure: str, value: float) -> None:
     if figure == Figure.HAS_VIDEO:
         card.has_video = True
     elif figure == Figure.MEMORY_USED:
-        card.memory_used_mib = np.fmax(card.memory_used_mib, value)
+        card.memory_used_mib = _more_memory(card.memory_used_mib, value)
     elif figure == Figure.MEMORY_FREE:
-        card.memory_free_mib = np.fmax(card.memory_free_mib, value)
+        card.memory_free_mib = _more_memory(card.memory_free_mib, value)
     elif 0 < value <= _FULL:
         card.work[-1] = np.fmax(card.work[-1], max(value, float(_LEAST)))
         card.works_now |= figure == Figure.RECENT
     elif not card.work[-1]:
         card.work[-1] = np.nan
+
+
+def _more_memory(known_mib: float, value: float) -> float:
+    return float(np.fmax(known_mib, value)) if 0 <= value <= _MEMORY_MIB_MAX else known_mib
 
 
 class _Table:
@@ -255,7 +263,8 @@ class _Steps:
         # 3. They divide its work as their own values do. Those are all 0 if the exporter cannot see
         # the processes, or if only the video engines work.
         own = own * holds
-        own_sum = self._sum(own)[card]
+        self.own_sums = self._sum(own)
+        own_sum = self.own_sums[card]
         part = np.divide(own, own_sum, out=self.held.copy(), where=own_sum > 0)
         used = self._max(work * is_present)[card] * part
         self.used = np.where(holds, _keep_above_zero(used), np.nan)

@@ -5,19 +5,12 @@ from collections.abc import Mapping, Sequence, Set
 from typing import Final
 
 import msgspec
-import numpy as np
 from msgspec.structs import replace
 
 from springtide.apps.usage.devices import DeviceCell
-from springtide.apps.usage.samples.activity import (
-    COVERED,
-    Activity,
-    activity,
-    first_named_s,
-    has_stray_work,
-    recency,
-)
+from springtide.apps.usage.samples.activity import activity, first_named_s, recency
 from springtide.apps.usage.samples.history import History, MeasuredCard
+from springtide.apps.usage.samples.readings import Cards, Reading, free_reading, held_reading
 from springtide.base.timestamps import parse_timestamp
 from springtide.model.node import Node
 from springtide.model.pod import Pod
@@ -29,37 +22,21 @@ _SHARING_LABELS: Final = (
 )
 _GPU: Final = "nvidia.com/gpu"
 _UNAVAILABLE: Final = DeviceState.UNAVAILABLE
-_Cards = tuple[MeasuredCard, ...]
-"""A card, or the MIG instances of a card that the cluster counts as one device."""
 
 
 class NodeSamples(msgspec.Struct, frozen=True, kw_only=True):
     """The measured cards of a node, and what the source is known to report.
 
     If the measurement `is_older` than the cluster's state, pods may have ended since.
+    It `names_plain_holders` unless it is known not to name the pods of a stock device plugin.
     """
 
     history: History
     cards: Sequence[MeasuredCard]
     has_mps: bool
     is_older: bool
-    has_named_pods: bool
-    has_free_cards: bool
-
-
-class Reading(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """What was measured on one device, since its first pod started.
-
-    Unless it `is_certain`, the card is one of the node's, but may be another of its devices.
-    `starts_s` are those of its pods. `idle_pods` do nothing on a card that works for others.
-    """
-
-    cards: _Cards
-    activity: Activity
-    is_certain: bool
-    is_stray: bool = False
-    starts_s: Mapping[str, float] = {}
-    idle_pods: Mapping[str, Activity] = {}
+    names_plain_holders: bool
+    is_custom: bool
 
 
 class JoinedNode(msgspec.Struct, frozen=True, kw_only=True):
@@ -108,7 +85,7 @@ def _fewer_cards(devices: Sequence[DeviceCell], samples: NodeSamples) -> int:
     # A label or the instance type that names the model also confirms the count.
     offered = [d for d in devices if d.type == _GPU and d.state is not _UNAVAILABLE]
     found = len(samples.cards)
-    is_whole_node = samples.has_free_cards and all(card.hosts for card in samples.cards)
+    is_whole_node = not samples.is_custom and all(card.hosts for card in samples.cards)
     return found if is_whole_node and found < len(offered) else 0
 
 
@@ -122,7 +99,7 @@ class _Joiner:
         self._pods = pods
         self._samples = samples
         self._open = list(range(len(devices)))
-        self._cards: list[_Cards] = []
+        self._cards: list[Cards] = []
 
     def match_by_uuid(self) -> None:
         """HAMi and our extender record the UUID of a pod's card."""
@@ -173,14 +150,22 @@ class _Joiner:
                 held[pod].append(index)
         for pod, indexes in held.items():
             named = [cards for cards in self._cards if pod in _names(cards)]
-            if len(named) > len(indexes):
-                self.contested[pod] = [card for cards in named for card in cards]
+            if len(named) <= len(indexes):
+                continue
+            parts = tuple(card for cards in named for card in cards)
+            if self._samples.is_custom and len({card.cluster for card in parts}) == 1:
+                # Another vendor's exporter may have a series for each core of a device.
+                for index in filter(self._open.__contains__, indexes):
+                    self._match(index, parts)
+                self._cards = [cards for cards in self._cards if cards not in named]
+            else:
+                self.contested[pod] = list(parts)
         self._open = [i for i in self._open if self._pods_on(i).isdisjoint(self.contested)]
         self._cards = [c for c in self._cards if _names(c).isdisjoint(self.contested)]
         for cards in list(self._cards):
             self._match_named(cards)
 
-    def _match_named(self, cards: _Cards) -> None:
+    def _match_named(self, cards: Cards) -> None:
         """Give a card to a device of each of its pods. Time slices without a label are several."""
         names = _names(cards)
         for index in sorted(self._open, key=lambda index: self._pods_on(index) != names):
@@ -192,93 +177,77 @@ class _Joiner:
         return {share.pod for share in self.devices[index].shares}
 
     def match_the_rest(self, faulty: Set[str]) -> None:
-        """Without knowing who has which card, take the work for that of the pods that run.
-
-        Any more goes to the free devices, and only then to the pods that should not be working.
-        """
+        """Match the cards that are known only by their node."""
         cards = self._cards
         if self._samples.is_older:
             # The work of a pod that has ended since says nothing about now.
             cards = [c for c in cards if not _names(c) or not _names(c).isdisjoint(self._pods)]
-        devices = self.devices
+        instances = [each for each in cards if each[0].instance]
+        parts = [index for index in self._open if "mig" in self.devices[index].type.lower()]
+        if instances and parts:
+            self._pair(parts, instances, faulty)
+            cards = [each for each in cards if each not in instances]
+        else:
+            parts = []
+        self._pair([index for index in self._open if index not in parts], cards, faulty)
+
+    def _pair(self, indexes: list[int], cards: list[Cards], faulty: Set[str]) -> None:
+        """Without knowing who has which card, take the work for that of the pods that run.
+
+        Any more goes to the free devices, and only then to the pods that should not be working.
+        """
 
         def claim(index: int) -> tuple[bool, bool, bool]:
             pods = self._pods_on(index)
-            return not pods - faulty, bool(pods), devices[index].state is _UNAVAILABLE
+            return not pods - faulty, bool(pods), self.devices[index].state is _UNAVAILABLE
 
-        indexes = sorted(self._open, key=claim)
-        cards = sorted(cards, key=lambda cards: max(map(recency, cards)), reverse=True)
-        pods = {pod for index in indexes for pod in self._pods_on(index)}
+        indexes = sorted(indexes, key=claim)
+        cards = sorted(cards, key=lambda each: max(map(recency, each)), reverse=True)
+        held = [index for index in indexes if self.devices[index].shares]
+        pods = {pod for index in held for pod in self._pods_on(index)}
         since_s = min((self._start_s(pod, ()) for pod in pods), default=0.0)
-        history = self._samples.history
-        worked = [activity(history, each, since_s).has_worked for each in cards]
+        measured = [activity(self._samples.history, each, since_s) for each in cards]
         # If the cards are not exactly the devices, a quiet one may belong to any of them, or none.
         is_complete = len(cards) == len(indexes)
-        held = sum(bool(devices[index].shares) for index in indexes)
+        # Nor is it that of a pod which the exporter would name: that pod has ended since the input.
+        if held and self._names_holders(held[0]) and not any(map(_names, cards)):
+            is_complete = False
         has_one_answer = (
-            len(indexes) == 1 or not any(worked) or (len(pods), held) == (1, len(cards))
+            len(indexes) == 1
+            or not any(each.has_worked for each in measured)
+            or (len(pods), len(held)) == (1, len(cards))
         )
-        for index, each, has_worked in zip(indexes, cards, worked, strict=False):
-            if not held or (is_complete and has_one_answer):
+        for index, each, work in zip(indexes, cards, measured, strict=False):
+            if index not in held or (is_complete and has_one_answer):
                 self._match(index, each)
-            elif is_complete or has_worked:
-                self._match(index, each, since_s=since_s)
+            elif is_complete or work.has_worked:
+                self._open.remove(index)
+                self.readings[index] = Reading(cards=each, activity=work, is_certain=False)
 
     def _has_guessed_shares(self) -> bool:
         devices = (self.devices[index] for index in self._open)
         return any(not device.id and device.slots > 1 for device in devices)
 
-    def _match(self, index: int, cards: _Cards, since_s: float | None = None) -> None:
-        """Record a reading. With `since_s`, the device's pods may be on another card."""
+    def _names_holders(self, index: int) -> bool:
+        """Return whether the series would name a pod that works on a device."""
+        if self._samples.names_plain_holders and not self.devices[index].id:
+            return True
+        return any(card.is_named.any() for card in self._samples.cards)
+
+    def _match(self, index: int, cards: Cards) -> None:
         self._open.remove(index)
         self._cards = [other for other in self._cards if other != cards]
-        device, history = self.devices[index], self._samples.history
-        if not device.shares:
-            self.readings[index] = Reading(
-                cards=cards,
-                activity=activity(history, cards, 0.0),
-                is_certain=since_s is None or not activity(history, cards, since_s).has_worked,
-                is_stray=self._is_stray(device, cards),
-            )
-        elif since_s is not None:
-            measured = activity(history, cards, since_s)
-            self.readings[index] = Reading(cards=cards, activity=measured, is_certain=False)
-        else:
-            self.readings[index] = self._held_reading(device, cards)
-
-    def _held_reading(self, device: DeviceCell, cards: _Cards) -> Reading:
-        history = self._samples.history
-        starts_s = {share.pod: self._start_s(share.pod, cards) for share in device.shares}
-        first_s, last_s = min(starts_s.values()), max(starts_s.values())
-        only_pod = device.shares[0].pod if len(starts_s) == 1 else ""
-        measured = activity(history, cards, first_s, only_pod)
-        if last_s > first_s and not measured.has_worked:
-            # The newest pod may be about to work.
-            measured = activity(history, cards, last_s)
-        idle_pods = {}
-        if measured.has_worked and len(starts_s) > 1 and not self._samples.has_mps:
-            for pod, start_s in starts_s.items():
-                if idle := _idle_share(history, cards, pod, start_s):
-                    idle_pods[pod] = idle
-        return Reading(
-            cards=cards, activity=measured, is_certain=True, starts_s=starts_s, idle_pods=idle_pods
-        )
-
-    def _is_stray(self, device: DeviceCell, cards: _Cards) -> bool:
-        """Return whether a card that no pod holds is in use."""
         samples = self._samples
-        # Unless the exporter names the holders, past work may be that of a pod that has ended.
-        names_holders = samples.has_named_pods and not device.id
-        if names_holders and any(map(has_stray_work, cards)):
-            return True
-        if not any(card.works_now for card in cards):
-            return False
-        if names_holders:
-            has_just_ended = any(card.is_named[-1] and not card.pods for card in cards)
-            return not has_just_ended
-        return not samples.is_older
+        if starts_s := {s.pod: self._start_s(s.pod, cards) for s in self.devices[index].shares}:
+            reading = held_reading(samples.history, cards, starts_s, has_mps=samples.has_mps)
+        else:
+            names_holders = self._names_holders(index)
+            reading = free_reading(
+                samples.history, cards, names_holders=names_holders, is_older=samples.is_older
+            )
+        self.readings[index] = reading
 
-    def _start_s(self, key: str, cards: _Cards) -> float:
+    def _start_s(self, key: str, cards: Cards) -> float:
         """Return when a pod got its cards; if nothing says so, before any sample."""
         pod = self._pods.get(key)
         if pod and (start_s := parse_timestamp(pod.started or pod.bound or pod.created)):
@@ -287,16 +256,5 @@ class _Joiner:
         return first_named_s(self._samples.history, own[0]) if own else 0.0
 
 
-def _idle_share(history: History, cards: _Cards, pod: str, start_s: float) -> Activity | None:
-    """Return a card's activity since a pod's start, if the exporter shows no work of that pod."""
-    own = cards[0].pods.get(pod) if len(cards) == 1 else None
-    if own is None or np.any(own > 0):
-        return None
-    measured = activity(history, cards, start_s)
-    # An exporter that names one pod for each card may name this one only now and then.
-    named_s = np.count_nonzero(own == 0) * history.window.step_s
-    return measured if measured.is_enough and named_s >= COVERED * measured.observed_s else None
-
-
-def _names(cards: _Cards) -> set[str]:
+def _names(cards: Cards) -> set[str]:
     return {pod for card in cards for pod in card.pods}

@@ -20,7 +20,12 @@ class CardsByNode(msgspec.Struct, frozen=True):
 
 
 def cards_by_node(
-    history: History, nodes: Sequence[Node], cells: Sequence[NodeCells], pods: Iterable[Pod]
+    history: History,
+    nodes: Sequence[Node],
+    cells: Sequence[NodeCells],
+    pods: Iterable[Pod],
+    *,
+    is_custom: bool,
 ) -> CardsByNode:
     """Place each card by its UUID, or else by its host, or else by the pods that it names."""
     by_uuid = {device.id: node.name for node in cells for device in node.devices if device.id}
@@ -37,13 +42,14 @@ def cards_by_node(
             unplaced.append(card)
     # If no host is a node, either the hosts go by other names, or this is another cluster's store.
     named = {pod for card in unplaced for pod in card.pods}
-    are_hosts_nodes = has_known_hosts or 2 * len(named & by_pod.keys()) <= len(named)
+    is_other_store = not is_custom and 2 * len(named & by_pod.keys()) <= len(named)
     foreign = []
     for card in unplaced:
         has_host = not all(map(is_exporter, card.hosts))
         names = {by_pod[pod] for pod in card.pods if pod in by_pod}
-        if has_host and are_hosts_nodes:
-            foreign.append(card)
+        if has_host and (has_known_hosts or is_other_store):
+            # One that has no samples now was on a node that has been removed.
+            foreign += [card] if card.is_present else []
         elif len(names) == 1:
             placed[names.pop()].append(card)
     return CardsByNode(placed, foreign)

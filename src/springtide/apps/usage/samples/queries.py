@@ -16,6 +16,7 @@ from springtide.apps.usage.samples import labels
 
 RECENT_S: Final = 300
 """A card that has worked within this time works now."""
+_SEEN_S: Final = 3600
 FIGURE: Final = "figure"
 _SLICES_MAX: Final = 24
 _STEP_S_MIN: Final = 300
@@ -24,6 +25,8 @@ _SLICE_STEPS_MAX: Final = 42
 
 class Figure(StrEnum):
     PRESENT = "present"
+    SEEN = "seen"
+    """A card whose exporter may have missed the last scrapes."""
     WORK = "work"
     OWN_WORK = "own"
     """That of one pod's processes, on a card that it may share."""
@@ -35,7 +38,9 @@ class Figure(StrEnum):
 
 
 class _Metric(NamedTuple):
-    """`scale` converts it to percent or MiB. A metric of a whole card has no `pods` in its labels."""
+    """`scale` converts it to percent or MiB, or filters it.
+
+    A metric of a whole card has no `pods` in its labels."""
 
     name: str
     scale: str = ""
@@ -52,7 +57,11 @@ _COMPUTE: Final = (
     _Metric("hami_host_gpu_utilization_ratio", has_pods=False),
     _Metric("HostCoreUtilization", has_pods=False),
 )
-_VIDEO: Final = (_Metric("DCGM_FI_DEV_ENC_UTIL"), _Metric("DCGM_FI_DEV_DEC_UTIL"))
+_VIDEO: Final = (
+    # A card without such an engine may report DCGM's blank value, which would hide its other work.
+    _Metric("DCGM_FI_DEV_ENC_UTIL", " <= 100"),
+    _Metric("DCGM_FI_DEV_DEC_UTIL", " <= 100"),
+)
 _HAMI_PODS: Final = (
     _Metric("hami_container_device_utilization_ratio"),
     _Metric("Device_utilization_desc_of_container"),
@@ -112,6 +121,9 @@ class Queries(msgspec.Struct, frozen=True, kw_only=True):
             return f"{present} or {_figure(Figure.RECENT, self._custom())}"
         figures = (
             present,
+            _figure(
+                Figure.SEEN, self._highest([_GPU_UTIL], _SEEN_S, (*labels.DEVICE, *labels.HOST))
+            ),
             _figure(Figure.RECENT, f"{self._highest(_ENGINES, RECENT_S, _HOLDER)} != 0"),
             _figure(Figure.PEAK, f"{self._highest(_ENGINES, max(tail_s, RECENT_S))} != 0"),
             _figure(Figure.HAS_VIDEO, self._max(labels.DEVICE, _VIDEO)),

@@ -1,7 +1,7 @@
 """Reads measured use from a Prometheus, directly or through the API server's proxy."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from http import HTTPStatus
 from math import ceil
@@ -67,13 +67,16 @@ class PrometheusReader:
         queries = Queries(
             custom=source.query, matcher=source.matcher, pod_label=series_label(interest.label)
         )
+        secrets = source.url_secrets()
         try:
             # The files are read each time, since a token may be rotated.
             headers = source.headers()
+            secrets += headers.values()
             async with _connect(source, headers, self._cluster) as send:
-                await _Reading(send, headers, queries, history).run()
+                await _Reading(send, queries, history).run()
         except (PrometheusError, kube.ClusterError, CredentialsError) as error:
-            return Measurement(source=source.name, error=_explain(error))
+            return Measurement(source=source.name, error=_explain(error, secrets))
+        history.warnings = {without_secrets(text, secrets) for text in history.warnings}
         return Measurement(
             source=source.name,
             history=history,
@@ -86,9 +89,10 @@ class PrometheusReader:
         return asyncio.run(self.read(interest))
 
 
-def _explain(error: Exception) -> str:
+def _explain(error: Exception, secrets: Sequence[str]) -> str:
     # The client's remedies are worded for the servers that have a configuration file.
     text = str(error).replace("the Prometheus URL in the configuration", "--prometheus")
+    text = without_secrets(text, secrets)
     match error:
         case QueryRejectedError(kind="http_401" | "http_403"):
             return (
@@ -110,11 +114,8 @@ def _explain(error: Exception) -> str:
 class _Reading:
     """Fills a history."""
 
-    def __init__(
-        self, send: _Send, headers: Mapping[str, str], queries: Queries, history: History
-    ) -> None:
+    def __init__(self, send: _Send, queries: Queries, history: History) -> None:
         self._send = send
-        self._headers = headers
         self._queries = queries
         self._history = history
 
@@ -156,11 +157,8 @@ class _Reading:
     async def _query(self, endpoint: str, **parameters: str | int) -> Iterator[Series]:
         form = {name: str(value) for name, value in parameters.items()}
         status, body = await self._send(endpoint, form)
-        if status != HTTPStatus.OK:
-            body = without_secrets(body, self._headers)
         series, warnings = read_series(body, status)
-        for warning in warnings:
-            self._history.warnings.add(without_secrets(warning.encode(), self._headers).decode())
+        self._history.warnings.update(warnings)
         return series
 
 

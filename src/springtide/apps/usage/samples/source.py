@@ -1,8 +1,9 @@
 """Where measured use comes from: the address of a Prometheus, and what to ask it."""
 
 import re
+from base64 import b64encode
 from typing import Final
-from urllib.parse import urlsplit
+from urllib.parse import parse_qsl, unquote, urlsplit
 
 import msgspec
 
@@ -47,6 +48,16 @@ class PrometheusSource(msgspec.Struct, frozen=True, kw_only=True):
         if AUTHORIZATION in headers and urlsplit(self.address).username:
             raise CredentialsError("Pass either a token, or a user and password in the URL.")
         return headers
+
+    def url_secrets(self) -> list[str]:
+        """Return the password of the URL, also as it is sent, and its query."""
+        url = urlsplit(self.address)
+        secrets = [value for _, value in parse_qsl(url.query)]
+        if url.password:
+            password = unquote(url.password)
+            basic = b64encode(f"{unquote(url.username or '')}:{password}".encode()).decode()
+            secrets += password, basic
+        return secrets
 
     @property
     def name(self) -> str:
