@@ -29,6 +29,7 @@ INTERACTIONS = {
     "arrange by zone": "view=devices&by=zone",
     "search": "view=devices&q=team-3",
     "filter": "view=devices&show=Idle",
+    "filter the waste": "view=devices&show=Wasted",
     "open overview": "view=overview",
     "sort nodes": "view=usage&rows=nodes&sort=-Idle",
     "open waiting": "view=waiting",
@@ -154,7 +155,7 @@ def measure_changes(
     started_s, used_s = time.monotonic(), process_cpu_s(pid)
     first_s, counted_s = delay_s(nodes[0]), process_cpu_s(pid) - used_s
     page.wait_for_selector("main[aria-busy=false]")
-    note = f"plan, verdicts and scale-down; {process_cpu_s(pid) - used_s:.1f} s of CPU"
+    note = f"plan, verdicts, scale-down and savings; {process_cpu_s(pid) - used_s:.1f} s of CPU"
     yield Figure("change to simulations", time.monotonic() - started_s, "s", note)
     yield Figure("change to counts", first_s, "s", f"a node fails; {counted_s:.2f} s of CPU")
     slowest_s = max(delay_s(node) for node in nodes[1 : 1 + ROUNDS])

@@ -12,6 +12,7 @@ from bench import clusters
 from bench.ui import write_cluster
 from springtide.cli.main import run
 from springtide.edge.machine import MachineWallClock
+from tests.e2e.ui.locators import open_view, region, rows, stat
 from tests.e2e.ui.mixed_cluster import write_mixed_cluster
 from tests.support.builders.device_holders import cloud_node, holder, waiting
 from tests.support.builders.gpu_clusters import GPU, node_groups, plain_node, stored
@@ -60,29 +61,6 @@ def cli(capsys):
     return report
 
 
-def region(page, name):
-    return page.get_by_role("region", name=name, exact=True)
-
-
-def stat(scope, label):
-    return scope.locator(f"dt:text-is('{label}') + dd")
-
-
-def rows(scope, name):
-    table = scope.get_by_role("table", name=name, exact=True)
-    table.wait_for()
-    while (more := table.locator("+ button")).count():
-        more.click()
-    return table.evaluate(
-        "(t) => [...t.tBodies[0].rows].map((row) => [...row.cells].map((cell) => cell.textContent))"
-    )
-
-
-def open_view(page, url):
-    page.goto(url)
-    page.wait_for_selector("main[aria-busy=false]")
-
-
 def cards(scope, name):
     """Return the name and the pods of each node."""
     items = scope.get_by_role("list", name=name, exact=True)
@@ -104,8 +82,9 @@ def test_overview_has_the_totals_of_usage_and_ranks_the_findings(page, mixed_url
 
     open_view(page, mixed_url)
 
-    for label, state in ("Running", "running"), ("Idle", "idle"), ("Unavailable", "unavailable"):
-        expect(stat(page, label)).to_have_text(f"{usage['bill'][state]['devices']:g}")
+    for row in usage["bill"]["states"]:
+        label = row["state"].replace("NotRunning", "Not running")
+        expect(stat(page, label)).to_have_text(f"{row['cost']['devices']:g}")
     wasted = usage["bill"]["wasted"]["monthlyPrice"]
     expect(stat(page, "Wasted per month")).to_have_text(f"${wasted:,.0f}")
     findings = region(page, "Needs attention").get_by_role("listitem")
@@ -117,11 +96,12 @@ def test_overview_has_the_totals_of_usage_and_ranks_the_findings(page, mixed_url
             "Device faults: 1 node, 1 device unavailable",
             "Cordoned: 1 node, 4 devices unavailable",
             "Scale up by 2 nodes",
-            f"Remove {len(removal['removable'])} nodes",
         ]
     )
     expect(findings.nth(5)).to_contain_text(plan["summary"])
-    expect(findings.nth(6)).to_contain_text(f"saves ${removal['monthlySaving']:,.0f} per month")
+    expect(region(page, "Waste")).to_contain_text(
+        f"Removing {len(removal['removable'])} nodes saves {removal['monthlySaving']:,.0f} USD"
+    )
     findings.nth(1).get_by_role("link").click()
     (row,) = rows(page, "Nodes")
     assert (row[0].startswith("h100-11 Not ready"), row[2:5]) == (True, ["0", "0", "8"])
@@ -160,10 +140,15 @@ def test_overview_ranks_the_waste_and_links_to_its_owners(page, tmp_path):
     expect(region(page, "Device")).to_contain_text("It has 8 devices but offers none.")
     page.go_back()
     waste.nth(1).get_by_role("link").click()
-    assert [row[0] for row in rows(page, "Workloads")] == ["default/train Pod"]
+    expect(page.locator(".label")).to_have_text(["h100-1"])
+    expect(region(page, "Device")).to_contain_text("default/train: The pod is in CrashLoopBackOff.")
+    page.go_back()
+    waste.nth(2).get_by_role("link").click()
+    expect(region(page, "Device")).to_contain_text(f"The pod is in {MARKUP}.")
+    expect(page.locator("img")).to_have_count(0)
     page.go_back()
     waste.nth(3).get_by_role("link").click()
-    assert rows(page, "Nodes")[0][0].startswith("h100-0")
+    expect(page.locator(".label")).to_have_text(["h100-0"])
 
 
 @pytest.mark.parametrize("name", ["Namespaces", "Workloads", "Queues"])
@@ -385,12 +370,14 @@ def test_overview_shows_measured_use_and_its_gaps(page, serve, tmp_path):
         pytest.skip("there is no prometheus on the path")
     dump = tmp_path / "cluster.json"
     dump.write_text(json.dumps(week_cluster()))
-    series = week_series(int(MachineWallClock().unix_s()), first=-DAY // 2)
+    series = week_series(int(MachineWallClock().unix_s()), first=-3 * DAY // 2)
     with prometheus_with(program, tmp_path, series) as url:
-        open_view(page, serve("measured", dump, "--prometheus", url, "--prometheus-window=1d"))
+        open_view(page, serve("measured", dump, "--prometheus", url, "--prometheus-window=2d"))
 
     chart = region(page, "Measured use")
-    expect(chart).to_contain_text("Running pods leave 5 devices unused.")
+    expect(stat(page, "Unused")).to_have_text("4")
+    expect(region(page, "Not waste")).to_contain_text("Low use serve/light Pod")
+    expect(region(page, "Waste")).not_to_contain_text("serve/light")
     expect(chart.get_by_role("img")).to_have_count(24)
     expect(chart.get_by_role("img", name="no samples").first).to_be_visible()
     expect(region(page, "Waste")).to_contain_text("Unused lab/notebook Pod")

@@ -1,7 +1,7 @@
 """Ranks what needs attention, from the other reports."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from typing import Final, Literal
 
 import msgspec
@@ -12,8 +12,10 @@ from springtide.apps.plan.compose import format_added
 from springtide.apps.plan.moves_report import describe_moves
 from springtide.apps.ui.autoscaler import AutoscalerState
 from springtide.apps.ui.waiting import CAUSES, WaitingJob
+from springtide.apps.usage.accounts import NodeAccount
 from springtide.apps.usage.node_status import STARTING
 from springtide.apps.usage.report import NodeStatus, NodeUsage, UsageReport
+from springtide.apps.usage.savings import wasting_pools, working_nodes
 from springtide.apps.why.report import HELD_UP, Verdict, without_subject
 from springtide.base.formatting import join_truncated, pluralize
 from springtide.model.prices import HOURS_PER_MONTH
@@ -51,15 +53,21 @@ def attention(
     autoscaler: AutoscalerState | None,
     plan: PlanReport | None,
     consolidation: ConsolidationReport | None,
+    *,
+    accounts: Sequence[NodeAccount] = (),
 ) -> list[AttentionItem]:
-    """Return the findings, the most severe first. A report that is None has not been computed yet."""
+    """Return the findings, the most severe first. A report that is None has not been computed yet.
+
+    The `accounts` are those of `usage`.
+    """
     items = (
         *_jobs(jobs),
         *_nodes(usage.nodes),
         *(_autoscaler(autoscaler) if autoscaler else ()),
         *(_moves(plan) if plan else ()),
         *(_scale_up(plan, autoscaler) if plan else ()),
-        *(_saving(consolidation) if consolidation else ()),
+        *(_removals(consolidation, accounts) if consolidation else ()),
+        *(_replacements(consolidation, accounts) if consolidation else ()),
     )
     return sorted(items, key=lambda item: _SEVERITIES.index(item.severity))
 
@@ -161,25 +169,44 @@ def _scale_up(plan: PlanReport, autoscaler: AutoscalerState | None) -> Iterator[
     )
 
 
-def _saving(report: ConsolidationReport) -> Iterator[AttentionItem]:
-    if names := [node.name for node in report.removable]:
-        moves = sum(len(node.moves) for node in report.removable)
-        saving = known_saving(report.removable, report.added) * HOURS_PER_MONTH
-        detail = f"Not needed: {_first(names)}. {pluralize(moves, 'pod')} would move."
-        if prepaid := sum(node.is_prepaid for node in report.removable):
-            detail += f" The reservation of {pluralize(prepaid, 'node')} is billed anyway."
-        if held_by := next((pool.held_by for pool in report.pools if pool.held_by), ""):
-            detail += f" But {held_by}."
-        yield AttentionItem(
-            severity="info",
-            title=f"Remove {pluralize(len(names), 'node')}",
-            detail=detail,
-            remedy=_if_complete(report, "Drain the nodes that springtide consolidate lists."),
-            link={"view": "capacity"},
-            price=-round(saving, 2) if saving > 0 else None,
-            is_at_least=report.saving is None,
-        )
-    if nodes := report.replaceable:
+def _removals(
+    report: ConsolidationReport, accounts: Sequence[NodeAccount]
+) -> Iterator[AttentionItem]:
+    # The waste states the saving of its own pools, and no node may go where one works unseen.
+    left_out = _nodes_of({*wasting_pools(accounts), *working_nodes(accounts)}, accounts)
+    nodes = [node for node in report.removable if node.name not in left_out]
+    if not nodes:
+        return
+    names, pools = [node.name for node in nodes], {node.pool for node in nodes}
+    moves = sum(len(node.moves) for node in nodes)
+    saving = known_saving(nodes, report.added) * HOURS_PER_MONTH
+    detail = f"Not needed: {_first(names)}. {pluralize(moves, 'pod')} would move."
+    if prepaid := sum(node.is_prepaid for node in nodes):
+        detail += f" The reservation of {pluralize(prepaid, 'node')} is billed anyway."
+    if holds := [pool.held_by for pool in report.pools if pool.held_by and pool.name in pools]:
+        detail += f" But {holds[0]}."
+    title = f"Remove {pluralize(len(nodes), 'node')}"
+    remedy = "Drain the nodes that springtide consolidate lists."
+    if len(nodes) < len(report.removable):
+        has_devices = not {account.usage.name for account in accounts}.isdisjoint(names)
+        title += " in other pools" if has_devices else " without devices"
+        remedy = "Drain these nodes; springtide consolidate lists them among others."
+    yield AttentionItem(
+        severity="info",
+        title=title,
+        detail=detail,
+        remedy=_if_complete(report, remedy),
+        link={"view": "capacity"},
+        price=-round(saving, 2) if saving > 0 else None,
+        is_at_least=any(node.price is None and not node.is_prepaid for node in nodes),
+    )
+
+
+def _replacements(
+    report: ConsolidationReport, accounts: Sequence[NodeAccount]
+) -> Iterator[AttentionItem]:
+    left_out = _nodes_of(working_nodes(accounts), accounts)
+    if nodes := [node for node in report.replaceable if node.name not in left_out]:
         yield AttentionItem(
             severity="info",
             title=f"Replace {pluralize(len(nodes), 'node')} with a cheaper type",
@@ -188,6 +215,11 @@ def _saving(report: ConsolidationReport) -> Iterator[AttentionItem]:
             link={"view": "capacity"},
             price=-round(sum(node.saving for node in nodes) * HOURS_PER_MONTH, 2),
         )
+
+
+def _nodes_of(pools: Container[str], accounts: Sequence[NodeAccount]) -> set[str]:
+    """Return the names of the pools' nodes that have devices."""
+    return {account.usage.name for account in accounts if account.pool in pools}
 
 
 def _first(names: list[str]) -> str:

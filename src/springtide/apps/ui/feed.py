@@ -9,6 +9,7 @@ from typing import Final, Never, TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from springtide.apps.ui.advice import CountedUsage
 from springtide.apps.ui.reports import (
     SECTIONS,
     SIMULATED,
@@ -102,10 +103,10 @@ class ReportFeed:
             if not self._outdated(self._version):
                 continue
             # One round uses one input, so that its reports agree however fast the cluster changes.
-            started_s, version = now_s(), self._version
+            started_s, version, counted = now_s(), self._version, self._reports["counted"]
             decoded = await asyncio.to_thread(in_listed_order, self._decoded)
             while outdated := self._outdated(version):
-                await self._run(outdated[0], decoded, version, log)
+                await self._run(outdated[0], decoded, counted, version, log)
             self._subscribed.clear()
             if version != self._version:
                 # A cluster that changes faster than this gets half of the time.
@@ -113,10 +114,12 @@ class ReportFeed:
                     async with asyncio.timeout(now_s() - started_s):
                         await self._subscribed.wait()
 
-    async def _run(self, name: str, decoded: DecodedInput, version: int, log: Log) -> None:
+    async def _run(
+        self, name: str, decoded: DecodedInput, counted: CountedUsage, version: int, log: Log
+    ) -> None:
         reports = {}
         try:
-            reports[name] = await asyncio.to_thread(self.builder.simulate, name, decoded)
+            reports[name] = await asyncio.to_thread(self.builder.simulate, name, decoded, counted)
             self._errors.pop(name, None)
         except Exception as error:  # noqa: BLE001 - the next change may repair the cause
             log_exception(log, "reports", error)

@@ -11,18 +11,22 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps import headroom, plan, why
+from springtide.apps.consolidate.report import ConsolidationReport
 from springtide.apps.consolidate.run import run as consolidate
 from springtide.apps.groups import resolve_groups
 from springtide.apps.plan import PlanReport
 from springtide.apps.plan.run import SolvedPlan, report_and_plan
 from springtide.apps.ui import what_if
+from springtide.apps.ui.advice import CountedUsage, advised, counted_usage, simulate_savings
 from springtide.apps.ui.attention import attention
 from springtide.apps.ui.autoscaler import autoscaler_state
+from springtide.apps.ui.device_states import NodeAnnotator, states_by_model
 from springtide.apps.ui.gangs import GangTracker
 from springtide.apps.ui.waiting import QueueQuotas, jobs_to_evaluate, pending_jobs, waiting_jobs
-from springtide.apps.usage.devices import DeviceLister, name_order
+from springtide.apps.usage.devices import DeviceLister
 from springtide.apps.usage.run import UsageCounter
 from springtide.apps.usage.samples.history import Measurement
+from springtide.apps.usage.savings import working_nodes
 from springtide.apps.why.report import JobWhy
 from springtide.apps.why.run import explain
 from springtide.apps.why.selection.job_selection import new_jobs
@@ -37,10 +41,13 @@ from springtide.state.queues.admission import Queues
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import DecodedInput
 
-SIMULATED: Final = ("plan", "why", "quotas", "consolidation", "headroom", "gangs")
+SIMULATED: Final = ("plan", "why", "quotas", "consolidation", "savings", "headroom", "gangs")
 """In the order in which they are computed."""
 SECTIONS: Final[Mapping[str, tuple[str, ...]]] = {
     "usage": (),
+    "hasAdvice": ("consolidation", "savings"),
+    "modelStates": (),
+    "workingNodes": (),
     "currency": (),
     "hasGangs": (),
     "nodes": (),
@@ -55,7 +62,10 @@ SECTIONS: Final[Mapping[str, tuple[str, ...]]] = {
     "headroom": ("headroom",),
     "gangs": ("gangs",),
 }
-"""What a browser can request, with the simulations that each needs."""
+"""What a browser can request, with the simulations that each needs.
+
+`usage` is the command's report once `hasAdvice` is true. Until then, it lacks what is simulated.
+"""
 _LIST_PRICES: Final = PriceSettings()
 
 Reports = dict[str, Any]
@@ -104,14 +114,23 @@ def encode_sections(**reports: object) -> Sections:
 def derive(reports: Reports) -> Reports:
     """Return the sections that combine the counts with the simulations that there are."""
     jobs = waiting_jobs(reports["jobs"], reports.get("why"), reports.get("quotas", QueueQuotas()))
+    counted: CountedUsage = reports["counted"]
+    usage, has_advice = advised(counted, reports.get("savings"))
     items = attention(
-        reports["usage"],
+        usage,
         jobs,
         reports["autoscaler"],
         reports.get("plan"),
         reports.get("consolidation"),
+        accounts=counted.accounts,
     )
-    return {"waiting": jobs, "waitingCount": len(jobs), "attention": items}
+    return {
+        "usage": usage,
+        "hasAdvice": has_advice,
+        "waiting": jobs,
+        "waitingCount": len(jobs),
+        "attention": items,
+    }
 
 
 class ReportBuilder:
@@ -133,9 +152,11 @@ class ReportBuilder:
         self._prices = prices
         self._gangs = GangTracker(previous, policies)
         self._devices, self._usage = DeviceLister(), UsageCounter()
+        self._annotator = NodeAnnotator()
         self._clock = MachineClock()
         self._planned: _Planned | None = None
         self._room: tuple[DecodedInput, headroom.HeadroomReport] | None = None
+        self._removals: tuple[DecodedInput, ConsolidationReport] | None = None
 
     def with_groups(self, decoded: DecodedInput) -> DecodedInput:
         """Return the input as `count` and the simulations take it."""
@@ -146,7 +167,7 @@ class ReportBuilder:
         decoded = self.with_groups(decoded)
         reports = self.count(decoded, autoscaler_namespace=autoscaler_namespace)
         for name in SIMULATED:
-            reports[name] = self.simulate(name, decoded)
+            reports[name] = self.simulate(name, decoded, reports["counted"])
         reports |= derive(reports)
         return encode_sections(**{name: reports[name] for name in SECTIONS})
 
@@ -165,19 +186,26 @@ class ReportBuilder:
         self._gangs.observe(decoded, state)
         now_s = self.wall_clock.unix_s()
         usage = self._usage.report(evaluation, devices, self.measurement)
+        accounts, jobs = self._usage.accounts, pending_jobs(decoded)
         return {
-            "usage": usage,
+            "counted": counted_usage(usage, accounts, jobs),
+            "modelStates": states_by_model(accounts),
+            "workingNodes": list(working_nodes(accounts).values()),
             "currency": usage.currency,
             "hasGangs": self._gangs.has_gangs,
-            "nodes": sorted(devices.nodes, key=lambda node: name_order(node.name)),
+            "nodes": self._annotator.nodes(devices.nodes, accounts),
             "resources": what_if.device_resources(state),
             "autoscaler": autoscaler_state(decoded, autoscaler_namespace, now_s),
-            "jobs": pending_jobs(decoded),
+            "jobs": jobs,
         }
 
-    def simulate(self, name: str, decoded: DecodedInput) -> object:
-        """Return one of `SIMULATED`. The verdicts reuse the plan of the same input."""
-        policies, clock, now_s = self.policies, self._clock, self.wall_clock.unix_s()
+    def simulate(  # noqa: PLR0911 - one case for each simulation
+        self, name: str, decoded: DecodedInput, counted: CountedUsage | None = None
+    ) -> object:
+        """Return one of `SIMULATED`. The verdicts reuse the plan of the same input.
+
+        The savings reuse its consolidation, and need what was `counted` of it.
+        """
         match name:
             case "plan":
                 self._planned = self._plan(decoded)
@@ -190,12 +218,16 @@ class ReportBuilder:
             case "quotas":
                 return self._quotas(decoded)
             case "consolidation":
-                return consolidate(decoded, {}, policies, now_s=now_s, clock=clock)
+                return self._consolidation(decoded)
+            case "savings":
+                assert counted is not None
+                consolidation = self._consolidation(decoded)
+                return simulate_savings(counted, decoded, consolidation, self.policies)
             case "headroom":
                 return self._headroom(decoded)
             case _:
                 assert name == "gangs", name
-                return self._gangs.report(decoded, now_s)
+                return self._gangs.report(decoded, self.wall_clock.unix_s())
 
     def plan_pods(self, decoded: DecodedInput, size: str, count: int) -> PlanReport:
         """Plan with `count` more pods. Raises the errors of `with_pods`."""
@@ -230,6 +262,13 @@ class ReportBuilder:
         if decoded.provisioning_requests:
             return why.run(decoded, request, clock=self._clock)
         return explain(planned.evaluation, request, clock=self._clock)
+
+    def _consolidation(self, decoded: DecodedInput) -> ConsolidationReport:
+        if self._removals is None or self._removals[0] is not decoded:
+            now_s = self.wall_clock.unix_s()
+            report = consolidate(decoded, {}, self.policies, now_s=now_s, clock=self._clock)
+            self._removals = decoded, report
+        return self._removals[1]
 
     def _headroom(self, decoded: DecodedInput) -> headroom.HeadroomReport:
         if self._room is None or self._room[0] is not decoded:

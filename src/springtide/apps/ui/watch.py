@@ -74,6 +74,8 @@ class ClusterWatcher:
                     essence = (
                         _without_times(decoded),
                         counts["autoscaler"] and counts["autoscaler"].activity,
+                        # New samples can change what is wasted in a cluster that is unchanged.
+                        counts["counted"].basis,
                     )
                     feed.update(decoded, counts, read_s=read_s, is_new=essence != simulated)
                     counted, simulated = current, essence

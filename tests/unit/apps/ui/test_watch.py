@@ -19,9 +19,12 @@ from springtide.wire.documents import DecodedInput, decode
 from springtide.wire.k8s.api_resources import KUEUE_RESOURCES
 from springtide.wire.source import InputSource
 from tests.support.builders import kueue
+from tests.support.builders.card_truth import WINDOW
 from tests.support.builders.device_holders import RUNNING, exited, with_containers
+from tests.support.builders.every_state import every_state_cluster, every_state_samples
 from tests.support.fakes.memory_cluster import MemoryCluster
 from tests.support.fakes.object_store import ObjectStore
+from tests.support.fakes.sample_store import measurement_of
 
 pytestmark = pytest.mark.virtual_time
 
@@ -104,7 +107,11 @@ def live(monkeypatch):
 @pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("section", "expected"),
-    [("usage", ["counts"]), ("attention", ["counts", "plan", "why", "consolidation"])],
+    [
+        ("usage", ["counts"]),
+        ("attention", ["counts", "plan", "why", "consolidation"]),
+        ("hasAdvice", ["counts", "consolidation", "savings"]),
+    ],
 )
 async def test_change_runs_only_the_simulations_of_the_open_view(live, section, expected):
     async with live.showing(section):
@@ -253,3 +260,27 @@ async def test_measured_use_is_read_again_without_simulating_again(live):
             assert await live.computed() == ["counts"]
             assert live.data["usage"]["problems"][0]["message"].endswith(error)
         task.cancel()
+
+
+@pytest.mark.exhaustive
+async def test_samples_that_find_an_unused_pod_bring_the_job_that_would_start(live):
+    now_s = int(live.builder.wall_clock.unix_s()) // 600 * 600 - 173
+    for item in every_state_cluster(now_s)["items"]:
+        if item["kind"] == "Node":
+            live.store.create(NODES, "", item)
+        elif item["kind"] == "Pod":
+            item["metadata"]["resourceVersion"] = "1"
+            live.store.objects[PODS]["default", item["metadata"]["name"]] = item
+
+    def blockers():
+        return {item["owner"] for item in live.data["usage"]["waste"] if item["wouldStart"]}
+
+    async with live.showing("usage", "hasAdvice"):
+        assert blockers() == {"Pod/default/crashing"}
+
+        live.builder.measurement = measurement_of(every_state_samples(), now_s, 60 * WINDOW)
+        live.informers.changed.set()
+        await live.computed()
+
+        assert live.data["hasAdvice"]
+        assert blockers() == {"Pod/default/crashing", "Pod/default/notebook"}

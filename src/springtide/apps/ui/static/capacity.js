@@ -6,6 +6,7 @@ import { nodeCards, planReport } from "ui/plan.js";
 import { quotaBar } from "ui/waiting.js";
 import { whatIf } from "ui/what_if.js";
 import {
+  abbreviate,
   atLeast,
   badge,
   bar,
@@ -43,11 +44,22 @@ export function capacityView() {
       "div",
       { class: "halves" },
       section("Scale-up", plan, planReport),
-      section("Scale-down", data.consolidation, consolidation),
+      section("Scale-down", data.consolidation, (report) => [
+        unseenWork(report),
+        consolidation(report),
+      ]),
     ),
     !isExported && panel("What if", whatIf()),
     section("Headroom", data.headroom, headroom),
   ];
+}
+
+/** `consolidate` reads no samples, so a node on which only they show work may seem empty. */
+function unseenWork({ removable, replaceable }) {
+  if (!data.workingNodes.length || !(removable.length || replaceable.length)) return null;
+  const nodes = abbreviate(data.workingNodes);
+  const text = `Prometheus shows work on ${nodes} that this result leaves out. Find out what it is before you remove nodes.`;
+  return h("p", { class: "warning" }, text);
 }
 
 function autoscalerState({ source, status, activity, isStale }) {

@@ -59,14 +59,18 @@ function connect(sections) {
 }
 
 const unpack = memoize((packed) =>
-  packed.map((node) => ({ ...node, devices: node.devices.map(unpackDevice) })),
+  packed.map((node) => ({
+    ...node,
+    devices: node.devices.map((cell, index) => unpackDevice(cell, node.findings?.[index])),
+  })),
 );
 
 /** Returns the nodes with their devices, which are unpacked only for the views that draw them. */
 export const allNodes = () => unpack(data.nodes);
 
-/** The arrays are DeviceCell and PodShare in usage/devices.py. */
-function unpackDevice([id, type, memory, cores, slots, isUnhealthy, stranded, packed, state]) {
+/** The arrays are DeviceCell in usage/devices.py, and DeviceFinding in ui/device_states.py. */
+function unpackDevice(cell, finding) {
+  const [id, type, memory, cores, slots, isUnhealthy, stranded, packed, allocation] = cell;
   const shares = packed.map(([pod, memory, cores, slots]) => ({ pod, memory, cores, slots }));
   const used = {
     memory: sum(shares, (each) => each.memory),
@@ -75,5 +79,16 @@ function unpackDevice([id, type, memory, cores, slots, isUnhealthy, stranded, pa
   };
   const text = [id, type, ...shares.map((each) => each.pod)].join(" ").toLowerCase();
   const total = { memory, cores, slots };
-  return { id, type, total, used, isUnhealthy, stranded, shares, state, text };
+  const state = allocation === "Allocated" ? "Running" : allocation;
+  const device = { id, type, total, used, isUnhealthy, stranded, shares, allocation, state, text };
+  return finding ? withFinding(device, finding) : device;
+}
+
+function withFinding(device, [state, isDisputed, holders, measured]) {
+  const shares = holders.map(([owner, waste, problem, remedy], index) => {
+    return { ...device.shares[index], owner, waste, problem, remedy };
+  });
+  const [work, peak, memoryUsed, memory, isCertain] = measured ?? [];
+  const use = measured && { work, peak, memoryUsed, memory, isCertain };
+  return { ...device, state, isDisputed, shares, use };
 }

@@ -1,11 +1,14 @@
-// The Devices view: allocation per device, and the pods on the selected one.
+// The Devices view: the state and allocation of each device, and the details of the selected one.
 
 import { h } from "preact";
 import { allNodes, data, sum } from "ui/data.js";
-import { groupingSelect, heatmap, legend } from "ui/heatmap.js";
+import { groupingSelect, heatmap, legend, selection } from "ui/heatmap.js";
 import { memoize, view } from "ui/state.js";
+import { belongsTo, countsAs, STATES } from "ui/states.js";
 import { noDevices, statusBadge } from "ui/usage.js";
+import { findItem, itemList } from "ui/waste.js";
 import {
+  badge,
   gib,
   link,
   muted,
@@ -16,33 +19,43 @@ import {
   select,
   swatch,
   table,
+  withCode,
 } from "ui/widgets.js";
 
 const LISTED_NODES_MAX = 12;
 const LEVELS = {
-  idle: "0%",
-  level1: "≤ 25%",
+  level1: "Running: ≤ 25%",
   level2: "≤ 50%",
   level3: "≤ 75%",
   level4: "< 100%",
   level5: "Full",
 };
 const LEVEL_COLORS = Object.keys(LEVELS);
-const MARKS = { stranded: "Stranded", unhealthy: "Unhealthy", offline: "Not ready or cordoned" };
-const FILTERS = new Map([
-  ...["Allocated", "Idle", "Unavailable"].map((name) => [name, ({ state }) => state === name]),
+const MARKS = {
+  ...Object.fromEntries(
+    Object.values(STATES).flatMap((each) => (each.isMarked ? [[each.color, each.label]] : [])),
+  ),
+  unhealthy: "Unavailable: unhealthy",
+  partly: "Partly not running",
+  flagged: "Running, but unhealthy",
+  stranded: "Stranded",
+};
+const OTHER_FILTERS = new Map([
+  ["Allocated", (device) => device.allocation === "Allocated"],
   ["Stranded", (device) => device.stranded !== ""],
   ["Unhealthy", (device) => device.isUnhealthy],
 ]);
 
 export function devicesView() {
-  const { models } = data.usage;
+  const { usage } = data;
+  const { models, bill } = usage;
   if (!models.length) return noDevices();
   const nodes = allNodes();
   const isShared = hasShares(nodes);
   const metric = view.color === "cores" ? "cores" : "memory";
-  const shown = scene(nodes, metric, searchText(), view.type, view.show);
-  const options = (names) => [["", "All"], ...names.map((name) => [name, name])];
+  // An item that is gone matches no device.
+  const item = view.owner && (findItem(usage, view.kind, view.owner, view.on) ?? null);
+  const shown = scene(nodes, metric, searchText(), view.type, showFilter(view.show, bill), item);
   return [
     h(
       "div",
@@ -54,8 +67,8 @@ export function devicesView() {
           ["", "Memory"],
           ["cores", "Cores"],
         ]),
-      select("Model", "type", options(models.map((each) => each.name))),
-      select("Show", "show", options([...FILTERS.keys()])),
+      select("Model", "type", [["", "All"], ...models.map(({ name }) => [name, name])]),
+      select("Show", "show", showOptions(bill)),
     ),
     h(
       "div",
@@ -63,9 +76,10 @@ export function devicesView() {
       h(
         "div",
         null,
+        view.owner && itemPanel(item),
         panel(
-          `Allocated ${isShared ? metric : "devices"}`,
-          legend({ ...(isShared ? LEVELS : { idle: "Idle", level5: "Allocated" }), ...MARKS }),
+          isShared ? `States and allocated ${metric}` : "States",
+          legend(legendEntries(nodes, isShared)),
           heatmap(shown),
         ),
         podsPanel(shown),
@@ -73,13 +87,13 @@ export function devicesView() {
       h(
         "div",
         { class: "side" },
-        h("div", { "aria-live": "polite" }, devicePanel(nodes)),
+        h("div", { "aria-live": "polite" }, devicePanel(nodes, selection(shown))),
         panel(
           "Models",
           table("Devices by model", models, {
             Model: ({ name }) => link({ type: name }, name),
             Devices: (each) => each.devices,
-            Idle: (each) => each.idle,
+            Idle: (each) => data.modelStates[each.name].Idle ?? 0,
           }),
         ),
       ),
@@ -91,26 +105,76 @@ const hasShares = memoize((nodes) =>
   nodes.some((node) => node.devices.some(({ total }) => total.cores > 0 || total.slots !== 1)),
 );
 
-export function faultMark(node, device) {
-  if (device?.isUnhealthy) return "unhealthy";
-  return (device?.state === "Unavailable" || node.status === "Cordoned") && "offline";
+/** Offers the states that occur, and the selected one even if its last device has left it. */
+function showOptions({ states }) {
+  const names = Object.keys(STATES).filter(
+    (name) => name === view.show || states.some((each) => each.state === name),
+  );
+  return [
+    ["", "All"],
+    ["Wasted", "Wasted"],
+    ...names.map((name) => [name, STATES[name].label]),
+    ...[...OTHER_FILTERS.keys()].map((name) => [name, name]),
+  ];
 }
 
-/** Names the pods of the nodes that are shown, if these are few. */
-function podsPanel({ nodes }) {
+const showFilter = memoize((show, { states }) => {
+  if (Object.hasOwn(STATES, show)) return (device) => countsAs(device, show);
+  if (show !== "Wasted") return OTHER_FILTERS.get(show);
+  const wasted = states.filter((each) => each.isWaste);
+  return (device) => wasted.some(({ state }) => countsAs(device, state));
+});
+
+function itemFilter(item) {
+  if (item === undefined) return () => true;
+  const names = new Set(item?.nodes);
+  return (node, device) => names.has(node.name) && belongsTo(device, item);
+}
+
+function itemPanel(item) {
+  return panel(
+    "Only the devices of this item",
+    item ? itemList([item]) : muted(`The overview no longer lists ${view.owner} for this reason.`),
+    h("p", null, link({ kind: "", owner: "", on: "" }, "Show all devices")),
+  );
+}
+
+const legendEntries = memoize((nodes, isShared) => {
+  const marks = new Set();
+  for (const node of nodes) for (const device of node.devices) marks.add(markOf(device));
+  const occurs = (state) => data.usage.bill.states.some((each) => each.state === state);
+  return {
+    ...(occurs("Running") && (isShared ? LEVELS : { level5: "Running" })),
+    ...(occurs("Idle") && { idle: "Idle" }),
+    ...Object.fromEntries(Object.entries(MARKS).filter(([mark]) => marks.has(mark))),
+  };
+});
+
+/** A cell has one mark. That of its state comes first, because the overview counts the states. */
+function markOf(device) {
+  const { state, isUnhealthy } = device;
+  if (state === "Unavailable" && isUnhealthy) return "unhealthy";
+  if (STATES[state].isMarked) return STATES[state].color;
+  if (countsAs(device, "NotRunning")) return "partly";
+  if (isUnhealthy) return "flagged";
+  return device.stranded && "stranded";
+}
+
+/** Names the pods of the devices that are shown, if their nodes are few. */
+function podsPanel({ nodes, matches }) {
   if (nodes.length > LISTED_NODES_MAX) return null;
-  const rows = nodes.flatMap(({ name, devices }) => {
-    const shares = devices.flatMap((device) => device.shares);
-    return [...Map.groupBy(shares, (each) => each.pod)].map(([pod, own]) => ({ name, pod, own }));
+  const rows = nodes.flatMap((node) => {
+    const shares = node.devices.flatMap((device) => (matches(node, device) ? device.shares : []));
+    return [...Map.groupBy(shares, (each) => each.pod)].map(([pod, own]) => ({ node, pod, own }));
   });
   const memory = ({ own }) => sum(own, (each) => each.memory) || null;
   return (
     rows.length > 0 &&
     panel(
       "Pods",
-      table("Pods on these nodes", rows, {
-        Pod: (each) => each.pod,
-        Node: (each) => each.name,
+      table("Pods on these devices", rows, {
+        Pod: ({ pod, own }) => [pod, own[0].problem && muted(own[0].problem)],
+        Node: (each) => each.node.name,
         Devices: (each) => each.own.length,
         "Device memory": { value: memory, show: (each) => gib(memory(each)) },
       }),
@@ -118,61 +182,106 @@ function podsPanel({ nodes }) {
   );
 }
 
-const scene = memoize((nodes, metric, text, type, show) => {
-  const filter = FILTERS.get(show);
+const scene = memoize((nodes, metric, text, type, filter, item) => {
+  const isOfItem = itemFilter(item);
   const matches = (node, device) =>
     (!type || device.type === type) &&
     (!filter || filter(device)) &&
+    isOfItem(node, device) &&
     (!text || node.name.includes(text) || device.text.includes(text));
+  const shown = nodes.filter((node) => node.devices.some((device) => matches(node, device)));
+  // The link of a tile or an item leads to a device with its fault, without another click.
+  const [node] = filter || item ? shown : [];
   return {
-    nodes: nodes.filter((node) => node.devices.some((device) => matches(node, device))),
+    nodes: shown,
+    matches,
+    first: node && {
+      node: node.name,
+      device: node.devices.findIndex((device) => matches(node, device)),
+    },
     color: (node, device) => (matches(node, device) ? levelColor(device, metric) : "dimmed"),
-    mark: (node, device) =>
-      matches(node, device) && (faultMark(node, device) || (device.stranded && "stranded")),
-    label: (node) => [node.status !== "Ready" && statusBadge(node.status), " ", node.name],
+    mark: (node, device) => matches(node, device) && markOf(device),
+    label: (node) => [nodeBadge(node), " ", node.name],
   };
 });
 
 /** A device that does not report the metric is colored by one that it does report. */
 function levelColor({ total, used, state }, metric) {
+  if (state !== "Running") return "idle";
   const fraction = total[metric]
     ? used[metric] / total[metric]
     : total.cores
       ? used.cores / total.cores
       : used.slots / (total.slots || 1);
-  if (state === "Unavailable" || fraction <= 0) return "idle";
-  return fraction >= 1 ? "level5" : LEVEL_COLORS[Math.ceil(fraction * 4)];
+  return fraction >= 1 ? "level5" : LEVEL_COLORS[Math.max(Math.ceil(fraction * 4) - 1, 0)];
 }
 
-function devicePanel(nodes) {
-  const node = nodes.find((each) => each.name === view.node);
-  const device = node?.devices[Number(view.device) || 0];
-  if (!device) return panel("Device", muted("Select a cell to see the pods on that device."));
-  const { total, used } = device;
-  const meter = (label, metric, unit = "") =>
-    total[metric] > 0 &&
-    h(
-      "p",
-      { class: "meter", style: `--used:${(100 * used[metric]) / total[metric]}%` },
-      h("span", null, label),
-      `${number(used[metric])} of ${number(total[metric])}${unit}`,
-    );
+function devicePanel(nodes, selected) {
+  const node = nodes.find((each) => each.name === selected.node);
+  const device = node?.devices[selected.device];
+  if (!device) return panel("Device", muted("Select a cell to see its state and its pods."));
+  const { total, used, use } = device;
+  const allocated = (label, metric, unit) => meter(label, used[metric], total[metric], unit);
   return panel(
     "Device",
     h("h3", null, [node.name, device.id].filter(Boolean).join(" · ")),
     muted([device.type, node.group, node.zone, node.superPod].filter(Boolean).join(" · ")),
-    node.problem && h("p", null, statusBadge(node.status), ` ${node.problem} ${node.remedy}`),
-    device.isUnhealthy && h("p", null, swatch("unhealthy"), "Unhealthy or out of service."),
+    stateLine(device),
+    device.shares.filter((share) => share.problem).map(holderFault),
+    node.problem && h("p", null, nodeBadge(node), ` ${node.problem} ${node.remedy}`),
+    device.isUnhealthy && device.state !== "Starting" && muted("Unhealthy or out of service."),
     device.stranded && h("p", null, swatch("stranded"), device.stranded),
-    meter("Memory", "memory", " MiB"),
-    meter("Cores", "cores"),
-    total.slots > 1 && meter("Slots", "slots"),
+    allocated("Memory allocated", "memory", " MiB"),
+    allocated("Cores allocated", "cores"),
+    total.slots > 1 && allocated("Slots allocated", "slots"),
+    use && measuredUse(use),
     table("Pods on the device", device.shares, {
       Pod: (each) => each.pod,
       MiB: total.memory && ((each) => each.memory),
       Cores: total.cores && ((each) => each.cores),
     }),
     !device.shares.length && muted("No pods."),
-    !device.id && muted("This device plugin reports only counts, so the cell of a pod is a guess."),
+    !device.id &&
+      !use?.isCertain &&
+      muted("This device plugin reports only counts, so the cell of a pod is a guess."),
   );
 }
+
+const nodeBadge = (node) =>
+  node.isStarting ? badge("Starting", "info") : statusBadge(node.status);
+
+function stateLine(device) {
+  const { label, color, meaning } = STATES[device.state];
+  let text = meaning;
+  if (device.isDisputed) text = "Prometheus shows work, although no pod should run on it.";
+  else if (markOf(device) === "partly") text += " Another holder's part is wasted.";
+  // In the map, the light blue of the overview's idle devices is a level of allocation.
+  const mark = swatch(device.state === "Idle" ? "idle" : color);
+  return h("p", { class: "state" }, mark, h("b", null, `${label}.`), ` ${text}`);
+}
+
+const holderFault = ({ pod, problem, remedy }) =>
+  h(
+    "div",
+    { class: "fault" },
+    h("p", null, h("b", null, pod), `: ${problem}`),
+    remedy && h("p", { class: "remedy" }, withCode(remedy)),
+  );
+
+function measuredUse({ work, peak, memoryUsed, memory, isCertain }) {
+  return [
+    h("h3", null, "Measured"),
+    h("p", null, work),
+    peak !== null && gauge("Peak use", peak, `${number(100 * peak)}%`),
+    memoryUsed !== null &&
+      (meter("Memory in use", memoryUsed, memory, " MiB") ||
+        h("p", null, `Memory in use: ${number(memoryUsed)} MiB`)),
+    !isCertain && muted("These samples are of one of the node's cards, but maybe not of this one."),
+  ];
+}
+
+const meter = (label, amount, total, unit = "") =>
+  total > 0 && gauge(label, amount / total, `${number(amount)} of ${number(total)}${unit}`);
+
+const gauge = (label, fraction, text) =>
+  h("p", { class: "meter", style: `--used:${100 * fraction}%` }, h("span", null, label), text);

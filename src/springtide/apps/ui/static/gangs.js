@@ -2,7 +2,6 @@
 
 import { h } from "preact";
 import { allNodes, data, sum } from "ui/data.js";
-import { faultMark } from "ui/devices.js";
 import { groupingSelect, heatmap, legend } from "ui/heatmap.js";
 import { memoize, view } from "ui/state.js";
 import {
@@ -166,4 +165,9 @@ function topologyPanel(job) {
     h("div", { class: "toolbar" }, groupingSelect(), h("span", { role: "status" }, status)),
     heatmap(scene(allNodes(), job)),
   );
+}
+
+function faultMark(node, device) {
+  if (device?.isUnhealthy) return "unhealthy";
+  return (device?.allocation === "Unavailable" || node.status === "Cordoned") && "offline";
 }

@@ -22,7 +22,20 @@ const MARKS = {
     Math.min(x, y, size - 1 - x, size - 1 - y) < size / 5,
   stranded: (x, y) => x >= y,
   offline: (x, y, size) => (x + y) % Math.max(3, Math.round(size / 4)) < Math.max(1, size / 10),
+  // A bar, a ring, a cross, two upright bars and a dot.
+  stopped: (x, y, size) => offset(x, size) > 0.3 || offset(y, size) > 0.12,
+  unused: (x, y, size) => Math.max(offset(x, size), offset(y, size)) > 0.22,
+  unrequested: (x, y, size) =>
+    Math.min(offset(x, size), offset(y, size)) > 0.1 ||
+    Math.max(offset(x, size), offset(y, size)) > 0.33,
+  starting: (x, _y, size) => offset(x, size) > 0.1 && offset(x, size) < 0.32,
+  unknown: (x, y, size) => Math.hypot(offset(x, size), offset(y, size)) < 0.29,
+  // The lower half, and the upper left corner.
+  partly: (_x, y, size) => y >= size / 2,
+  flagged: (x, y, size) => x + y < size * 0.7,
 };
+/** Returns the distance of a pixel from the middle of its cell, from 0 to 0.5. */
+const offset = (position, size) => Math.abs((position + 0.5) / size - 0.5);
 const LABEL_WIDTH_MIN = 168;
 const collator = new Intl.Collator("en", { numeric: true });
 const painters = new WeakMap();
@@ -46,7 +59,8 @@ export function legend(entries) {
 
 /**
  * `color(node, device)` names a CSS variable, and `mark(node, device)` one of MARKS. A node without
- * devices has one cell. Pass the same `scene` again to skip repainting.
+ * devices has one cell. `first` is selected until the user selects another.
+ * Pass the same `scene` again to skip repainting.
  */
 export function heatmap(scene, hasSide = true) {
   const groups = arrange(scene.nodes, grouping(), availableWidth(hasSide));
@@ -121,12 +135,18 @@ class Grid {
   }
 }
 
+/** Returns the name of the selected node, and the index of its device. */
+export function selection({ first }) {
+  if (first && !view.node) return first;
+  return { node: view.node, device: Number(view.device) || 0 };
+}
+
 function groupMap(grid, scene) {
   const { name, nodes, scale } = grid;
-  const selected = () => [
-    nodes.findIndex((node) => node.name === view.node),
-    Number(view.device) || 0,
-  ];
+  const selected = () => {
+    const { node, device } = selection(scene);
+    return [nodes.findIndex((each) => each.name === node), device];
+  };
   const canvas = h("canvas", {
     width: grid.width,
     height: grid.height,

@@ -28,11 +28,20 @@ const VIEWS = [
     name: "overview",
     title: "Overview",
     show: overview,
-    needs: ["usage", "attention"],
-    later: ["plan"],
+    needs: ["usage", "modelStates", "attention"],
+    later: ["plan", "hasAdvice"],
   },
   { name: "usage", title: "Usage", show: usageView, needs: ["usage"], later: [] },
-  { name: "devices", title: "Devices", show: devicesView, needs: ["usage", "nodes"], later: [] },
+  {
+    name: "devices",
+    title: "Devices",
+    show: devicesView,
+    needs: ["usage", "modelStates", "nodes"],
+    // A waste item is shown with its advice.
+    get later() {
+      return view.owner ? ["hasAdvice"] : [];
+    },
+  },
   {
     name: "waiting",
     alias: "pending",
@@ -46,7 +55,7 @@ const VIEWS = [
     name: "capacity",
     title: "Capacity",
     show: capacityView,
-    needs: ["resources", "autoscaler"],
+    needs: ["resources", "autoscaler", "workingNodes"],
     later: ["plan", "consolidation", "headroom"],
   },
   {

@@ -1,9 +1,8 @@
 // Measured use from Prometheus: a chart over time, and the device-hours of each namespace.
 
 import { h } from "preact";
-import { sum } from "ui/data.js";
 import { legend } from "ui/heatmap.js";
-import { atLeast, bar, muted, number, panel, plural, table, viewLink } from "ui/widgets.js";
+import { bar, gib, muted, number, panel, plural, table, viewLink } from "ui/widgets.js";
 
 const NAMESPACES_MAX = 5;
 const time = new Intl.DateTimeFormat("en", {
@@ -15,21 +14,12 @@ const time = new Intl.DateTimeFormat("en", {
 });
 const at = (text) => time.format(new Date(text));
 
-export function measuredPanels({ measured, waste }) {
+export function measuredPanels({ measured }) {
   if (!measured) return null;
   return [
-    panel("Measured use", muted(measured.summary + unused(waste)), chart(measured)),
+    panel("Measured use", muted(measured.summary), chart(measured)),
     panel("Device-hours by namespace", namespaces(measured.namespaces)),
   ];
-}
-
-function unused(waste) {
-  const costs = waste.filter((item) => item.kind === "Unused").map((item) => item.cost);
-  if (!costs.length) return "";
-  const total = (field) => sum(costs, (cost) => cost[field]);
-  const price = atLeast(total("monthlyPrice"), total("unpricedDevices") > 0, 0);
-  const costing = total("monthlyPrice") > 0 ? `, which costs ${price} per month` : "";
-  return ` Running pods leave ${plural(total("devices"), "device")} unused${costing}.`;
 }
 
 function chart({ start, end, periods }) {
@@ -79,6 +69,10 @@ function namespaces(rows) {
           bar({ allocated: use(row), free: 1 - use(row) }, 1),
           `${Math.round(100 * use(row))}%`,
         ),
+    },
+    "Memory in use": {
+      value: (row) => (row.memoryMib ? row.memoryUsedMib : null),
+      show: (row) => [gib(row.memoryUsedMib), muted(`of ${gib(row.memoryMib)}`)],
     },
   };
   return table("Device-hours", rows, columns, { size: NAMESPACES_MAX });

@@ -4,7 +4,8 @@ import { h } from "preact";
 import { data } from "ui/data.js";
 import { legend } from "ui/heatmap.js";
 import { measuredPanels } from "ui/measured.js";
-import { billTiles, wasteList } from "ui/waste.js";
+import { STATES } from "ui/states.js";
+import { billTiles, doubtList, wasteList } from "ui/waste.js";
 import {
   atLeast,
   bar,
@@ -18,12 +19,6 @@ import {
 } from "ui/widgets.js";
 
 const ROWS_MAX = 5;
-const STATES = {
-  allocated: "Running",
-  orange: "Not running",
-  free: "Idle",
-  lost: "Unavailable",
-};
 const SEVERITIES = { error: "Critical", warning: "Warning", info: "Note" };
 
 export function overview() {
@@ -41,9 +36,14 @@ export function overview() {
       "div",
       { class: "halves" },
       panel("Waste", wasteList(usage)),
-      panel("Needs attention", attention(data.attention)),
+      h(
+        "div",
+        { class: "stack" },
+        panel("Needs attention", attention(data.attention)),
+        usage.notWaste.length > 0 && panel("Not waste", doubtList(usage)),
+      ),
       measuredPanels(usage),
-      panel("Devices by model", models(usage.models)),
+      panel("Devices by model", models(usage)),
       usage.namespaces.length > 0 && panel("Top namespaces", namespaces(usage)),
     ),
   ];
@@ -76,9 +76,7 @@ function attention(items) {
         "div",
         { class: "calm" },
         h("h3", null, "Nothing found"),
-        muted(
-          "No job is stuck, no device node is broken, and no scale-up or scale-down is planned.",
-        ),
+        muted("No job is stuck, no device node is broken, and no scale-up is needed."),
       ),
   ];
 }
@@ -87,26 +85,22 @@ function barRow(name, figure, bar) {
   return h("li", null, h("span", null, name), h("small", null, figure), bar);
 }
 
-function models(rows) {
+function models({ models: rows, bill }) {
   if (!rows.length) return muted("No GPU or NPU was counted.");
-  const row = (each) =>
-    barRow(
-      viewLink({ view: "devices", type: each.name }, each.name),
-      `${number(each.idle)} of ${number(each.devices)} idle`,
-      bar(
-        {
-          allocated: each.allocated - each.notRunning,
-          orange: each.notRunning,
-          free: each.idle,
-          lost: each.unavailable,
-        },
-        each.devices,
-      ),
+  const row = ({ name, devices }) => {
+    const counts = data.modelStates[name];
+    const parts = Object.entries(STATES).map(([state, { color }]) => [color, counts[state]]);
+    return barRow(
+      viewLink({ view: "devices", type: name }, name),
+      `${number(counts.Idle ?? 0)} of ${number(devices)} idle`,
+      bar(Object.fromEntries(parts), devices),
     );
+  };
   const largest = rows.toSorted((a, b) => b.devices - a.devices);
+  const colors = bill.states.map(({ state }) => [STATES[state].color, STATES[state].label]);
   return [
     h("ul", { class: "bars", "aria-label": "Models" }, largest.slice(0, ROWS_MAX).map(row)),
-    legend(STATES),
+    legend(Object.fromEntries(colors)),
     more("models", rows),
   ];
 }

@@ -40,7 +40,9 @@ const merged = (items, name, text) =>
 /** Counts pods by workload. One without a workload keeps its name. */
 function byWorkload(pods, workloadOf) {
   return [...Map.groupBy(pods, (pod) => workloadOf.get(pod) ?? pod)].map(([name, own]) =>
-    workloadOf.has(own[0]) ? `${name.replace(/^[^/]*\//, "")} (${plural(own.length, "pod")})` : name,
+    workloadOf.has(own[0])
+      ? `${name.replace(/^[^/]*\//, "")} (${plural(own.length, "pod")})`
+      : name,
   );
 }
 

@@ -9,6 +9,7 @@ const pageSizes = new Map();
 const collator = new Intl.Collator("en", { numeric: true });
 
 export const number = new Intl.NumberFormat("en", { maximumFractionDigits: 1 }).format;
+export const deviceCount = new Intl.NumberFormat("en", { maximumFractionDigits: 2 }).format;
 export const percent = new Intl.NumberFormat("en", { style: "percent", roundingMode: "floor" })
   .format;
 export const gib = (mib) => `${number(mib < 102_400 ? mib / 1024 : Math.round(mib / 1024))} GiB`;
@@ -45,15 +46,15 @@ export function abbreviate(names, shown = 2) {
   return names.slice(0, shown).join(", ") + (rest > 0 ? ` and ${number(rest)} more` : "");
 }
 
-export function link(changes, text, isCurrent = false) {
-  return h("a", { href: href(changes), "aria-current": isCurrent }, text);
+export function link(changes, text, isCurrent = false, title = undefined) {
+  return h("a", { href: href(changes), "aria-current": isCurrent, title }, text);
 }
 
 /** Links to another view, without the filters and selections of this one. */
-export function viewLink(changes, text, isCurrent) {
+export function viewLink(changes, text, isCurrent, title) {
   const kept = ["view", "theme", "by", "color"];
   const reset = Object.keys(view).flatMap((key) => (kept.includes(key) ? [] : [[key, ""]]));
-  return link({ ...Object.fromEntries(reset), ...changes }, text, isCurrent);
+  return link({ ...Object.fromEntries(reset), ...changes }, text, isCurrent, title);
 }
 
 export const nodeLink = (name) => viewLink({ view: "devices", q: name, node: name }, name);
@@ -74,19 +75,6 @@ export function figures(values) {
     .filter(([, value]) => value)
     .map(([label, value]) => h("div", null, h("dt", null, label), h("dd", null, value)));
   return h("dl", { class: "figures" }, items);
-}
-
-/** `items` are arrays of a label, a figure, a remark and an optional color. */
-export function tiles(items) {
-  const tile = ([label, value, remark, color]) =>
-    h(
-      "div",
-      null,
-      h("dt", null, color && h("i", { class: "swatch", style: `--fill:var(--${color})` }), label),
-      h("dd", null, value),
-      h("dd", { class: "muted" }, remark),
-    );
-  return h("dl", { class: "tiles" }, items.map(tile));
 }
 
 /** A stacked bar, which repeats figures that stand beside it. `parts` maps colors to amounts. */
