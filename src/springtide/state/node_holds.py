@@ -1,16 +1,18 @@
 """What keeps a node that the scale-down rules would let go.
 
-A node is held if its pool forbids disruption, if a pod waits for its devices or may use them without
-a request, or if its removal depends on something that is missing or not modelled. Only the last
-makes the result incomplete.
+A node is held if its pool forbids disruption, if it is still starting, if a pod waits for its devices
+or may use them without a request, or if its removal depends on something that is missing or not
+modelled. Only the last makes the result incomplete.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cache
 from itertools import chain, filterfalse
+from typing import Final
 
 import numpy as np
 
+from springtide.base.formatting import format_age
 from springtide.engine.placement.classes import held_amounts
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.scaledown import (
@@ -34,6 +36,7 @@ from springtide.model.node_labels import KARPENTER_POOL
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
+from springtide.model.step import Step
 from springtide.state.capacity.bookings import pack_spare
 from springtide.state.checks.completeness import (
     UnevaluatedPods,
@@ -47,8 +50,11 @@ from springtide.state.evaluation import Evaluation
 from springtide.state.gangs.definition import with_excess_resources
 from springtide.state.node_managers import is_uninitialized
 from springtide.state.relevance import Subject
+from springtide.state.usage.devices import starting_nodes
 from springtide.state.usage.unrequested import may_use_unrequested_devices
 from springtide.wire.k8s.capacity_holds import pool_rules
+
+_TOO_YOUNG: Final = f"it is less than {format_age(Step.JOIN.normal_s)} old"
 
 
 class NodeHolds:
@@ -77,6 +83,8 @@ class NodeHolds:
         self._workload = cache(self._workload_on)
         self._rules = DrainRules.of(cluster, options, now_s)
         self._pools = dict(pool_rules(decoded.pool_objects))
+        # By the input's own present: a node of yesterday's dump has not failed to start since.
+        self._starting = starting_nodes(decoded, state)
         self._relevance = evaluation.relevance
         self._is_unevaluated = unevaluated_test(decoded, state)
         checks = PodChecks(decoded, state)
@@ -115,8 +123,14 @@ class NodeHolds:
                 return obstacle
         if pod := self._waiting_for_devices.get(name):
             return Unremovable(UnremovableReason.DEVICES_DOWN, pod)
+        if name in self._starting:
+            return Unremovable(UnremovableReason.NOT_INITIALIZED, detail=_TOO_YOUNG)
         if pod := self._unrequested_user(name):
             return Unremovable(UnremovableReason.UNREQUESTED_DEVICES, pod)
+        return self._doubt(name)
+
+    def _doubt(self, name: str) -> Unremovable | None:
+        """Return what is missing or not modelled, if the node's removal depends on it."""
         job = self._unknown_job(name)
         if job and "Job" in self._decoded.listed_kinds:
             return job
@@ -257,7 +271,8 @@ class NodeHolds:
         """Yield what keeps Karpenter from removing a node: its state, and its NodePool's settings."""
         node = self._ledger.nodes[self._ledger.rows[name]]
         if is_uninitialized(node):
-            yield Unremovable(UnremovableReason.NOT_INITIALIZED)
+            detail = "Karpenter has not initialized it"
+            yield Unremovable(UnremovableReason.NOT_INITIALIZED, detail=detail)
         pool = node.labels.get(KARPENTER_POOL, "")
         if (rules := self._pools.get(pool)) is None:
             return

@@ -117,6 +117,7 @@ pods:
     - 'Other nodes: 1 with other devices, 2 without its devices.'
   overdue: null
   failure: ''
+  wasted: null
 - pods:
   - team-b/big-0
   state: Waiting
@@ -209,6 +210,7 @@ pods:
     - 'Other nodes: 2 without its devices.'
   overdue: null
   failure: ''
+  wasted: null
 - pods:
   - team-b/svc-0
   state: Waiting
@@ -323,6 +325,7 @@ pods:
     - 'Other nodes: 1 with other devices, 2 without its devices.'
   overdue: null
   failure: ''
+  wasted: null
 notEvaluated: []
 extenders: []
 problems: []

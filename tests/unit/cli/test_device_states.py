@@ -17,6 +17,7 @@ from tests.property.test_device_counts import (
     whole,
 )
 from tests.support.builders.device_holders import (
+    NO_PODS,
     RUNNING,
     at_noon,
     cloud_node,
@@ -25,7 +26,7 @@ from tests.support.builders.device_holders import (
     waiting,
     with_containers,
 )
-from tests.support.builders.gpu_clusters import GPU, hami_node
+from tests.support.builders.gpu_clusters import GPU, hami_node, node_groups
 from tests.support.builders.node_groups import decoded
 from tests.support.builders.scale_down import invoke, pod_on_card, report_of
 from tests.support.harness.usage import usage_report
@@ -167,3 +168,20 @@ def test_young_node_without_devices_is_starting(created, condition, gpus, is_dat
     assert cells.is_starting is is_starting
     assert ((cells.problem, cells.remedy) == ("It is starting.", "")) is is_starting
     assert bool(alarms) is not is_starting
+    report = report_of("consolidate", [node, NO_PODS, node_groups(a={})])
+    assert [item["reason"] for item in report["kept"]] == (
+        ["NodeNotInitialized"] if is_starting else []
+    )
+
+
+@pytest.mark.parametrize(("created", "removable"), [("11:58", ["a-1"]), ("11:45", ["a-1", "a-2"])])
+def test_starting_node_is_no_saving(created, removable):
+    nodes = [at_noon(cloud_node("a-1", ONE_T4, 1)), at_noon(cloud_node("a-2", ONE_T4, 0))]
+    for node in nodes:
+        node["metadata"]["creationTimestamp"] = on_the_day(created)
+    objects = [*nodes, NO_PODS, node_groups(a={"price": 1})]
+
+    report = report_of("consolidate", objects)
+
+    assert sorted(item["name"] for item in report["removable"]) == removable
+    assert f"Removing {len(removable)} node" in " ".join(invoke("usage", objects).stdout.split())

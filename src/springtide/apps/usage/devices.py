@@ -10,7 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.headroom.pools import GROUP, assign_pools
-from springtide.apps.usage.node_status import STARTING, may_be_starting, node_status
+from springtide.apps.usage.node_status import STARTING, node_status
 from springtide.apps.usage.report import NodeStatus
 from springtide.apps.usage.uncounted import (
     CountingGap,
@@ -20,17 +20,15 @@ from springtide.apps.usage.uncounted import (
 )
 from springtide.base.generations import GenerationCache
 from springtide.base.resource_names import CPU, MEMORY, PODS
-from springtide.base.timestamps import parse_timestamp
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.ledger import Holding
 from springtide.model.node import Node
 from springtide.model.node_labels import ZONE
 from springtide.model.problem import InputProblem
 from springtide.model.resources import amounts
-from springtide.model.step import Step
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.gang_jobs import accelerator_request
-from springtide.state.present import is_dated, present_s
+from springtide.state.usage.availability import may_be_starting, young_nodes
 from springtide.state.usage.devices import NodeInput, node_devices, node_inputs
 from springtide.state.usage.dra_devices import dra_devices
 from springtide.state.usage.hardware import device_model
@@ -129,12 +127,10 @@ def _with_starting(
 ) -> list[NodeCells]:
     """Return the cells, with the nodes marked that have not had their time to offer devices."""
     cells = [item.cells for item in listed]
-    rows = [row for row, item in enumerate(listed) if item.may_be_starting and nodes[row].created]
-    if not rows or not is_dated(decoded):
-        return cells
-    now_s = present_s(decoded)
+    rows = [row for row, item in enumerate(listed) if item.may_be_starting]
+    young = young_nodes([nodes[row] for row in rows], decoded)
     for row in rows:
-        if now_s - parse_timestamp(nodes[row].created) < Step.JOIN.normal_s:
+        if nodes[row].name in young:
             cells[row] = replace(cells[row], is_starting=True, problem=STARTING, remedy="")
     return cells
 

@@ -17,17 +17,6 @@ from springtide.state.usage.records import NodeDevices
 STARTING: Final = "It is starting."
 
 
-def may_be_starting(node: Node, counted: NodeDevices) -> bool:
-    """Return whether a node is in a state through which every new one passes."""
-    # A kubelet that has fallen silent, or whose pods hold devices, has been up before.
-    if is_cordoned(node) or node.conditions.get("Ready") == "Unknown":
-        return False
-    if any(device.shares for device in counted.devices):
-        return False
-    offers_none = bool(counted.devices) and all(item.is_unhealthy for item in counted.devices)
-    return offers_none or counted.is_down
-
-
 def node_status(node: Node, counted: NodeDevices) -> tuple[NodeStatus, str, str]:
     """Return the status, the problem and its remedy."""
     if is_down(node):

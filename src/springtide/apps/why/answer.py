@@ -142,8 +142,8 @@ def _advice(job: Diagnosis) -> Iterator[Advice]:
         yield Advice(kind="Overdue", text=job.stall.remedy)
         if explains_all(job.stall):
             return
-    if job.reclaim:
-        yield Advice(kind=FREE_WASTED, text=sentence(job.reclaim))
+    if job.wasted:
+        yield Advice(kind=FREE_WASTED, text=job.wasted.text)
     if job.reused:
         own = {pod.key for pod in job.pending}
         starting = sum(pod in own for node in job.reused for pod in node.starting)

@@ -189,6 +189,13 @@ class Advice(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     command: str = ""
 
 
+class WastedDevices(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """`pods` that hold devices in vain, without which a job starts. `text` advises stopping them."""
+
+    text: str
+    pods: tuple[str, ...]
+
+
 class CauseReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """What decides a verdict, as a sentence and as facts. More kinds may be added.
 
@@ -235,7 +242,8 @@ class PodWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     `changes` are in the order to try them. `remedy` is set if a configuration blocks the pod or a kind
     of node is missing. `fits` is false while the pod's gang is below its minimum. `obstacle`
     is set if no node takes the pod. A pod never `fits` with an `overdue` step, nor with a `failure`:
-    it has failed, keeps crashing or reports an error.
+    it has failed, keeps crashing or reports an error. `wasted` comes before the `changes`, and is
+    searched for only if the pod was asked about apart from its job.
     """
 
     pods: tuple[str, ...]
@@ -255,6 +263,7 @@ class PodWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     obstacle: ObstacleReport | None = None
     overdue: OverdueStep | None = None
     failure: str = ""
+    wasted: WastedDevices | None = None
 
 
 class AddedNodes(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

@@ -29,6 +29,7 @@ from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.apps.why.selection.pod_selection import SelectedPod, select_jobs, select_pods
 from springtide.apps.why.selection.waiting import unscheduled_jobs, with_scheduled
 from springtide.apps.why.success import passes
+from springtide.apps.why.wording.advice import CHECKED_JOBS_MAX
 from springtide.apps.why.wording.autoscaler import with_autoscaler_notes
 from springtide.apps.why.wording.demand import format_devices
 from springtide.apps.why.wording.pod_status import (
@@ -54,7 +55,7 @@ from springtide.state.checks.completeness import (
 from springtide.state.checks.pods import has_hidden_request
 from springtide.state.evaluation import Demand, Evaluation, evaluate
 from springtide.state.gang_policies.gang_fit import GangFitCache, find_policy_jobs
-from springtide.state.pod_owners import PodOwners
+from springtide.state.pod_owners import PodOwners, workload_name
 from springtide.state.registry import PlacementPolicies
 from springtide.state.relevance import Subject
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
@@ -143,6 +144,8 @@ def explain(
             key: _with_plans_moves(entry, evaluation, request, clock)
             for key, entry in entries.items()
         }
+    if request.knows_jobs and (request.names.pods or request.names.selector):
+        entries |= _with_wasted_devices(evaluation, pods, entries, jobs, clock)
 
     # 3. A pod that fits alone may not fit beside the others. The plan says which do.
     waiting = [item.pod for item in pods if item.state is State.WAITING]
@@ -398,6 +401,33 @@ def _with_plans_moves(
     from springtide.apps.why.causes.reused_nodes import with_moves_first  # noqa: PLC0415
 
     return with_moves_first(entry, evaluation, clock, request.now_s)
+
+
+def _with_wasted_devices(
+    evaluation: Evaluation,
+    pods: Sequence[SelectedPod],
+    entries: Mapping[str, PodWhy],
+    jobs: Sequence[SelectedJob],
+    clock: Clock,
+) -> dict[str, PodWhy]:
+    """Return the entries of the pods without a verdict whose job would start on wasted devices."""
+    judged = {pod.key for job in jobs for pod in job.pods}
+    keys_by_job: dict[str, list[str]] = {}
+    for pod in (item.pod for item in pods if item.pod.key not in judged):
+        entry = entries[pod.key]
+        lacks_room = entry.state is State.WAITING and entry.obstacle is not None
+        if lacks_room or evaluation.state.holds(pod):
+            keys_by_job.setdefault(workload_name(pod), []).append(pod.key)
+    if not keys_by_job or len(jobs) + len(keys_by_job) > CHECKED_JOBS_MAX:
+        return {}
+    from springtide.apps.why.causes.wasted import WastedRoom  # noqa: PLC0415 - slow to load
+
+    room = WastedRoom(evaluation, clock)
+    advised: dict[str, PodWhy] = {}
+    for label, keys in keys_by_job.items():
+        if wasted := room.advice_by_name(label):
+            advised |= {key: replace(entries[key], wasted=wasted) for key in keys}
+    return advised
 
 
 def _judge_jobs(

@@ -118,6 +118,8 @@ def _pod(item: PodWhy, style: TableStyle) -> Iterator[list[str]]:
     yield _headline(item, style)
     yield _verdicts(item, style)
     yield _devices(item, style)
+    if item.wasted:
+        yield paragraph(item.wasted.text, width=style.width)
     yield _changes(item, style)
     yield _move_steps(item, style)
     yield _groups(item, style)

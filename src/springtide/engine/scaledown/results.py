@@ -96,7 +96,7 @@ _MESSAGES: Final[dict[Rule, str]] = {
     UnremovableReason.CLOSED: "waits, and would fit if the node were restored",
     UnremovableReason.HELD: "it holds capacity for pods that do not exist yet",
     UnremovableReason.POOL_POLICY: "its NodePool does not consolidate it",
-    UnremovableReason.NOT_INITIALIZED: "it is starting or failed to start, so Karpenter does not consolidate it",
+    UnremovableReason.NOT_INITIALIZED: "it has not finished starting",
     UnremovableReason.NOT_TRIED: "it is busy, and one run tries only so many; run again after the removals",
     UnremovableReason.UNREQUESTED_DEVICES: "may use GPUs that it does not request; request them, or set its NVIDIA_VISIBLE_DEVICES to void",
     UnremovableReason.TURNED_OFF: "the autoscaler's scale-down is disabled",

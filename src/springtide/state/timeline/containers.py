@@ -8,7 +8,7 @@ from springtide.base.formatting import pluralize
 from springtide.base.patterns import lazy_pattern
 from springtide.base.resource_names import MEMORY
 from springtide.base.timestamps import parse_timestamp
-from springtide.model.pod import ContainerExit, ContainerStatus, Pod
+from springtide.model.pod import Container, ContainerExit, ContainerStatus, Pod
 from springtide.model.resources import lookup
 from springtide.model.timeline import Fact, Mark, Stage, quote
 from springtide.state.timeline.events import RECENT_S
@@ -173,8 +173,19 @@ def job_failure(pods: Sequence[Pod], now_s: float) -> Failure | None:
 
 def device_containers(pod: Pod) -> list[str]:
     """Return the names of the containers that request devices, which do a pod's work."""
-    containers = pod.spec.containers
-    return [c.name for c in containers if any("/" in name for name, _ in (*c.limits, *c.requests))]
+    return [container.name for container in pod.spec.containers if requests_devices(container)]
+
+
+def requests_devices(container: Container) -> bool:
+    return any("/" in name for name, _ in (*container.limits, *container.requests))
+
+
+def has_repeated_exits(item: ContainerStatus) -> bool:
+    """Return whether a container was restarted several times, and its last run was short too."""
+    if item.last_exit is None or item.restarts < REPEATS_MIN:
+        return False
+    # The count never falls, so after a long run it tells only of the past.
+    return _lasted_s(item.last_exit) <= _CRASH_S_MAX
 
 
 def is_rejected_by_kubelet(pod: Pod) -> bool:
@@ -208,7 +219,7 @@ def _has_failed(pod: Pod, item: ContainerStatus, now_s: float) -> bool:
     if last_exit is None:
         return False
     if item.is_running:
-        return item.restarts >= REPEATS_MIN and not _has_outlived(item.started, last_exit, now_s)
+        return has_repeated_exits(item) and not _has_outlived(item.started, last_exit, now_s)
     # A container that must keep running fails by exiting at all.
     if item.waiting == "CrashLoopBackOff":
         return True
@@ -222,12 +233,16 @@ def _has_failed(pod: Pod, item: ContainerStatus, now_s: float) -> bool:
 
 def _has_outlived(started: str, last_exit: ContainerExit, now_s: float) -> bool:
     """Return whether a run has lasted clearly longer than the one that failed, or if that is unknown."""
-    started_s = parse_timestamp(started)
-    began_s, ended_s = parse_timestamp(last_exit.started), parse_timestamp(last_exit.finished)
-    lasted_s = ended_s - began_s if began_s else 0
+    started_s, ended_s = parse_timestamp(started), parse_timestamp(last_exit.finished)
+    lasted_s = _lasted_s(last_exit)
     if not (started_s and ended_s) or lasted_s > _CRASH_S_MAX:
         return True
     return now_s - started_s > min(max(2 * lasted_s, _CRASH_S_MIN), _CRASH_S_MAX)
+
+
+def _lasted_s(last_exit: ContainerExit) -> float:
+    began_s = parse_timestamp(last_exit.started)
+    return parse_timestamp(last_exit.finished) - began_s if began_s else 0
 
 
 def _run_since(pod: Pod) -> str:

@@ -1,12 +1,17 @@
 """Whether a node and its pods run, and whether it takes new ones."""
 
-from collections.abc import Container
+from collections.abc import Container, Sequence
 from typing import Final
 
 from springtide.base.taints import BLOCKING_EFFECTS, DELETION_TAINT
+from springtide.base.timestamps import parse_timestamp
 from springtide.model.node import Node
 from springtide.model.pod import Pod
-from springtide.state.timeline.containers import device_containers
+from springtide.model.step import Step
+from springtide.state.present import is_dated, present_s
+from springtide.state.timeline.containers import device_containers, requests_devices
+from springtide.state.usage.records import NodeDevices
+from springtide.wire.documents import DecodedInput
 
 _DOWN_TAINTS: Final = frozenset(
     f"node.kubernetes.io/{name}" for name in ("not-ready", "unreachable", "out-of-service")
@@ -35,8 +40,37 @@ def is_running(pod: Pod) -> bool:
     """Return whether the kubelet reports a pod as ready, or a container with devices as running."""
     if pod.ready == "True":
         return True
-    names = device_containers(pod) or [container.name for container in pod.spec.containers]
+    names = [*main_containers(pod), *device_init_containers(pod)]
     return any(item.is_running and item.name in names for item in pod.container_statuses)
+
+
+def main_containers(pod: Pod) -> list[str]:
+    """Return the containers that request devices, or all if none does, as with a claim."""
+    return device_containers(pod) or [container.name for container in pod.spec.containers]
+
+
+def device_init_containers(pod: Pod) -> list[str]:
+    """Return the init containers and sidecars that request devices."""
+    return [item.name for item in pod.spec.init_containers if requests_devices(item)]
+
+
+def may_be_starting(node: Node, counted: NodeDevices) -> bool:
+    """Return whether a node is in a state through which every new one passes."""
+    # A kubelet that has fallen silent, or whose pods hold devices, has been up before.
+    if is_cordoned(node) or node.conditions.get("Ready") == "Unknown":
+        return False
+    if any(device.shares for device in counted.devices):
+        return False
+    offers_none = bool(counted.devices) and all(item.is_unhealthy for item in counted.devices)
+    return offers_none or counted.is_down
+
+
+def young_nodes(nodes: Sequence[Node], decoded: DecodedInput) -> set[str]:
+    """Return the names of those nodes that have not had their time to start, by the input's present."""
+    if not (nodes and is_dated(decoded)):
+        return set()
+    since_s = present_s(decoded) - Step.JOIN.normal_s
+    return {node.name for node in nodes if node.created and parse_timestamp(node.created) > since_s}
 
 
 def is_cordoned(node: Node) -> bool:

@@ -25,8 +25,15 @@ from springtide.model.rejection import Rejection
 from springtide.model.resources import amounts
 from springtide.state.cluster_state import ClusterState
 from springtide.state.node_groups import registered_on
-from springtide.state.usage.availability import blocking_condition, is_cordoned, is_down, is_running
-from springtide.state.usage.dra_devices import DraDevices
+from springtide.state.usage.availability import (
+    blocking_condition,
+    is_cordoned,
+    is_down,
+    is_running,
+    may_be_starting,
+    young_nodes,
+)
+from springtide.state.usage.dra_devices import DraDevices, dra_devices
 from springtide.state.usage.hardware import PlainSupply, missing_devices, plain_supplies
 from springtide.state.usage.records import (
     CLAIM,
@@ -61,12 +68,31 @@ class NodeInput(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 def count_devices(decoded: DecodedInput, state: ClusterState, dra: DraDevices) -> list[NodeDevices]:
     """Return the devices of each row of the ledger."""
+    return [node_devices(source, state) for source in _all_inputs(decoded, state, dra)]
+
+
+def starting_nodes(decoded: DecodedInput, state: ClusterState) -> set[str]:
+    """Return the nodes that are not ready or offer no devices, and are too young for that to be a fault."""
+    ledger = state.snapshot.ledger
+    young = young_nodes(ledger.nodes, decoded)
+    if not young:
+        return set()
+    dra = dra_devices(ledger, decoded.device_objects, decoded.pods)
+    starting = set()
+    for source in _all_inputs(decoded, state, dra):
+        node = source.node
+        if node.name in young and may_be_starting(node, node_devices(source, state)):
+            starting.add(node.name)
+    return starting
+
+
+def _all_inputs(decoded: DecodedInput, state: ClusterState, dra: DraDevices) -> Iterator[NodeInput]:
     npus = {}
     if has_npus(state.snapshot.ledger.resources.names.values):
         from springtide.state.usage.npu_chips import NpuLister  # noqa: PLC0415 - slow to load
 
         npus = NpuLister().by_node(decoded, state)
-    return [node_devices(source, state) for source in node_inputs(decoded, state, dra, npus)]
+    return node_inputs(decoded, state, dra, npus)
 
 
 def node_inputs(

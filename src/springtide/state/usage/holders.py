@@ -12,24 +12,27 @@ from springtide.base.formatting import format_age, pluralize
 from springtide.base.timestamps import parse_timestamp
 from springtide.model.accelerators import accelerator_family
 from springtide.model.ledger import Ledger
-from springtide.model.pod import Owner, Pod, StatusReason
+from springtide.model.pod import ContainerStatus, Owner, Pod, StatusReason
 from springtide.model.step import Step
 from springtide.state.pod_owners import PodOwners
 from springtide.state.present import is_dated, present_s
-from springtide.state.timeline.containers import device_containers
+from springtide.state.timeline.containers import has_repeated_exits
 from springtide.state.timeline.workloads import cluster_of
+from springtide.state.usage.availability import device_init_containers, is_running, main_containers
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.ownership import implied_owners
 from springtide.wire.k8s.job_endings import cleanup_of, created_cluster, ending_of
 from springtide.wire.k8s.workloads import WorkloadEntry
 
 _STARTING: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
-_IMAGE_ERRORS: Final = frozenset(
-    {"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"}
-)
+_FINAL_ERRORS: Final = frozenset({"ErrImageNeverPull", "InvalidImageName"})
+"""Trying again does not mend these."""
+_IMAGE_ERRORS: Final = _FINAL_ERRORS | {"ErrImagePull", "ImagePullBackOff"}
 _ENDLESS_KINDS: Final = frozenset({"DaemonSet", "ReplicaSet", "StatefulSet", "Node"})
 _CLEANUP_S: Final = 5 * 60
 """The time that an operator or a script gets to remove the pods of a finished job."""
+_RETRIES_S: Final = 5 * 60
+"""The kubelet's longest backoff, within which it has tried a failed start several times."""
 _HOUR_S: Final = 3_600
 _DAY_S: Final = 24 * _HOUR_S
 
@@ -81,22 +84,49 @@ class HolderFaults:
         # The pods of a finished job need no repair, even if they crash.
         if fault := self._left_over(pod):
             return fault
-        fault = _container_fault(pod)
-        if fault and fault.is_starting and self._is_new(pod):
+        return self._container_fault(pod)
+
+    def _container_fault(self, pod: Pod) -> Fault | None:
+        """Return why a pod's containers do not use its devices, if that has repeated or lasted."""
+        status = None if is_running(pod) else _stopped(pod)
+        if status is None:
             return None
-        return fault
+        # 1. A container that has stopped just once may be back in a moment. After one that has
+        # completed, the next may be starting, or another may be uploading the results.
+        names = main_containers(pod)
+        if pod.is_starting:
+            names += device_init_containers(pod)
+        for item in pod.container_statuses:
+            if item.name in names and self._has_just_exited(item) and not _keeps_crashing(item):
+                return None
+        # 2. A failure that is final or has repeated need not last. It may be an init container's.
+        named = [item for item in pod.container_statuses if item.name == status.container]
+        if status.reason in _FINAL_ERRORS or any(map(_keeps_crashing, named)):
+            return _describe(pod, status)
+        # 3. What has just happened to an init container is no reason to stop the pod.
+        if pod.is_starting and any(map(self._has_just_exited, pod.container_statuses)):
+            status = StatusReason(reason="")
+        # 4. A failed pull, or a Secret that is created a moment later, is part of starting.
+        allowed_s = Step.START.normal_s if status.reason in _STARTING else _RETRIES_S
+        if pod.phase == "Pending" and self._is_within(pod.started or pod.created, allowed_s):
+            return None
+        return _describe(pod, status)
 
     @cached_property
     def _now_s(self) -> float:
         """Return the present. Without a date, it is only known to be no earlier than this."""
         return present_s(self._decoded)
 
-    def _is_new(self, pod: Pod) -> bool:
-        """Return whether a pod has not had its time to start."""
-        started_s = parse_timestamp(pod.started or pod.created)
-        if not (self._is_dated and started_s and pod.phase == "Pending"):
+    def _has_just_exited(self, item: ContainerStatus) -> bool:
+        finished = item.last_exit.finished if item.last_exit else ""
+        return self._is_within(finished, Step.START.normal_s)
+
+    def _is_within(self, timestamp: str, limit_s: float) -> bool:
+        """Return whether a time is known to be this close to the present."""
+        at_s = parse_timestamp(timestamp)
+        if not (self._is_dated and at_s):
             return False
-        return abs(self._now_s - started_s) < Step.START.normal_s
+        return abs(self._now_s - at_s) < limit_s
 
     def _stuck(self, pod: Pod) -> Fault | None:
         # The deletion timestamp is the end of the grace period.
@@ -170,11 +200,17 @@ def _coarse_age(seconds: float) -> str:
     return "over an hour" if seconds >= _HOUR_S else f"over {format_age(Step.LEAVE.normal_s)}"
 
 
-def _container_fault(pod: Pod) -> Fault | None:
-    """Return why the containers of a bound pod cannot be using its devices, if they cannot."""
-    status = None if pod.ready == "True" else _stopped(pod)
-    if status is None:
-        return None
+def _keeps_crashing(item: ContainerStatus) -> bool:
+    is_backing_off = item.waiting == "CrashLoopBackOff"
+    # Without the time of the crash, the kubelet's word is all that is known.
+    if item.last_exit is None or not item.last_exit.finished:
+        return is_backing_off
+    # A container may succeed at its third attempt, and is then not restarted.
+    has_failed = is_backing_off or item.last_exit.code != 0
+    return has_failed and has_repeated_exits(item)
+
+
+def _describe(pod: Pod, status: StatusReason) -> Fault:
     target = shlex.join(("-n", pod.namespace, pod.name))
     if status.reason in _STARTING:
         remedy = f"See `kubectl describe pod {target}`."
@@ -204,7 +240,7 @@ def _stopped(pod: Pod) -> StatusReason | None:
     if not stopped:
         return (pod.status_reason or StatusReason(reason="")) if pod.is_starting else None
     # Another container, such as a log shipper, may fail while the devices work.
-    names = device_containers(pod) or [container.name for container in pod.spec.containers]
+    names = main_containers(pod)
     if not names or not all(name in stopped for name in names):
         return None
     # Until the init containers finish, the others only report PodInitializing.

@@ -25,7 +25,7 @@ from tests.support.builders.gpu_clusters import (
     plain_node,
     stored,
 )
-from tests.support.builders.scale_down import decoded, pod_on_card, report_of
+from tests.support.builders.scale_down import decoded, invoke, pod_on_card, report_of
 
 CRASHING = waiting("CrashLoopBackOff")
 
@@ -80,6 +80,62 @@ def test_crashing_holder_is_the_first_advice(pools):
     assert advice(*items) == (
         "Stop Pod default/p (8 GPUs: 1 pod is in CrashLoopBackOff); this job then starts."
     )
+
+
+def answer(items, *arguments):
+    return " ".join(invoke("why", {"kind": "List", "items": items}, *arguments).stdout.split())
+
+
+@pytest.mark.parametrize("names", [["job/train"], ["train-0"], ["train-0", "train-1"]])
+def test_pod_gets_the_advice_of_its_job_and_no_repetition(names):
+    pool = node_groups(a={"maxSize": 1})
+    items = [node(), holder("p", "a", 8, main=CRASHING), *pending("train", 4, 4), pool]
+
+    text = answer(items, *names)
+
+    assert (
+        "1. Stop Pod default/p (8 GPUs: 1 pod is in CrashLoopBackOff); this job then starts. 2."
+    ) in text
+    assert "to free devices" not in text
+    assert "this job then starts" in answer(items, *names, "-o", "wide")
+
+
+@pytest.mark.parametrize("name", ["job/train", "train-0"])
+def test_holder_that_works_is_stopped_only_as_a_later_advice(name):
+    text = answer([node(), holder("p", "a", 8), *pending("train", 8)], name)
+
+    assert "Stop default/p to free devices" in text
+    assert "this job then starts" not in text
+
+
+def test_pod_gets_no_advice_if_the_rest_of_its_job_would_wait():
+    items = [node(), holder("p", "a", 8, main=CRASHING), *pending("train", 8, 8)]
+
+    assert "this job then starts" not in answer(items, "train-0")
+
+
+def test_pod_that_fits_gets_no_advice():
+    items = [node(), holder("p", "a", 4, main=CRASHING), *pending("train", 4)]
+
+    assert "this job then starts" not in answer(items, "train-0")
+
+
+@pytest.mark.parametrize(("names", "is_advised"), [("abc", True), ("abcd", False)])
+def test_pods_of_only_a_few_jobs_get_the_advice(names, is_advised):
+    pods = [pod for name in names for pod in pending(name, 1)]
+    items = [node(), holder("p", "a", 8, main=CRASHING), *pods]
+
+    text = answer(items, *(f"{name}-0" for name in names))
+
+    assert ("this job then starts" in text) is is_advised
+
+
+def test_pod_that_waits_for_quota_gets_the_advice():
+    group, pod = queued_jobs.stored_gang("old", ["a"])
+    train = queued_jobs.stored_gang("train", [""], phase="Inqueue")
+    items = [node(), node("b"), queued_jobs.queue("team", 8), group, crashing(pod), *train]
+
+    assert "1. Stop Job default/old" in answer(items, train[-1]["metadata"]["name"])
 
 
 @pytest.mark.parametrize("states", [{}, {"main": waiting("ContainerCreating")}])

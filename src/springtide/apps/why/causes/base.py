@@ -8,7 +8,15 @@ from typing import ClassVar, Final
 import msgspec
 
 from springtide.apps.plan.report import ReusedNode
-from springtide.apps.why.report import WAITING, Advice, PodDemand, PodWhy, Verdict, Victim
+from springtide.apps.why.report import (
+    WAITING,
+    Advice,
+    PodDemand,
+    PodWhy,
+    Verdict,
+    Victim,
+    WastedDevices,
+)
 from springtide.apps.why.wording.advice import sentence
 from springtide.base.formatting import pluralize
 from springtide.model.admission import Admission, AdmissionState, Race, Wait
@@ -182,7 +190,7 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     - `news` has the sentences on events that add to the answer.
     - `share` is a sentence on how often the plan held, if one of its pods was left pending.
     - `wait` is its place in Kueue's queue, and `reused` are the nodes that moves would give it.
-    - `reclaim` is a clause on the wasted devices on which it would start.
+    - `wasted` are the devices that do no work, and on which it would start.
     """
 
     job: str
@@ -203,7 +211,7 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     share: str = ""
     wait: Wait | None = None
     reused: tuple[ReusedNode, ...] = ()
-    reclaim: str = ""
+    wasted: WastedDevices | None = None
 
     @property
     def flavors(self) -> tuple[str, ...]:

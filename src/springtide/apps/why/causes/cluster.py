@@ -1,7 +1,6 @@
 """What the verdicts on all jobs of one report share."""
 
 from collections.abc import Sequence
-from typing import Final
 
 from springtide.apps.why.causes.explainer import PodExplainer
 from springtide.apps.why.causes.holders import Holders
@@ -10,6 +9,7 @@ from springtide.apps.why.causes.job_plan import JobPlanner
 from springtide.apps.why.causes.job_status import JobStatuses
 from springtide.apps.why.selection.capacity import capacity_objects
 from springtide.apps.why.selection.job_selection import SelectedJob
+from springtide.apps.why.wording.advice import CHECKED_JOBS_MAX
 from springtide.base.clock import Clock
 from springtide.engine.gang_planning.target import ExistingNodes
 from springtide.model.admission import Admission
@@ -20,9 +20,6 @@ from springtide.state.gang_policies.gang_fit import GangFitCache
 from springtide.state.pod_owners import PodOwners
 from springtide.state.queues.admission import AdmittedState
 from springtide.wire.documents import DecodedInput
-
-CHECKED_JOBS_MAX: Final = 3
-"""Up to this many jobs get advice that is checked by planning again."""
 
 
 class JobCluster:

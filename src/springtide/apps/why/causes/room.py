@@ -10,7 +10,7 @@ from springtide.apps.plan.compose import format_added
 from springtide.apps.plan.gang_report import gang_report
 from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, quoted_remedy
 from springtide.apps.why.report import Advice, ChangeReport, ObstacleReport, PodWhy, Verdict
-from springtide.apps.why.wording.advice import WAIT, pod_advice, sentence
+from springtide.apps.why.wording.advice import WAIT, pod_advice, repeats, sentence
 from springtide.apps.why.wording.obstacle import describe_obstacle
 from springtide.base.formatting import pluralize
 from springtide.engine.explain.changes import ChangeKind
@@ -110,10 +110,11 @@ class LacksRoom(Cause, frozen=True, kw_only=True):
 
     def changes(self, job: Diagnosis) -> list[ChangeReport]:
         """Return the changes that make room for a pod. Which nodes to add is the plan's decision."""
+        if self.alone is None:
+            return []
         decided = {ChangeKind.ADD_NODE, *([ChangeKind.MOVE_PODS] if job.reused else ())}
-        return (
-            [item for item in self.alone.changes if item.kind not in decided] if self.alone else []
-        )
+        changes = [item for item in self.alone.changes if item.kind not in decided]
+        return [item for item in changes if not repeats(item, job.wasted)]
 
     def advice(self, job: Diagnosis) -> Iterator[Advice]:
         yield from super().advice(job)

@@ -15,7 +15,7 @@ from springtide.apps.why.causes.precedence import Finding, JobCauses, quoted_sta
 from springtide.apps.why.causes.reused_nodes import ReusedNodes
 from springtide.apps.why.causes.starting import Preemption
 from springtide.apps.why.causes.wasted import WastedRoom
-from springtide.apps.why.report import GETTING_ROOM, Verdict
+from springtide.apps.why.report import GETTING_ROOM, Verdict, WastedDevices
 from springtide.apps.why.selection.job_selection import SelectedJob
 from springtide.apps.why.wording.pod_status import explains_all
 from springtide.apps.why.wording.victims import evicted_workload
@@ -78,7 +78,7 @@ class JobEvaluator:
             wait=wait,
             share=planned.solved.caveat_of(pending) if planned else "",
             reused=self._moves(causes, found),
-            reclaim=self._reclaim(job, cause, observed.stall, pending),
+            wasted=self._wasted_devices(job, cause, observed.stall, pending),
             size=len(causes.kept),
             surplus=len(job.pods) - len(causes.kept),
             pending=pending,
@@ -90,15 +90,15 @@ class JobEvaluator:
         )
         return diagnosis, problems
 
-    def _reclaim(
+    def _wasted_devices(
         self, job: SelectedJob, cause: Cause, stall: Stall | None, pending: Sequence[Pod]
-    ) -> str:
+    ) -> WastedDevices | None:
         if stall and explains_all(stall):
-            return ""
+            return None
         cluster = self._cluster
         lacks_room = cause.waits_in_line or cause.is_scale_up
         if not (lacks_room and pending and cluster.advises and cluster.has_few_jobs):
-            return ""
+            return None
         return self._wasted.advice(job, pending)
 
     def _moves(self, causes: JobCauses, found: Finding) -> tuple[ReusedNode, ...]:

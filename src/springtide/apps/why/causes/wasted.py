@@ -6,14 +6,15 @@ from functools import cache, cached_property
 from itertools import chain, combinations, islice
 from typing import Final, NamedTuple
 
-from springtide.apps.why.causes.job_plan import JobPlanner
+from springtide.apps.why.report import WastedDevices
 from springtide.apps.why.selection.job_selection import SelectedJob
+from springtide.apps.why.selection.waiting import unscheduled_jobs
+from springtide.apps.why.wording.advice import sentence
 from springtide.apps.why.wording.demand import format_devices, main_request
 from springtide.base.clock import Clock
 from springtide.model.pod import Pod
 from springtide.state.evaluation import Evaluation
 from springtide.state.pod_owners import workload_name
-from springtide.state.reclaim import Reclaimer
 from springtide.state.reporting.text import join_words, pluralize_is
 from springtide.state.usage.holders import Fault, HolderFaults, holds_devices
 
@@ -39,8 +40,29 @@ class WastedRoom:
         self._evaluation = evaluation
         self._clock = clock
 
-    def advice(self, job: SelectedJob, pending: Sequence[Pod]) -> str:
-        """Return a clause, or '' unless the job's `pending` pods then all start on existing nodes."""
+    def advice_by_name(self, label: str) -> WastedDevices | None:
+        """Return the advice for a workload that has no verdict, because only its pods were asked about."""
+        if not self._wasters:
+            return None
+        evaluation = self._evaluation
+        snapshot, admissions = evaluation.state.snapshot, evaluation.state.admissions
+        pods = []
+        for pod in chain(
+            snapshot.pending, (pod for pod, _ in (*snapshot.blocked, *snapshot.denied))
+        ):
+            # A job that Kueue admits in part never gets its other pods.
+            is_surplus = pod.uid in admissions and admissions[pod.uid].is_surplus
+            if workload_name(pod) == label and not is_surplus:
+                pods.append(pod)
+        job = next(iter(unscheduled_jobs(pods)), None)
+        wasted = self.advice(job, job.pods) if job else None
+        # A job that preempts others starts anyway.
+        if wasted and all(pod.uid in evaluation.preemptions.victims for pod in pods):
+            return None
+        return wasted
+
+    def advice(self, job: SelectedJob, pending: Sequence[Pod]) -> WastedDevices | None:
+        """Return what to stop, if the job's `pending` pods then all start on existing nodes."""
         own = {job.label, *map(workload_name, job.pods)}
         wasters = {
             name: item
@@ -48,7 +70,9 @@ class WastedRoom:
             if name not in own and own.isdisjoint(map(workload_name, item.pods))
         }
         if not wasters:
-            return ""
+            return None
+        from springtide.state.reclaim import Reclaimer  # noqa: PLC0415 - slow to load
+
         reclaimer = Reclaimer(self._evaluation, rebuilt_pods_max=REBUILT_PODS_MAX)
 
         def pods_of(names: Sequence[str]) -> list[Pod]:
@@ -61,13 +85,19 @@ class WastedRoom:
         with reclaimer.trials():
             names = _fewest(tuple(wasters), starting, set(map(workload_name, pending)))
         if not 0 < len(names) <= NAMED_MAX:
-            return ""
+            return None
         if not self._starts(reclaimer.evaluate_without(pods_of(names)), pending):
-            return ""
-        return f"{_describe({name: wasters[name] for name in names})}; this job then starts"
+            return None
+        clause = _describe({name: wasters[name] for name in names})
+        return WastedDevices(
+            text=sentence(f"{clause}; this job then starts"),
+            pods=tuple(pod.key for pod in pods_of(names)),
+        )
 
     def _starts(self, after: Evaluation, pending: Sequence[Pod]) -> bool:
         """Check a result with the plan on which verdicts rest."""
+        from springtide.apps.why.causes.job_plan import JobPlanner  # noqa: PLC0415 - slow to load
+
         keys = {pod.key for pod in pending}
         pods = [pod for pod in after.plannable.snapshot.pending if pod.key in keys]
         if len(pods) < len(keys) or any(map(after.blocker, pods)):

@@ -3,16 +3,19 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from springtide.apps.why.report import Advice, ChangeReport, ObstacleReport, PodWhy
+from springtide.apps.why.report import Advice, ChangeReport, ObstacleReport, PodWhy, WastedDevices
 from springtide.base.formatting import pluralize
 from springtide.engine.explain.changes import ChangeKind, ObstacleKind
 
 ADVICE_MAX: Final = 3
+CHECKED_JOBS_MAX: Final = 3
+"""Up to this many jobs get advice that is checked by planning again."""
 OTHER: Final = "Other"
 ADD_NODES: Final = "AddNodes"
 FREE_WASTED: Final = "FreeWastedDevices"
 _OF_POOLS: Final = {ChangeKind.ADD_NODE, ChangeKind.RAISE_MAX_SIZE}
 WAIT: Final = Advice(kind=ADD_NODES, text="Wait for other jobs to end, or add nodes that fit it.")
+_STOPPING: Final = {ChangeKind.FREE_PODS, ChangeKind.RELEASE_DEVICES}
 _FOR_ONE_POD: Final = {
     ChangeKind.RAISE_MAX_SIZE,
     ChangeKind.RESTORE_NODE,
@@ -35,8 +38,14 @@ def pod_advice(
     A change to one node, or one more node, `is_partial` help for a job with more pods to place.
     Its room `is_contested` if other pending pods may want it.
     """
-    if entry.remedy:
+    # As for a job, only a step that is overdue comes before wasted devices.
+    if entry.remedy and entry.overdue:
         yield Advice(kind=OTHER, text=entry.remedy)
+    if entry.wasted:
+        yield Advice(kind=FREE_WASTED, text=entry.wasted.text)
+    if entry.remedy and not entry.overdue:
+        yield Advice(kind=OTHER, text=entry.remedy)
+    if entry.remedy:
         return
     if pool := _pool_advice(entry):
         yield pool
@@ -44,7 +53,7 @@ def pod_advice(
     for change in entry.changes if changes is None else changes:
         # Node affinity and pod affinity share a kind.
         key = change.kind, bool(change.pool)
-        if key not in seen:
+        if key not in seen and not repeats(change, entry.wasted):
             seen.add(key)
             text = _describe(change)
             if is_partial and change.kind in _FOR_ONE_POD:
@@ -53,6 +62,13 @@ def pod_advice(
                 text += "; another pending pod may take that room first"
                 is_contested = False
             yield Advice(kind=change.kind.value, text=sentence(text), command=change.command)
+
+
+def repeats(change: ChangeReport, wasted: WastedDevices | None) -> bool:
+    """Return whether a change only stops pods that the advice on wasted devices has stopped."""
+    if wasted is None or change.kind not in _STOPPING:
+        return False
+    return set(change.pods) <= set(wasted.pods)
 
 
 def _pool_advice(entry: PodWhy) -> Advice | None:

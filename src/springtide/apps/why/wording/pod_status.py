@@ -130,6 +130,7 @@ def with_stall(entry: PodWhy, stall: Stall) -> PodWhy:
         ),
         last_message="" if stall.step is Step.RETRY else entry.last_message,
         overdue=overdue_step(stall, with_time=False),
+        wasted=None if explains_all(stall) else entry.wasted,
     )
 
 
