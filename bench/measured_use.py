@@ -48,7 +48,10 @@ def figures(devices: int, interval_s: int) -> Iterator[Figure]:
         report = json.loads(output.read_bytes())
     assert "measured" in report, report["problems"]
     unused = sum(row["unusedDevices"] for row in report["measured"]["workloads"])
-    assert unused == len(range(0, devices, 10)), unused
+    too_early = sum(item["kind"] == "TooEarly" for item in report["notWaste"])
+    # Every other card that does no work has had its pod for less than a day.
+    expected = len(range(10, devices, 20)), len(range(0, devices, 20))
+    assert (unused, too_early) == expected, (unused, too_early)
     note = f"{devices:,} devices, {DAYS} days, a sample every {interval_s} s"
     yield Figure("queries", queries, "queries", note)
     yield Figure("memory", cost.peak_mib, "MiB", f"{plain.peak_mib:.0f} MiB without Prometheus")
