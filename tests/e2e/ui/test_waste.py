@@ -221,6 +221,15 @@ def test_device_panel_has_the_fault_and_the_samples(page, url, selection, texts)
         expect(region(page, "Device")).to_contain_text(text)
 
 
+def test_unused_device_names_its_pod_only_if_that_is_known(page, url):
+    open_view(page, f"{url}#view=devices&show=Unused")
+
+    pods = [row[0] for row in rows(page, "Pods on these devices")]
+    assert pods == ["default/quiet", "default/notebook"]
+    expect(region(page, "Device")).to_contain_text("It is not known which of the node's pods")
+    expect(region(page, "Device")).not_to_contain_text("default/")
+
+
 def test_scale_down_warns_of_work_that_only_the_samples_show(page, url):
     open_view(page, f"{url}#view=capacity")
 

@@ -52,7 +52,7 @@ def _truth():
             [_pod("quiet", 0)],
         ),
         _node("down-0", "plugin down", [_pod("survivor", 90)]),
-        _node("blind-0", "unnamed", [_pod("one", 60)], [_pod("other", 0)]),
+        _node("blind-0", "mps", [_pod("one", 60)], [_pod("other", 0)]),
     ]
     return Truth(0, nodes, np.ones(len(MINUTES), np.bool_))
 

@@ -12,7 +12,7 @@ from springtide.apps.usage.cards import Card
 from springtide.apps.usage.devices import NodeCells, name_order
 from springtide.apps.usage.measured import wording
 from springtide.apps.usage.report import CardState, WasteKind
-from springtide.apps.usage.samples.join import Reading
+from springtide.apps.usage.samples.readings import Reading
 from springtide.state.usage.records import DeviceState
 
 _PLAIN_STATES: Final = {

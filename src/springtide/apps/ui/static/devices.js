@@ -160,11 +160,17 @@ function markOf(device) {
   return device.stranded && "stranded";
 }
 
+/** The pod of such a cell is a guess, and naming it could blame one that works on another card. */
+const isOwnerless = (device) => device.state === "Unused" && !device.use.isCertain;
+const knownShares = (device) => (isOwnerless(device) ? [] : device.shares);
+
 /** Names the pods of the devices that are shown, if their nodes are few. */
 function podsPanel({ nodes, matches }) {
   if (nodes.length > LISTED_NODES_MAX) return null;
   const rows = nodes.flatMap((node) => {
-    const shares = node.devices.flatMap((device) => (matches(node, device) ? device.shares : []));
+    const shares = node.devices.flatMap((device) =>
+      matches(node, device) ? knownShares(device) : [],
+    );
     return [...Map.groupBy(shares, (each) => each.pod)].map(([pod, own]) => ({ node, pod, own }));
   });
   const memory = ({ own }) => sum(own, (each) => each.memory) || null;
@@ -235,14 +241,16 @@ function devicePanel(nodes, selected) {
     allocated("Cores allocated", "cores"),
     total.slots > 1 && allocated("Slots allocated", "slots"),
     use && measuredUse(use),
-    table("Pods on the device", device.shares, {
+    table("Pods on the device", knownShares(device), {
       Pod: (each) => each.pod,
       MiB: total.memory && ((each) => each.memory),
       Cores: total.cores && ((each) => each.cores),
     }),
     !device.shares.length && muted("No pods."),
+    isOwnerless(device) && muted("It is not known which of the node's pods holds it."),
     !device.id &&
       !use?.isCertain &&
+      !isOwnerless(device) &&
       muted("This device plugin reports only counts, so the cell of a pod is a guess."),
   );
 }
