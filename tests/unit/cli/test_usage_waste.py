@@ -237,3 +237,14 @@ def test_long_owner_stays_whole_on_a_narrow_terminal():
 
     assert max(map(len, lines)) <= 80
     assert f"  Node/{name}" in lines
+
+
+@pytest.mark.parametrize("idle", [0, 1])
+def test_one_row_states_the_saving_of_a_pool(idle):
+    cordoned = cloud_node("a-0", P5, 8) | {"spec": {"unschedulable": True}}
+
+    report = usage(cordoned, *[cloud_node("a-1", P5, 8)][:idle])
+
+    saving = f"{(1 + idle) * P5_MONTHLY:,.0f} USD per month"
+    assert report["summary"].endswith(f"saves {saving}.")
+    assert sum(f"saving {saving}" in item["remedy"] for item in report["waste"]) == 1

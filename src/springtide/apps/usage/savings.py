@@ -60,11 +60,17 @@ def with_savings(
     working = working_nodes(accounts)
     pools = {pool.pool: _vetoed(pool, working.get(pool.pool, "")) for pool in outlooks}
     pool_of = {account.usage.name: account.pool for account in accounts}
+    told = {pool_of[item.nodes[0]] for item in report.waste if item.kind is WasteKind.IDLE}
     items = []
     for item in report.waste:
         outlook = pools.get(pool_of[item.nodes[0]])
+        can_go = bool(outlook and outlook.removable_nodes and outlook.pool not in told)
         if item.kind is WasteKind.IDLE and outlook:
             items.append(replace(item, remedy=outlook.advice))
+        elif item.kind is WasteKind.UNAVAILABLE and outlook and can_go:
+            # The pool has no idle devices, whose row would state its saving.
+            told.add(outlook.pool)
+            items.append(replace(item, remedy=f"{item.remedy} {outlook.advice}"))
         else:
             items.append(_with_jobs(item, starts.get(item.owner, ())))
     jobs = {job for item in items for job in item.would_start}
