@@ -54,8 +54,8 @@ def advice(objects):
     ("objects", "expected"),
     [
         (pool(0, 0, 5), "2 nodes can go, saving 14,600 per month; `springtide consolidate` lists them."),
-        (pool(5, 5, 8), "No node can go: its utilization is above the threshold."),
-        (pool(4, 8, 8), "No node can go: a pod fits on no other node."),
+        (pool(5, 5, 8), "No node can go; one stays because its utilization is above the threshold."),
+        (pool(4, 8, 8), "No node can go; one stays because a pod fits on no other node."),
         ([*pool(5, 5), stored("next", {GPU: 4})], "No node can go. Pod default/next waits for 4 GPUs on one node."),
         (pool(0, 5, labels=RESERVED), "It is reserved, and paid for anyway: give it more work."),
         ([*pool(5, labels=RESERVED), stored("next", {GPU: 4})], "It is reserved, and paid for anyway. Pod default/next waits for 4 GPUs on one node."),

@@ -99,7 +99,7 @@ def _advice(pool: PoolOutcome, currency: str) -> str:
         return f"No node can go. {_waiting(pool)}"
     if pool.reason == UnremovableReason.MIN_SIZE:
         return "It is paid for anyway, because the group is at its minimum size. Lower that."
-    return f"No node can go: {pool.message}."
+    return f"No node can go; one stays because {pool.message}."
 
 
 def _saving(pool: PoolOutcome, currency: str) -> str:

@@ -3,6 +3,9 @@
 No text from the cluster is ever part of a query. The window is read in slices, because one query
 over thousands of devices and a week exceeds the limits of a store and of our memory. Where a query
 returns several figures, the label `figure` tells them apart. Utilization is in percent.
+
+In a range query, each `or` and `label_replace` handles all its series at every step. So the metric
+that has the most series comes last, and gets no label.
 """
 
 from collections.abc import Iterable
@@ -139,12 +142,12 @@ class Queries(msgspec.Struct, frozen=True, kw_only=True):
     def work(self, step_s: int) -> str:
         """Return the range query for the mean of the busiest engine in the steps that had work."""
         if self.custom:
-            return _figure(Figure.WORK, self._custom())
+            return self._custom()
         # Every sample counts, so that work between two steps is not missed.
         mean = f"avg_over_time(%s[{step_s}s])"
-        work = _figure(Figure.WORK, f"{self._max(_HOLDER, (*_COMPUTE, *_VIDEO), mean)} != 0")
+        work = f"{self._max(_HOLDER, (*_COMPUTE, *_VIDEO), mean)} != 0"
         own = _figure(Figure.OWN_WORK, f"{self._max(_HOLDER, _OWN, mean)} != 0")
-        return f"{work} or {own}"
+        return f"{own} or {work}"
 
     def peaks(self, length_s: int) -> str:
         """Return the instant query for the highest samples of a slice, or '' if there is none."""
@@ -162,10 +165,10 @@ class Queries(msgspec.Struct, frozen=True, kw_only=True):
         return f"avg by({','.join(_HOLDER)}) ({self.custom}\n) * 100 != 0"
 
     def _present(self, by: Iterable[str]) -> str:
-        vectors = [f"{self.custom}\n"]
+        group, vectors = f"group by({','.join(dict.fromkeys(by))})", [f"{self.custom}\n"]
         if not self.custom:
             vectors = [self._vector(metric._replace(scale="")) for metric in _COMPUTE + _HAMI_PODS]
-        return f"group by({','.join(dict.fromkeys(by))}) ({' or '.join(vectors)})"
+        return " or ".join(f"{group} ({vector})" for vector in reversed(vectors))
 
     def _highest(
         self, metrics: Iterable[_Metric], length_s: int, by: Iterable[str] = labels.DEVICE
@@ -173,12 +176,13 @@ class Queries(msgspec.Struct, frozen=True, kw_only=True):
         return self._max(by, metrics, f"max_over_time(%s[{length_s}s])")
 
     def _max(self, by: Iterable[str], metrics: Iterable[_Metric], form: str = "%s") -> str:
-        # Without a label that differs, `or` would keep only the first metric of a card.
-        vectors = (
-            f'label_replace({self._vector(metric, form)}, "metric", "{number}", "", "")'
-            for number, metric in enumerate(metrics)
-        )
-        return f"max by({','.join(by)}) ({' or '.join(vectors)})"
+        first, *others = (self._vector(metric, form) for metric in metrics)
+        # Without a label that differs, `or` would keep only one metric of a card.
+        vectors = [
+            f'label_replace({vector}, "metric", "{number}", "", "")'
+            for number, vector in enumerate(others)
+        ]
+        return f"max by({','.join(by)}) ({' or '.join((*reversed(vectors), first))})"
 
     def _vector(self, metric: _Metric, form: str = "%s") -> str:
         matchers = ",".join(filter(None, (metric.matcher, self.matcher)))
