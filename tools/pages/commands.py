@@ -23,7 +23,13 @@ SHARED = {
     "Node groups": ("plan", "--groups --group-by-label"),
     "Placement": ("plan", "--node-policy --device-policy --strict-hami --device-model"),
     "Prices": ("plan", "--prices --discount --spot-discount"),
-    "Measured use": ("usage", "--prometheus --prometheus-window --prometheus-query"),
+    "Measured use": (
+        "usage",
+        (
+            "--prometheus --prometheus-window --prometheus-matcher --prometheus-query "
+            "--prometheus-token-file --prometheus-headers-file"
+        ),
+    ),
     "Reporting": ("plan", "--allow-incomplete --warnings --no-headers"),
     "Pending pods": ("plan", "--namespace --server-dry-run"),
     "Scale-up": (

@@ -2,6 +2,8 @@
 
 import json
 import shutil
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from urllib.parse import urlsplit
 
 import pytest
@@ -57,8 +59,41 @@ def test_a_service_needs_only_get_on_its_proxy_and_failures_are_explained(
         allow_proxy(plane, "nobody")
         report = eventually(lambda: usage(service), lambda report: "measured" in report)
 
-        assert sum(item["kind"] == "Unused" for item in report["waste"]) == 5
+        assert sum(item["kind"] == "Unused" for item in report["waste"]) == 4
         assert "measured" in usage("kube-system/prometheus:http")
         assert 'services "other" not found' in problem("kube-system/other:9090")
         assert "Check the Service's namespace, name and port" in problem("kube-system/prometheus:1")
         assert "parse error" in problem(service, "--prometheus-query", "rate(")
+
+
+class RefusesTenant(BaseHTTPRequestHandler):
+    def do_GET(self):
+        is_sent = self.headers.get("X-Scope-OrgID") == "research"
+        self.send_response(401)
+        self.end_headers()
+        self.wfile.write(b"unknown tenant research" if is_sent else b"no org id")
+
+    def log_message(self, *_):
+        """Suppress request logging."""
+
+
+def test_headers_reach_a_service_and_its_refusal_is_quoted(planes, tmp_path, capsys, monkeypatch):
+    address, plane = host_address(), planes(PlaneOptions())
+    (tmp_path / "cluster.json").write_text(json.dumps(week_cluster()))
+    monkeypatch.setenv("KUBECONFIG", plane.kubeconfig("reader"))
+    monkeypatch.setenv("SPRINGTIDE_PROMETHEUS_HEADERS", "X-Scope-OrgID: research")
+    allow_proxy(plane, "reader")
+
+    def problem():
+        run(["usage", str(tmp_path), "-o", "json", "--prometheus", "kube-system/mimir:http"])
+        return json.loads(capsys.readouterr().out)["problems"][0]["message"]
+
+    with HTTPServer((address, 0), RefusesTenant) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            create_service(plane, "mimir", address, server.server_port, {})
+            message = eventually(problem, lambda message: "http_401" in message)
+        finally:
+            server.shutdown()
+
+    assert '"unknown tenant ***"' in message

@@ -124,8 +124,8 @@ def test_the_overview_saves_at_least_the_known_prices(tmp_path):
     assert run(["ui", str(path), "--export", str(export)]) == 0
 
     page = json.loads(export.read_text().split('application/json">')[1].split("</script>")[0])
-    (item,) = page["attention"]
-    assert (item["title"], item["price"], item["isAtLeast"]) == ("Remove 2 nodes", -7300, True)
+    assert page["usage"]["summary"].endswith("Removing 2 nodes saves at least 7,300 per month.")
+    assert page["attention"] == []
 
 
 @pytest.mark.parametrize("group", [{"minSize": 3}, {"maxSize": 3}])

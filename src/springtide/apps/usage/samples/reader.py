@@ -157,7 +157,7 @@ class _Reading:
     async def _query(self, endpoint: str, **parameters: str | int) -> Iterator[Series]:
         form = {name: str(value) for name, value in parameters.items()}
         status, body = await self._send(endpoint, form)
-        series, warnings = read_series(body, status)
+        series, warnings = read_series(body, status, float(form.get("end") or form["time"]))
         self._history.warnings.update(warnings)
         return series
 

@@ -31,8 +31,11 @@ _ELEMENTS: Final = msgspec.json.Decoder(list[_Element])
 _POINTS: Final = msgspec.json.Decoder(list[tuple[float, str]])
 
 
-def read_series(body: bytes, status: int) -> tuple[Iterator[Series], Sequence[str]]:
-    """Return the series of a response, and the server's warnings. Raises `PrometheusError`."""
+def read_series(body: bytes, status: int, end_s: float) -> tuple[Iterator[Series], Sequence[str]]:
+    """Return the series of a response, and the server's warnings. Raises `PrometheusError`.
+
+    A vector has one value for each series, which is that of `end_s`, the time that was asked for.
+    """
     try:
         _, result, warnings = read_data(body, status)
     except QueryRejectedError as error:
@@ -40,7 +43,7 @@ def read_series(body: bytes, status: int) -> tuple[Iterator[Series], Sequence[st
         if error.kind == f"http_{status}" and (words := _words(body)):
             raise QueryRejectedError(error.kind, f'"{words}".') from error
         raise
-    return _series(result), warnings
+    return _series(result, end_s), warnings
 
 
 def _words(body: bytes) -> str:
@@ -49,11 +52,13 @@ def _words(body: bytes) -> str:
     return textwrap.shorten(text, _WORDS_CHARS_MAX, placeholder=" ...")
 
 
-def _series(result: msgspec.Raw) -> Iterator[Series]:
+def _series(result: msgspec.Raw, end_s: float) -> Iterator[Series]:
     # Decoding the points of one series at a time takes a tenth of the memory.
     try:
         for element in _ELEMENTS.decode(result):
-            points = [element.value] if element.value else _POINTS.decode(element.values)
+            points = (
+                [(end_s, element.value[1])] if element.value else _POINTS.decode(element.values)
+            )
             if points:
                 times_s, texts = zip(*points, strict=True)
                 yield Series(element.metric, times_s, list(map(float, texts)))
