@@ -16,7 +16,7 @@ import random
 import sys
 import tempfile
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from concurrent.futures import ProcessPoolExecutor
 from itertools import cycle
 from pathlib import Path
@@ -29,9 +29,10 @@ from bench import clusters, kubectl_dump
 from bench.baseline import CURRENT
 from bench.figure import Figure
 from bench.kubectl_dump import HARD, SYSTEM, ZONES, Json, api_object
-from bench.subprocesses import best_runs
+from bench.subprocesses import CommandCost, best_runs
 
 NODES, PODS_PER_NODE, TEAMS = 5_000, 30, 40
+FEWER_NODES = 1_000
 COMMANDS = ("why", "headroom", "consolidate", "usage")
 DAEMONS = ("agent", "logs", "network")
 POOL = "example.com/node-group"
@@ -51,15 +52,8 @@ gc.freeze()
 
 
 def measure() -> Iterator[Figure]:
-    with tempfile.TemporaryDirectory() as folder:
-        path = Path(folder) / "cluster.json"
-        # This process must stay small, because commands inherit its peak memory.
-        with ProcessPoolExecutor(1) as pool:
-            size = pool.submit(_write_dump, path).result()
-        commands = {"load": [sys.executable, "-c", LOAD, str(path), POOL]} | {
-            name: [CURRENT, name, str(path), "--group-by-label", POOL] for name in COMMANDS
-        }
-        costs = best_runs(commands, repeat=1)
+    yield usage_on_fewer_nodes()
+    size, costs = _run(NODES, COMMANDS, repeat=1)
     load = costs.pop("load")
     yield Figure("load", load.cpu_s, "s", f"CPU; {size / 1e6:.0f} MB of JSON")
     yield Figure("load, memory", load.peak_mib, "MiB", "peak RSS")
@@ -68,8 +62,28 @@ def measure() -> Iterator[Figure]:
         yield Figure(f"{name}, memory", cost.peak_mib, "MiB", "peak RSS")
 
 
-def _write_dump(path: Path) -> int:
-    return path.write_bytes(dump(NODES))
+def usage_on_fewer_nodes() -> Figure:
+    _, costs = _run(FEWER_NODES, ["usage"], repeat=5)
+    cpu_s = costs["usage"].cpu_s
+    name = f"usage vs load, {FEWER_NODES:,} nodes"
+    return Figure(name, cpu_s / costs["load"].cpu_s, "times", f"{cpu_s:.1f} s CPU")
+
+
+def _run(nodes: int, names: Iterable[str], *, repeat: int) -> tuple[int, dict[str, CommandCost]]:
+    """Return the size of the dump, and the cost of loading it and of each command."""
+    with tempfile.TemporaryDirectory() as folder:
+        path = Path(folder) / "cluster.json"
+        # This process must stay small, because commands inherit its peak memory.
+        with ProcessPoolExecutor(1) as pool:
+            size = pool.submit(_write_dump, path, nodes).result()
+        commands = {"load": [sys.executable, "-c", LOAD, str(path), POOL]} | {
+            name: [CURRENT, name, str(path), "--group-by-label", POOL] for name in names
+        }
+        return size, best_runs(commands, repeat=repeat)
+
+
+def _write_dump(path: Path, nodes: int) -> int:
+    return path.write_bytes(dump(nodes))
 
 
 def dump(nodes: int) -> bytes:
