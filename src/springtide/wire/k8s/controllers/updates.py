@@ -10,15 +10,15 @@ from msgspec.structs import replace
 from springtide.model.pod import Pod
 from springtide.model.workload import HASH_LABEL
 from springtide.wire.errors import MalformedObjectError
-from springtide.wire.k8s import api_fields, schema
+from springtide.wire.k8s import schema
 from springtide.wire.k8s.admission_input import JOB_HAS_ENDED
 from springtide.wire.k8s.controllers import rollouts
 from springtide.wire.k8s.controllers.apply import three_way_merge
+from springtide.wire.k8s.controllers.custom_updates import CustomUpdate
 from springtide.wire.k8s.controllers.desired import Caveat, DesiredState
 from springtide.wire.k8s.controllers.fields import Field, merge, nest
-from springtide.wire.k8s.controllers.missing import NOT_PLANNED, desired_state, has_ended
+from springtide.wire.k8s.controllers.missing import has_ended
 from springtide.wire.k8s.controllers.rollouts import Rollout
-from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 from springtide.wire.k8s.controllers.template_changes import differs, needs_other_room
 from springtide.wire.k8s.controllers.validation import check_spec, check_update
 from springtide.wire.k8s.decode_cache import DecodeCache, decode_untyped
@@ -58,9 +58,8 @@ class Updates:
     ) -> tuple[DesiredState, Rollout | None]:
         """Return the state that a manifest leads to, and how it replaces the existing `pods`."""
         if isinstance(entry.workload, schema.CustomResource):
-            self._check_templates(entry, state)
-            caveats += self._changed_roles(entry, state, pods, runtimes)
-            return state, None
+            update = CustomUpdate(entry, self._stored, pods, runtimes)
+            return update.apply(state, caveats, self._rejections), None
         spec = self._spec(entry)
         try:
             check_spec(entry.key.kind, spec)
@@ -153,37 +152,6 @@ class Updates:
     def _by_uid(self) -> dict[str, WorkloadEntry]:
         entries = self._stored.values()
         return {e.uid: e for e in entries if not isinstance(e.workload, schema.CustomResource)}
-
-    def _check_templates(self, entry: WorkloadEntry, state: DesiredState) -> None:
-        """Check the pod templates of a custom kind, unless a runtime has a part in them."""
-        if (row := WORKLOAD_KINDS.get(entry.key[:2])) is None or row.runtimes:
-            return
-        for role in state.roles:
-            template = decode_untyped(role.raw)
-            if errors := api_fields.field_errors(template, api_fields.POD_TEMPLATE, role.path):
-                self._rejections.setdefault(entry.key.label, errors)
-
-    def _changed_roles(
-        self,
-        entry: WorkloadEntry,
-        state: DesiredState,
-        pods: Sequence[Pod],
-        runtimes: Sequence[schema.CustomResource],
-    ) -> list[Caveat]:
-        if not pods or (stored := self._stored.get(entry.key)) is None:
-            return []
-        # A service that is ready counts as idle, and then has no roles.
-        before = replace(stored, workload=replace(stored.workload, status=schema.ABSENT))
-        old = {
-            role.name: decode_untyped(role.raw) for role in desired_state(before, runtimes).roles
-        }
-        # A webhook restores the defaults that are lost when a list is replaced.
-        return [
-            Caveat(f"{role.path}.spec", NOT_PLANNED)
-            for role in state.roles
-            if (template := old.get(role.name))
-            and differs(three_way_merge(template, None, decode_untyped(role.raw)), template)
-        ]
 
 
 def _restarted(template: Field, before: Any) -> Any:
