@@ -139,11 +139,9 @@ def _backoff() -> kube.ApiBackoff:
     return kube.ApiBackoff(rng=SeededRng(random_seed()))
 
 
-def as_live(
-    decoded: DecodedInput, dump: kube.ClusterDump, cluster: ClusterOptions, *, reporter: Reporter
-) -> DecodedInput:
-    """Add what could and could not be listed, and the results of a dry run if one is requested."""
-    decoded = replace(
+def as_live(decoded: DecodedInput, dump: kube.ClusterDump) -> DecodedInput:
+    """Add what could and could not be listed."""
+    return replace(
         decoded,
         is_live=True,
         read_at_s=dump.read_at_s,
@@ -152,9 +150,6 @@ def as_live(
         assumptions={**decoded.assumptions, **dict.fromkeys(_unserved_notes(dump), Assumption())},
         problems=(*decoded.problems, *problems(dump)),
     )
-    if not cluster.has_dry_run:
-        return decoded
-    return dry_run(cluster, decoded, reporter=reporter)
 
 
 def add_events(
@@ -227,17 +222,19 @@ def dry_run(
     decoded: DecodedInput,
     *,
     target: DecodedInput | None = None,
+    decode_again: Callable[[dict[str, bytes]], DecodedInput] | None = None,
     reporter: Reporter,
 ) -> DecodedInput:
-    """Admit the manifests by submitting each workload, and one pod of each template.
+    """Admit the manifests by submitting each workload, and then one pod of each template.
 
-    `target` is the cluster's input, if they are not part of it. Raises `CommandError`.
+    `target` is the cluster's input, if they are not part of it. `decode_again` returns the input
+    with the workloads that the server has returned, by label. Raises `CommandError`.
     """
     # Imported late: admission is slow to load.
     from springtide.wire.k8s.pod_admission import dry_run as requests  # noqa: PLC0415
 
-    pods = requests.dry_run_requests(decoded.manifests, decoded.admission, cluster.namespace)
     workloads = requests.workload_requests(decoded.admission)
+    pods = requests.dry_run_requests(decoded.manifests, decoded.admission, cluster.namespace)
     if (count := max(len(pods), len(workloads))) > DRY_RUNS_MAX:
         raise CommandError(
             f"--server-dry-run checks at most {DRY_RUNS_MAX} distinct pod templates, and the input "
@@ -247,8 +244,14 @@ def dry_run(
     reporter.progress.begin("Submitting the manifests in a dry run")
     options = connection_options(cluster)
     with translate_errors():
-        of_pods = kube.dry_run_pods(options, list(pods.values())) if pods else []
         of_workloads = kube.dry_run_workloads(options, workloads) if workloads else {}
+        returned = {label: result.json for label, result in of_workloads.items() if result.json}
+        if decode_again and returned:
+            decoded = decode_again(returned)
+            pods = requests.dry_run_requests(
+                decoded.manifests, decoded.admission, cluster.namespace
+            )
+        of_pods = kube.dry_run_pods(options, list(pods.values())) if pods else []
     admission, warnings = requests.with_workload_results(decoded.admission, of_workloads)
     decoded = replace(decoded, admission=admission, problems=(*decoded.problems, *warnings))
     return admit(decoded, cluster=target, dry_runs=dict(zip(pods, of_pods, strict=True)))

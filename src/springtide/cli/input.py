@@ -136,10 +136,18 @@ def read_input(
                 preload=preload,
                 reporter=reporter,
             )
-            decoded = decoder.finish(with_held_pods=with_held_pods)
+
+            def finish(returned: dict[str, bytes]) -> DecodedInput:
+                found = decoder.finish(with_held_pods=with_held_pods, returned=returned)
+                return cluster_input.as_live(found, dump)
+
+            decoded = finish({})
+            if cluster.has_dry_run:
+                decoded = cluster_input.dry_run(
+                    cluster, decoded, decode_again=finish, reporter=reporter
+                )
             if events_in is not None:
                 decoded = cluster_input.add_events(decoded, opened, events_in)
-        decoded = cluster_input.as_live(decoded, dump, cluster, reporter=reporter)
         if with_published_groups:
             decoded = cluster_input.add_published_groups(decoded, cluster)
     reporter.tell(

@@ -34,6 +34,7 @@ from springtide.state.pods import collect_pods, partition_pods, shares_of
 from springtide.state.quota_admission import denied_by_quota
 from springtide.state.snapshot import ClusterSnapshot
 from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s.helm_hooks import HOOK
 
 
 def assemble(
@@ -193,6 +194,7 @@ def queue_order(pods: Iterable[Pod], new_pods: Sequence[Pod]) -> list[Pod]:
 
     `new_pods` do not exist yet, so they are the youngest. Among their workloads of equal age, the
     one with fewer new pods goes first, so that one large job does not displace several small ones.
+    A hook of Helm that runs beside its release was created after it.
     """
     counts = Counter(pod.owner or pod.uid for pod in new_pods)
     sizes = {pod.uid: counts[pod.owner or pod.uid] for pod in new_pods}
@@ -201,6 +203,18 @@ def queue_order(pods: Iterable[Pod], new_pods: Sequence[Pod]) -> list[Pod]:
         size, created, name = sizes.get(pod.uid, 0), pod.created, pod.name
         # worker-2 comes before worker-10.
         stem, rank = name.rstrip("0123456789"), -pod.spec.priority
-        return rank, size > 0, not created, created, size, pod.namespace, stem, len(name), name
+        is_late = size > 0 and HOOK in pod.annotations
+        return (
+            rank,
+            size > 0,
+            is_late,
+            not created,
+            created,
+            size,
+            pod.namespace,
+            stem,
+            len(name),
+            name,
+        )
 
     return sorted(pods, key=key)

@@ -4,7 +4,7 @@
 A report that leaves out a step says so with an option.
 """
 
-from collections.abc import Collection, Container, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Sequence
 from enum import Enum, auto
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, TypeVar
@@ -107,7 +107,7 @@ def evaluate(
         connect=connect,
     )
 
-    def prepare(given: DecodedInput) -> Evaluation:
+    def prepare(given: DecodedInput, whole: DecodedInput) -> Evaluation:
         # 1. Settle which pods there are. Later steps treat those of requests and buffers as any other.
         counted = _with_demand(with_workload_demand(given, scope), demand, scope or Scope())
         counted = replace(counted, manifests=(*counted.manifests, *probes))
@@ -132,14 +132,32 @@ def evaluate(
         state = replace(state, snapshot=with_quoted_denials(counted, state.snapshot))
         # 4. The queues decide last, because they see only the pods that were created.
         return Evaluation(
-            counted, state, policies, scope=scope, queues=queues, probes=len(probes), given=decoded
+            counted, state, policies, scope=scope, queues=queues, probes=len(probes), given=whole
         )
 
-    if scope and any(item.first_steps for item in decoded.rollouts):
-        from springtide.state.rollouts import at_hardest_steps  # noqa: PLC0415 - rarely needed
+    return _settled(decoded, scope, prepare)
 
-        return at_hardest_steps(decoded, prepare)
-    return prepare(decoded)
+
+def _settled(
+    given: DecodedInput,
+    scope: Scope | None,
+    prepare: "Callable[[DecodedInput, DecodedInput], Evaluation]",
+) -> "Evaluation":
+    """Choose among the variants of an input with manifests. Few inputs need these modules."""
+    settle = partial(_settled, scope=scope, prepare=prepare)
+    if given.has_stages:
+        from springtide.state.stages import at_hardest_stage  # noqa: PLC0415
+
+        return at_hardest_stage(given, scope or Scope(), settle)
+    if scope and given.other_readings:
+        from springtide.state.readings import in_all_readings  # noqa: PLC0415
+
+        return in_all_readings(given, settle)
+    if scope and any(item.first_steps for item in given.rollouts):
+        from springtide.state.rollouts import at_hardest_steps  # noqa: PLC0415
+
+        return at_hardest_steps(given, lambda step: prepare(step, given))
+    return prepare(given, given)
 
 
 def _with_demand(decoded: DecodedInput, demand: Demand, scope: Scope) -> DecodedInput:

@@ -41,7 +41,13 @@ from springtide.wire.ascend.keys import is_gang_config_map
 from springtide.wire.custom_resources import GROUP, KINDS, CustomResourceCollector
 from springtide.wire.errors import MalformedDocumentError, MalformedObjectError
 from springtide.wire.k8s import pool_kinds
-from springtide.wire.k8s.admission_input import ApiAdmission, DryRunResult, ManifestTemplate
+from springtide.wire.k8s.admission_input import (
+    ApiAdmission,
+    Applying,
+    DryRunResult,
+    ManifestObject,
+    ManifestTemplate,
+)
 from springtide.wire.k8s.config_maps import decode_config_map
 from springtide.wire.k8s.custom_objects import CustomObject
 from springtide.wire.k8s.decode_cache import decode_untyped, is_present
@@ -58,6 +64,7 @@ from springtide.wire.validation import without_nulls
 
 if TYPE_CHECKING:
     from springtide.model.kueue import HeldJob, KueueConfig, KueueObjects
+    from springtide.wire.k8s.controllers.order import Step
     from springtide.wire.k8s.controllers.rollouts import Rollout
 
 DEVICE_CONFIG: Final = "device configuration"
@@ -135,6 +142,12 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     """The booking that each of these pods really selects, by key. No node with it has room."""
     rollouts: "tuple[Rollout, ...]" = ()
     """The updates that replace pods. Both the old and the new ones are in this input."""
+    steps: "Mapping[str, tuple[Step, ...]]" = {}
+    """The steps of the workloads whose new pods do not all run together, by label."""
+    unknown_appliers: tuple[str, ...] = ()
+    """The labels of the updates whose result depends on who applies them."""
+    other_readings: "tuple[DecodedInput, ...]" = ()
+    """The decoded objects with the other results of these updates."""
     empty_files: tuple[str, ...] = ()
     """The named files without any document."""
     is_live: bool = False
@@ -150,6 +163,11 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     """When the cluster was read, in Unix seconds; 0 for a dump. See `present_s`."""
     heartbeats: Mapping[str, float] = {}
     """The latest heartbeat of each node that has one, by that node's clock."""
+
+    @property
+    def has_stages(self) -> bool:
+        """Return whether some manifests or new pods may exist only before or after others."""
+        return bool(self.steps) or any(item.hook for item in self.admission.submitted)
 
     @property
     def capacity_objects(self) -> tuple[ProvisioningRequest | CapacityBuffer, ...]:
@@ -286,11 +304,41 @@ class InputDecoder:
             {e.key.namespace for e in entries if e.key.kind == "Deployment" and not e.uid}
         )
 
-    def finish(self, *, with_queued_pods: bool = True, with_held_pods: bool = True) -> DecodedInput:
-        objects, custom = self._objects, self._custom
-        objects.finish(
-            self._kueue_config, with_queued_pods=with_queued_pods, with_held_pods=with_held_pods
+    def finish(
+        self,
+        *,
+        with_queued_pods: bool = True,
+        with_held_pods: bool = True,
+        returned: Mapping[str, bytes] | None = None,
+    ) -> DecodedInput:
+        """Return the input. It may be asked again, with what a dry run has `returned` by label."""
+        submitted = tuple(self._manifests.manifests())
+
+        def finished(reading: int) -> ObjectCollector:
+            objects = (
+                self._objects.fork() if self._objects.has_workload_manifests else self._objects
+            )
+            objects.finish(
+                self._kueue_config,
+                with_queued_pods=with_queued_pods,
+                with_held_pods=with_held_pods,
+                applying=Applying(reading, returned or {}),
+            )
+            return objects
+
+        first = finished(0)
+        readings = first.applied.readings if first.applied else {}
+        others = map(finished, range(1, max(readings.values(), default=0)))
+        return replace(
+            self._to_input(first, submitted),
+            unknown_appliers=tuple(readings),
+            other_readings=tuple(self._to_input(objects, submitted) for objects in others),
         )
+
+    def _to_input(
+        self, objects: ObjectCollector, submitted: tuple[ManifestObject, ...]
+    ) -> DecodedInput:
+        custom = self._custom
         records: dict[str, Any] = {
             field: tuple(by_key.values()) for field, by_key in objects.records.items()
         }
@@ -301,10 +349,11 @@ class InputDecoder:
             manifests=tuple(objects.manifests.values()),
             admission=replace(
                 objects.admission,
-                submitted=tuple(self._manifests.manifests()),
+                submitted=submitted,
                 rejections=objects.rejections | self._manifests.rejections(),
             ),
             rollouts=tuple(objects.rollouts),
+            steps=objects.steps,
             empty_files=tuple(self.reader.empty),
             daemon_sets=tuple(objects.daemon_sets.values()),
             workloads=objects.workloads,

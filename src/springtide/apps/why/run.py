@@ -1,6 +1,7 @@
 """Computes the `why` report. Pending pods are evaluated one by one, and new pods also together."""
 
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -108,19 +109,31 @@ def run(
     if namespaces and not (names.pods or names.selector):
         # `-n` is only the default of manifests, each of which needs a verdict.
         request = replace(request, names=replace(names, namespace=""))
-    return explain(
-        evaluate_input(found, request, onlooker), request, clock=clock, reporter=onlooker
-    )
+    evaluated = partial(evaluate_input, request=request, reporter=onlooker)
+    explained = partial(explain, request=request, clock=clock, reporter=onlooker)
+    if not found.has_stages:
+        return explained(evaluated(found))
+    # Imported late to keep start-up fast.
+    from springtide.apps.why.worst_stage import at_worst_stages  # noqa: PLC0415
+    from springtide.state.stages import stages  # noqa: PLC0415
+
+    inputs = stages(found, _scope(request), evaluated)
+    return at_worst_stages([explained(evaluated(item)) for item in inputs])
 
 
 def evaluate_input(
     decoded: DecodedInput, request: WhyRequest, reporter: Reporter = NULL_REPORTER
 ) -> Evaluation:
-    namespace = request.names.namespace
-    names = frozenset(job_label(name, namespace) for name in request.names.pods)
-    scope = Scope(namespace=namespace, names=names)
     return evaluate(
-        decoded, request.policies, scope=scope, demand=Demand.RELEVANT, reporter=reporter
+        decoded, request.policies, scope=_scope(request), demand=Demand.RELEVANT, reporter=reporter
+    )
+
+
+def _scope(request: WhyRequest) -> Scope:
+    namespace = request.names.namespace
+    return Scope(
+        namespace=namespace,
+        names=frozenset(job_label(name, namespace) for name in request.names.pods),
     )
 
 

@@ -13,6 +13,7 @@ from springtide.wire.k8s.admission_input import DryRunResult, WorkloadRequest
 
 _QUERY: Final = (("dryRun", "All"),)
 _STRICT: Final = (*_QUERY, ("fieldValidation", "Strict"))
+_APPLY_PATCH: Final = "application/apply-patch+yaml"
 _OK: Final = 200
 _CREATED: Final = 201
 _NOT_FOUND: Final = 404
@@ -43,7 +44,7 @@ async def dry_run_pod(transport: ApiTransport, pod: Mapping[str, Any]) -> DryRun
     path = f"/api/v1/namespaces/{namespace}/pods"
     response = await transport.send(ApiRequest(method="POST", path=path, query=_QUERY, body=pod))
     if response.status == _CREATED:
-        return DryRunResult(pod=response.body)
+        return DryRunResult(json=response.body)
     message = read_status(response).message
     if _NOT_AUTHORIZED in message:
         raise ForbiddenError(
@@ -70,19 +71,25 @@ def dry_run_workloads(
 
 
 async def _dry_run_workload(transport: ApiTransport, request: WorkloadRequest) -> DryRunResult:
-    """Create the object or, as `kubectl apply` does, update the one of its name."""
+    """Create the object, or update the one of its name."""
     create = ApiRequest(method="POST", path=request.path, query=_STRICT, body=request.json)
-    response = await transport.send(create)
+    response, patch = await transport.send(create), request.patch
+    if response.status == _EXISTS and not patch:
+        return DryRunResult()
     # A quota on the number of objects rejects the creation before the name is looked up.
-    if response.status == _EXISTS or "exceeded quota" in read_status(response).message:
-        path = f"{request.path}/{request.name}"
+    if patch and (response.status == _EXISTS or "exceeded quota" in read_status(response).message):
+        manager = (("fieldManager", patch.manager), ("force", "true")) if patch.manager else ()
         update = ApiRequest(
-            method="PATCH", path=path, query=_STRICT, body=request.patch, content_type=MERGE_PATCH
+            method="PATCH",
+            path=f"{request.path}/{request.name}",
+            query=(*_STRICT, *manager),
+            body=patch.json or request.json,
+            content_type=_APPLY_PATCH if manager else MERGE_PATCH,
         )
         if request.name and (updated := await transport.send(update)).status != _NOT_FOUND:
             response = updated
     if response.status in {_OK, _CREATED}:
-        return DryRunResult()
+        return DryRunResult(json=response.body)
     message = read_status(response).message
     if _NO_PERMISSION.search(message):
         return DryRunResult(is_forbidden=True)

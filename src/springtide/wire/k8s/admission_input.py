@@ -1,7 +1,7 @@
 """What admission reads from an input: pod templates, and the objects that govern new pods."""
 
 from collections.abc import Mapping
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -93,6 +93,7 @@ class ManifestObject(msgspec.Struct, frozen=True, kw_only=True):
     """An object that is to be applied, with its namespace. `label` is its display name.
 
     One that `is_beside_nodes`, in their file or directory, may as well describe the cluster.
+    `hook` has the events at which Helm creates it apart from its release.
     """
 
     api_version: str
@@ -100,6 +101,7 @@ class ManifestObject(msgspec.Struct, frozen=True, kw_only=True):
     source: str
     json: bytes
     is_beside_nodes: bool = False
+    hook: frozenset[str] = frozenset()
 
     @property
     def kind(self) -> str:
@@ -110,22 +112,39 @@ class ManifestObject(msgspec.Struct, frozen=True, kw_only=True):
         return self.label.partition("/")[2].rpartition("/")[0]
 
 
+class Applying(msgspec.Struct, frozen=True):
+    """Which `reading` to take where an applier is unknown, and what a dry run has `returned`, by label."""
+
+    reading: int = 0
+    returned: Mapping[str, bytes] = {}
+
+
+class WorkloadPatch(NamedTuple):
+    """An update: a server-side apply by a field `manager`, or else a JSON merge patch."""
+
+    manager: str
+    json: bytes
+
+
 class WorkloadRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """A manifest to submit to the collection at `path`, or as a `patch` if its `name` is taken."""
+    """A manifest to submit to the collection at `path`. If its `name` is taken, it is a `patch`.
+
+    One without a patch takes the place of the stored object.
+    """
 
     path: str
     name: str
     json: bytes
-    patch: bytes
+    patch: WorkloadPatch | None
 
 
 class DryRunResult(msgspec.Struct, frozen=True):
-    """The JSON of the pod that the API server would store, or else its reason for rejecting it.
+    """The JSON of the object that the API server would store, or else its reason for rejecting it.
 
-    A workload that is accepted has neither. With `is_forbidden`, the user may not submit it.
+    With `is_forbidden`, the user may not submit it.
     """
 
-    pod: bytes = b""
+    json: bytes = b""
     rejection: str = ""
     is_forbidden: bool = False
 
@@ -135,7 +154,7 @@ class ApiAdmission(msgspec.Struct, frozen=True, kw_only=True):
 
     `ordinals` are those of StatefulSet pods with claim templates. `server_admitted` pods have been
     through the cluster's own plugins and webhooks. `rejections` say why one of the `submitted`
-    objects cannot be applied, by its label.
+    objects cannot be applied, and `patches` how it updates the stored one, by its label.
     """
 
     objects: AdmissionObjects = AdmissionObjects()
@@ -143,6 +162,7 @@ class ApiAdmission(msgspec.Struct, frozen=True, kw_only=True):
     ordinals: Mapping[str, int] = {}
     submitted: tuple[ManifestObject, ...] = ()
     rejections: Mapping[str, str] = {}
+    patches: Mapping[str, WorkloadPatch] = {}
     denials: Mapping[str, str] = {}
     server_admitted: frozenset[str] = frozenset()
     notes: tuple[str, ...] = ()

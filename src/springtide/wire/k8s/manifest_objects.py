@@ -7,6 +7,7 @@ import msgspec
 
 from springtide.wire.k8s.admission_input import ManifestObject
 from springtide.wire.k8s.decode_cache import decode_untyped
+from springtide.wire.k8s.helm_hooks import hook_events
 from springtide.wire.k8s.kinds import API_KINDS, SPRINGTIDE_GROUP, group_of, raw_object_name
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
 from springtide.wire.origin import Origin
@@ -74,7 +75,11 @@ class ManifestCollector:
         if is_exported:
             self._exported.add(label)
         manifest = ManifestObject(
-            api_version=version, label=label, source=origin.label, json=bytes(data)
+            api_version=version,
+            label=label,
+            source=origin.label,
+            json=bytes(data),
+            hook=hook_events(metadata.get("annotations")),
         )
         self._manifests.append((manifest, _place(origin)))
         return data

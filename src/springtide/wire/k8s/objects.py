@@ -5,6 +5,7 @@ individually, so an invalid object does not affect the others. Invalid objects b
 `InputProblem`, and unused kinds are counted.
 """
 
+import copy
 from collections import Counter, deque
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
@@ -31,13 +32,14 @@ from springtide.model.workload import DaemonSet
 from springtide.wire.errors import InvalidDocumentError, MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.admission_collector import AdmissionCollector
-from springtide.wire.k8s.admission_input import ApiAdmission, ManifestTemplate
+from springtide.wire.k8s.admission_input import ApiAdmission, Applying, ManifestTemplate
 from springtide.wire.k8s.capacity_requests import SCALABLE_GROUPS, workload_template
 from springtide.wire.k8s.class_admission import apply_classes, resolve_priority
 from springtide.wire.k8s.custom_objects import CustomObject, to_custom_object
 from springtide.wire.k8s.decode_cache import DecodeCache, decode_typed, decode_untyped
 from springtide.wire.k8s.dra import DraCollector
 from springtide.wire.k8s.gang_links import parse_size
+from springtide.wire.k8s.helm_hooks import is_recreated
 from springtide.wire.k8s.kinds import (
     API_KINDS,
     CUSTOM_DECODER,
@@ -71,8 +73,10 @@ from springtide.wire.validation import without_nulls
 
 if TYPE_CHECKING:
     from springtide.model.kueue import HeldJob, KueueConfig, KueueObjects, Workload
+    from springtide.wire.k8s.controllers.applied import AppliedObjects
     from springtide.wire.k8s.controllers.expansion import WorkloadExpander
     from springtide.wire.k8s.controllers.missing import MissingPods
+    from springtide.wire.k8s.controllers.order import Step
     from springtide.wire.k8s.controllers.rollouts import Rollout
 
 PODS_MAX: Final = 300_000
@@ -84,6 +88,10 @@ _KUEUE_KINDS: Final = frozenset(kind.key for kind in API_KINDS if kind.group == 
 _UPDATED_FIELDS: Final = frozenset({"capacity_buffers", "pod_templates"})
 _UNKNOWN_REACH: Final = Reach()
 _SKIPPED: Final = "The object is skipped."
+_SCALERS: Final = frozenset(
+    {("autoscaling", "HorizontalPodAutoscaler"), ("keda.sh", "ScaledObject")}
+)
+_LIKELIEST: Final = Applying()
 T = TypeVar("T")
 
 
@@ -136,6 +144,9 @@ class ObjectCollector:
         self.held_jobs: list[HeldJob] = []
         self.suspended_pods: set[str] = set()
         self.rollouts: list[Rollout] = []
+        self.steps: dict[str, tuple[Step, ...]] = {}
+        self.applied: AppliedObjects | None = None
+        self._scalers: dict[str, tuple[str, Any, str]] = {}
         self.rejections: dict[str, str] = {}
         self._held_workloads: Mapping[str, Workload] = {}
         self._kueue_items: list[CustomObject] = []
@@ -243,6 +254,8 @@ class ObjectCollector:
         from springtide.wire.k8s import unknown_workloads  # noqa: PLC0415
 
         self.ignore(kind)
+        if (group, kind) in _SCALERS:
+            self._add_scaler(kind, without_nulls(decode_untyped(raw)), source, at)
         if (group, kind) == ("", "ServiceAccount"):
             with suppress(MalformedObjectError):
                 metadata = decode_typed(raw, CUSTOM_DECODER).metadata
@@ -259,6 +272,12 @@ class ObjectCollector:
                 error = unsupported_kind(kind)
         if error is not None:
             self._skip(raw, kind, source, at, error)
+
+    def _add_scaler(self, kind: str, value: Any, source: str, at: str) -> None:
+        """Keep a manifest rather than the stored object of its name."""
+        name, metadata = raw_object_name(kind, value, at), value.get("metadata")
+        if name not in self._scalers or not (isinstance(metadata, dict) and metadata.get("uid")):
+            self._scalers[name] = kind, value, source
 
     def _add_unsupported(self, obj: schema.CustomResource, group: str, source: str) -> None:
         """Evaluate the pod templates of a manifest. Raises MalformedObjectError."""
@@ -292,14 +311,16 @@ class ObjectCollector:
         self._count("CronJob", source)
         return True
 
-    def _add_next_run(self, name: str, raw: msgspec.Raw, source: str) -> None:
+    def _add_next_run(
+        self, applied: "AppliedObjects", name: str, raw: msgspec.Raw, source: str
+    ) -> None:
         # Imported late to keep start-up fast.
-        from springtide.wire.k8s.controllers import apply, cron, fields  # noqa: PLC0415
+        from springtide.wire.k8s.controllers import cron, fields  # noqa: PLC0415
 
         stored = self._workload_json.get((name, False))
-        applied = decode_untyped(apply.applied_object(stored(), raw) if stored else raw)
-        value, before = without_nulls(applied), decode_untyped(stored()) if stored else None
+        before = decode_untyped(stored()) if stored else None
         try:
+            value = without_nulls(decode_untyped(applied.json(name, name, raw)))
             data = cron.next_job(fields.Field(value))
             job = decode_typed(data, DECODERS["batch", "Job"], path=cron.TEMPLATE)
             if rejection := cron.rejection(fields.Field(value), fields.Field(before)):
@@ -382,11 +403,24 @@ class ObjectCollector:
         """Return what admission needs; `manifests` are the pods as they are submitted."""
         sources = (self.sources[f"Node/{name}"] for name in self.nodes)
         objects = self._admission.objects(self.nodes.values(), sources, self.quotas.values())
-        return ApiAdmission(objects=objects, templates=self._templates, ordinals=self._ordinals)
+        patches = self.applied.patches if self.applied else {}
+        return ApiAdmission(
+            objects=objects, templates=self._templates, ordinals=self._ordinals, patches=patches
+        )
 
     @property
     def workloads(self) -> Mapping[WorkloadKey, WorkloadEntry]:
         return self._workloads.entries
+
+    @property
+    def has_workload_manifests(self) -> bool:
+        entries = self._workloads.entries.values()
+        has_json = any(is_manifest for _, is_manifest in self._workload_json)
+        return has_json or bool(self._cron_jobs) or any(entry.is_manifest for entry in entries)
+
+    def fork(self) -> "ObjectCollector":
+        """Return a collector to `finish`, which leaves this one as it is."""
+        return _copied(self, _workloads=_copied(self._workloads))
 
     def finish(
         self,
@@ -394,12 +428,13 @@ class ObjectCollector:
         *,
         with_queued_pods: bool = True,
         with_held_pods: bool = True,
+        applying: Applying = _LIKELIEST,
     ) -> None:
         """Expand workloads and apply classes to DaemonSets, once all objects have been added."""
         self._generate_names()
-        for name, raw, source in self._cron_jobs:
-            self._add_next_run(name, raw, source)
-        self._apply_updates()
+        if self.has_workload_manifests:
+            self._apply_manifests(applying)
+            self._autoscale()
         for buffer in self.records["capacity_buffers"].values():
             self._add_scalable(buffer.namespace, buffer.template)
         queued = self._read_kueue(kueue_config, with_pods=with_queued_pods)
@@ -426,34 +461,47 @@ class ObjectCollector:
             spec = apply_classes(daemon_set.spec, priority, runtime)
             self.daemon_sets[key] = replace(daemon_set, spec=spec)
 
-    def _apply_updates(self) -> None:
-        """Replace each manifest of a stored workload by what applying it makes of that."""
+    def _apply_manifests(self, applying: Applying) -> None:
+        """Replace each manifest of a workload by what applying it makes of it."""
+        from springtide.wire.k8s.controllers.applied import AppliedObjects  # noqa: PLC0415 - rare
+
         entries, json = self._workloads.entries, self._workload_json
+        applied = self.applied = AppliedObjects(applying, json, self.rejections, self.problems)
         for key, entry in entries.items():
             name = _json_name(entry.workload, key.label)
-            if entry.is_manifest and entry.uid and (name, True) in json:
-                try:
-                    entries[key] = replace(entry, workload=self._applied(name, entry.workload))
-                except MalformedObjectError as error:
-                    self.problem(entry.source, key.label, error, is_blocking=True)
+            if not entry.is_manifest or (name, True) not in json:
+                continue
+            if is_recreated(entry.workload.metadata.annotations) and (name, False) in json:
+                del json[name, False], self._workloads.stored[key]
+                entries[key] = replace(entry, uid="")
+            try:
+                workload = applied.decoded(name, key.label, entry.workload)
+                entries[key] = replace(entries[key], workload=workload)
+            except MalformedObjectError as error:
+                self.problem(entry.source, key.label, error, is_blocking=True)
+        for name, raw, source in self._cron_jobs:
+            self._add_next_run(applied, name, raw, source)
         for name in [item.label for item in self.daemon_sets.values()]:
             if (name, True) in json and (name, False) in json:
                 try:
-                    self._update_daemon_set(name)
+                    self._update_daemon_set(name, applied.decoded(name, name, schema.DaemonSet()))
                 except MalformedObjectError as error:
                     self.rejections[name] = str(error).removesuffix(".")
 
-    def _applied(self, name: str, manifest: T) -> T:
-        from springtide.wire.k8s.controllers.apply import applied_object  # noqa: PLC0415 - rare
+    def _autoscale(self) -> None:
+        from springtide.wire.k8s.controllers import autoscaled, fields  # noqa: PLC0415 - rare
 
-        raw = applied_object(self._workload_json[name, False](), self._workload_json[name, True]())
-        self._workload_json[name, True] = lambda: raw
-        return decode_typed(raw, msgspec.json.Decoder(type(manifest)))
+        for name, (kind, value, source) in self._scalers.items():
+            try:
+                self.notes += autoscaled.autoscale(
+                    self._workloads.entries, kind, fields.Field(value)
+                )
+            except MalformedObjectError as error:
+                self.problem(source, name, error, is_blocking=True)
 
-    def _update_daemon_set(self, name: str) -> None:
+    def _update_daemon_set(self, name: str, obj: schema.DaemonSet) -> None:
         from springtide.wire.k8s.controllers import fields, template_changes, validation  # noqa: PLC0415
 
-        obj = self._applied(name, schema.DaemonSet())
         old, new = (
             fields.Field(decode_untyped(self._workload_json[name, is_applied]()))["spec"]
             for is_applied in (False, True)
@@ -556,6 +604,8 @@ class ObjectCollector:
                 self.sources[f"Pod/{keys[0]}"] = entry.source
             else:
                 keys = tuple(self._add_missing(missing, expander))
+                if steps := missing.steps(keys):
+                    self.steps[entry.key.label] = steps
             if missing.state.is_suspended:
                 self.suspended_pods.update(keys)
             if missing.rollout:
@@ -655,6 +705,14 @@ class ObjectCollector:
         from_manifest = is_manifest(obj)
         pod = to_pod(obj, self.cache, is_manifest=from_manifest)
         key = pod.key
+        if from_manifest and is_recreated(pod.annotations):
+            self.pods.pop(key, None)
+        elif (
+            not from_manifest
+            and key in self.manifests
+            and is_recreated(self.manifests[key].annotations)
+        ):
+            return True
         if key in self.pods:
             if from_manifest:
                 self._check_pod_update(pod, self.pods[key])
@@ -684,7 +742,7 @@ class ObjectCollector:
             self.rejections[f"Pod/{stored.key}"] = reason
 
     def _add_daemon_set(self, obj: schema.DaemonSet) -> bool:
-        """Keep the stored one of a name, which `_apply_updates` replaces if it changes."""
+        """Keep the stored one of a name, which `_apply_manifests` replaces if it changes."""
         daemon_set = to_daemon_set(obj, self.cache)
         if (daemon_set.label, not obj.metadata.uid) in self._workload_json:
             return False
@@ -706,6 +764,14 @@ class ObjectCollector:
             key = (kind_of(obj), namespace_of(obj.metadata), obj.metadata.name)
             self._selectors.add_selector(key, obj.spec.selector)
         return is_new
+
+
+def _copied(collector: T, **others: object) -> T:
+    """Return a copy with containers of its own."""
+    other, fields = copy.copy(collector), vars(collector)
+    vars(other).update({k: v.copy() for k, v in fields.items() if isinstance(v, dict | list | set)})
+    vars(other).update(others)
+    return other
 
 
 def _json_name(obj: Object, name: str) -> str:

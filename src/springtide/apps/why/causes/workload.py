@@ -13,7 +13,8 @@ from springtide.state.checks.gap import Gap
 from springtide.state.timeline.containers import Failure
 
 _STRATEGIES: Final = {
-    "Deployment": "Raise maxUnavailable in its strategy, or use the strategy Recreate.",
+    "Deployment": "Raise maxUnavailable in its strategy; at 100%, all old pods go first.",
+    "StatefulSet": "Delete its old pods once the update is applied.",
     "LeaderWorkerSet": "Raise maxUnavailable in its rolloutStrategy.",
     "RayService": "Make room for a second cluster, or delete and recreate the service.",
 }

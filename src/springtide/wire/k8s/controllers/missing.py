@@ -2,6 +2,7 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 import msgspec
@@ -30,6 +31,7 @@ from springtide.wire.k8s.workloads import (
 )
 
 if TYPE_CHECKING:
+    from springtide.wire.k8s.controllers.order import Step
     from springtide.wire.k8s.controllers.rollouts import Rollout
 
 NOT_PLANNED: Final = (
@@ -74,6 +76,17 @@ class MissingPods(msgspec.Struct, frozen=True):
     def count(self) -> int:
         """Return how many pods are missing."""
         return sum(role.count for role in self.roles)
+
+    def steps(self, keys: Iterable[str]) -> "tuple[Step, ...]":
+        """Return the steps in which the pods with these keys run, unless one gang needs them all."""
+        state, remaining = self.state, iter(keys)
+        if not state.is_sequential or (state.gangs and not state.is_self_grouped):
+            return ()
+        from springtide.wire.k8s.controllers.order import steps_of  # noqa: PLC0415 - rarely needed
+
+        return steps_of(
+            state.roles, {r.role.name: [*islice(remaining, r.count)] for r in self.roles}
+        )
 
 
 def find_missing(

@@ -1,12 +1,36 @@
 """Which pods of a custom workload wait for which others before its operator creates them."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from springtide.wire.k8s.controllers.desired import Milestone, WorkloadRole
 from springtide.wire.k8s.controllers.fields import Field
 from springtide.wire.k8s.controllers.table import JOB_SET, WorkloadKind
+
+
+class Step(NamedTuple):
+    """The `roles` that run together once the `completed` ones have ended, and their pods' keys."""
+
+    roles: tuple[str, ...]
+    completed: tuple[str, ...]
+    pods: frozenset[str]
+
+
+def steps_of(roles: Sequence[WorkloadRole], keys: Mapping[str, Sequence[str]]) -> tuple[Step, ...]:
+    """Return the steps of the roles with these pods, if any of them waits for another to complete."""
+    ended: dict[str, frozenset[str]] = {}
+    for role in roles:
+        own = {name for name, milestone in role.after if milestone is Milestone.COMPLETE}
+        ended[role.name] = frozenset(own.union(*(ended.get(name, ()) for name, _ in role.after)))
+    steps: dict[tuple[str, ...], Step] = {}
+    for done in (*ended.values(), frozenset[str]().union(*ended.values())):
+        names = tuple(name for name in keys if name not in done and ended[name] <= done)
+        pods = frozenset(key for name in names for key in keys[name])
+        if names and names not in steps:
+            steps[names] = Step(names, tuple(name for name in ended if name in done), pods)
+    return tuple(steps.values()) if len(steps) > 1 else ()
 
 
 def with_order(

@@ -15,6 +15,8 @@ _DEFAULT_FENCEPOST: Final = "25%"
 _PERCENT: Final = 100
 _FEW_STEPS: Final = 3
 """A ReplicaSet doubles its delay with each denied pod. Over more steps, that comes to minutes."""
+_DELETION_COST: Final = "controller.kubernetes.io/pod-deletion-cost"
+_COST: Final = re.compile(r"-?[0-9]{1,10}")
 _FENCEPOST: Final = re.compile(r"([0-9]{1,9})(%?)")
 
 
@@ -32,9 +34,10 @@ class RolloutStep(NamedTuple):
 class Rollout(msgspec.Struct, frozen=True, kw_only=True):
     """An update of the workload `label`, from the `old` pods to those with the keys in `new`.
 
-    The old pods are in the order of their deletion. A rollout needs the most room at one of its
-    ends: in one of its `first_steps`, or when `last_old` pods run beside all new ones. One that
-    `is_paused` does not begin. One of many steps first asks for `surge` pods beside all old ones.
+    The old pods are in the order of their deletion, which only a StatefulSet's `is_fixed`. It
+    begins with its `first_steps`, trades old pods for new ones, and ends with `last_old` pods beside
+    all new ones. One that `is_paused` does not begin. One of many steps first asks for `surge` pods
+    beside all old ones.
     """
 
     label: str
@@ -42,6 +45,7 @@ class Rollout(msgspec.Struct, frozen=True, kw_only=True):
     new: tuple[str, ...] = ()
     first_steps: tuple[RolloutStep, ...] = ()
     last_old: int = 0
+    is_fixed: bool = False
     is_paused: bool = False
     surge: int = 0
 
@@ -59,9 +63,9 @@ def deployment_rollout(
     It follows `NewRSNewReplicas` and `reconcileOldReplicaSets` in the Deployment controller.
     """
     crowding = Counter(pod.node_name for pod in old)
-    # As a ReplicaSet's `getPodsToDelete`: unbound, then unready, then crowded, then young pods first.
+    # As a ReplicaSet's `getPodsToDelete`. At equal rank, crowded and then young pods go first.
     ordered = sorted(old, key=lambda pod: (pod.created, pod.name), reverse=True)
-    ordered.sort(key=lambda pod: (bool(pod.node_name), is_ready(pod), -crowding[pod.node_name]))
+    ordered.sort(key=lambda pod: (deletion_rank(pod), -crowding[pod.node_name]))
     unavailable = max_unavailable(spec, replicas)
     needed = replicas - unavailable - current
     surge, is_percentage = _fencepost(spec["strategy.rollingUpdate.maxSurge"])
@@ -78,6 +82,12 @@ def deployment_rollout(
         last_old=last_old,
         surge=surge if 0 < _FEW_STEPS * unavailable < replicas else 0,
     )
+
+
+def deletion_rank(pod: Pod) -> tuple[bool, bool, int]:
+    """A ReplicaSet deletes its unbound pods first, then unready ones, then those of lower cost."""
+    cost = pod.annotations.get(_DELETION_COST, "")
+    return bool(pod.node_name), is_ready(pod), int(cost) if _COST.fullmatch(cost) else 0
 
 
 def max_unavailable(spec: Field, replicas: int) -> int:
@@ -134,6 +144,7 @@ def stateful_set_rollout(
         label=label,
         old=tuple(sorted(old, key=_ordinal, reverse=True)),
         first_steps=tuple(step for step in steps if step.old > 0 and step.new),
+        is_fixed=True,
     )
 
 

@@ -66,7 +66,7 @@ class Updates:
             self._check_update(entry, spec, pods)
             return self._roll_out(entry, spec, state, pods, caveats)
         except MalformedObjectError as error:
-            self._rejections[entry.key.label] = str(error).removesuffix(".")
+            self._rejections.setdefault(entry.key.label, str(error).removesuffix("."))
             return state, None
 
     def _spec(self, entry: WorkloadEntry) -> Field:
@@ -103,7 +103,7 @@ class Updates:
             return state, None
         if entry.key not in self._stored and spec["replicas"].value is None and pods:
             # Something else has set their number, such as an HPA.
-            role = replace(role, count=len(pods))
+            role = replace(role, count=max(role.count, len(pods)))
             state = replace(state, roles=(role,))
         old = self._outdated(entry, spec["template"], pods)
         if old and entry.key not in self._stored:

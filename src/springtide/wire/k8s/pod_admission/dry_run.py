@@ -17,6 +17,7 @@ from springtide.wire.k8s.admission_input import (
     ApiAdmission,
     DryRunResult,
     ManifestTemplate,
+    WorkloadPatch,
     WorkloadRequest,
 )
 from springtide.wire.k8s.api_resources import resources_of
@@ -71,15 +72,23 @@ def workload_requests(admission: ApiAdmission) -> dict[str, WorkloadRequest]:
         # These become parts of a URL.
         has_url = is_dns_label(item.namespace) and is_dns_label(version)
         if resource and has_url and (not name or (isinstance(name, str) and is_subdomain(name))):
-            with suppress(MalformedObjectError):
-                if Field(value)["spec.strategy.type"].value == "Recreate":
-                    # `kubectl apply` drops the settings of the previous strategy.
-                    value["spec"]["strategy"].setdefault("rollingUpdate", None)
-            path, patch = resource.path(version, item.namespace), msgspec.json.encode(value)
+            # Without the stored object, the manifest can only be merged into it.
+            patch = admission.patches.get(item.label) or WorkloadPatch("", _merge_patch(value))
             requests[item.label] = WorkloadRequest(
-                path=path, name=name, json=item.json, patch=patch
+                path=resource.path(version, item.namespace),
+                name=name,
+                json=item.json,
+                patch=None if item.hook and item.label not in admission.patches else patch,
             )
     return requests
+
+
+def _merge_patch(manifest: dict[str, Any]) -> bytes:
+    with suppress(MalformedObjectError):
+        if Field(manifest)["spec.strategy.type"].value == "Recreate":
+            # `kubectl apply` drops the settings of the previous strategy.
+            manifest["spec"]["strategy"].setdefault("rollingUpdate", None)
+    return msgspec.json.encode(manifest)
 
 
 def with_workload_results(
@@ -153,7 +162,7 @@ def apply_dry_run(
     }
     if offline.denial and (ranges or f"Namespace/{namespace}" in unapplied):
         return offline
-    pod = decode_typed(result.pod, DECODERS["", "Pod"])
+    pod = decode_typed(result.json, DECODERS["", "Pod"])
     assert isinstance(pod, schema.Pod)
     claims = {claim.name for claim in template.claims}
     spec = replace(pod.spec, volumes=tuple(v for v in pod.spec.volumes if v.name not in claims))

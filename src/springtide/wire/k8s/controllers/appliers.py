@@ -1,0 +1,207 @@
+"""Finds out who applies a manifest, from the stored object, and what they make of the two."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from functools import reduce
+from typing import Any, Final
+
+import msgspec
+
+from springtide.wire.k8s.controllers import apply
+from springtide.wire.k8s.controllers.apply import STRATEGIES, Owned
+from springtide.wire.k8s.controllers.fields import Field, merge, nest
+from springtide.wire.k8s.controllers.template_changes import differs
+from springtide.wire.validation import without_nulls
+
+_LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
+_HELM_RELEASE: Final = "meta.helm.sh/release-name"
+_FLUX_LABEL: Final = "kustomize.toolkit.fluxcd.io/name"
+_FORCING: Final = frozenset({"argocd-controller", "helm-controller", "kustomize-controller"})
+"""These field managers take over the fields of others. Helm and kubectl need a flag for that."""
+_SCALING: Final = frozenset({"replicas", "suspend", "paused"})
+_TEMPLATES: Final = frozenset({"template", "jobTemplate", *STRATEGIES})
+_DEFAULT_STRATEGIES: Final = (
+    {"maxSurge": "25%", "maxUnavailable": "25%"},
+    {"maxSurge": 0, "maxUnavailable": 1},
+    {"partition": 0},
+    {"partition": 0, "maxUnavailable": 1},
+)
+_JOB_LABELS: Final = ("job-name", "controller-uid")
+# The API server and `kubectl rollout restart` add these to a template.
+_ADDED: Final[Owned] = nest(
+    "f:spec.f:template",
+    {
+        "f:spec": {"f:serviceAccount": {}},
+        "f:metadata": {
+            "f:annotations": {"f:kubectl.kubernetes.io/restartedAt": {}},
+            "f:labels": {
+                f"f:{domain}{key}": {}
+                for domain in ("", "batch.kubernetes.io/")
+                for key in _JOB_LABELS
+            },
+        },
+    },
+)
+
+
+class Applied(msgspec.Struct, frozen=True, kw_only=True):
+    """A manifest with the spec, labels and annotations that applying it leaves.
+
+    `manager` is the field manager, if it is known to apply on the server. It may be refused for
+    taking the field in `conflict` from the manager there, and is for a `rejection`.
+    """
+
+    value: dict[str, Any]
+    manager: str = ""
+    conflict: tuple[str, str] | None = None
+    rejection: str = ""
+
+
+class _Manager(msgspec.Struct, frozen=True):
+    """An entry of `managedFields`."""
+
+    manager: str = ""
+    operation: str = ""
+    time: str = ""
+    fields: dict[str, Any] = msgspec.field(default_factory=dict, name="fieldsV1")
+
+    def owns_annotation(self, key: str) -> bool:
+        return f"f:{key}" in Field(self.fields)["f:metadata.f:annotations"].mapping()
+
+
+class Update:
+    """A manifest of a stored object. Raises MalformedObjectError."""
+
+    def __init__(self, stored: dict[str, Any], manifest: dict[str, Any]) -> None:
+        metadata = Field(stored)["metadata"]
+        self._managers = metadata["managedFields"].typed(list[_Manager], [])
+        self._labels = metadata["labels"].mapping()
+        self._annotations = dict(metadata["annotations"].mapping())
+        self._last = self._annotations.pop(_LAST_APPLIED, None)
+        self._spec = Field(stored)["spec"].mapping()
+        self.stored = {
+            "metadata": {"labels": self._labels, "annotations": self._annotations},
+            "spec": self._spec,
+        }
+        self._manifest = manifest
+        self._is_built_in = "." not in str(manifest.get("apiVersion"))
+
+    def readings(self) -> list[Applied]:
+        """Return the likeliest result. Where the applier is unknown, any different ones follow."""
+        distinct: list[Applied] = []
+        for item in self._all_readings():
+            if all(differs(item.value.get("spec"), other.value.get("spec")) for other in distinct):
+                distinct.append(item)
+        return distinct
+
+    def _all_readings(self) -> Iterator[Applied]:
+        appliers = filter(self._is_applier, self._managers)
+        last = max(appliers, key=lambda item: (item.time, item.operation == "Apply"), default=None)
+        if last and last.operation == "Apply":
+            yield self._on_server(
+                last.fields, [m for m in self._managers if m is not last], last.manager
+            )
+        elif last and not last.owns_annotation(_LAST_APPLIED):
+            yield self._by_helm(last.fields)
+        elif last or (self._last and _HELM_RELEASE not in self._annotations):
+            yield self._by_kubectl()
+        elif self._managers:
+            # It was created, and never applied.
+            yield from (self._by_kubectl(), self._on_server({}))
+        else:
+            yield from self._guesses()
+
+    def _guesses(self) -> Iterator[Applied]:
+        """Without managed fields, the applier is taken to own the templates and the strategy."""
+        keys = _TEMPLATES if self._is_built_in else self._spec.keys() - _SCALING
+        own = _all_fields({"spec": {key: v for key, v in self._spec.items() if key in keys}})
+        is_helm, is_flux = _HELM_RELEASE in self._annotations, _FLUX_LABEL in self._labels
+        # Queues and webhooks write into the specs of jobs.
+        is_job = not self._is_built_in or self._manifest.get("kind") == "Job"
+        if is_job or not (is_helm or is_flux):
+            yield self._by_kubectl()
+        if not is_flux:
+            yield self._by_helm(own)
+        yield self._on_server(self._without_defaults(own), [_Manager(fields=dict(_ADDED))])
+
+    def _is_applier(self, entry: _Manager) -> bool:
+        if entry.operation != "Apply":
+            return entry.owns_annotation(_LAST_APPLIED) or entry.owns_annotation(_HELM_RELEASE)
+        # Some controllers apply single fields.
+        owned = {key[2:] for key in Field(entry.fields)["f:spec"].mapping()} - _SCALING
+        return (
+            "selector" in owned
+            if "selector" in Field(self._manifest)["spec"].mapping()
+            else bool(owned)
+        )
+
+    def _by_kubectl(self) -> Applied:
+        last = None
+        with suppress(TypeError, msgspec.DecodeError, RecursionError):
+            last = msgspec.json.decode(self._last)
+        return Applied(value=self._merged(self.stored, last))
+
+    def _by_helm(self, own: Owned) -> Applied:
+        """Helm's client-side merge. What it owns stands for its last manifest, which is in a Secret."""
+        kept = apply.pruned(self.stored, self._manifest, self._without_defaults(own), _ADDED)
+        return Applied(value=self._merged(kept, None))
+
+    def _on_server(self, own: Owned, others: Sequence[_Manager] = (), manager: str = "") -> Applied:
+        theirs: Owned = reduce(merge, (item.fields for item in others), {})
+        kept = apply.pruned(self.stored, self._manifest, own, theirs)
+        # Here, null removes nothing that the applier does not own.
+        value = apply.three_way_merge(
+            kept,
+            None,
+            without_nulls(self._manifest),
+            is_strategic=self._is_built_in,
+            has_unions=False,
+        )
+        conflicts = (
+            (path, item.manager)
+            for item in (others if manager and manager not in _FORCING else ())
+            if (manager, item.manager) != ("kubectl", "kubectl-client-side-apply")
+            for path in apply.changed_fields(
+                self._spec, self._manifest.get("spec"), item.fields.get("f:spec", {}), "spec"
+            )
+        )
+        return Applied(
+            value=value,
+            manager=manager,
+            conflict=next(conflicts, None),
+            rejection=next(self._strategy_errors(Field(value)), ""),
+        )
+
+    def _strategy_errors(self, applied: Field) -> Iterator[str]:
+        for key in STRATEGIES if self._is_built_in else ():
+            kind, rolling = (
+                applied["spec"][key]["type"].text(),
+                applied["spec"][key]["rollingUpdate"],
+            )
+            is_kept = rolling.value is not None and not Field(self._manifest)[rolling.path].value
+            if is_kept and kind in {"Recreate", "OnDelete"}:
+                remedy = "keep RollingUpdate with maxUnavailable: 100%, or " * (kind == "Recreate")
+                yield (
+                    f"{rolling.path}: server-side apply keeps these stored settings, which {kind} "
+                    f"forbids; {remedy}change the strategy with `kubectl edit` first"
+                )
+
+    def _merged(self, stored: Any, last: Any) -> Any:
+        merged = apply.three_way_merge(stored, last, self._manifest, is_strategic=self._is_built_in)
+        return without_nulls(merged)
+
+    def _without_defaults(self, own: Owned) -> Owned:
+        """A strategy with the default values is taken to come from the API server."""
+        rolling = {f"f:{key}": Field(self._spec)[key]["rollingUpdate"].value for key in STRATEGIES}
+        spec = {
+            k: v
+            for k, v in own.get("f:spec", {}).items()
+            if rolling.get(k) not in _DEFAULT_STRATEGIES
+        }
+        return {**own, "f:spec": spec}
+
+
+def _all_fields(value: Any) -> Owned:
+    return (
+        {f"f:{key}": _all_fields(v) for key, v in value.items()} if isinstance(value, dict) else {}
+    )
