@@ -226,6 +226,58 @@ def test_dry_run_submits_the_workload_itself(plane, command):
     assert [job["verdict"] for job in unchanged["jobs"]] == ["StartsNow"], unchanged["jobs"]
 
 
+@pytest.mark.parametrize("is_server_side", [True, False])
+def test_dry_run_applies_as_the_stored_object_was_applied(plane, command, is_server_side):
+    name = f"applied-{int(is_server_side)}"
+    last = workload("Deployment", sized(None, {GPU: 1}, nodeSelector={"a": "b"}), name)
+    update = workload("Deployment", sized(None, {GPU: 1}), name)
+    recreated = update | {"spec": update["spec"] | {"strategy": {"type": "Recreate"}}}
+    path = "/apis/apps/v1/namespaces/default/deployments"
+    if is_server_side:
+        url = f"{path}/{name}?fieldManager=kustomize-controller"
+        plane.request("PATCH", url, last, content_type="application/apply-patch+yaml")
+    else:
+        marks = {"annotations": {"meta.helm.sh/release-name": name}}
+        plane.create(f"{path}?fieldManager=helm", last | {"metadata": last["metadata"] | marks})
+
+    jobs = [
+        command("why", [item], "--server-dry-run")[1]["jobs"][0] for item in (update, recreated)
+    ]
+    plane.request("DELETE", f"{path}/{name}")
+
+    assert [job["verdict"] for job in jobs] == [
+        "StartsNow",
+        "Never" if is_server_side else "StartsNow",
+    ]
+
+
+def test_dry_run_judges_the_workload_that_the_server_returns(plane, command):
+    rule = {
+        "apiGroups": ["apps"],
+        "apiVersions": ["v1"],
+        "operations": ["CREATE"],
+        "resources": ["deployments"],
+        "resourceNames": ["scaled"],
+    }
+    patch = {"expression": "Object{spec: Object.spec{replicas: 9}}"}
+    policy = {
+        "matchConstraints": {"resourceRules": [rule]},
+        "reinvocationPolicy": "Never",
+        "mutations": [{"patchType": "ApplyConfiguration", "applyConfiguration": patch}],
+    }
+    for plural, body in (("policies", policy), ("policybindings", {"policyName": "m"})):
+        plane.create(
+            f"{POLICIES}/mutatingadmission{plural}", {"metadata": {"name": "m"}, "spec": body}
+        )
+    manifests = [workload("Deployment", sized(None, {GPU: 1}), "scaled")]
+
+    code, report = eventually(
+        lambda: command("why", manifests, "--server-dry-run"), lambda result: result[0] == 1
+    )
+
+    assert (code, len(report["jobs"][0]["pending"])) == (1, 9)
+
+
 def test_dry_run_quotes_an_admission_policy(plane, command):
     rule = {
         "apiGroups": [""],

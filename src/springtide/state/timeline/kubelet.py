@@ -159,7 +159,9 @@ class KubeletSteps:
                     and volume in other.spec.volumes
                 ):
                     is_own = workload_name(other) == workload_name(pod)
-                    first = "Use the strategy Recreate" if is_own else "Stop that pod"
+                    first = (
+                        "Set maxUnavailable to 100% in its strategy" if is_own else "Stop that pod"
+                    )
                     return (
                         f"pod {other.name} has its ReadWriteOnce claim {volume.claim} on node {other.node_name}",
                         f"{first}, or use a ReadWriteMany claim.",

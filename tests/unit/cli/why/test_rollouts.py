@@ -155,6 +155,7 @@ def test_a_stateful_set_replaces_its_pods_in_place(reports, gpus, strategy, expe
 def test_on_delete_must_remove_the_stored_rolling_update(reports, settings, expected):
     defaults = {"type": "RollingUpdate", "rollingUpdate": {"partition": 0}}
     stored = service(1, template(), "StatefulSet", updateStrategy=defaults)
+    stored["metadata"]["annotations"] = {"kubectl.kubernetes.io/last-applied-configuration": "{}"}
     update = service(1, NEXT, "StatefulSet", updateStrategy={"type": "OnDelete"} | settings)
 
     verdict = reports.verdict([node("a"), *running(stored, ["a"])], [update])

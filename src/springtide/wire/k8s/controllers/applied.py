@@ -6,7 +6,6 @@ from typing import TypeVar
 import msgspec
 
 from springtide.model.problem import InputProblem
-from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.admission_input import Applying, WorkloadPatch
 from springtide.wire.k8s.controllers.appliers import Update
 from springtide.wire.k8s.controllers.apply import merge_patch
@@ -46,11 +45,7 @@ class AppliedObjects:
         """Return the JSON of a manifest as it is applied. Raises MalformedObjectError."""
         value = decode_untyped(manifest)
         if stored := self._json.get((name, False)):
-            try:
-                value = self._updated(label, Update(decode_untyped(stored()), value))
-            except (AttributeError, TypeError, msgspec.DecodeError) as error:
-                reason = "the API server did not write this; remove it from the stored object."
-                raise MalformedObjectError("metadata.managedFields", reason) from error
+            value = self._updated(label, Update(decode_untyped(stored()), value))
         if (returned := self._applying.returned.get(label)) and not self._applying.reading:
             accepted = decode_untyped(returned)
             marks = {key: accepted["metadata"].get(key) or {} for key in ("labels", "annotations")}

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 import msgspec
 
+from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.controllers import apply
 from springtide.wire.k8s.controllers.apply import STRATEGIES, Owned
 from springtide.wire.k8s.controllers.fields import Field, merge, nest
@@ -75,6 +76,9 @@ class Update:
     def __init__(self, stored: dict[str, Any], manifest: dict[str, Any]) -> None:
         metadata = Field(stored)["metadata"]
         self._managers = metadata["managedFields"].typed(list[_Manager], [])
+        if not all(_is_tree(item.fields) for item in self._managers):
+            reason = "no API server has written this; remove it from the stored object."
+            raise MalformedObjectError("metadata.managedFields", reason)
         self._labels = metadata["labels"].mapping()
         self._annotations = dict(metadata["annotations"].mapping())
         self._last = self._annotations.pop(_LAST_APPLIED, None)
@@ -199,6 +203,15 @@ class Update:
             if rolling.get(k) not in _DEFAULT_STRATEGIES
         }
         return {**own, "f:spec": spec}
+
+
+def _is_tree(owned: object) -> bool:
+    try:
+        for key in owned if isinstance(owned, dict) else ():
+            msgspec.json.decode(key[2:] if key.startswith("k:") else "{}", type=dict)
+    except msgspec.DecodeError:
+        return False
+    return isinstance(owned, dict) and all(map(_is_tree, owned.values()))
 
 
 def _all_fields(value: Any) -> Owned:

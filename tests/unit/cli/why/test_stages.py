@@ -1,0 +1,222 @@
+"""Pods that do not all run together: Helm's hooks, a job's steps, and the middle of a rollout."""
+
+import pytest
+
+from tests.support.builders.applied import (
+    Reports,
+    job,
+    manifest,
+    node,
+    running,
+    service,
+    stored,
+    template,
+)
+from tests.support.builders.workloads import replicated_job
+
+COST = "controller.kubernetes.io/pod-deletion-cost"
+
+
+@pytest.fixture
+def reports(tmp_path, capsys):
+    return Reports(tmp_path, capsys)
+
+
+def hook(events, gpus=1, name="hook", **annotations):
+    value = job(gpus, name)
+    value["spec"]["template"]["metadata"] = {}
+    value["metadata"]["annotations"] = {"helm.sh/hook": events} | annotations
+    return value
+
+
+def verdicts(reports, cluster, manifests):
+    code, report = reports.run("why", cluster, manifests)
+    found = {item["job"].rpartition("/")[2]: item["verdict"] for item in report["jobs"]}
+    assert (code == 0) == (set(found.values()) <= {"StartsNow", "Scheduled"})
+    assert reports.run("plan", cluster, manifests)[0] == code
+    return found
+
+
+@pytest.mark.parametrize(
+    ("events", "gpus", "expected"),
+    [
+        ("pre-install", 2, "StartsNow"),
+        ("pre-install", 3, "Never"),
+        ("pre-upgrade, Pre-Install", 3, "Never"),
+        ("post-install", 0, "StartsNow"),
+        ("post-install", 1, "WaitsForNodes"),
+        *((events, 3, None) for events in ("test", "test-success", "pre-upgrade", "pre-delete")),
+    ],
+)
+def test_a_hook_needs_room_only_while_it_runs(reports, events, gpus, expected):
+    found = verdicts(reports, [node("a", 2)], [service(2), hook(events, gpus)])
+
+    assert (found["w"], found.get("hook")) == ("StartsNow", expected)
+
+
+def test_hooks_run_one_at_a_time(reports):
+    hooks = [hook("pre-install", 2, "a"), hook("pre-install", 2, "b"), hook("post-install", 1, "c")]
+
+    found = verdicts(reports, [node("a", 2)], [service(), *hooks])
+
+    assert found == dict.fromkeys("wabc", "StartsNow")
+
+
+@pytest.mark.parametrize(
+    ("events", "expected"),
+    [("pre-upgrade", "WaitsForNodes"), ("post-upgrade", "StartsNow"), ("pre-install", None)],
+)
+def test_a_hook_before_an_upgrade_runs_beside_the_old_pods(reports, events, expected):
+    strategy = {"type": "Recreate"}
+    cluster = [node("a", 2), *running(service(1, template(2), strategy=strategy), "a")]
+
+    found = verdicts(reports, cluster, [service(strategy=strategy), hook(events)])
+
+    assert (found["w"], found.get("hook")) == ("StartsNow", expected)
+
+
+@pytest.mark.parametrize(
+    ("policy", "expected"),
+    [({}, "StartsNow"), ({"helm.sh/hook-delete-policy": "hook-failed"}, "Never")],
+)
+def test_helm_deletes_the_job_of_the_last_hook_first(reports, policy, expected):
+    item = hook("pre-upgrade", **policy)
+    ended = stored(item, {"conditions": [{"type": "Complete", "status": "True"}]})
+    cluster = [node("a", 2), *running(service(), "a"), ended]
+
+    assert verdicts(reports, cluster, [service(), item])["hook"] == expected
+
+
+@pytest.mark.parametrize(("events", "expected"), [("test", None), ("pre-upgrade", "StartsNow")])
+def test_the_pod_of_an_earlier_hook_is_no_obstacle(reports, events, expected):
+    pod = manifest("v1", "Pod", template()["spec"], "hook", annotations={"helm.sh/hook": events})
+    ended = stored(pod | {"spec": pod["spec"] | {"nodeName": "a"}}, {"phase": "Succeeded"})
+    cluster = [node("a", 2), *running(service(), "a"), ended]
+
+    assert verdicts(reports, cluster, [service(), pod]).get("hook") == expected
+
+
+def scaler(least, most=20, target="w"):
+    ref = {"apiVersion": "apps/v1", "kind": "Deployment", "name": target}
+    spec = {"scaleTargetRef": ref, "minReplicas": least, "maxReplicas": most}
+    return manifest("autoscaling/v2", "HorizontalPodAutoscaler", spec)
+
+
+@pytest.mark.parametrize(
+    ("replicas", "scaled_by", "pods"),
+    [
+        (None, scaler(4), 4),
+        (None, scaler(5), 5),
+        (2, scaler(1), 2),
+        (9, scaler(1, 3), 3),
+        (0, scaler(5), 0),
+        (None, scaler(5, target="other"), 1),
+        (
+            None,
+            manifest(
+                "keda.sh/v1alpha1",
+                "ScaledObject",
+                {"scaleTargetRef": {"name": "w"}, "minReplicaCount": 5},
+            ),
+            5,
+        ),
+    ],
+)
+def test_an_autoscaler_sets_the_replicas_at_once(reports, replicas, scaled_by, pods):
+    verdict = reports.verdict([node("a", 4)], [service(replicas), scaled_by])
+
+    assert (len(verdict.get("pending", ())), verdict["verdict"] == "Never") == (pods, pods > 4)
+
+
+def test_a_manifest_of_an_autoscaler_replaces_the_stored_one(reports):
+    cluster = [node("a", 4), stored(scaler(9))]
+
+    assert len(reports.verdict(cluster, [service(), scaler(2)])["pending"]) == 2
+    assert len(reports.verdict(cluster, [service()])["pending"]) == 9
+
+
+def pipeline(*steps, status="Complete"):
+    """Each step is its pods and their GPUs, and waits for the one before it."""
+    jobs = []
+    for index, (pods, gpus) in enumerate(steps):
+        item = replicated_job(f"s{index}", template(gpus), parallelism=pods, completions=pods)
+        jobs.append(
+            item | ({"dependsOn": [{"name": f"s{index - 1}", "status": status}]} if index else {})
+        )
+    return manifest("jobset.x-k8s.io/v1alpha2", "JobSet", {"replicatedJobs": jobs})
+
+
+@pytest.mark.parametrize(
+    ("steps", "status", "expected"),
+    [
+        ([(2, 4), (2, 4)], "Complete", "StartsNow"),
+        ([(2, 4), (8, 1), (1, 4)], "Complete", "StartsNow"),
+        ([(2, 4), (2, 4)], "Ready", "Never"),
+        ([(1, 4), (1, 4)], "Ready", "StartsNow"),
+        ([(2, 4), (3, 4)], "Complete", "Never"),
+        ([(3, 4), (1, 1)], "Complete", "Never"),
+    ],
+)
+def test_a_step_gets_the_room_of_those_that_have_completed(reports, steps, status, expected):
+    cluster = [node("a", 4), node("b", 4)]
+
+    assert verdicts(reports, cluster, [pipeline(*steps, status=status)]) == {"w": expected}
+
+
+def test_the_worst_step_decides_and_is_named(reports):
+    cluster = [node("a", 4), *running(job(4, "other"), "a")]
+
+    _, report = reports.run("why", cluster, [pipeline((4, 1), (1, 8))])
+
+    assert (report["jobs"][0]["verdict"], len(report["jobs"][0]["pending"])) == ("Never", 1)
+    assert any("for s1, which starts after s0" in note for note in report["input"]["notes"])
+
+
+@pytest.mark.parametrize(
+    ("steps", "nodes"), [([(2, 4), (2, 4)], 2), ([(2, 4), (1, 1)], 2), ([(1, 4), (3, 4)], 3)]
+)
+def test_plan_buys_nodes_for_the_largest_step_only(reports, steps, nodes):
+    shape = {"allocatable": node("a", 4)["status"]["allocatable"]}
+    groups = [{"name": "gpu", "maxSize": 9, "template": shape}]
+    group = {"apiVersion": "springtide.io/v1alpha1", "kind": "NodeGroups", "groups": groups}
+
+    code, report = reports.run("plan", [group], [pipeline(*steps)])
+
+    assert (code, report["groups"][0]["sizeAfter"]) == (0, nodes)
+
+
+def two_pools(kind, free_gpus, order):
+    """Each old pod has a node of 4 GPUs, in or outside the new pool. The last one is deleted first."""
+    nodes = [node(f"n{index}", 4, pool=pool) for index, pool in enumerate(order)]
+    old = running(service(len(order), template(4), kind), [n["metadata"]["name"] for n in nodes])
+    update = service(len(order), template(1, nodeSelector={"pool": "y"}), kind)
+    return [node("free", free_gpus, pool="y"), *nodes, *old], update
+
+
+@pytest.mark.parametrize(
+    ("free_gpus", "order", "kind"),
+    [(1, "ynnn", "Rollout"), (3, "ynnn", "HasRoom"), (1, "nnyn", "HasRoom")],
+)
+def test_a_stateful_set_can_stick_between_its_first_and_last_step(reports, free_gpus, order, kind):
+    cluster, update = two_pools("StatefulSet", free_gpus, order)
+
+    assert reports.verdict(cluster, [update])["cause"]["kind"] == kind
+    assert reports.run("plan", cluster, [update])[0] == (kind != "HasRoom")
+
+
+@pytest.mark.parametrize(
+    ("free_gpus", "order", "cost", "expected"),
+    [
+        (1, "ynnn", None, "Never"),
+        (1, "nnny", None, "Unknown"),
+        (3, "nnny", None, "StartsNow"),
+        (1, "ynnn", "-1", "StartsNow"),
+        (1, "ynnn", "1", "Never"),
+    ],
+)
+def test_a_deployment_may_delete_equal_pods_in_any_order(reports, free_gpus, order, cost, expected):
+    cluster, update = two_pools("Deployment", free_gpus, order)
+    if cost:
+        cluster[-len(order)]["metadata"]["annotations"] = {COST: cost}
+
+    assert reports.verdict(cluster, [update])["verdict"] == expected
