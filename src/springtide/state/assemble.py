@@ -203,18 +203,7 @@ def queue_order(pods: Iterable[Pod], new_pods: Sequence[Pod]) -> list[Pod]:
         size, created, name = sizes.get(pod.uid, 0), pod.created, pod.name
         # worker-2 comes before worker-10.
         stem, rank = name.rstrip("0123456789"), -pod.spec.priority
-        is_late = size > 0 and HOOK in pod.annotations
-        return (
-            rank,
-            size > 0,
-            is_late,
-            not created,
-            created,
-            size,
-            pod.namespace,
-            stem,
-            len(name),
-            name,
-        )
+        wave = 1 + (HOOK in pod.annotations) if size else 0
+        return rank, wave, not created, created, size, pod.namespace, stem, len(name), name
 
     return sorted(pods, key=key)

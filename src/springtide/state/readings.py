@@ -1,12 +1,12 @@
 """Doubts an update whose result depends on who applies it, where the input does not show that."""
 
-from collections.abc import Callable, Hashable
+from collections.abc import Hashable
 from typing import Final
 
 from msgspec.structs import replace
 
 from springtide.model.problem import InputProblem
-from springtide.state.trial import EvaluatedT, Trial
+from springtide.state.trial import Evaluate, EvaluatedT, Trial
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.admission_input import object_of
 
@@ -17,9 +17,7 @@ _APPLIED: Final = (
 _UNKNOWN: Final = "the result depends on how it is applied, which the stored object does not show."
 
 
-def in_all_readings(
-    given: DecodedInput, evaluate: Callable[[DecodedInput], EvaluatedT]
-) -> EvaluatedT:
+def in_all_readings(given: DecodedInput, evaluate: Evaluate[EvaluatedT]) -> EvaluatedT:
     """Return the evaluation of the likeliest reading that can be applied."""
     labels, likeliest = given.unknown_appliers, replace(given, other_readings=())
     trials = [Trial(evaluate(likeliest))]

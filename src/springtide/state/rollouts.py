@@ -5,14 +5,14 @@ the others. Rollouts that are applied together take their steps together.
 """
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
-from springtide.state.trial import EvaluatedT, Trial
+from springtide.state.trial import Evaluate, EvaluatedT, Trial
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.rollouts import Rollout, RolloutStep, deletion_rank
 from springtide.wire.k8s.controllers.template_changes import needs_other_room
@@ -24,9 +24,7 @@ _OPEN_ORDER: Final = (
 )
 
 
-def at_hardest_steps(
-    given: DecodedInput, evaluate: Callable[[DecodedInput], EvaluatedT]
-) -> EvaluatedT:
+def at_hardest_steps(given: DecodedInput, evaluate: Evaluate[EvaluatedT]) -> EvaluatedT:
     """Return the evaluation at those steps. Among equal steps, it is the last."""
     rollouts = [item for item in given.rollouts if item.first_steps and not item.is_paused]
     trials: dict[frozenset[tuple[str, RolloutStep]], Trial[EvaluatedT]] = {}

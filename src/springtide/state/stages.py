@@ -5,23 +5,20 @@ applied together take their steps together.
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import reduce
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from springtide.base.formatting import join_truncated
 from springtide.model.pod import Pod, PodSpec
 from springtide.state.scope import Scope
-from springtide.state.trial import EvaluatedT, Trial
+from springtide.state.trial import Evaluate, EvaluatedT, Trial
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.admission_input import submitted_labels
 from springtide.wire.k8s.controllers.order import Step
 from springtide.wire.k8s.helm_hooks import HOOK
-
-_AWAITED: Final = frozenset({"Job", "Pod"})
-"""Helm waits for hooks of these kinds to end. Any other stays beside the release."""
 
 
 class _Stage(NamedTuple):
@@ -36,26 +33,21 @@ class _Stage(NamedTuple):
     last: str = ""
 
 
-def stages(
-    given: DecodedInput, scope: Scope, evaluate: Callable[[DecodedInput], EvaluatedT]
-) -> list[DecodedInput]:
+def stages(given: DecodedInput, scope: Scope, evaluate: Evaluate[EvaluatedT]) -> list[DecodedInput]:
     """Return the input at each stage, beginning with the release itself."""
     return [_at(given, stage) for stage in _stages(given, scope, evaluate)]
 
 
 def at_hardest_stage(
-    given: DecodedInput, scope: Scope, evaluate: Callable[[DecodedInput], EvaluatedT]
+    given: DecodedInput, scope: Scope, evaluate: Evaluate[EvaluatedT]
 ) -> EvaluatedT:
     """Return an evaluation in which room for all pods is enough for each stage."""
-    trials = {
-        stage: Trial(evaluate(_at(given, stage))) for stage in _stages(given, scope, evaluate)
-    }
+    trials = {key: Trial(evaluate(_at(given, key))) for key in _stages(given, scope, evaluate)}
     hardest: dict[_Stage, Sequence[Pod]] = {}
     for stage, trial in trials.items():
         pods = trial.evaluation.decoded.manifests
-        if any(trial.lacking(pod.key for pod in pods if not pod.created)) and not any(
-            _covers(other, pods) for other in hardest.values()
-        ):
+        lacks_room = any(trial.lacking(pod.key for pod in pods if not pod.created))
+        if lacks_room and not any(_covers(other, pods) for other in hardest.values()):
             hardest = {key: other for key, other in hardest.items() if not _covers(pods, other)}
             hardest[stage] = pods
     if len(hardest) <= 1:
@@ -89,43 +81,40 @@ def _is_within(spec: PodSpec, other: PodSpec) -> bool:
     return is_smaller and replace(spec, containers=()) == replace(other, containers=())
 
 
-def _stages(
-    given: DecodedInput, scope: Scope, evaluate: Callable[[DecodedInput], EvaluatedT]
-) -> Iterator[_Stage]:
-    items = given.admission.submitted
-    hooks = {item.label: item.hook for item in items if item.hook}
-    is_stored = any(
-        e.is_manifest and e.uid for k, e in given.workloads.items() if k.label not in hooks
-    )
+def _stages(given: DecodedInput, scope: Scope, evaluate: Evaluate[EvaluatedT]) -> Iterator[_Stage]:
+    items = {item.label: item for item in given.admission.submitted}
+    new = {key.label: entry for key, entry in given.workloads.items() if entry.is_manifest}
+    is_stored = any(new[key].uid for key in new.keys() & items if not items[key].hook)
     action = "upgrade" if is_stored or given.rollouts else "install"
     before, after = f"pre-{action}", f"post-{action}"
-    unused = frozenset(label for label, hook in hooks.items() if not hook & {before, after})
-    awaited = [
-        label for label in hooks if label not in unused and label.partition("/")[0] in _AWAITED
-    ]
+    hooks = {key: item for key, item in items.items() if item.hook & {before, after}}
+    # Helm waits for these to end. A hook of another kind stays beside the release.
+    awaited = frozenset(key for key, item in hooks.items() if item.kind in {"Job", "Pod"})
+    unused = frozenset(key for key, item in items.items() if item.hook and key not in hooks)
+    jobs = {label for pod in given.manifests for label in submitted_labels(pod)}.union(new) & {
+        *items
+    }
+    if jobs <= unused:
+        unused = frozenset()  # Nothing else is asked about.
     remarks = {
         f"`helm {action}` does not create these hooks": unused,
         "These hooks run one at a time, and then free their room": awaited,
     }
     notes = tuple(f"{text}: {join_truncated(sorted(v))}." for text, v in remarks.items() if v)
-    release = _Stage(unused.union(awaited), notes=notes)
-    labels = {item.label for item in items}
-    new = {key.label for key, entry in given.workloads.items() if entry.is_manifest}
-    steps = {k: v for k, v in given.steps.items() if scope.is_named(k) or k in new}
+    release = _Stage(unused | awaited, notes=notes)
+    steps = {key: own for key, own in given.steps.items() if scope.is_named(key) or key in new}
     if steps and given.kueue:
         # Kueue admits a job with the quota for all its steps.
         held = {pod.key for pod in evaluate(_at(given, release)).state.held_pods()}
         steps = {label: own for label, own in steps.items() if held.isdisjoint(own[0].pods)}
-    yield from _with_steps(release, steps)
-    later = frozenset(
-        key for own in steps.values() for step in own for key in step.pods - own[0].pods
-    )
-    for label in awaited:
-        if before in hooks[label]:
-            with_pods = {other for pod in given.manifests for other in submitted_labels(pod)}
-            yield _Stage(unused | (labels & with_pods) - {label}, notes=notes)
-        if after in hooks[label]:
-            yield _Stage(release.absent - {label}, later, notes, label)
+    first, *later = _with_steps(release, steps)
+    if not awaited or jobs - release.absent:
+        yield from (first, *later)
+    for label in sorted(awaited):
+        if before in hooks[label].hook:
+            yield _Stage(unused | jobs - {label}, notes=notes)
+        if after in hooks[label].hook:
+            yield _Stage(release.absent - {label}, first.other_steps, notes, label)
 
 
 def _with_steps(release: _Stage, steps: Mapping[str, Sequence[Step]]) -> Iterator[_Stage]:
@@ -157,20 +146,18 @@ def _at(given: DecodedInput, stage: _Stage) -> DecodedInput:
         for item in given.rollouts
         if item.label not in absent
     )
+    submitted = (item for item in admission.submitted if item.label not in absent)
+    admission = replace(
+        admission,
+        submitted=tuple(replace(item, hook=frozenset()) for item in submitted),
+        problems=tuple(item for item in admission.problems if item.object not in absent),
+    )
     return replace(
         given,
         manifests=tuple(manifests),
         rollouts=tuple(rollouts),
         steps={},
-        admission=replace(
-            admission,
-            submitted=tuple(
-                replace(item, hook=frozenset())
-                for item in admission.submitted
-                if item.label not in absent
-            ),
-            problems=tuple(item for item in admission.problems if item.object not in absent),
-        ),
+        admission=admission,
         problems=tuple(item for item in given.problems if item.object not in absent),
         notes=(*given.notes, *stage.notes),
         other_readings=tuple(_at(other, stage) for other in given.other_readings),

@@ -1,6 +1,6 @@
 """A quick measure of an evaluation, by which the variants of one input are compared."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Generic, Protocol, TypeVar
 
 from springtide.engine.placement.schedulable import fill_nodes
@@ -22,6 +22,7 @@ class Evaluated(Protocol):
 
 
 EvaluatedT = TypeVar("EvaluatedT", bound=Evaluated)
+Evaluate = Callable[[DecodedInput], EvaluatedT]
 
 
 class Trial(Generic[EvaluatedT]):

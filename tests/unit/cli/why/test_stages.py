@@ -54,6 +54,14 @@ def test_a_hook_needs_room_only_while_it_runs(reports, events, gpus, expected):
     assert (found["w"], found.get("hook")) == ("StartsNow", expected)
 
 
+@pytest.mark.parametrize("events", ["pre-install", "post-install", "test"])
+@pytest.mark.parametrize(("gpus", "expected"), [(1, "StartsNow"), (2, "Never")])
+def test_a_release_may_have_no_other_pods_than_a_hook(reports, events, gpus, expected):
+    manifests = [manifest("v1", "Service", {}), hook(events, gpus)]
+
+    assert verdicts(reports, [node("a")], manifests) == {"hook": expected}
+
+
 def test_hooks_run_one_at_a_time(reports):
     hooks = [hook("pre-install", 2, "a"), hook("pre-install", 2, "b"), hook("post-install", 1, "c")]
 

@@ -10,7 +10,7 @@ import msgspec
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.controllers import apply
 from springtide.wire.k8s.controllers.apply import STRATEGIES, Owned
-from springtide.wire.k8s.controllers.fields import Field, merge, nest
+from springtide.wire.k8s.controllers.fields import Field, merge
 from springtide.wire.k8s.controllers.template_changes import differs
 from springtide.wire.validation import without_nulls
 
@@ -27,25 +27,16 @@ _DEFAULT_STRATEGIES: Final = (
     {"partition": 0},
     {"partition": 0, "maxUnavailable": 1},
 )
-_JOB_LABELS: Final = ("job-name", "controller-uid")
-# The API server and `kubectl rollout restart` add these to a template.
-_ADDED: Final[Owned] = nest(
-    "f:spec.f:template",
-    {
-        "f:spec": {"f:serviceAccount": {}},
-        "f:metadata": {
-            "f:annotations": {"f:kubectl.kubernetes.io/restartedAt": {}},
-            "f:labels": {
-                f"f:{domain}{key}": {}
-                for domain in ("", "batch.kubernetes.io/")
-                for key in _JOB_LABELS
-            },
-        },
-    },
-)
+_JOB_LABELS: Final = ("job-name", "controller-uid", "batch.kubernetes.io/job-name")
+_METADATA: Final[Owned] = {
+    "f:annotations": {"f:kubectl.kubernetes.io/restartedAt": {}},
+    "f:labels": {f"f:{key}": {} for key in (*_JOB_LABELS, "batch.kubernetes.io/controller-uid")},
+}
+_ADDED: Final = {"f:template": {"f:metadata": _METADATA, "f:spec": {"f:serviceAccount": {}}}}
+"""What the API server and `kubectl rollout restart` add to a spec."""
 
 
-class Applied(msgspec.Struct, frozen=True, kw_only=True):
+class Applied(msgspec.Struct, frozen=True):
     """A manifest with the spec, labels and annotations that applying it leaves.
 
     `manager` is the field manager, if it is known to apply on the server. It may be refused for
@@ -65,6 +56,10 @@ class _Manager(msgspec.Struct, frozen=True):
     operation: str = ""
     time: str = ""
     fields: dict[str, Any] = msgspec.field(default_factory=dict, name="fieldsV1")
+
+    @property
+    def spec(self) -> Any:
+        return self.fields.get("f:spec", {})
 
     def owns_annotation(self, key: str) -> bool:
         return f"f:{key}" in Field(self.fields)["f:metadata.f:annotations"].mapping()
@@ -87,7 +82,7 @@ class Update:
             "metadata": {"labels": self._labels, "annotations": self._annotations},
             "spec": self._spec,
         }
-        self._manifest = manifest
+        self._manifest, self._wanted = manifest, Field(manifest)["spec"].mapping()
         self._is_built_in = "." not in str(manifest.get("apiVersion"))
 
     def readings(self) -> list[Applied]:
@@ -102,11 +97,10 @@ class Update:
         appliers = filter(self._is_applier, self._managers)
         last = max(appliers, key=lambda item: (item.time, item.operation == "Apply"), default=None)
         if last and last.operation == "Apply":
-            yield self._on_server(
-                last.fields, [m for m in self._managers if m is not last], last.manager
-            )
+            others = [item for item in self._managers if item is not last]
+            yield self._on_server(last.fields, others, last.manager)
         elif last and not last.owns_annotation(_LAST_APPLIED):
-            yield self._by_helm(last.fields)
+            yield self._by_helm(self._without_defaults(last.fields))
         elif last or (self._last and _HELM_RELEASE not in self._annotations):
             yield self._by_kubectl()
         elif self._managers:
@@ -119,6 +113,7 @@ class Update:
         """Without managed fields, the applier is taken to own the templates and the strategy."""
         keys = _TEMPLATES if self._is_built_in else self._spec.keys() - _SCALING
         own = _all_fields({"spec": {key: v for key, v in self._spec.items() if key in keys}})
+        own = self._without_defaults(own)
         is_helm, is_flux = _HELM_RELEASE in self._annotations, _FLUX_LABEL in self._labels
         # Queues and webhooks write into the specs of jobs.
         is_job = not self._is_built_in or self._manifest.get("kind") == "Job"
@@ -126,18 +121,14 @@ class Update:
             yield self._by_kubectl()
         if not is_flux:
             yield self._by_helm(own)
-        yield self._on_server(self._without_defaults(own), [_Manager(fields=dict(_ADDED))])
+        yield self._on_server(own, [_Manager(fields={"f:spec": _ADDED})])
 
     def _is_applier(self, entry: _Manager) -> bool:
         if entry.operation != "Apply":
             return entry.owns_annotation(_LAST_APPLIED) or entry.owns_annotation(_HELM_RELEASE)
         # Some controllers apply single fields.
-        owned = {key[2:] for key in Field(entry.fields)["f:spec"].mapping()} - _SCALING
-        return (
-            "selector" in owned
-            if "selector" in Field(self._manifest)["spec"].mapping()
-            else bool(owned)
-        )
+        owned = {key[2:] for key in entry.spec} - _SCALING
+        return "selector" in owned if "selector" in self._wanted else bool(owned)
 
     def _by_kubectl(self) -> Applied:
         last = None
@@ -147,41 +138,29 @@ class Update:
 
     def _by_helm(self, own: Owned) -> Applied:
         """Helm's client-side merge. What it owns stands for its last manifest, which is in a Secret."""
-        kept = apply.pruned(self.stored, self._manifest, self._without_defaults(own), _ADDED)
+        kept = apply.pruned(self.stored, self._manifest, own, {"f:spec": _ADDED})
         return Applied(value=self._merged(kept, None))
 
     def _on_server(self, own: Owned, others: Sequence[_Manager] = (), manager: str = "") -> Applied:
         theirs: Owned = reduce(merge, (item.fields for item in others), {})
         kept = apply.pruned(self.stored, self._manifest, own, theirs)
         # Here, null removes nothing that the applier does not own.
+        manifest, is_built_in = without_nulls(self._manifest), self._is_built_in
         value = apply.three_way_merge(
-            kept,
-            None,
-            without_nulls(self._manifest),
-            is_strategic=self._is_built_in,
-            has_unions=False,
+            kept, None, manifest, is_strategic=is_built_in, has_unions=False
         )
         conflicts = (
             (path, item.manager)
             for item in (others if manager and manager not in _FORCING else ())
             if (manager, item.manager) != ("kubectl", "kubectl-client-side-apply")
-            for path in apply.changed_fields(
-                self._spec, self._manifest.get("spec"), item.fields.get("f:spec", {}), "spec"
-            )
+            for path in apply.changed_fields(self._spec, self._wanted, item.spec, "spec")
         )
-        return Applied(
-            value=value,
-            manager=manager,
-            conflict=next(conflicts, None),
-            rejection=next(self._strategy_errors(Field(value)), ""),
-        )
+        rejection = next(self._strategy_errors(Field(value)["spec"]), "")
+        return Applied(value, manager, next(conflicts, None), rejection)
 
-    def _strategy_errors(self, applied: Field) -> Iterator[str]:
+    def _strategy_errors(self, spec: Field) -> Iterator[str]:
         for key in STRATEGIES if self._is_built_in else ():
-            kind, rolling = (
-                applied["spec"][key]["type"].text(),
-                applied["spec"][key]["rollingUpdate"],
-            )
+            kind, rolling = spec[key]["type"].text(), spec[key]["rollingUpdate"]
             is_kept = rolling.value is not None and not Field(self._manifest)[rolling.path].value
             if is_kept and kind in {"Recreate", "OnDelete"}:
                 remedy = "keep RollingUpdate with maxUnavailable: 100%, or " * (kind == "Recreate")
@@ -196,12 +175,10 @@ class Update:
 
     def _without_defaults(self, own: Owned) -> Owned:
         """A strategy with the default values is taken to come from the API server."""
-        rolling = {f"f:{key}": Field(self._spec)[key]["rollingUpdate"].value for key in STRATEGIES}
-        spec = {
-            k: v
-            for k, v in own.get("f:spec", {}).items()
-            if rolling.get(k) not in _DEFAULT_STRATEGIES
-        }
+        spec = dict(own.get("f:spec", {}))
+        for key in STRATEGIES:
+            if Field(self._spec)[key]["rollingUpdate"].value in _DEFAULT_STRATEGIES:
+                spec.pop(f"f:{key}", None)
         return {**own, "f:spec": spec}
 
 
@@ -215,6 +192,5 @@ def _is_tree(owned: object) -> bool:
 
 
 def _all_fields(value: Any) -> Owned:
-    return (
-        {f"f:{key}": _all_fields(v) for key, v in value.items()} if isinstance(value, dict) else {}
-    )
+    items = value.items() if isinstance(value, dict) else ()
+    return {f"f:{key}": _all_fields(item) for key, item in items}
