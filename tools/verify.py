@@ -2,12 +2,13 @@
 
 Generates clusters and manifests, runs the installed executable on their dumps, and then creates the
 pods, adds the planned nodes and drains the removable ones. The dumps also get objects that cannot
-affect a case, and needless doubts are counted. With --manifests, kubectl applies whole
-manifests instead: updates, suspended and misspelt ones. Exits with 1 if a goal is missed.
+affect a case, and needless doubts are counted. Exits with 1 if a goal is missed.
+With --manifests, kubectl and Helm apply whole manifests instead: updates, charts, suspended and
+misspelt ones. A third of them are for the real JobSet, LeaderWorkerSet and KubeRay operators.
 With --karpenter, the real Karpenter of `make addons` decides on the scale-ups of jobs, and with
 --consolidation it consolidates the clusters on which `consolidate` has run.
 With --lives, real operators start workloads, and `why` is asked about each moment of their lives.
-That needs `make operators`.
+Both that and --manifests need `make operators`.
 Needs `make controlplane kubectl`. docs/development/benchmarks.md describes the method.
 """
 
@@ -45,7 +46,7 @@ def new_parser() -> argparse.ArgumentParser:
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--karpenter", action="store_true", help="let Karpenter decide on scale-ups")
     mode.add_argument("--consolidation", action="store_true", help="let Karpenter remove nodes")
-    mode.add_argument("--manifests", action="store_true", help="apply manifests with kubectl")
+    mode.add_argument("--manifests", action="store_true", help="apply with kubectl and Helm")
     mode.add_argument("--lives", action="store_true", help="ask about whole lives of workloads")
     mode.add_argument(
         "--replay",

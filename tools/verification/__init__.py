@@ -6,7 +6,7 @@
 | Testbed: they become objects on a control plane | `api`, `node_agents`, `steering`, `testbed` |
 | Checker: an answer is compared with what happens | `checker` |
 | Runner: control planes, the executable, the results | `runner`, `summary` |
-| `--manifests`: its generator, kubectl, and its checks | `manifest_cases`, `kubectl_apply`, `manifest_runner` |
+| `--manifests`: its generators, kubectl and Helm, and its checks | `manifest_cases`, `operator_cases`, `appliers`, `manifest_trials`, `manifest_runner` |
 | `--karpenter`: its cloud, generator, testbed and checks | `karpenter_cloud`, `karpenter_cases`, `karpenter_testbed`, `karpenter_runner` |
 | `--lives` | the package `lives` |
 

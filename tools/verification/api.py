@@ -54,10 +54,12 @@ _UNLISTED_KINDS = {
     "CapacityBuffer": ("autoscaling.x-k8s.io/v1beta1", "capacitybuffers"),
     "ConfigMap": ("v1", "configmaps"),
     "Event": ("v1", "events"),
+    "HorizontalPodAutoscaler": ("autoscaling/v2", "horizontalpodautoscalers"),
     "JobSet": ("jobset.x-k8s.io/v1alpha2", "jobsets"),
     "LeaderWorkerSet": ("leaderworkerset.x-k8s.io/v1", "leaderworkersets"),
     "RayCluster": ("ray.io/v1", "rayclusters"),
     "RayJob": ("ray.io/v1", "rayjobs"),
+    "RayService": ("ray.io/v1", "rayservices"),
     "ClusterQueue": ("kueue.x-k8s.io/v1beta2", "clusterqueues"),
     "LocalQueue": ("kueue.x-k8s.io/v1beta2", "localqueues"),
     "ResourceFlavor": ("kueue.x-k8s.io/v1beta2", "resourceflavors"),
@@ -160,12 +162,13 @@ class Client:
         }
         self.request("POST", f"{path_of(pod)}/eviction", eviction)
 
-    def dump(self) -> bytes:
-        """Return the API server's list of each kind, a line each, without managed fields."""
-        lists = [self.request("GET", _collection_path(kind)) for kind in KINDS]
-        for listing in lists:
-            for item in listing["items"]:
-                item["metadata"].pop("managedFields", None)
+    def dump(self, kinds: Iterable[str] = KINDS, *, has_managed_fields: bool = False) -> bytes:
+        """Return the API server's list of each kind, a line each."""
+        lists = [self.request("GET", _collection_path(kind)) for kind in kinds]
+        if not has_managed_fields:
+            for listing in lists:
+                for item in listing["items"]:
+                    item["metadata"].pop("managedFields", None)
         return b"".join(msgspec.json.encode(listing) + b"\n" for listing in lists)
 
     def watch(self, kind: str, events: SimpleQueue[Object]) -> None:

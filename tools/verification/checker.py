@@ -38,6 +38,7 @@ class Verdict(StrEnum):
     FLAKY = "flaky"
     FALSE_YES = "false yes"
     FALSE_NO = "false no"
+    FALSE_NEVER = "false never"
     INCOMPLETE = "incomplete"
     ERROR = "error"
 
@@ -81,7 +82,7 @@ def applied(testbed: Testbed, case: Case) -> Iterator[None]:
 
 def check(testbed: Testbed, cluster: Cluster, case: Case, response: Response) -> Result:
     """Check a response against the cluster that the testbed has built."""
-    result = unanswered(response) or _unknown(response)
+    result = unanswered(response) or unknown(response)
     if result is None:
         return CHECKS[case.command](testbed, cluster, case, response)
     is_doubted = case.command == "why" and result.verdict is Verdict.INCOMPLETE
@@ -101,7 +102,7 @@ def unanswered(response: Response) -> Result | None:
     return None
 
 
-def _unknown(response: Response) -> Result | None:
+def unknown(response: Response) -> Result | None:
     for job in response.report.get("jobs", ()):
         if job["verdict"] == "Unknown" and response.exit_code != 0:
             return Result(Verdict.INCOMPLETE, detail=job["answer"])

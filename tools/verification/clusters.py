@@ -10,6 +10,7 @@ from tools.verification.scenario import (
     GPU,
     GPU_MODEL,
     HOSTNAME,
+    MIG,
     PRIORITIES,
     ZONE,
     Cluster,
@@ -35,6 +36,9 @@ GPU_MACHINES = (
 GPU_TAINT = {"key": GPU, "value": "present", "effect": "NoSchedule"}
 DEDICATED_TAINT = {"key": "dedicated", "value": "ml", "effect": "NoSchedule"}
 SPOT_TAINT = {"key": "spot", "value": "true", "effect": "PreferNoSchedule"}
+RESERVED_TAINT = {"key": "reserved", "value": "true", "effect": "NoSchedule"}
+RESERVED = {"example.com/tier": "reserved"}
+INSTANCE_TYPE = "node.kubernetes.io/instance-type"
 CORDON_TAINT = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
 NODE_PROTECTIONS = (
     "cluster-autoscaler.kubernetes.io/scale-down-disabled",
@@ -93,6 +97,36 @@ def generate_cluster(rng: Random, name: str) -> Cluster:
     return cluster
 
 
+def reserved_pools(rng: Random) -> list[Pool]:
+    """Return two small pools of whole GPUs and one of slices, in which only those are scarce."""
+    pools = []
+    for name, size, gpus, resource in (
+        ("large", rng.randint(1, 2), rng.choice((4, 4, 8)), GPU),
+        ("small", 1, rng.choice((1, 2, 4, 5)), GPU),
+        ("sliced", 1, 7, MIG),
+    ):
+        pool = Pool(
+            name=name,
+            labels={"pool": name, INSTANCE_TYPE: name, ZONE: ZONES[0], **RESERVED},
+            taints=[RESERVED_TAINT],
+            cpus=96,
+            memory_gib=680,
+            gpus=gpus,
+            gpu_resource=resource,
+            has_dra=False,
+            max_pods=110,
+            max_volumes=25,
+            size=size,
+            min_size=size,
+            max_size=size,
+            price=16.0,
+            has_template=False,
+            provider_prefix=PROVIDERS[0][1],
+        )
+        pools.append(pool)
+    return pools
+
+
 def _pools(rng: Random) -> Iterator[Pool]:
     pool_label, provider_prefix = rng.choice(PROVIDERS)
     zones = ZONES[: rng.randint(1, 3)]
@@ -111,7 +145,7 @@ def _pools(rng: Random) -> Iterator[Pool]:
             ZONE: rng.choice(zones),
             "kubernetes.io/os": "linux",
             "kubernetes.io/arch": "amd64" if gpus or with_probability(rng, 0.85) else "arm64",
-            "node.kubernetes.io/instance-type": f"c{cpus}-m{memory_gib}-g{gpus}",
+            INSTANCE_TYPE: f"c{cpus}-m{memory_gib}-g{gpus}",
             **({GPU_MODEL: model, "nvidia.com/gpu.present": "true"} if gpus else {}),
         }
         taints = [GPU_TAINT] if gpus and with_probability(rng, 0.7) else []

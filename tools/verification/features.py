@@ -8,6 +8,8 @@ from tools.verification.api import Object
 from tools.verification.clusters import (
     DEDICATED_TAINT,
     METRICS_PORT,
+    RESERVED,
+    RESERVED_TAINT,
     ZONES,
     claim_spec,
     node_terms,
@@ -59,6 +61,19 @@ def feature(
 
 def new_container(name: str, resources: Object) -> Object:
     return {"name": name, "image": f"example.com/{name}:1", "resources": resources}
+
+
+def reserved_pod_spec(name: str, gpus: int) -> Object:
+    """Return the spec of a pod for the reserved pools."""
+    resources: Object = {"requests": {"cpu": "1", "memory": "4Gi"}}
+    if gpus:
+        resources["limits"] = {GPU: str(gpus)}
+    return {
+        "containers": [new_container(name, resources)],
+        "nodeSelector": dict(RESERVED),
+        "tolerations": [RESERVED_TAINT],
+        "terminationGracePeriodSeconds": 0,
+    }
 
 
 def _append(owner: Object, key: str, item: Object) -> None:

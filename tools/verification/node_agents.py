@@ -5,11 +5,12 @@ from contextlib import suppress
 
 from tools.verification.api import ApiError, Client, Object, WatchCache, uid_of
 from tools.verification.clusters import zonal_volume
-from tools.verification.scenario import NEVER_READY, ZONE, Pool
+from tools.verification.scenario import ENDS_AT_ONCE, NEVER_READY, ZONE, Pool
 
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
 # The Job controller counts its backoff from the time at which the container ended.
 LONG_AGO = "2020-01-01T00:00:00Z"
+SCHEDULED = {"type": "PodScheduled", "status": "True"}
 
 
 def owner_kind(pod: Object) -> str | None:
@@ -34,7 +35,7 @@ class NodeAgents:
         for pod in self._cache["Pod"]:
             if "deletionTimestamp" in pod["metadata"]:
                 if pod["metadata"].get("finalizers") and self._is_new("stop", pod):
-                    self._stop(pod)
+                    self.end(pod, exit_code=143)
             elif "nodeName" in pod["spec"]:
                 if pod["spec"]["nodeName"] not in nodes:
                     self._client.delete(pod)
@@ -48,6 +49,15 @@ class NodeAgents:
                 zone = nodes[node].labels[ZONE]
                 self._client.create(zonal_volume(f"pvc-{uid_of(claim)}", zone, claim))
 
+    def end(self, pod: Object, *, exit_code: int) -> None:
+        state = {"terminated": {"exitCode": exit_code, "finishedAt": LONG_AGO}}
+        statuses = [{"name": item["name"], "state": state} for item in pod["spec"]["containers"]]
+        status: Object = {"phase": "Failed", "containerStatuses": statuses}
+        if exit_code == 0:
+            conditions = [SCHEDULED, {"type": "Ready", "status": "False", "reason": "PodCompleted"}]
+            status |= {"phase": "Succeeded", "conditions": conditions}
+        self._set_status(pod, status)
+
     def _is_new(self, action: str, item: Object) -> bool:
         key = action, uid_of(item)
         is_new = key not in self._handled
@@ -55,17 +65,13 @@ class NodeAgents:
         return is_new
 
     def _start(self, pod: Object) -> None:
-        ready = str(NEVER_READY not in pod["metadata"].get("annotations", ()))
-        conditions = [
-            {"type": "PodScheduled", "status": "True"},
-            {"type": "Ready", "status": ready},
-        ]
+        annotations = pod["metadata"].get("annotations", ())
+        if ENDS_AT_ONCE in annotations:
+            self.end(pod, exit_code=0)
+            return
+        ready = str(NEVER_READY not in annotations)
+        conditions = [SCHEDULED, {"type": "Ready", "status": ready}]
         self._set_status(pod, {"phase": "Running", "conditions": conditions})
-
-    def _stop(self, pod: Object) -> None:
-        state = {"terminated": {"exitCode": 143, "finishedAt": LONG_AGO}}
-        statuses = [{"name": item["name"], "state": state} for item in pod["spec"]["containers"]]
-        self._set_status(pod, {"phase": "Failed", "containerStatuses": statuses})
 
     def _set_status(self, pod: Object, status: Object) -> None:
         # The pod may be gone, or replaced by another of its name.

@@ -13,15 +13,16 @@ from dataclasses import dataclass
 from pathlib import Path
 from queue import Empty, SimpleQueue
 
-import yaml
-
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import control_plane
-from tools.verification.api import ApiError, Client, Object
+from tests.e2e.support.operators import start_operators
+from tools.verification.api import ApiError, Client, Object, new_object
 from tools.verification.bystanders import with_bystanders
 from tools.verification.checker import Response, Result, Verdict, applied, check
 from tools.verification.generator import COMMANDS, generate
-from tools.verification.scenario import Case, Cluster
+from tools.verification.lives.dashboard import running_dashboard
+from tools.verification.operator_cases import FINISHED_NAMESPACE, NAMESPACE, OPERATOR_KINDS
+from tools.verification.scenario import Case, Cluster, write_yaml
 from tools.verification.steering import running_steering
 from tools.verification.testbed import StalledError, Testbed
 
@@ -44,6 +45,7 @@ CONTROLLERS = (
     "disruption",
     "ephemeral-volume",
     "garbagecollector",
+    "horizontalpodautoscaling",
     "job",
     "persistentvolume-binder",
     "replicaset",
@@ -56,6 +58,7 @@ CONTROLLER_FLAGS = (
     # A recount repairs leaked usage, but one that races with new pods admits too many.
     "--resource-quota-sync-period=20s",
     "--pvclaimbinder-sync-period=1s",
+    "--horizontal-pod-autoscaler-sync-period=500ms",
 )
 # A pod that can run only by preempting others does not fit.
 PROFILE = {
@@ -89,19 +92,30 @@ def run(options: Options, names: Sequence[str], report: Callable[[Case, Result],
     run_clusters(options, names, run_index)
 
 
+def cluster_index(case_name: str) -> int:
+    return int(case_name.partition(".")[0])
+
+
 def run_clusters(
-    options: Options, names: Sequence[str], run_index: Callable[[Testbed, int], bool]
+    options: Options,
+    names: Sequence[str],
+    run_index: Callable[[Testbed, int], bool],
+    *,
+    has_operators: bool = False,
 ) -> None:
     """Run the clusters of these cases, one at a time on each control plane."""
     os.environ.update(GO_ENVIRONMENT)
     indexes: SimpleQueue[int] = SimpleQueue()
-    for index in sorted({int(name.partition(".")[0]) for name in names}):
+    for index in sorted(set(map(cluster_index, names))):
         indexes.put(index)
 
     def work() -> None:
         # A control plane that stalls is replaced, so that the next cases start from a known state.
         while not indexes.empty():
-            with running_testbed(options.programs) as testbed, suppress(Empty):
+            with (
+                running_testbed(options.programs, has_operators=has_operators) as testbed,
+                suppress(Empty),
+            ):
                 is_healthy = True
                 while is_healthy:
                     is_healthy = run_index(testbed, indexes.get_nowait())
@@ -118,7 +132,7 @@ def run_clusters(
 
 
 @contextmanager
-def running_testbed(programs: Path) -> Iterator[Testbed]:
+def running_testbed(programs: Path, *, has_operators: bool = False) -> Iterator[Testbed]:
     with tempfile.TemporaryDirectory(prefix="verify-") as folder, running_steering() as steering:
         setup = PlaneOptions(
             has_controllers=True,
@@ -131,7 +145,15 @@ def running_testbed(programs: Path) -> Iterator[Testbed]:
             control_plane(programs, Path(folder), setup) as plane,
             closing(Client(plane.url, plane.trust, "admin-token")) as client,
         ):
-            yield Testbed(client, steering, Path(plane.kubeconfig("admin")))
+            kubeconfig = Path(plane.kubeconfig("admin"))
+            if not has_operators:
+                yield Testbed(client, steering, kubeconfig)
+                return
+            with running_dashboard({FINISHED_NAMESPACE}) as dashboard_url:
+                start_operators(plane, dashboard_url)
+                for name in NAMESPACE, FINISHED_NAMESPACE:
+                    client.create(new_object("Namespace", name))
+                yield Testbed(client, steering, kubeconfig, OPERATOR_KINDS)
 
 
 def run_cluster(
@@ -203,11 +225,6 @@ def execute_in(folder: Path, options: Options, arguments: Sequence[str]) -> Resp
     except ValueError:
         report = {}
     return Response(process.returncode, report, process.stderr.strip())
-
-
-def write_yaml(path: Path, documents: list[Object]) -> None:
-    # The copy shares no values, so the file has no aliases.
-    path.write_text(yaml.safe_dump_all(json.loads(json.dumps(documents)), sort_keys=False))
 
 
 def _keep_or_discard(options: Options, case: Case, result: Result) -> None:

@@ -1,17 +1,23 @@
 """Descriptions of clusters, workloads and cases, and their Kubernetes objects."""
 
+import json
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any
+
+import yaml
 
 from tools.verification.api import Object, new_object
 
 GPU = "nvidia.com/gpu"
+MIG = "nvidia.com/mig-1g.10gb"
 ZONE = "topology.kubernetes.io/zone"
 HOSTNAME = "kubernetes.io/hostname"
 GPU_MODEL = "nvidia.com/gpu.product"
 DISK_DRIVER = "disk.csi.example.com"
 DEVICE_DRIVER = "gpu.nvidia.com"
 NEVER_READY = "example.com/never-ready"
+ENDS_AT_ONCE = "example.com/ends-at-once"
 PRIORITIES = {"batch": -10, "serving": 1000}
 
 
@@ -34,9 +40,10 @@ class Pool:
     price: float
     has_template: bool
     provider_prefix: str
+    gpu_resource: str = GPU
 
     def resources(self) -> Object:
-        gpus = {GPU: str(self.gpus)} if self.gpus and not self.has_dra else {}
+        gpus = {self.gpu_resource: str(self.gpus)} if self.gpus and not self.has_dra else {}
         common = {"pods": str(self.max_pods), **gpus}
         return {
             "capacity": {
@@ -187,6 +194,11 @@ class Case:
     flags: list[str] = field(default_factory=list)
     workloads: list[Workload] = field(default_factory=list)
     is_applied: bool = False
+
+
+def write_yaml(path: Path, documents: list[Object]) -> None:
+    # The copy shares no values, so the file has no aliases.
+    path.write_text(yaml.safe_dump_all(json.loads(json.dumps(documents)), sort_keys=False))
 
 
 def workload_name(pod_name: str) -> str:

@@ -1,6 +1,6 @@
 """The table of verdicts, and the goals that a run must meet."""
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 
 from tools.verification.checker import Result, Verdict
@@ -8,6 +8,7 @@ from tools.verification.checker import Result, Verdict
 MAX_SHARES = {
     Verdict.FALSE_YES: 0.0,
     Verdict.FALSE_NO: 0.01,
+    Verdict.FALSE_NEVER: 0.0,
     Verdict.INCOMPLETE: 0.05,
     Verdict.ERROR: 0.0,
 }
@@ -16,16 +17,23 @@ MIN_ANSWER_SHARE = 0.2
 # Of the jobs that start in every try. A check that doubts more of them gets switched off.
 MAX_DOUBTED_SHARE = 0.02
 
+# Only some kinds of run have these, so they get a column only if they occur.
+RARE_VERDICTS = (Verdict.LISTED, Verdict.FALSE_NEVER)
+
 Results = Sequence[tuple[str, Result]]
 
 
 def table(results: Results) -> str:
-    """Return a row for each command, and their total."""
+    """Return a row for each command, for each GROUP of those named GROUP/NAME, and for all."""
     seen = {result.verdict for _, result in results}
-    columns = [verdict for verdict in Verdict if verdict is not Verdict.LISTED or verdict in seen]
+    columns = [verdict for verdict in Verdict if verdict not in RARE_VERDICTS or verdict in seen]
     rows = [["COMMAND", "CASES", "YES", "NO", *(verdict.upper() for verdict in columns)]]
-    for command in (*sorted({command for command, _ in results}), "all"):
-        selected = [result for name, result in results if command in (name, "all")]
+    by_row: dict[str, list[Result]] = defaultdict(list)
+    for command, result in results:
+        for name in {command, command.partition("/")[0], "all"}:
+            by_row[name].append(result)
+    for command in (*sorted(by_row.keys() - {"all"}), "all"):
+        selected = by_row[command]
         verdicts = Counter(result.verdict for result in selected)
         answers = Counter(result.is_yes for result in selected)
         shares = [f"{answers[is_yes] / len(selected):.0%}" for is_yes in (True, False)]

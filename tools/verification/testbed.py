@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import NamedTuple, TypeVar
 
 from tools.verification.api import (
+    KINDS,
     ApiError,
     Client,
     Object,
@@ -46,16 +47,27 @@ class Outcome(NamedTuple):
 
 
 class Testbed:
-    """A control plane with the cluster that was built last. `running` are its workloads."""
+    """A control plane with the cluster that was built last. `running` are its workloads.
 
-    def __init__(self, client: Client, steering: Steering, kubeconfig: Path | None = None) -> None:
+    `operator_kinds` are those that its operators read or create.
+    """
+
+    def __init__(
+        self,
+        client: Client,
+        steering: Steering,
+        kubeconfig: Path | None = None,
+        operator_kinds: Sequence[str] = (),
+    ) -> None:
         self.kubeconfig = kubeconfig
         self.client = client
         self.nodes: dict[str, Pool] = {}
         self.running: list[Workload] = []
         self.is_drained = False
         self._steering = steering
-        self._cache = WatchCache(client, WATCHED_KINDS)
+        self._dumped_kinds = list(dict.fromkeys((*KINDS, *operator_kinds)))
+        self._dependent_kinds = (*DEPENDENT_KINDS, *operator_kinds)
+        self._cache = WatchCache(client, (*WATCHED_KINDS, *operator_kinds))
         self._agents = NodeAgents(client, self._cache)
         self._created: list[Object] = []
         self._rejections: dict[str, str] = {}
@@ -106,9 +118,9 @@ class Testbed:
         yield
         self._steering.choose = unsteered
 
-    def dump(self) -> bytes:
+    def dump(self, *, has_managed_fields: bool = False) -> bytes:
         self._wait_for_statuses()
-        return self.client.dump()
+        return self.client.dump(self._dumped_kinds, has_managed_fields=has_managed_fields)
 
     def pods(self, **where: str) -> list[Object]:
         """Return the pods that are not being deleted and have these fields in their spec."""
@@ -147,6 +159,9 @@ class Testbed:
         """Treat an object that another client has created as one's own."""
         if uid_of(item) not in map(uid_of, self._created):
             self._created.append(item)
+
+    def complete(self, pod: Object) -> None:
+        self._agents.end(pod, exit_code=0)
 
     def wait_while_active(self, condition: Callable[[], bool], quiet_s: float) -> bool:
         """Return True once a condition holds, or False once no pod has changed for a while."""
@@ -252,7 +267,7 @@ class Testbed:
 
     def _checkpoint(self) -> Callable[[], None]:
         count, nodes = len(self._created), dict(self.nodes)
-        uids = {uid_of(item) for kind in DEPENDENT_KINDS for item in self._cache[kind]}
+        uids = {uid_of(item) for kind in self._dependent_kinds for item in self._cache[kind]}
         return lambda: self._restore(count, uids, nodes)
 
     def _restore(self, count: int, uids: set[str], nodes: dict[str, Pool]) -> None:
@@ -265,7 +280,7 @@ class Testbed:
         def is_clean() -> bool:
             extra = [
                 item
-                for kind in DEPENDENT_KINDS
+                for kind in self._dependent_kinds
                 for item in self._cache[kind]
                 if uid_of(item) not in uids
             ]
@@ -411,14 +426,14 @@ class Testbed:
 
     def _are_pods_started(self) -> bool:
         bound = [pod for pod in self.pods() if "nodeName" in pod["spec"]]
-        return not self._starts_pods or all(pod["status"]["phase"] == "Running" for pod in bound)
+        return not self._starts_pods or all(pod["status"]["phase"] != "Pending" for pod in bound)
 
     def _are_quotas_current(self) -> bool:
         for quota in self._cache["ResourceQuota"]:
             scopes = quota["spec"].get("scopeSelector", {}).get("matchExpressions", ())
             pods = sum(
                 pod["metadata"]["namespace"] == quota["metadata"]["namespace"]
-                and pod["status"]["phase"] != "Failed"
+                and pod["status"]["phase"] not in ("Failed", "Succeeded")
                 and all(pod["spec"].get("priorityClassName") in scope["values"] for scope in scopes)
                 for pod in self._cache["Pod"]
             )

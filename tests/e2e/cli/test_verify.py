@@ -7,6 +7,8 @@ from dataclasses import replace
 
 import pytest
 
+from tests.e2e.support.autoscaler.addons import addon
+from tests.e2e.support.operators import OPERATORS
 from tools import verify
 from tools.verification import runner
 from tools.verification.checker import Verdict, check
@@ -57,14 +59,40 @@ def headroom(count):
     return {"asks": [{"more": count, "isAtLeast": False}]}
 
 
+@pytest.fixture
+def operators(programs):
+    for name in OPERATORS:
+        addon(name)
+
+
 @pytest.mark.soak
 @pytest.mark.timeout(1200)
-def test_manifests_agree_with_kubectl_and_the_controllers(tmp_path, capsys):
+@pytest.mark.usefixtures("operators")
+def test_manifests_agree_with_the_appliers_controllers_and_operators(tmp_path, capsys):
     verify.main(["--manifests", "--seed=1", "--cases=30", "--jobs=1", f"--output={tmp_path}"])
 
     outcomes = [path.read_text() for path in tmp_path.glob("*/outcome.txt")]
-    assert [text for text in outcomes if not text.startswith(("incomplete", "flaky"))] == []
-    assert "only" not in capsys.readouterr().out
+    tolerated = ("incomplete", "listed difference", "flaky")
+    assert [text for text in outcomes if not text.startswith(tolerated)] == []
+    rows = [line.split()[:2] for line in capsys.readouterr().out.splitlines()]
+    assert ["built-in", "20"] in rows
+    assert ["operators", "10"] in rows
+    assert ["Missed:", "error:"] not in rows
+
+
+@pytest.mark.usefixtures("operators")
+def test_never_is_false_for_a_chart_and_a_job_set_that_run(tmp_path, capsys):
+    report = {"jobs": [{"verdict": "Never", "answer": "It can never start."}]}
+    executable = tmp_path / "never"
+    executable.write_text(f"#!/bin/sh\necho '{json.dumps(report)}'\nexit 1\n")
+    executable.chmod(0o755)
+    # An upgrade with hooks, and steps that fit only in turn.
+    cases = ["--case=1.0", "--case=5.1"]
+    flags = ["--seed=1", "--jobs=1", f"--executable={executable}", f"--output={tmp_path}"]
+
+    assert verify.main(["--manifests", *cases, *flags]) == 1
+
+    assert "Missed: false never: 2 of 2 cases" in capsys.readouterr().out
 
 
 @pytest.fixture(scope="module")

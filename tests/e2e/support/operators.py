@@ -10,11 +10,24 @@ from tests.e2e.support.controlplane import START_S
 from tests.e2e.support.webhooks import register_webhooks
 from tests.support.harness.ports import free_port
 
+OPERATORS = ("jobset", "lws", "kuberay")
 # An installation's patches limit the pod webhooks to the pods with these labels.
 _POD_LABELS = {
     "jobset": "jobset.sigs.k8s.io/jobset-name",
     "lws": "leaderworkerset.sigs.k8s.io/name",
 }
+
+
+def start_operators(plane, dashboard_url, *, adapt_webhook=lambda webhook: webhook, then=None):
+    """Start all three, or skip. `then` may install more kinds before the controllers restart."""
+    # The garbage collector would take half a minute to discover the new kinds.
+    plane.stop("kube-controller-manager")
+    for name in ("jobset", "lws"):
+        start_operator(plane, name, adapt_webhook=adapt_webhook)
+    start_kuberay(plane, dashboard_url)
+    if then is not None:
+        then(plane)
+    plane.start("kube-controller-manager")
 
 
 def start_operator(plane, name, *, adapt_webhook=lambda webhook: webhook):

@@ -15,7 +15,7 @@ from unittest.mock import patch
 from tests.e2e.support import kueue
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane, control_plane
-from tests.e2e.support.operators import start_kuberay, start_operator
+from tests.e2e.support.operators import start_operators
 from tools.verification.api import ApiError, Client, Object, path_of, uid_of
 from tools.verification.lives.clock import real_s
 from tools.verification.lives.dashboard import running_dashboard
@@ -155,6 +155,15 @@ def _adapt_kueue_webhook(webhook: Object) -> Object | None:
     return None
 
 
+def _start_kueue(plane: ControlPlane) -> None:
+    kueue.start_kueue(
+        plane,
+        is_lean=True,
+        adapt_webhook=_adapt_kueue_webhook,
+        integrations={"frameworks": _FRAMEWORKS},
+    )
+
+
 @contextmanager
 def running_testbed(programs: Path) -> Iterator[Testbed]:
     finished: set[str] = set()
@@ -165,16 +174,6 @@ def running_testbed(programs: Path) -> Iterator[Testbed]:
         control_plane(programs, Path(folder), _OPTIONS) as plane,
         closing(Client(plane.url, plane.trust, "admin-token")) as client,
     ):
-        # The garbage collector would take half a minute to discover the new kinds.
-        plane.stop("kube-controller-manager")
-        for name in ("jobset", "lws"):
-            start_operator(plane, name, adapt_webhook=_skipped_if_stopped("operator"))
-        start_kuberay(plane, dashboard_url)
-        kueue.start_kueue(
-            plane,
-            is_lean=True,
-            adapt_webhook=_adapt_kueue_webhook,
-            integrations={"frameworks": _FRAMEWORKS},
-        )
-        plane.start("kube-controller-manager")
+        adapt = _skipped_if_stopped("operator")
+        start_operators(plane, dashboard_url, adapt_webhook=adapt, then=_start_kueue)
         yield Testbed(plane, client, finished)
