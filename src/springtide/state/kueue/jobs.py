@@ -22,7 +22,7 @@ from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.fields import to_field
-from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
+from springtide.wire.k8s.controllers.table import RAY_WAITER, WORKLOAD_KINDS
 from springtide.wire.k8s.gang_links import parse_size
 from springtide.wire.k8s.kueue.config import FRAMEWORKS
 from springtide.wire.k8s.kueue.topology import annotated_levels, annotated_need
@@ -248,12 +248,16 @@ class _JobFinder:
         )
 
     def _submitted_spec(self, pod: Pod) -> PodSpec:
-        """Return a pod's spec without the constraints that the API server adds after Kueue looks."""
+        """Return a pod's spec without what the API server or KubeRay adds after Kueue looks."""
         template = self._decoded.admission.templates.get(pod.key)
-        if template is None or template.spec == pod.spec:
+        if template is None or (template.spec == pod.spec and not pod.spec.init_containers):
             return pod.spec
-        spec = template.spec
-        return replace(pod.spec, node_selector=spec.node_selector, tolerations=spec.tolerations)
+        return replace(
+            pod.spec,
+            node_selector=template.spec.node_selector,
+            tolerations=template.spec.tolerations,
+            init_containers=tuple(c for c in pod.spec.init_containers if c.name != RAY_WAITER),
+        )
 
     def _hold(self, job: Job, labels: Mapping[str, str], stored: Workload | None) -> Hold | None:
         first, *_ = pods = [pod for members in job.pods.values() for pod in members]

@@ -14,6 +14,8 @@ from springtide.wire.k8s.class_admission import ResolvedPriority, ResolvedRuntim
 from springtide.wire.k8s.limit_ranges import LimitRule
 
 DENIED: Final = "would be denied at admission"
+NOT_STARTED: Final = "would not start"
+"""Begins the rejection of a manifest that the API server accepts, and its operator does not run."""
 JOB_HAS_ENDED: Final = "a Job of this name has ended, and does not run again; delete it first"
 _GENERATED: Final = lazy_pattern(r"new[0-9]*$")
 
@@ -27,7 +29,7 @@ class ManifestTemplate(msgspec.Struct, frozen=True, kw_only=True, cache_hash=Tru
     - `deadlock`: why its controller never submits it.
     - `is_stored`: the API server has accepted the workload.
     - `is_custom`: an operator completes the template.
-    - `claims`: a StatefulSet's claim templates.
+    - `claims`: the claim templates of its workload.
     """
 
     namespace: str
@@ -152,14 +154,14 @@ class DryRunResult(msgspec.Struct, frozen=True):
 class ApiAdmission(msgspec.Struct, frozen=True, kw_only=True):
     """The input and outcome of the API server's admission. Pods are keyed by `namespace/name`.
 
-    `ordinals` are those of StatefulSet pods with claim templates. `server_admitted` pods have been
+    `claim_suffixes` end the names of a pod's claims from templates. `server_admitted` pods have been
     through the cluster's own plugins and webhooks. `rejections` say why one of the `submitted`
     objects cannot be applied, and `patches` how it updates the stored one, by its label.
     """
 
     objects: AdmissionObjects = AdmissionObjects()
     templates: Mapping[str, ManifestTemplate] = {}
-    ordinals: Mapping[str, int] = {}
+    claim_suffixes: Mapping[str, str] = {}
     submitted: tuple[ManifestObject, ...] = ()
     rejections: Mapping[str, str] = {}
     patches: Mapping[str, WorkloadPatch] = {}

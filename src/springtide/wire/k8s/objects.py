@@ -175,7 +175,7 @@ class ObjectCollector:
         self._workload_json: dict[tuple[str, bool], _Json] = {}
         self._cron_jobs: list[tuple[str, msgspec.Raw, str]] = []
         self._templates: dict[str, ManifestTemplate] = {}
-        self._ordinals: dict[str, int] = {}
+        self._suffixes: dict[str, str] = {}
         self._daemon_specs: dict[str, schema.PodSpec] = {}
 
     def add_list(self, listed: ObjectList, source: str, data: bytes = b"") -> None:
@@ -405,7 +405,10 @@ class ObjectCollector:
         objects = self._admission.objects(self.nodes.values(), sources, self.quotas.values())
         patches = self.applied.patches if self.applied else {}
         return ApiAdmission(
-            objects=objects, templates=self._templates, ordinals=self._ordinals, patches=patches
+            objects=objects,
+            templates=self._templates,
+            claim_suffixes=self._suffixes,
+            patches=patches,
         )
 
     @property
@@ -620,7 +623,7 @@ class ObjectCollector:
         """Add the pods of one workload to the manifests, and yield their keys."""
         from springtide.wire.k8s.pod_admission import templates  # noqa: PLC0415 - as above
 
-        entry, ordinals = missing.entry, templates.missing_ordinals(missing)
+        entry, suffixes = missing.entry, templates.claim_suffixes(missing)
         for new, created in expander.expand(missing):
             raw = new.role.raw or self._template_json(entry)
             template = templates.role_template(missing, new, raw)
@@ -628,8 +631,8 @@ class ObjectCollector:
                 key = pod.key
                 self.manifests[key], self._templates[key] = pod, template
                 self.sources[f"Pod/{key}"] = entry.source
-                if (ordinal := next(ordinals, None)) is not None:
-                    self._ordinals[key] = ordinal
+                if suffix := next(suffixes, ""):
+                    self._suffixes[key] = suffix
                 if self._keeps_raws:
                     self.raws[f"Pod/{key}"] = raw
                 yield key

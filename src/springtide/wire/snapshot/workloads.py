@@ -32,6 +32,7 @@ TERMS: Final = frozenset(
         (
             TABLE,
             _REPLICA_TYPES,
+            ("volumeClaimPolicies.templates", "volumeMounts"),
             kserve.SNAPSHOT_PATHS,
             ray.SNAPSHOT_PATHS,
             trainer.SNAPSHOT_PATHS,

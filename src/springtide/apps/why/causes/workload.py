@@ -11,6 +11,7 @@ from springtide.model.problem import InputProblem
 from springtide.model.timeline import quote
 from springtide.state.checks.gap import Gap
 from springtide.state.timeline.containers import Failure
+from springtide.wire.k8s.admission_input import NOT_STARTED
 
 _STRATEGIES: Final = {
     "Deployment": "Raise maxUnavailable in its strategy; at 100%, all old pods go first.",
@@ -27,7 +28,8 @@ class Rejected(Cause, frozen=True, kw_only=True):
     stage: ClassVar[Stage] = Stage.NONE
 
     def describe(self, _job: Diagnosis) -> str:
-        return f"cannot be applied: {self.rejection}"
+        is_stored = self.rejection.startswith(NOT_STARTED)
+        return self.rejection if is_stored else f"cannot be applied: {self.rejection}"
 
 
 class Paused(Cause, frozen=True, kw_only=True):

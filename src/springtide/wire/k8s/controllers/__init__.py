@@ -4,5 +4,5 @@
 and `kserve`, whose templates come from runtime objects. `ownership` finds the existing pods,
 `missing` computes the rest, and `expansion` creates them. `apply` merges a manifest into its stored
 workload, `updates` and `rollouts` say what that does to the pods, and `cron` and `other_kinds` read manifests of kinds outside the table.
-Only `table` loads at start-up.
+`operator_rules` and `custom_updates` have what an operator refuses or ignores. Only `table` loads at start-up.
 """

@@ -37,7 +37,7 @@ def custom_state(
 ) -> DesiredState:
     """Return the roles and the gang of a workload, or raise MalformedObjectError."""
     root = to_field(resource)
-    if _is_idle(root, row):
+    if is_idle(root, row):
         return DesiredState()
     unsupported = [test.path for test in row.unsupported if root.passes(test)]
     caveats = [Caveat(path, _UNSUPPORTED, reach=Reach(only_narrows=True)) for path in unsupported]
@@ -103,7 +103,7 @@ def _with_deadlock(roles: tuple[WorkloadRole, ...], minimum: int) -> tuple[Workl
     return tuple(replace(role, deadlock=text) if role.waits else role for role in roles)
 
 
-def _is_idle(root: Field, row: WorkloadKind) -> bool:
+def is_idle(root: Field, row: WorkloadKind) -> bool:
     return any(map(root.passes, row.idle)) or any(
         condition["type"].value in row.idle_conditions and condition["status"].value == "True"
         for condition in root.select("status.conditions.*")
@@ -143,7 +143,14 @@ def _roles(root: Field, row: WorkloadKind, workload_name: str) -> Iterator[Workl
                 labels[row.role_labels[0]] = value
             template = _template(entry, rule)
             defaults = {"metadata": {"labels": labels}, "spec": inherited}
-            raw = msgspec.json.encode(merge(defaults, template.mapping()))
+            merged = merge(defaults, template.mapping())
+            if claims := _claim_templates(root, template):
+                # A claim takes the place of the volume that is named after its template.
+                names = {claim["metadata.name"].text() for claim in claims}
+                volumes = template.select("spec.volumes.*")
+                kept = [item.value for item in volumes if item["name"].text() not in names]
+                merged["spec"]["volumes"] = kept
+            raw = msgspec.json.encode(merged)
             count = math.prod(_count(entry, factor) for factor in rule.counts)
             # Pods that run in waves cannot need each other, and the last wave may be smaller.
             joins_gang = rule.joins_gang and not any(
@@ -160,7 +167,20 @@ def _roles(root: Field, row: WorkloadKind, workload_name: str) -> Iterator[Workl
                 gang_minimum=entry[rule.gang_minimum].count(count) if joins_gang else 0,
                 joins_gang=joins_gang,
                 waits=bool(count and entry[rule.depends_on].value),
+                child_size=math.prod(_count(entry, factor) for factor in rule.counts[1:]),
+                own_labels=rule.own_labels,
+                claims=claims,
+                claim_suffix=rule.claim_suffix,
             )
+
+
+def _claim_templates(root: Field, template: Field) -> tuple[Field, ...]:
+    """Every pod of a LeaderWorkerSet has its own claims. Those of a JobSet share what they mount."""
+    shared = root.select("spec.volumeClaimPolicies.*.templates.*")
+    mounts = (f"spec.{field}.*.volumeMounts.*.name" for field in ("containers", "initContainers"))
+    mounted = {name.text() for path in mounts if shared for name in template.select(path)}
+    own = root.select("spec.leaderWorkerTemplate.volumeClaimTemplates.*")
+    return (*own, *(claim for claim in shared if claim["metadata.name"].text() in mounted))
 
 
 def _role_name(entry: Field, rule: RoleRule, index: int) -> str:

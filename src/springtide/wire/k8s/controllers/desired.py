@@ -9,6 +9,7 @@ from springtide.base.suggestions import closest_match
 from springtide.model.problem import Reach
 from springtide.model.topology import GroupTopology
 from springtide.wire.k8s import schema
+from springtide.wire.k8s.controllers.fields import Field
 
 
 class Milestone(Enum):
@@ -26,6 +27,7 @@ class WorkloadRole(msgspec.Struct, frozen=True, kw_only=True):
     `status_count` is the number of pods that exist according to the workload's status.
     One that `waits` is created once others run, and `deadlock` says why they never do.
     Its pods are created only `after` those of some roles, by name, have reached a milestone.
+    Each child, such as a Job or group, has `child_size` of them. `claims` are claim templates.
     """
 
     count: int
@@ -40,6 +42,15 @@ class WorkloadRole(msgspec.Struct, frozen=True, kw_only=True):
     waits: bool = False
     deadlock: str = ""
     after: tuple[tuple[str, Milestone], ...] = ()
+    child_size: int = 1
+    own_labels: tuple[tuple[str, str], ...] = ()
+    claims: tuple[Field, ...] = ()
+    claim_suffix: str = ""
+
+    def fill(self, pattern: str, workload: str, index: int) -> str:
+        """Return a label's value or a claim's suffix for one pod. A `rank` counts from 1."""
+        child, pod = divmod(index, self.child_size)
+        return pattern.format(name=workload, role=self.name, child=child, pod=pod, rank=pod + 1)
 
 
 class Caveat(msgspec.Struct, frozen=True):
@@ -58,7 +69,8 @@ class DesiredState(msgspec.Struct, frozen=True, kw_only=True):
 
     With `is_self_grouped`, it uses Springtide's gang scheduler, which needs no PodGroup. With
     `is_staged`, some roles are created only once others run, or with `is_sequential` have ended.
-    Its usual controller leaves it to the one that it is `managed_by`.
+    Its usual controller leaves it to the one that it is `managed_by`. A manifest that `continues`
+    the run of a stored custom workload does not repeat what that has finished.
     """
 
     roles: tuple[WorkloadRole, ...] = ()
@@ -72,6 +84,7 @@ class DesiredState(msgspec.Struct, frozen=True, kw_only=True):
     is_sequential: bool = False
     topology: GroupTopology | None = None
     managed_by: str = ""
+    continues: bool = False
 
 
 def missing_runtime(

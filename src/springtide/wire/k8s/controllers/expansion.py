@@ -2,6 +2,7 @@
 
 import math
 from collections.abc import Iterable, Iterator, Mapping
+from itertools import groupby, islice
 
 from msgspec.structs import replace
 
@@ -13,6 +14,8 @@ from springtide.wire.k8s.controllers.missing import MissingPods, MissingRole
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.gang_links import gang_links
+from springtide.wire.k8s.pod_affinity import merge_label_keys
+from springtide.wire.k8s.pod_specs import to_spec
 from springtide.wire.k8s.preferences import to_preferences
 from springtide.wire.k8s.workloads import WorkloadKey
 
@@ -31,11 +34,37 @@ class WorkloadExpander:
     def expand(self, missing: MissingPods) -> Iterator[tuple[MissingRole, Iterator[Pod]]]:
         """Yield each role with its new pods, which are named `<workload>[-<role>]-<number>`."""
         links = self._links(missing)
+        specs = [role.template.spec for role in missing.state.roles]
+        selectors = b"".join(
+            bytes(s.affinity) + bytes(s.topology_spread_constraints) for s in specs
+        )
         for missing_role in missing.roles:
             link = (
                 links.get(missing_role.role.label_value) if missing_role.role.joins_gang else None
             )
-            yield missing_role, self._pods(missing, missing_role, link)
+            first = missing_role.role.count - missing_role.count
+            names = enumerate(self._names(missing.entry.key, missing_role), first)
+            deferred = first + _created_at_once(missing)
+            for part in self._parts(missing.entry.key.name, missing_role, selectors):
+                yield part, self._pods(missing, part, link, [*islice(names, part.count)], deferred)
+
+    def _parts(self, name: str, whole: MissingRole, selectors: bytes) -> Iterator[MissingRole]:
+        """Split a role by those of its own labels that the workload's `selectors` mention.
+
+        The others are left out, because only pods with equal labels share their evaluation.
+        """
+        role, metadata = whole.role, whole.role.template.metadata
+        seen = [item for item in role.own_labels if f'"{item[0]}"'.encode() in selectors]
+        if not seen:
+            yield whole
+            return
+        spec = to_spec(role.template.spec, self._cache, is_manifest=True)
+        indexes = range(role.count - whole.count, role.count)
+        for own, run in groupby(indexes, lambda i: {k: role.fill(v, name, i) for k, v in seen}):
+            labels = metadata.labels | own
+            template = replace(role.template, metadata=replace(metadata, labels=labels))
+            part = replace(role, template=template)
+            yield MissingRole(part, merge_label_keys(spec, labels), len(list(run)))
 
     def reserve_keys(self, missing: MissingPods) -> tuple[str, ...]:
         """Return the keys that `expand` would give the pods, without creating them."""
@@ -60,7 +89,12 @@ class WorkloadExpander:
         return {role.label_value: link for role in missing.state.roles} if link else {}
 
     def _pods(
-        self, missing: MissingPods, missing_role: MissingRole, link: GangLink | None
+        self,
+        missing: MissingPods,
+        missing_role: MissingRole,
+        link: GangLink | None,
+        names: Iterable[tuple[int, str]],
+        first_deferred: int,
     ) -> Iterator[Pod]:
         entry, role, gangs = missing.entry, missing_role.role, missing.state.gangs
         key, metadata, spec = entry.key, role.template.metadata, role.template.spec
@@ -77,9 +111,7 @@ class WorkloadExpander:
         if missing.state.is_self_grouped:
             # The pods that exist are linked by their labels, and the new ones join them.
             started, has_replicas = 0, bool(row and row.gang and row.gang.replica_label)
-        first = role.count - missing_role.count
-        first_deferred = first + _created_at_once(missing)
-        for index, name in enumerate(self._names(key, missing_role), first):
+        for index, name in names:
             links, replica = own_links, index * gangs // role.count
             if link is not None and not own_links and (gangs == 1 or replica >= started):
                 links = (

@@ -117,10 +117,11 @@ def find_missing(
             state = desired_state(entry, runtimes)
             if update and entry.is_manifest:
                 state, rollout = update(entry, state, existing, runtimes, caveats)
+                existing = _active_pods(entry, ownership.pods[key], continues=state.continues)
             if rollout:
                 replaced = {pod.key for pod in rollout.old}
                 existing = [pod for pod in existing if pod.key not in replaced]
-            if (counts := job_counts.get(key)) and not entry.is_manifest:
+            if (counts := job_counts.get(key)) and (state.continues or not entry.is_manifest):
                 counted = (replace(role, status_count=counts[role.name]) for role in state.roles)
                 state = replace(state, roles=tuple(counted))
             roles = tuple(_missing_roles(entry, state, existing, cache, caveats))
@@ -209,10 +210,10 @@ def desired_state(
     return state
 
 
-def _active_pods(entry: WorkloadEntry, pods: list[Pod]) -> list[Pod]:
+def _active_pods(entry: WorkloadEntry, pods: list[Pod], *, continues: bool = False) -> list[Pod]:
     """Return the pods that the controller would not replace."""
     row = WORKLOAD_KINDS.get(entry.key[:2])
-    if row is not None and row.is_batch and not entry.is_manifest:
+    if row is not None and row.is_batch and (continues or not entry.is_manifest):
         return pods
     replaces = entry.key.kind in _REPLACES_TERMINATING
     return [pod for pod in pods if not pod.is_finished and not (replaces and pod.is_terminating)]
@@ -226,7 +227,7 @@ def _missing_roles(
     caveats: list[Caveat],
 ) -> Iterator[MissingRole]:
     by_role = pods_by_role(entry, state.roles, pods)
-    is_under_way = not (entry.is_manifest or state.is_suspended)
+    is_under_way = (state.continues or not entry.is_manifest) and not state.is_suspended
     if is_under_way and state.managed_by:
         return  # Its pods need no room in this cluster.
     later = _later_steps(state.roles, by_role) if is_under_way else ()

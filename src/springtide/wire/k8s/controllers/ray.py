@@ -1,13 +1,14 @@
-"""What KubeRay adds to a cluster spec: sidecars, and the settings of its PodGroup."""
+"""What KubeRay adds to a cluster spec: containers, labels, and the settings of its PodGroup."""
 
 import re
-from typing import Final
+from typing import Any, Final
 
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.controllers.fields import Field, merge, nest
-from springtide.wire.k8s.controllers.table import SUBMITTER_RESOURCES, WorkloadKind
+from springtide.wire.k8s.controllers.table import RAY_WAITER, SUBMITTER_RESOURCES, WorkloadKind
 
 GROUP: Final = "ray.io"
+_WAITER_RESOURCES: Final = {"limits": {"cpu": "200m", "memory": "256Mi"}}
 _AUTOSCALER_RESOURCES: Final = {"limits": {"cpu": "500m", "memory": "512Mi"}}
 _QUEUE: Final = 'metadata.labels["volcano.sh/queue-name"]'
 _MODE: Final = 'metadata.labels["volcano.sh/network-topology-mode"]'
@@ -20,7 +21,7 @@ SNAPSHOT_PATHS: Final = (
 
 
 def resolve(root: Field, row: WorkloadKind) -> Field:
-    """Add the head's sidecars; with the autoscaler, a group's gang minimum is its `minReplicas`."""
+    """Complete the templates; with the autoscaler, a group's gang minimum is its `minReplicas`."""
     head = root[row.roles[0].path]
     cluster = root[head.path.rpartition(".")[0]]
     if root["spec.clusterSelector"].mapping():
@@ -30,7 +31,8 @@ def resolve(root: Field, row: WorkloadKind) -> Field:
     if not head.mapping():
         raise MalformedObjectError(head.path, "required field is missing; add it.")
     root = _with_volcano_settings(root)
-    sidecars, patch = [], {}
+    groups = [Field(_completed(item), item.path) for item in cluster.select("workerGroupSpecs.*")]
+    sidecars, patch = [], {"workerGroupSpecs": [group.value for group in groups]}
     if root["spec.submissionMode"].value == "SidecarMode":
         sidecars.append({"name": "ray-job-submitter", "resources": SUBMITTER_RESOURCES})
     if cluster["enableInTreeAutoscaling"].typed(bool, default=False):
@@ -39,13 +41,22 @@ def resolve(root: Field, row: WorkloadKind) -> Field:
         patch["workerGroupSpecs"] = [
             group.mapping()
             | {"gangMinimum": group["minReplicas"].count(0) * group["numOfHosts"].count(1)}
-            for group in cluster.select("workerGroupSpecs.*")
+            for group in groups
         ]
-    if not sidecars:
-        return root
     containers = [field.value for field in head.select("template.spec.containers.*")]
     patch |= nest("headGroupSpec.template.spec.containers", [*containers, *sidecars])
     return Field(merge(root.value, nest(cluster.path, patch)))
+
+
+def _completed(group: Field) -> Any:
+    """Add a group's labels and the init container of its pods, as `DefaultWorkerPodTemplate`."""
+    main = next(iter(group.select("template.spec.containers.*")), Field(None))
+    copied = {key: main[key].value for key in ("image", "securityContext") if main[key].value}
+    waiter = {"name": RAY_WAITER, "resources": _WAITER_RESOURCES, **copied}
+    earlier = [field.value for field in group.select("template.spec.initContainers.*")]
+    template = nest("metadata.labels", group["labels"].mapping())
+    template |= nest("spec.initContainers", [*earlier, waiter])
+    return merge(group.mapping(), {"template": template})
 
 
 def selected_cluster(root: Field) -> str:

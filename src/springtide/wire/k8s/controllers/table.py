@@ -39,6 +39,7 @@ class RoleRule(Struct, frozen=True):
     A role is named by its field `name_path`, else by `name`, else by its key in a map. Its size is
     the product of `counts`. The first of `templates` that exists is used, else `default_template`.
     The operator gives its pods the `added_labels`; an empty value stands for a hash of their job.
+    `own_labels` differ among its pods, as does the `claim_suffix`; see `WorkloadRole.fill`.
     The field `depends_on` names the roles that must run before it is created.
     """
 
@@ -55,6 +56,8 @@ class RoleRule(Struct, frozen=True):
     joins_gang: bool = True
     label_value: str | None = None
     added_labels: tuple[tuple[str, str], ...] = ()
+    own_labels: tuple[tuple[str, str], ...] = ()
+    claim_suffix: str = "{name}"
 
 
 class GangRule(Struct, frozen=True):
@@ -110,6 +113,7 @@ class WorkloadKind(Struct, frozen=True, kw_only=True):
 _REPLICAS: Final = Count("replicas")
 _RAY_STARTING: Final = When("status.jobDeploymentStatus", ("Initializing",))
 _RAY_NODE: Final = ("ray.io/is-ray-node", "yes")
+RAY_WAITER: Final = "wait-gcs-ready"
 
 
 def _training_job(
@@ -145,19 +149,25 @@ def _training_job(
 def _ray(kind: str, cluster: str, *more: RoleRule, idle: tuple[When, ...] = ()) -> WorkloadKind:
     """Return the row of a kind that has the spec of a Ray cluster at `cluster`."""
     replicas = Count("replicas", default=0, at_least="minReplicas", at_most="maxReplicas")
+    shared = (_RAY_NODE,) if kind == "RayCluster" else (_RAY_NODE, ("ray.io/cluster", ""))
     workers = RoleRule(
         f"{cluster}.workerGroupSpecs.*",
         name_path="groupName",
         counts=(replicas, Count("numOfHosts")),
         unless=When("suspend"),
         gang_minimum="gangMinimum",  # Set by `ray.resolve`.
-        added_labels=(("ray.io/node-type", "worker"), _RAY_NODE),
+        added_labels=(("ray.io/node-type", "worker"), *shared),
+        own_labels=(
+            ("ray.io/worker-group-replica-index", "{child}"),
+            ("ray.io/worker-group-replica-name", "{name}-{role}-{child}"),
+            ("ray.io/replica-host-index", "{pod}"),
+        ),
     )
     head = RoleRule(
         f"{cluster}.headGroupSpec",
         name="head",
         label_value="headgroup",
-        added_labels=(("ray.io/node-type", "head"), _RAY_NODE),
+        added_labels=(("ray.io/node-type", "head"), *shared),
     )
     labels = ("ray.io/gang-scheduling-enabled", "ray.io/scheduler-name", "volcano.sh/queue-name")
     return WorkloadKind(
@@ -190,6 +200,10 @@ _RAY_SUBMITTER: Final = RoleRule(
     joins_gang=False,
     label_value="",
 )
+_JOB_KEYS: Final = (
+    *("jobset.sigs.k8s.io/job-key", "job-name", "batch.kubernetes.io/job-name"),
+    *("controller-uid", "batch.kubernetes.io/controller-uid"),
+)
 _REPLICATED_JOBS: Final = RoleRule(
     "spec.replicatedJobs.*",
     name_path="name",
@@ -199,6 +213,11 @@ _REPLICATED_JOBS: Final = RoleRule(
         Count("template.spec.parallelism", at_most="template.spec.completions", has_waves=True),
     ),
     added_labels=(("jobset.sigs.k8s.io/job-key", ""),),
+    own_labels=(
+        *((key, "{name}-{role}-{child}") for key in _JOB_KEYS),
+        ("jobset.sigs.k8s.io/job-index", "{child}"),
+        (COMPLETION_INDEX, "{pod}"),
+    ),
 )
 _EXCLUSIVE_JOBS: Final = 'metadata.annotations["alpha.jobset.sigs.k8s.io/exclusive-topology"]'
 _ORDERED_JOBS: Final = (
@@ -207,6 +226,7 @@ _ORDERED_JOBS: Final = (
 )
 _SEQUENTIAL_JOBS: Final = (When("spec.replicatedJobs.*.dependsOn.*.status", ("Complete",)),)
 _LWS: Final = "leaderworkerset.sigs.k8s.io"
+_GROUP_LABELS: Final = ((f"{_LWS}/group-index", "{child}"), (f"{_LWS}/group-key", "{name}-{child}"))
 
 TABLE: Final = (
     WorkloadKind(
@@ -287,6 +307,8 @@ TABLE: Final = (
                 counts=(_REPLICAS,),
                 label_value="0",
                 added_labels=((f"{_LWS}/group-key", ""),),
+                own_labels=_GROUP_LABELS,
+                claim_suffix="{name}-{child}",
             ),
             RoleRule(
                 "spec",
@@ -295,6 +317,8 @@ TABLE: Final = (
                 counts=(_REPLICAS, Count("leaderWorkerTemplate.size", minus=1)),
                 label_value="",
                 added_labels=((f"{_LWS}/group-key", ""),),
+                own_labels=(*_GROUP_LABELS, (f"{_LWS}/worker-index", "{rank}")),
+                claim_suffix="{name}-{child}-{rank}",
             ),
         ),
         gang=GangRule(

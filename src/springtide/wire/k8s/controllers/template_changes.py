@@ -1,5 +1,6 @@
 """Tells whether an update changes a stored object, to which the API server has added defaults."""
 
+from collections.abc import Container
 from contextlib import suppress
 from typing import Any, Final
 
@@ -55,6 +56,26 @@ def differs(new: Any, old: Any, field: str = "", *, is_amount: bool = False) -> 
         with suppress(MalformedQuantityError):
             return parse(str(new)).nano != parse(str(old)).nano
     return bool(new != old)
+
+
+def is_within(
+    part: Any,
+    whole: Any,
+    ignored: Container[str],
+    optional: Container[str],
+    path: tuple[str, ...] = ("",),
+) -> bool:
+    """Return whether `whole` has all that `part` sets. It may lack the `optional` keys."""
+    field = path[-1]
+    if part is None or field in ignored or (whole is None and field in optional):
+        return True
+    if isinstance(part, dict) and isinstance(entries := whole or {}, dict):
+        return all(is_within(part[k], entries.get(k), ignored, optional, (*path, k)) for k in part)
+    if isinstance(part, list) and isinstance(whole, list):
+        return all(any(is_within(a, b, ignored, optional) for b in whole) for a in part)
+    if whole is None and part:
+        return False  # The API server's defaults are not those of a custom kind.
+    return not differs(part, whole, field, is_amount=not _AMOUNTS.isdisjoint(path))
 
 
 def _is_default(field: str, value: object) -> bool:

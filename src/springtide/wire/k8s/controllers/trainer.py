@@ -45,6 +45,7 @@ def resolve(root: Field, runtimes: Mapping[tuple[str, str], Field], caveats: lis
         for job in runtime.select("template.spec.replicatedJobs.*")
     ]
     resolved = {"replicatedJobs": jobs, "podGroupPolicy": runtime["podGroupPolicy"].value}
+    resolved["volumeClaimPolicies"] = runtime["template.spec.volumeClaimPolicies"].value
     if (volcano := runtime["podGroupPolicy.volcano"]).value is not None:
         resolved["queue"] = spec[_QUEUE].text() or runtime[f"template.metadata.{_QUEUE}"].text()
         resolved["networkTopology"] = volcano["networkTopology"].value

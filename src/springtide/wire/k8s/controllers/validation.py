@@ -1,5 +1,6 @@
 """The API server's rules for those fields of a workload that say how it runs its pods."""
 
+from collections.abc import Iterator
 from typing import Any, Final
 
 from springtide.wire.errors import MalformedObjectError
@@ -71,6 +72,20 @@ def check_update(kind: str, stored: Field, applied: Field) -> None:
         if differs(new, old, field):
             reason = f"the stored {kind} has another value, which cannot change; {remedy}."
             raise MalformedObjectError(applied[field].path, reason)
+
+
+def pod_errors(
+    kind: str, spec: Field, *, has_failure_policy: bool = False
+) -> Iterator[tuple[str, str]]:
+    """Yield the paths and reasons of what a workload of this kind may not have in its pod spec."""
+    policy = spec["restartPolicy"]
+    allowed = ("Never", "OnFailure") if kind == "Job" else ("Always",)
+    if (policy.text() or "Always") not in allowed:
+        yield policy.path, f"a {kind} needs {' or '.join(allowed)}; set it"
+    if has_failure_policy and policy.text() != "Never":
+        yield policy.path, "a Job with a podFailurePolicy needs Never; set it"
+    if kind != "Job" and (deadline := spec["activeDeadlineSeconds"]).value is not None:
+        yield deadline.path, f"a {kind} cannot set this; remove it"
 
 
 def _without(value: Any, keys: frozenset[str]) -> Any:

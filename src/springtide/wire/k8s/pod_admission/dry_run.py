@@ -14,6 +14,7 @@ from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import platforms, schema
 from springtide.wire.k8s.admission_input import (
     JOB_HAS_ENDED,
+    NOT_STARTED,
     ApiAdmission,
     DryRunResult,
     ManifestTemplate,
@@ -103,7 +104,7 @@ def with_workload_results(
             problems.append(InputProblem(source="", object=label, message=message))
         elif not result.rejection:
             # The server may be newer than the schema. It accepts a Job that has ended, unchanged.
-            if rejections.get(label) != JOB_HAS_ENDED:
+            if not rejections.get(label, "").startswith((JOB_HAS_ENDED, NOT_STARTED)):
                 rejections.pop(label, None)
         elif cause := _missing_object(
             label.split("/")[1], result.rejection, admission.objects.unapplied
@@ -124,7 +125,8 @@ def _to_request(template: ManifestTemplate, name: str) -> dict[str, Any]:
     spec = spec_field(template).mapping()
     if template.is_custom:
         # An operator names the images of the containers that it adds.
-        spec["containers"] = [{"image": _ANY_IMAGE} | item for item in spec.get("containers", ())]
+        for field in spec.keys() & {"containers", "initContainers"}:
+            spec[field] = [{"image": _ANY_IMAGE} | item for item in spec[field]]
     if claims := [claim.name for claim in template.claims]:
         spec["volumes"] = [
             *({"name": c, "persistentVolumeClaim": {"claimName": f"{c}-{name}"}} for c in claims),

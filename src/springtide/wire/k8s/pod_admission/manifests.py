@@ -11,6 +11,7 @@ from springtide.model.storage import StorageObjects, VolumeClaim
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.admission_input import (
     DENIED,
+    NOT_STARTED,
     ApiAdmission,
     DryRunResult,
     ManifestTemplate,
@@ -58,26 +59,33 @@ def admit_manifests(
             annotations=outcome.annotations,
             priority_class=outcome.priority_class,
         )
-        if outcome.denial or template.deadlock:
+        if outcome.denial.startswith(NOT_STARTED):
+            denials[key] = outcome.denial
+        elif outcome.denial or template.deadlock:
             denials[key] = f"{DENIED}: {outcome.denial}" if outcome.denial else template.deadlock
         elif pod.spec.volumes or ephemeral or template.claims:
-            pod = claims.with_claims(pod, template, ephemeral, admission.ordinals.get(key))
+            suffix = admission.claim_suffixes.get(key, pod.name)
+            pod = claims.with_claims(pod, template, ephemeral, suffix)
         if outcome.unchecked:
             problems[object_of(pod), outcome.unchecked] = None
         if outcome.is_from_server:
             server_admitted.add(key)
         # Equal specs are compared by identity.
         pods.append(replace(pod, spec=specs.setdefault(pod.spec, pod.spec)))
-    problems |= {
-        (label, f"it cannot be applied: {text}."): None for label, text in unreported.items()
-    }
+    for label, text in unreported.items():
+        start = "new pods" if text.startswith(NOT_STARTED) else "it cannot be applied:"
+        problems[label, f"{start} {text}."] = None
     accepted = {admission.templates[pod.key] for pod in pods if pod.key not in denials}
     offline = [outcomes[item][0] for item in accepted if item not in dry_runs]
+    has_operator = any(item.is_custom and not item.is_stored for item in accepted)
     admission = replace(
         admission,
         denials=denials,
         server_admitted=frozenset(server_admitted),
-        notes=(*_admission_notes(offline, admission), *_volume_notes(claims.immediate_classes)),
+        notes=(
+            *_admission_notes(offline, admission, has_operator=has_operator),
+            *_volume_notes(claims.immediate_classes),
+        ),
         problems=tuple(
             InputProblem(source="", object=subject, message=message, is_blocking=True)
             for subject, message in problems
@@ -102,17 +110,20 @@ def _admit(
 
 
 def _admission_notes(
-    admitted: Sequence[AdmittedTemplate], admission: ApiAdmission
+    admitted: Sequence[AdmittedTemplate], admission: ApiAdmission, *, has_operator: bool
 ) -> Iterator[str]:
     if not admitted:
+        if has_operator:
+            yield "New pods are assumed to pass their operator's checks, which a dry run omits."
         return
+    operator = "their operator's checks, " if has_operator else ""
     kinds = ("LimitRange", "ResourceQuota", "Namespace")
     omitted_kinds = [kind for kind in kinds if kind not in admission.objects.complete_kinds]
     assumed = sorted({name for outcome in admitted for name in outcome.assumed})
     yield " ".join(
         (
-            f"New pods are assumed to pass admission webhooks and policies{_omitted_kinds_clause(omitted_kinds)};",
-            "--server-dry-run checks that.",
+            f"New pods are assumed to pass {operator}admission webhooks and policies{_omitted_kinds_clause(omitted_kinds)};",
+            f"--server-dry-run checks {'all but the first' if has_operator else 'that'}.",
             *([f"Assumed to exist: {join_truncated(assumed)}."] if assumed else ()),
         )
     )

@@ -14,11 +14,12 @@ from springtide.wire.k8s import schema
 from springtide.wire.k8s.admission_input import ManifestTemplate
 from springtide.wire.k8s.controllers.fields import Field
 from springtide.wire.k8s.controllers.missing import MissingPods, MissingRole
+from springtide.wire.k8s.controllers.validation import pod_errors
 from springtide.wire.k8s.decode_cache import decode_untyped
-from springtide.wire.k8s.pod_admission.field_validation import is_dns_label
+from springtide.wire.k8s.pod_admission.field_validation import completeness_errors, is_dns_label
 from springtide.wire.k8s.pod_affinity import to_selector
 from springtide.wire.k8s.spec_validation import FieldProblem
-from springtide.wire.k8s.storage import to_claim_templates
+from springtide.wire.k8s.storage import to_claim_template, to_claim_templates
 from springtide.wire.k8s.workloads import Replicated
 
 _INVALID_NAME: Final = "this is not a valid name; use lower-case letters, digits and dashes"
@@ -53,12 +54,18 @@ def role_template(
     try:
         if isinstance(workload, schema.StatefulSet):
             claims = to_claim_templates(workload.spec.volume_claim_templates)
+        for claim in missing_role.role.claims:
+            claims += (to_claim_template(msgspec.json.encode(claim.value), claim.path),)
         if entry.is_manifest and not isinstance(workload, schema.CustomResource):
             spec = Field(decode_untyped(spec_json), f"{missing_role.role.path}.spec")
             errors = _workload_errors(workload, spec)
             error = next(map(": ".join, errors), "")
         elif entry.is_manifest and not is_subdomain(workload.metadata.name):
             error = f"metadata.name: {_INVALID_NAME}"
+        elif entry.is_manifest and entry.key.kind in {"JobSet", "LeaderWorkerSet"}:
+            # Unlike other operators, theirs add no volume or name to a template.
+            spec = Field(decode_untyped(spec_json), f"{missing_role.role.path}.spec")
+            error = next(map(": ".join, completeness_errors(spec, (c.name for c in claims))), "")
     except MalformedObjectError as malformed:
         error = str(malformed).removesuffix(".")
     return ManifestTemplate(
@@ -76,13 +83,18 @@ def role_template(
     )
 
 
-def missing_ordinals(missing: MissingPods) -> Iterator[int]:
-    """Yield the ordinals of the pods that a StatefulSet with claim templates lacks."""
+def claim_suffixes(missing: MissingPods) -> Iterator[str]:
+    """Yield what the names of each missing pod's claims end in, if there are claim templates."""
     workload = missing.entry.workload
     if isinstance(workload, schema.StatefulSet) and workload.spec.volume_claim_templates:
         existing, start = {pod.name for pod in missing.existing}, workload.spec.ordinals.start
         ordinals = range(start, start + workload.spec.replicas)
-        yield from (n for n in ordinals if f"{workload.metadata.name}-{n}" not in existing)
+        names = (f"{workload.metadata.name}-{n}" for n in ordinals)
+        yield from (name for name in names if name not in existing)
+    elif any(item.role.claims for item in missing.roles):
+        for item in missing.roles:
+            for index in range(item.role.count - item.count, item.role.count):
+                yield item.role.fill(item.role.claim_suffix, workload.metadata.name, index)
 
 
 def _spec_json(raw: msgspec.Raw) -> bytes:
@@ -97,15 +109,11 @@ def _workload_errors(workload: Replicated, spec: Field) -> Iterator[FieldProblem
         yield "metadata.name", "a Job's name becomes a label; use at most 63 characters"
     if not any(container.image for container in workload.spec.template.spec.containers):
         return  # A sketch for sizing, which is not meant to be applied.
-    policy, allowed = spec["restartPolicy"], ("Never", "OnFailure") if is_job else ("Always",)
-    if (policy.text() or "Always") not in allowed:
-        yield policy.path, f"a {type(workload).__name__} needs {' or '.join(allowed)}; set it"
     if isinstance(workload, schema.Job):
-        if workload.spec.pod_failure_policy and policy.text() != "Never":
-            yield policy.path, "a Job with a podFailurePolicy needs Never; set it"
+        has_policy = bool(workload.spec.pod_failure_policy)
+        yield from pod_errors("Job", spec, has_failure_policy=has_policy)
         return
-    if (deadline := spec["activeDeadlineSeconds"]).value is not None:
-        yield deadline.path, f"a {type(workload).__name__} cannot set this; remove it"
+    yield from pod_errors(type(workload).__name__, spec)
     if error := _selector_error(workload):
         yield "spec.selector", error
 

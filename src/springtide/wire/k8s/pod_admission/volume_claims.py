@@ -83,11 +83,10 @@ class ClaimCreator:
         pod: Pod,
         template: ManifestTemplate,
         ephemeral: tuple[VolumeClaim, ...],
-        ordinal: int | None,
+        suffix: str,
     ) -> Pod:
         """Return the pod with its claims; those that cannot be evaluated become `CLAIM_VOLUMES`."""
-        name = f"{pod.owner.name}-{ordinal}" if pod.owner and ordinal is not None else pod.name
-        generated = {f"{claim.name}-{name}": claim for claim in template.claims}
+        generated = {f"{claim.name}-{suffix}": claim for claim in template.claims}
         volumes: list[Volume] = [*map(ClaimVolume, generated), *pod.spec.volumes]
         for claim in ephemeral:
             key = f"{pod.namespace}/{pod.name}-{claim.name}"
@@ -97,7 +96,7 @@ class ClaimCreator:
             else:
                 generated[f"{pod.name}-{claim.name}"] = claim
                 volumes.append(ClaimVolume(f"{pod.name}-{claim.name}"))
-        # A StatefulSet that has run may have left claims behind.
+        # A workload that has run may have left claims behind.
         may_exist = template.is_stored and bool(template.claims) and not self._input_has_claims()
         evaluated = tuple(
             volume
