@@ -585,10 +585,11 @@ class ObjectCollector:
         pods = self.pods | self.manifests
         runtimes = list(self._workloads.runtimes.values())
         entries, update = self._workloads.entries, None
-        if any(entry.is_manifest for entry in entries.values()):
+        if self.applied:
             from springtide.wire.k8s.controllers.updates import Updates  # noqa: PLC0415 - as above
 
-            update = Updates(self._workloads.stored, self._workload_json, self.rejections).apply
+            stored, last = self._workloads.stored, self.applied.last
+            update = Updates(stored, self._workload_json, self.rejections, last).apply
         all_missing = list(
             find_missing(entries, runtimes, pods.values(), self.cache, self.problems, update=update)
         )

@@ -353,6 +353,12 @@ def test_a_step_that_has_completed_does_not_run_again(reports):
     assert outcome(reports, cluster, value)[0] == "Scheduled"
 
 
+def on_server(value):
+    fields = {"f:spec": {"f:replicatedJobs": {'k:{"name":"work"}': {".": {}, "f:name": {}}}}}
+    entry = {"manager": "kubectl", "operation": "Apply", "fieldsV1": fields}
+    return merge(value, {"metadata": {"managedFields": [entry]}})
+
+
 DEFAULTED = job_set(
     replicated(template("1", restartPolicy="OnFailure"), completionMode="Indexed")
     | {"groupName": "default"},
@@ -365,7 +371,6 @@ ON_POOL = job_set(replicated(template(nodeSelector={"kubernetes.io/hostname": "a
 @pytest.mark.parametrize(
     ("value", "expected"),
     [
-        (job_set(), "Scheduled"),
         (edit(DEFAULTED, "spec.ttlSecondsAfterFinished", 5), "Scheduled"),
         (job_set(replicated(container(template(), imagePullPolicy="Always"))), "Never"),
         (job_set(replicated(replicas=2)), "Never"),
@@ -395,13 +400,16 @@ def test_a_suspended_job_set_may_change_only_its_placement(reports, value, expec
 @pytest.mark.parametrize(
     ("existing", "expected"),
     [
-        (applied(job_set(), ON_POOL), "Scheduled"),
+        (stored(DEFAULTED), "Scheduled"),
+        (applied(job_set(), DEFAULTED), "Never"),
+        (applied(job_set(), ON_POOL), "Never"),
+        (on_server(applied(job_set(), DEFAULTED)), "Scheduled"),
         (stored(ON_POOL, labels={"kueue.x-k8s.io/queue-name": "q"}), "Scheduled"),
         (applied(ON_POOL), "Never"),
         (stored(ON_POOL), "Unknown"),
     ],
 )
-def test_what_a_manifest_lacks_is_no_change_if_others_have_added_it(reports, existing, expected):
+def test_only_client_side_apply_removes_what_others_have_added(reports, existing, expected):
     assert outcome(reports, [existing, *job_pods()], job_set())[0] == expected
 
 

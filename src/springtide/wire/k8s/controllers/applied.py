@@ -17,8 +17,8 @@ T = TypeVar("T")
 class AppliedObjects:
     """Replaces the manifests in `json`, which has each workload's by name and whether it is one.
 
-    It adds to the `rejections` and `problems`, and records the `patches` for a dry run and the
-    number of `readings` of each update whose applier is unknown.
+    It adds to the `rejections` and `problems`. By label, it records the `patches` for a dry run, the
+    number of `readings` if the applier is unknown, and what kubectl has applied `last`.
     """
 
     def __init__(
@@ -32,6 +32,7 @@ class AppliedObjects:
         self._rejections, self._problems = rejections, problems
         self.patches: dict[str, WorkloadPatch] = {}
         self.readings: dict[str, int] = {}
+        self.last: dict[str, object] = {}
 
     def decoded(self, name: str, label: str, manifest: T) -> T:
         """Return a manifest as it is applied. Raises MalformedObjectError."""
@@ -56,6 +57,7 @@ class AppliedObjects:
     def _updated(self, label: str, update: Update) -> Mapping[str, object]:
         readings = update.readings()
         applied = readings[min(self._applying.reading, len(readings) - 1)]
+        self.last[label] = applied.last
         if readings[1:]:
             self.readings[label] = len(readings)
         patch = msgspec.json.encode(merge_patch(update.stored, applied.value))

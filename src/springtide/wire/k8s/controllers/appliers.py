@@ -41,12 +41,14 @@ class Applied(msgspec.Struct, frozen=True):
 
     `manager` is the field manager, if it is known to apply on the server. It may be refused for
     taking the field in `conflict` from the manager there, and is for a `rejection`.
+    `last` is the previous manifest of client-side kubectl.
     """
 
     value: dict[str, Any]
     manager: str = ""
     conflict: tuple[str, str] | None = None
     rejection: str = ""
+    last: object = None
 
 
 class _Manager(msgspec.Struct, frozen=True):
@@ -134,7 +136,7 @@ class Update:
         last = None
         with suppress(TypeError, msgspec.DecodeError, RecursionError):
             last = msgspec.json.decode(self._last)
-        return Applied(value=self._merged(self.stored, last))
+        return Applied(self._merged(self.stored, last), last=last)
 
     def _by_helm(self, own: Owned) -> Applied:
         """Helm's client-side merge. What it owns stands for its last manifest, which is in a Secret."""

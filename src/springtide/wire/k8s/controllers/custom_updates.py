@@ -1,10 +1,8 @@
 """What applying the manifest of a custom workload does, given its operator's rules."""
 
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from typing import Final
 
-import msgspec
 from msgspec.structs import replace
 
 from springtide.model.pod import Pod
@@ -21,7 +19,6 @@ from springtide.wire.k8s.controllers.template_changes import differs, is_within
 from springtide.wire.k8s.decode_cache import decode_untyped
 from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
 
-_LAST_APPLIED: Final = 'metadata.annotations["kubectl.kubernetes.io/last-applied-configuration"]'
 _AUTOSCALING: Final = [f"rayCluster{end}.enableInTreeAutoscaling" for end in ("Spec", "Config")]
 _GROUP: Final = "leaderWorkerTemplate"
 _IMMUTABLE: Final = {
@@ -37,12 +34,15 @@ _PROBES: Final = {"livenessProbe", "readinessProbe", "startupProbe"}
 _REDACTED: Final = {"command", "args", "value", "lifecycle", *_PROBES}
 _CRD_DEFAULTS: Final = {"groupName", "whenDeleted", "numOfHosts", "priority", "protocol", *_SCALING}
 _DEFAULTED: Final = {"completionMode", "restartPolicy", "kind", "apiGroup", *_CRD_DEFAULTS}
-_DROPS: Final = "this omits fixed values of the stored JobSet, such as completionMode; add them"
+_DROPS: Final = "kubectl would remove stored values, such as completionMode; add them"
 _REMOVES: Final = "removing a part of it would not take effect. Keep that, or delete the object."
 
 
 class CustomUpdate:
-    """Compares an applied object with the `stored` workloads. `pods` are its active pods."""
+    """Compares an applied object with the `stored` workloads. `pods` are its active pods.
+
+    Only client-side kubectl has a manifest that it has `last_applied`.
+    """
 
     def __init__(
         self,
@@ -50,15 +50,14 @@ class CustomUpdate:
         stored: Mapping[WorkloadKey, WorkloadEntry],
         pods: Sequence[Pod],
         runtimes: Sequence[schema.CustomResource],
+        last_applied: object,
     ) -> None:
         self._key = entry.key
         self._stored = stored
         self._pods = pods
         self._runtimes = runtimes
         self._new, self._old = _root(entry), _root(stored.get(entry.key))
-        self._last = Field(None)
-        with suppress(msgspec.DecodeError, RecursionError):
-            self._last = Field(msgspec.json.decode(self._old[_LAST_APPLIED].text(), type=dict))
+        self._last = Field(last_applied if isinstance(last_applied, dict) else None)
         self._is_autoscaled = any(self._old["spec"][path].value for path in _AUTOSCALING)
         self._doubts: list[Caveat] = []
 
@@ -96,14 +95,8 @@ class CustomUpdate:
                 return f"spec.{field}: this cannot change in a stored {kind}; delete it first"
         # JobSet's webhook sets defaults only on creation, and kubectl replaces the whole list.
         new, old = self._new["spec.replicatedJobs"].value, self._old["spec.replicatedJobs"].value
-        if not self._last.value or is_within(old, new, mutable, _CRD_DEFAULTS):
-            return ""
-        is_same = is_within(self._new["spec"].value, self._old["spec"].value, (), ())
-        if self._doubts or not (is_same and self._pods):
-            return f"spec.replicatedJobs: {_DROPS}"
-        # The manifest changes nothing, so the job runs on as it asks.
-        self._doubts.append(Caveat("spec.replicatedJobs", f"{_DROPS}.", is_blocking=False))
-        return ""
+        is_kept = not self._last.value or is_within(old, new, mutable, _CRD_DEFAULTS)
+        return "" if is_kept else f"spec.replicatedJobs: {_DROPS}"
 
     def _refusal(self, state: DesiredState) -> str:
         kind, name = self._key.kind, self._key.name

@@ -43,7 +43,9 @@ class Updates:
         stored: Mapping[WorkloadKey, WorkloadEntry],
         json: Mapping[tuple[str, bool], Callable[[], msgspec.Raw]],
         rejections: dict[str, str],
+        last_applied: Mapping[str, object],
     ) -> None:
+        self._last_applied = last_applied
         self._stored = stored
         self._json = json
         self._rejections = rejections
@@ -58,7 +60,8 @@ class Updates:
     ) -> tuple[DesiredState, Rollout | None]:
         """Return the state that a manifest leads to, and how it replaces the existing `pods`."""
         if isinstance(entry.workload, schema.CustomResource):
-            update = CustomUpdate(entry, self._stored, pods, runtimes)
+            last = self._last_applied.get(entry.key.label)
+            update = CustomUpdate(entry, self._stored, pods, runtimes, last)
             return update.apply(state, caveats, self._rejections), None
         spec = self._spec(entry)
         try:
