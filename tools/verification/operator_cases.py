@@ -195,6 +195,10 @@ class _CaseGenerator:
                 if status := rng.choice(("Complete", "Complete", "Complete", "Ready", "")):
                     step["dependsOn"] = [{"name": before, "status": status}]
                     self._features.append(f"after {status}")
+        # The webhook sets this default only at creation, so a patch that drops it is refused.
+        if self._update and with_probability(rng, 0.5):
+            for step in steps:
+                step["template"]["spec"]["completionMode"] = "Indexed"
         job = rng.choice(steps)["template"]["spec"]
         if self._has("no completions", 0.12):
             del job["completions"]
