@@ -34,7 +34,7 @@ from springtide.state.pods import collect_pods, partition_pods, shares_of
 from springtide.state.quota_admission import denied_by_quota
 from springtide.state.snapshot import ClusterSnapshot
 from springtide.wire.documents import DecodedInput
-from springtide.wire.k8s.helm_hooks import HOOK
+from springtide.wire.k8s.admission_input import CREATED_LATE
 
 
 def assemble(
@@ -194,7 +194,6 @@ def queue_order(pods: Iterable[Pod], new_pods: Sequence[Pod]) -> list[Pod]:
 
     `new_pods` do not exist yet, so they are the youngest. Among their workloads of equal age, the
     one with fewer new pods goes first, so that one large job does not displace several small ones.
-    A hook of Helm that runs beside its release was created after it.
     """
     counts = Counter(pod.owner or pod.uid for pod in new_pods)
     sizes = {pod.uid: counts[pod.owner or pod.uid] for pod in new_pods}
@@ -203,7 +202,7 @@ def queue_order(pods: Iterable[Pod], new_pods: Sequence[Pod]) -> list[Pod]:
         size, created, name = sizes.get(pod.uid, 0), pod.created, pod.name
         # worker-2 comes before worker-10.
         stem, rank = name.rstrip("0123456789"), -pod.spec.priority
-        wave = 1 + (HOOK in pod.annotations) if size else 0
+        wave = 1 + (CREATED_LATE in pod.annotations) if size else 0
         return rank, wave, not created, created, size, pod.namespace, stem, len(name), name
 
     return sorted(pods, key=key)

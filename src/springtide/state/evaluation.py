@@ -145,10 +145,10 @@ def _settled(
 ) -> "Evaluation":
     """Choose among the variants of an input with manifests. Few inputs need these modules."""
     settle = partial(_settled, scope=scope, prepare=prepare)
-    if given.has_stages:
+    if scope and given.has_stages:
         from springtide.state.stages import at_hardest_stage  # noqa: PLC0415
 
-        return at_hardest_stage(given, scope or Scope(), settle)
+        return at_hardest_stage(given, scope, settle)
     if scope and given.other_readings:
         from springtide.state.readings import in_all_readings  # noqa: PLC0415
 

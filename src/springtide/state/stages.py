@@ -6,31 +6,35 @@ applied together take their steps together.
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from functools import reduce
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from springtide.base.formatting import join_truncated
-from springtide.model.pod import Pod, PodSpec
+from springtide.model.pod import PodSpec
+from springtide.model.problem import InputProblem
+from springtide.state.pod_owners import workload_name
 from springtide.state.scope import Scope
 from springtide.state.trial import Evaluate, EvaluatedT, Trial
 from springtide.wire.documents import DecodedInput
-from springtide.wire.k8s.admission_input import submitted_labels
+from springtide.wire.k8s.admission_input import CREATED_LATE, object_of, submitted_labels
 from springtide.wire.k8s.controllers.order import Step
-from springtide.wire.k8s.helm_hooks import HOOK
+
+_RELEASE: Final = "app.kubernetes.io/instance"
 
 
 class _Stage(NamedTuple):
     """The labels of the `absent` manifests, and the keys of the pods of other steps.
 
-    The hook `last` follows the rest of its release.
+    The workloads that are `late` follow the others, once those are rolled out. With `keeps_old`,
+    no rollout has freed any room.
     """
 
     absent: frozenset[str]
     other_steps: frozenset[str] = frozenset()
     notes: tuple[str, ...] = ()
-    last: str = ""
+    late: frozenset[str] = frozenset()
+    keeps_old: bool = False
 
 
 def stages(given: DecodedInput, scope: Scope, evaluate: Evaluate[EvaluatedT]) -> list[DecodedInput]:
@@ -43,25 +47,34 @@ def at_hardest_stage(
 ) -> EvaluatedT:
     """Return an evaluation in which room for all pods is enough for each stage."""
     trials = {key: Trial(evaluate(_at(given, key))) for key in _stages(given, scope, evaluate)}
-    hardest: dict[_Stage, Sequence[Pod]] = {}
+    hardest: dict[_Stage, DecodedInput] = {}
+    problems: list[InputProblem] = []
     for stage, trial in trials.items():
-        pods = trial.evaluation.decoded.manifests
-        lacks_room = any(trial.lacking(pod.key for pod in pods if not pod.created))
-        if lacks_room and not any(_covers(other, pods) for other in hardest.values()):
-            hardest = {key: other for key, other in hardest.items() if not _covers(pods, other)}
-            hardest[stage] = pods
-    if len(hardest) <= 1:
-        return trials[next(iter(hardest or trials))].evaluation
-    absent = reduce(frozenset.intersection, (stage.absent for stage in hardest))
-    other_steps = reduce(frozenset.intersection, (stage.other_steps for stage in hardest))
-    note = "Steps or hooks that lack different room are planned as if they ran together."
-    return evaluate(_at(given, _Stage(absent, other_steps, (note,))))
+        own = trial.evaluation.decoded
+        new = [pod for pod in own.manifests if not pod.created]
+        fitting = [pod for pod in new if pod.key in trial.placed]
+        problems += trial.evaluation.problems
+        is_doubted = any(item.is_blocking for item in trial.evaluation.check(new, fitting=fitting))
+        is_hard = is_doubted or any(trial.lacking(pod.key for pod in new))
+        if is_hard and not any(_covers(other, own) for other in hardest.values()):
+            hardest = {key: other for key, other in hardest.items() if not _covers(own, other)}
+            hardest[stage] = own
+    evaluation = trials[next(iter(hardest or trials))].evaluation
+    if len(hardest) > 1:
+        absent, other_steps, _, _, keeps_old = zip(*hardest, strict=True)
+        note = "Steps or hooks that lack different room are planned as if they ran together."
+        common = frozenset.intersection(*absent), frozenset.intersection(*other_steps)
+        evaluation = evaluate(_at(given, _Stage(*common, (note,), keeps_old=any(keeps_old))))
+    evaluation.problems = tuple(dict.fromkeys((*evaluation.problems, *problems)))
+    return evaluation
 
 
-def _covers(pods: Sequence[Pod], others: Sequence[Pod]) -> bool:
-    """Return whether each of the `others` can take the place of one of the `pods`."""
-    places: Counter[PodSpec] = Counter(pod.spec for pod in pods)
-    for spec, count in Counter(pod.spec for pod in others).items():
+def _covers(stage: DecodedInput, other: DecodedInput) -> bool:
+    """Return whether each new pod of the `other` stage can take the place of one of this."""
+    if len(stage.pods) < len(other.pods):
+        return False  # It has the room of a rollout's old pods.
+    places: Counter[PodSpec] = Counter(pod.spec for pod in stage.manifests)
+    for spec, count in Counter(pod.spec for pod in other.manifests).items():
         unplaced = count
         for place in sorted(places, key=lambda place: place != spec):
             taken = min(unplaced, places[place]) if _is_within(spec, place) else 0
@@ -83,38 +96,51 @@ def _is_within(spec: PodSpec, other: PodSpec) -> bool:
 
 def _stages(given: DecodedInput, scope: Scope, evaluate: Evaluate[EvaluatedT]) -> Iterator[_Stage]:
     items = {item.label: item for item in given.admission.submitted}
-    new = {key.label: entry for key, entry in given.workloads.items() if entry.is_manifest}
-    is_stored = any(new[key].uid for key in new.keys() & items if not items[key].hook)
-    action = "upgrade" if is_stored or given.rollouts else "install"
-    before, after = f"pre-{action}", f"post-{action}"
-    hooks = {key: item for key, item in items.items() if item.hook & {before, after}}
+    new = {key.label for key, entry in given.workloads.items() if entry.is_manifest}
+    actions = _actions(given, {key for key, item in items.items() if not item.hook})
+    before, after = ({f"{time}-{action}" for action in actions} for time in ("pre", "post"))
+    hooks = {key: item for key, item in items.items() if item.hook & (before | after)}
     # Helm waits for these to end. A hook of another kind stays beside the release.
     awaited = frozenset(key for key, item in hooks.items() if item.kind in {"Job", "Pod"})
     unused = frozenset(key for key, item in items.items() if item.hook and key not in hooks)
     jobs = {label for pod in given.manifests for label in submitted_labels(pod)}.union(new) & {
         *items
     }
-    if jobs <= unused:
+    if jobs <= unused or any(map(scope.is_named, unused)):
         unused = frozenset()  # Nothing else is asked about.
     remarks = {
-        f"`helm {action}` does not create these hooks": unused,
+        f"`helm {actions[-1]}` does not create these hooks": unused,
         "These hooks run one at a time, and then free their room": awaited,
     }
     notes = tuple(f"{text}: {join_truncated(sorted(v))}." for text, v in remarks.items() if v)
     release = _Stage(unused | awaited, notes=notes)
     steps = {key: own for key, own in given.steps.items() if scope.is_named(key) or key in new}
     if steps and given.kueue:
-        # Kueue admits a job with the quota for all its steps.
-        held = {pod.key for pod in evaluate(_at(given, release)).state.held_pods()}
-        steps = {label: own for label, own in steps.items() if held.isdisjoint(own[0].pods)}
+        # Kueue admits a job with the quota for all its steps, which another job may then lack.
+        whole = evaluate(_at(given, _Stage(unused)))
+        if any(object_of(pod) in jobs.union(steps) for pod in whole.state.held_pods()):
+            steps = {k: v for k, v in steps.items() if v[0].pods.isdisjoint(whole.state.admissions)}
     first, *later = _with_steps(release, steps)
     if not awaited or jobs - release.absent:
         yield from (first, *later)
     for label in sorted(awaited):
-        if before in hooks[label].hook:
-            yield _Stage(unused | jobs - {label}, notes=notes)
-        if after in hooks[label].hook:
-            yield _Stage(release.absent - {label}, first.other_steps, notes, label)
+        if before & hooks[label].hook:
+            yield _Stage(unused | jobs - {label}, notes=notes, keeps_old=True)
+        if after & hooks[label].hook:
+            yield _Stage(release.absent - {label}, first.other_steps, notes, frozenset({label}))
+
+
+def _actions(given: DecodedInput, labels: set[str]) -> tuple[str, ...]:
+    """Return Helm's action. Argo CD leaves no mark of Helm, and runs the hooks of both."""
+    patches = [item for label, item in given.admission.patches.items() if label in labels]
+    if any(item.is_by_helm for item in patches):
+        return ("upgrade",)
+    releases = {(pod.namespace, pod.labels.get(_RELEASE, "?")) for pod in given.manifests}
+    is_stored = patches or any(
+        workload_name(pod) in labels or (pod.namespace, pod.labels.get(_RELEASE)) in releases
+        for pod in given.pods
+    )
+    return ("install", "upgrade") if is_stored else ("install",)
 
 
 def _with_steps(release: _Stage, steps: Mapping[str, Sequence[Step]]) -> Iterator[_Stage]:
@@ -123,29 +149,30 @@ def _with_steps(release: _Stage, steps: Mapping[str, Sequence[Step]]) -> Iterato
         current = {label: own[min(index, len(own) - 1)] for label, own in steps.items()}
         notes = (_describe(label, step) for label, step in current.items())
         others = keys.difference(*(step.pods for step in current.values()))
-        yield _Stage(release.absent, others, (*release.notes, *notes))
+        yield _Stage(
+            release.absent, others, (*release.notes, *notes), frozenset(steps if index else ())
+        )
 
 
 def _describe(label: str, step: Step) -> str:
-    text = f"{label} runs in steps. This answer is for {join_truncated([*step.roles])}"
-    if not step.completed:
-        return f"{text}, and no later step fares worse."
-    return f"{text}, which starts after {join_truncated([*step.completed])}."
+    after = f", which starts after {join_truncated([*step.completed])}" * bool(step.completed)
+    return f"{label} was checked step by step. This answer is for {join_truncated([*step.roles])}{after}."
 
 
 def _at(given: DecodedInput, stage: _Stage) -> DecodedInput:
     absent, admission = stage.absent, given.admission
     manifests = (
-        # The mark puts the pod behind the others in the scheduler's queue.
-        replace(pod, annotations={**pod.annotations, HOOK: ""}) if stage.last in labels else pod
+        replace(pod, annotations={**pod.annotations, CREATED_LATE: ""})
+        if stage.late & labels
+        else pod
         for pod in given.manifests
-        if absent.isdisjoint(labels := submitted_labels(pod)) and pod.key not in stage.other_steps
+        if not absent & (labels := {*submitted_labels(pod)}) and pod.key not in stage.other_steps
     )
-    rollouts = (
-        replace(item, first_steps=(), last_old=0) if stage.last else item
-        for item in given.rollouts
-        if item.label not in absent
-    )
+    rollouts = [item for item in given.rollouts if item.label not in absent]
+    if stage.late or stage.keeps_old:
+        rollouts = [
+            replace(r, first_steps=(), last_old=len(r.old) * stage.keeps_old) for r in rollouts
+        ]
     submitted = (item for item in admission.submitted if item.label not in absent)
     admission = replace(
         admission,

@@ -23,24 +23,24 @@ def at_worst_stages(reports: Sequence[WhyReport]) -> WhyReport:
         worst[job.job] = max(worst.get(job.job, job), job, key=_rank)
     used = [r for r in reports if not r.jobs or any(worst[job.job] is job for job in r.jobs)]
     pods, seen = [], set[str]()
+    notes: dict[str, bool] = {}
     for report in used:
-        others = {key for job in report.jobs if worst[job.job] is not job for key in job.pending}
+        lost = [job for job in report.jobs if worst[job.job] is not job]
+        others, labels = {key for job in lost for key in job.pending}, {job.job for job in lost}
+        # A note on a job's step begins with its label.
+        for note in (item for item in report.input.notes if item.partition(" ")[0] not in labels):
+            notes[note] = notes.get(note) or note in report.input.shown_notes
         for entry in report.pods:
             if keys := tuple(key for key in entry.pods if key not in others and key not in seen):
                 pods.append(replace(entry, pods=keys))
                 seen.update(keys)
-    notes = dict.fromkeys(note for report in used for note in report.input.notes)
-    used_notes = dict.fromkeys(note for report in used for note in report.input.shown_notes)
+    shown = UNSET if all(notes.values()) else tuple(filter(notes.get, notes))
     merged = replace(
         used[0],
         jobs=tuple(worst.values()),
         pods=tuple(sorted(pods, key=lambda entry: entry.fits)),
         problems=tuple(dict.fromkeys(item for report in reports for item in report.problems)),
-        input=replace(
-            used[0].input,
-            notes=tuple(notes),
-            used_notes=UNSET if notes == used_notes else tuple(used_notes),
-        ),
+        input=replace(used[0].input, notes=tuple(notes), used_notes=shown),
     )
     return replace(merged, fits=passes(merged))
 

@@ -17,6 +17,8 @@ DENIED: Final = "would be denied at admission"
 NOT_STARTED: Final = "would not start"
 """Begins the rejection of a manifest that the API server accepts, and its operator does not run."""
 JOB_HAS_ENDED: Final = "a Job of this name has ended, and does not run again; delete it first"
+CREATED_LATE: Final = "springtide.io/created-late"
+"""An annotation on a planned pod that is created after the other planned ones. It is never stored."""
 _GENERATED: Final = lazy_pattern(r"new[0-9]*$")
 
 
@@ -126,6 +128,7 @@ class WorkloadPatch(NamedTuple):
 
     manager: str
     json: bytes
+    is_by_helm: bool = False
 
 
 class WorkloadRequest(msgspec.Struct, frozen=True, kw_only=True):

@@ -3,21 +3,22 @@
 from collections.abc import Mapping
 from typing import Final
 
-HOOK: Final = "helm.sh/hook"
+_HOOK: Final = "helm.sh/hook"
 _RECREATE: Final = "before-hook-creation"
 
 
 def hook_events(annotations: object) -> frozenset[str]:
     """Return the events at which a hook is created, such as `pre-install`. Other objects have none."""
-    if isinstance(annotations, dict) and HOOK in annotations:
-        return _words(annotations[HOOK])
+    if isinstance(annotations, dict) and _HOOK in annotations:
+        return _words(annotations[_HOOK])
     return frozenset()
 
 
 def is_recreated(annotations: Mapping[str, str]) -> bool:
     """Return whether Helm first deletes the stored object of this manifest's name."""
-    policies = _words(annotations.get(f"{HOOK}-delete-policy", _RECREATE))
-    return HOOK in annotations and _RECREATE in policies
+    policies = _words(annotations.get(f"{_HOOK}-delete-policy", _RECREATE))
+    is_run = any(event.endswith(("install", "upgrade")) for event in hook_events(annotations))
+    return is_run and _RECREATE in policies
 
 
 def _words(text: object) -> frozenset[str]:

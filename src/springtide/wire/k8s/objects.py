@@ -146,7 +146,7 @@ class ObjectCollector:
         self.rollouts: list[Rollout] = []
         self.steps: dict[str, tuple[Step, ...]] = {}
         self.applied: AppliedObjects | None = None
-        self._scalers: dict[str, tuple[str, Any, str]] = {}
+        self._scalers: list[tuple[str, Any]] = []
         self.rejections: dict[str, str] = {}
         self._held_workloads: Mapping[str, Workload] = {}
         self._kueue_items: list[CustomObject] = []
@@ -255,7 +255,7 @@ class ObjectCollector:
 
         self.ignore(kind)
         if (group, kind) in _SCALERS:
-            self._add_scaler(kind, without_nulls(decode_untyped(raw)), source, at)
+            self._scalers.append((kind, without_nulls(decode_untyped(raw))))
         if (group, kind) == ("", "ServiceAccount"):
             with suppress(MalformedObjectError):
                 metadata = decode_typed(raw, CUSTOM_DECODER).metadata
@@ -272,12 +272,6 @@ class ObjectCollector:
                 error = unsupported_kind(kind)
         if error is not None:
             self._skip(raw, kind, source, at, error)
-
-    def _add_scaler(self, kind: str, value: Any, source: str, at: str) -> None:
-        """Keep a manifest rather than the stored object of its name."""
-        name, metadata = raw_object_name(kind, value, at), value.get("metadata")
-        if name not in self._scalers or not (isinstance(metadata, dict) and metadata.get("uid")):
-            self._scalers[name] = kind, value, source
 
     def _add_unsupported(self, obj: schema.CustomResource, group: str, source: str) -> None:
         """Evaluate the pod templates of a manifest. Raises MalformedObjectError."""
@@ -437,7 +431,6 @@ class ObjectCollector:
         self._generate_names()
         if self.has_workload_manifests:
             self._apply_manifests(applying)
-            self._autoscale()
         for buffer in self.records["capacity_buffers"].values():
             self._add_scalable(buffer.namespace, buffer.template)
         queued = self._read_kueue(kueue_config, with_pods=with_queued_pods)
@@ -477,6 +470,8 @@ class ObjectCollector:
             if is_recreated(entry.workload.metadata.annotations) and (name, False) in json:
                 del json[name, False], self._workloads.stored[key]
                 entries[key] = replace(entry, uid="")
+                pods = self.pods.items()
+                self.pods = {k: p for k, p in pods if not p.owner or p.owner.uid != entry.uid}
             try:
                 workload = applied.decoded(name, key.label, entry.workload)
                 entries[key] = replace(entries[key], workload=workload)
@@ -484,23 +479,16 @@ class ObjectCollector:
                 self.problem(entry.source, key.label, error, is_blocking=True)
         for name, raw, source in self._cron_jobs:
             self._add_next_run(applied, name, raw, source)
+        if self._scalers:
+            from springtide.wire.k8s.controllers.autoscaled import autoscale  # noqa: PLC0415 - rare
+
+            self.notes += autoscale(entries, self._scalers, self.rejections)
         for name in [item.label for item in self.daemon_sets.values()]:
             if (name, True) in json and (name, False) in json:
                 try:
                     self._update_daemon_set(name, applied.decoded(name, name, schema.DaemonSet()))
                 except MalformedObjectError as error:
                     self.rejections[name] = str(error).removesuffix(".")
-
-    def _autoscale(self) -> None:
-        from springtide.wire.k8s.controllers import autoscaled, fields  # noqa: PLC0415 - rare
-
-        for name, (kind, value, source) in self._scalers.items():
-            try:
-                self.notes += autoscaled.autoscale(
-                    self._workloads.entries, kind, fields.Field(value)
-                )
-            except MalformedObjectError as error:
-                self.problem(source, name, error, is_blocking=True)
 
     def _update_daemon_set(self, name: str, obj: schema.DaemonSet) -> None:
         from springtide.wire.k8s.controllers import fields, template_changes, validation  # noqa: PLC0415

@@ -188,6 +188,15 @@ def test_without_managed_fields_a_dump_shows_less(reports, applier, update, verd
     assert reports.run("plan", cluster, [update])[0] == (verdict != "StartsNow")
 
 
+@pytest.mark.parametrize(("shows_managers", "verdict"), [(True, "Never"), (False, "Unknown")])
+def test_a_chart_that_drops_its_replicas_of_zero_starts_a_pod(reports, shows_managers, verdict):
+    cluster = [node("a"), *deployed("helm 3", service(0), "", shows_managers=shows_managers)]
+    update = service(1, template(9))
+    del update["spec"]["replicas"]
+
+    assert reports.verdict(cluster, [update])["verdict"] == verdict
+
+
 @pytest.mark.parametrize(("gpus", "verdict"), [(2, "StartsNow"), (1, "Never")])
 def test_an_unknown_applier_is_not_mentioned_if_all_readings_agree(reports, gpus, verdict):
     last = service()

@@ -12,6 +12,7 @@ from tests.support.builders.applied import (
     stored,
     template,
 )
+from tests.support.builders.queued_jobs import GPU
 from tests.support.builders.workloads import replicated_job
 
 COST = "controller.kubernetes.io/pod-deletion-cost"
@@ -76,7 +77,9 @@ def test_hooks_run_one_at_a_time(reports):
 )
 def test_a_hook_before_an_upgrade_runs_beside_the_old_pods(reports, events, expected):
     strategy = {"type": "Recreate"}
-    cluster = [node("a", 2), *running(service(1, template(2), strategy=strategy), "a")]
+    last = service(1, template(2), strategy=strategy)
+    last["metadata"]["annotations"] = {"meta.helm.sh/release-name": "w"}
+    cluster = [node("a", 2), *running(last, "a")]
 
     found = verdicts(reports, cluster, [service(strategy=strategy), hook(events)])
 
@@ -102,6 +105,50 @@ def test_the_pod_of_an_earlier_hook_is_no_obstacle(reports, events, expected):
     cluster = [node("a", 2), *running(service(), "a"), ended]
 
     assert verdicts(reports, cluster, [service(), pod]).get("hook") == expected
+
+
+@pytest.mark.parametrize("events", ["pre-install", "pre-upgrade"])
+@pytest.mark.parametrize("first", [0, 1])
+def test_without_a_mark_of_helm_the_hooks_of_both_actions_count(reports, events, first):
+    cluster = [node("a", 2), *running(service(), "a")[first:]]
+
+    assert verdicts(reports, cluster, [service(), hook(events, 9)])["hook"] == "Never"
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "expected"), [((1, "a"), 9, "Never"), ((9, ""), 1, "StartsNow")]
+)
+def test_the_pods_of_the_last_hook_do_not_stand_for_the_next(reports, old, new, expected):
+    cluster = [
+        node("a", 2),
+        *running(service(), "a"),
+        *running(hook("pre-upgrade", old[0]), [old[1]]),
+    ]
+
+    assert verdicts(reports, cluster, [service(), hook("pre-upgrade", new)])["hook"] == expected
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"schedulerName": "other"},
+        {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "c"}}]},
+    ],
+)
+def test_a_doubt_about_a_hook_counts_for_the_whole_release(reports, settings):
+    item = hook("pre-install")
+    item["spec"]["template"]["spec"] |= settings
+
+    assert verdicts(reports, [node("a")], [service(), item]) == {
+        "w": "StartsNow",
+        "hook": "Unknown",
+    }
+
+
+def test_a_hook_that_is_named_is_checked(reports):
+    verdict = reports.verdict([node("a")], [service(), hook("test", 9)], "job/hook")
+
+    assert verdict["verdict"] == "Never"
 
 
 def scaler(least, most=20, target="w"):
@@ -143,6 +190,12 @@ def test_a_manifest_of_an_autoscaler_replaces_the_stored_one(reports):
     assert len(reports.verdict(cluster, [service()])["pending"]) == 9
 
 
+@pytest.mark.parametrize(("most", "code"), [(None, 1), (1, 1), (2, 0)])
+def test_only_the_manifest_of_an_autoscaler_can_be_invalid(reports, most, code):
+    assert reports.run("why", [node("a", 4)], [service(), scaler(2, most)])[0] == code
+    assert reports.run("why", [node("a", 4), stored(scaler(2, most))], [service()])[0] == 0
+
+
 def pipeline(*steps, status="Complete"):
     """Each step is its pods and their GPUs, and waits for the one before it."""
     jobs = []
@@ -169,6 +222,39 @@ def test_a_step_gets_the_room_of_those_that_have_completed(reports, steps, statu
     cluster = [node("a", 4), node("b", 4)]
 
     assert verdicts(reports, cluster, [pipeline(*steps, status=status)]) == {"w": expected}
+
+
+def test_a_later_step_queues_behind_the_rest_of_its_release(reports):
+    web = service(3)
+    web["metadata"]["name"] = "web"
+
+    found = verdicts(reports, [node("a", 4)], [web, pipeline((1, 1), (1, 2))])
+
+    assert found == {"web": "StartsNow", "w": "WaitsForNodes"}
+
+
+@pytest.mark.parametrize(
+    ("quota", "expected"),
+    [
+        (4, ["Never", "Never"]),
+        (12, ["StartsNow", "WaitsForQuota"]),
+        (16, ["StartsNow", "StartsNow"]),
+    ],
+)
+def test_kueue_needs_the_quota_for_all_steps(reports, quota, expected):
+    flavor = {"name": "f", "resources": [{"name": GPU, "nominalQuota": quota}]}
+    groups = [{"coveredResources": [GPU], "flavors": [flavor]}]
+    specs = {
+        "ResourceFlavor": {},
+        "ClusterQueue": {"namespaceSelector": {}, "resourceGroups": groups},
+        "LocalQueue": {"clusterQueue": "f"},
+    }
+    queues = [stored(manifest("kueue.x-k8s.io/v1beta1", *item, "f")) for item in specs.items()]
+    jobs = [pipeline((1, 4), (1, 4)) for _ in "ab"]
+    for name, item in zip("ab", jobs, strict=True):
+        item["metadata"] = {"name": name, "labels": {"kueue.x-k8s.io/queue-name": "f"}}
+
+    assert [*verdicts(reports, [node("a", 8), *queues], jobs).values()] == expected
 
 
 def test_the_worst_step_decides_and_is_named(reports):

@@ -60,8 +60,12 @@ class AppliedObjects:
         self.last[label] = applied.last
         if readings[1:]:
             self.readings[label] = len(readings)
-        patch = msgspec.json.encode(merge_patch(update.stored, applied.value))
-        self.patches[label] = WorkloadPatch(applied.manager, b"" if applied.manager else patch)
+        patch = (
+            b""
+            if applied.manager
+            else msgspec.json.encode(merge_patch(update.stored, applied.value))
+        )
+        self.patches[label] = WorkloadPatch(applied.manager, patch, update.is_by_helm)
         if applied.rejection:
             self._rejections[label] = applied.rejection
         if applied.conflict:

@@ -56,7 +56,7 @@ class _Manager(msgspec.Struct, frozen=True):
 
     manager: str = ""
     operation: str = ""
-    time: str = ""
+    time: str | None = ""
     fields: dict[str, Any] = msgspec.field(default_factory=dict, name="fieldsV1")
 
     @property
@@ -85,6 +85,7 @@ class Update:
             "spec": self._spec,
         }
         self._manifest, self._wanted = manifest, Field(manifest)["spec"].mapping()
+        self.is_by_helm = _HELM_RELEASE in self._annotations
         self._is_built_in = "." not in str(manifest.get("apiVersion"))
 
     def readings(self) -> list[Applied]:
@@ -97,13 +98,15 @@ class Update:
 
     def _all_readings(self) -> Iterator[Applied]:
         appliers = filter(self._is_applier, self._managers)
-        last = max(appliers, key=lambda item: (item.time, item.operation == "Apply"), default=None)
+        last = max(
+            appliers, key=lambda item: (item.time or "", item.operation == "Apply"), default=None
+        )
         if last and last.operation == "Apply":
             others = [item for item in self._managers if item is not last]
             yield self._on_server(last.fields, others, last.manager)
         elif last and not last.owns_annotation(_LAST_APPLIED):
             yield self._by_helm(self._without_defaults(last.fields))
-        elif last or (self._last and _HELM_RELEASE not in self._annotations):
+        elif last or (self._last and not self.is_by_helm):
             yield self._by_kubectl()
         elif self._managers:
             # It was created, and never applied.
@@ -116,14 +119,17 @@ class Update:
         keys = _TEMPLATES if self._is_built_in else self._spec.keys() - _SCALING
         own = _all_fields({"spec": {key: v for key, v in self._spec.items() if key in keys}})
         own = self._without_defaults(own)
-        is_helm, is_flux = _HELM_RELEASE in self._annotations, _FLUX_LABEL in self._labels
+        is_flux = _FLUX_LABEL in self._labels
         # Queues and webhooks write into the specs of jobs.
         is_job = not self._is_built_in or self._manifest.get("kind") == "Job"
-        if is_job or not (is_helm or is_flux):
+        if is_job or not (self.is_by_helm or is_flux):
             yield self._by_kubectl()
         if not is_flux:
             yield self._by_helm(own)
         yield self._on_server(own, [_Manager(fields={"f:spec": _ADDED})])
+        if self._spec.get("replicas") == 0 or self._spec.get("paused"):
+            # The last manifest may be what has stopped it.
+            yield self._by_helm(merge(own, {"f:spec": {"f:replicas": {}, "f:paused": {}}}))
 
     def _is_applier(self, entry: _Manager) -> bool:
         if entry.operation != "Apply":

@@ -1,50 +1,68 @@
 """The replicas that a HorizontalPodAutoscaler gives a workload at once, before any metric."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
 
+from springtide.base.formatting import pluralize
+from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.fields import Field, to_field
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
+from springtide.wire.k8s.kinds import raw_object_name
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
 from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
 
 _LIMITS: Final = {
-    "HorizontalPodAutoscaler": (("minReplicas", 1), ("maxReplicas", 0)),
-    "ScaledObject": (("minReplicaCount", 0), ("maxReplicaCount", 100)),
+    "HorizontalPodAutoscaler": {"minReplicas": 1, "maxReplicas": 0},
+    "ScaledObject": {"minReplicaCount": 0, "maxReplicaCount": 100},
 }
 
 
-def autoscale(entries: dict[WorkloadKey, WorkloadEntry], kind: str, scaler: Field) -> Iterator[str]:
-    """Bring the manifest of a target within its limits, with a note. Raises MalformedObjectError.
+def autoscale(
+    entries: dict[WorkloadKey, WorkloadEntry],
+    scalers: Iterable[tuple[str, Any]],
+    rejections: dict[str, str],
+) -> Iterator[str]:
+    """Bring each manifest within the limits of its scaler, and yield notes. `scalers` have a kind.
 
     It follows `reconcileAutoscaler`, which leaves a target of 0 replicas alone.
     """
-    spec, namespace = scaler["spec"], scaler["metadata.namespace"].text() or DEFAULT_NAMESPACE
-    target = (
-        spec["scaleTargetRef.kind"].text() or "Deployment",
-        namespace,
-        spec["scaleTargetRef.name"].text(),
-    )
-    least, most = (spec[key].count(default) for key, default in _LIMITS[kind])
+    limits = {}
+    for kind, value in scalers:
+        scaler, is_stored = Field(value), True
+        try:
+            is_stored, spec = bool(scaler["metadata.uid"].value), scaler["spec"]
+            least, most = _limits(spec, kind)
+            namespace = scaler["metadata.namespace"].text() or DEFAULT_NAMESPACE
+            ref = spec["scaleTargetRef"]
+            target = ref["kind"].text() or "Deployment", namespace, ref["name"].text()
+            if not (is_stored and target in limits):
+                limits[target] = kind, least, most
+        except MalformedObjectError as error:
+            if not is_stored:
+                rejections[raw_object_name(kind, value, "")] = str(error).removesuffix(".")
     for key, entry in entries.items():
-        workload = entry.workload
         has_roles = key[:2] in WORKLOAD_KINDS and key.kind != "LeaderWorkerSet"
-        if (
-            key[1:] != target
-            or not entry.is_manifest
-            or has_roles
-            or isinstance(workload, schema.Job)
-        ):
+        if key[1:] not in limits or not entry.is_manifest or has_roles or key.kind.endswith("Job"):
             continue
-        before = _replicas(workload)
-        count = max(least, min(before, most or before))
-        if count != before and (before > 0 or kind == "ScaledObject"):
-            entries[key] = replace(entry, workload=_scaled(workload, count))
-            yield f"Its {kind} scales {key.label} to {count} replicas at once."
+        kind, least, most = limits[key[1:]]
+        with suppress(MalformedObjectError):  # The workload's own reader reports it.
+            before = _replicas(entry.workload)
+            count = max(least, min(before, most))
+            if count != before and (before > 0 or kind == "ScaledObject"):
+                entries[key] = replace(entry, workload=_scaled(entry.workload, count))
+                yield f"Its {kind} scales {key.label} to {pluralize(count, 'replica')} at once."
+
+
+def _limits(spec: Field, kind: str) -> tuple[int, int]:
+    least, most = (spec[key].count(default) for key, default in _LIMITS[kind].items())
+    if most < max(least, 1):
+        raise MalformedObjectError("spec", "the maximum is missing or below the minimum; raise it.")
+    return least, most
 
 
 def _replicas(workload: Any) -> int:
