@@ -82,7 +82,7 @@ def check(
         with trial.prepared(folder / "manifest.yaml"):
             response = _ask(options, testbed, case, folder, trial.namespace_flags())
             outcome = trial.run(is_patient=response.exit_code == 0)
-            result = judge(response, outcome, may_be_doubted=trial.may_be_doubted())
+            result = judge(response, outcome, trial.listed_doubts())
             if result.verdict is not Verdict.AGREE:
                 (folder / "after.json").write_bytes(testbed.dump(has_managed_fields=True))
         return result, outcome
@@ -105,12 +105,13 @@ def check(
     return result
 
 
-def judge(response: Response, outcome: Outcome, *, may_be_doubted: bool = False) -> Result:
+def judge(response: Response, outcome: Outcome, listed_doubts: Sequence[str] = ()) -> Result:
     """Compare an answer with what has happened."""
     doubt = unanswered(response) or unknown(response)
     # An incomplete answer counts as a no only for a manifest that is rejected.
     if doubt and not (outcome.is_rejected and response.exit_code == 1):
-        if doubt.verdict is Verdict.INCOMPLETE and may_be_doubted:
+        is_listed = any(words in doubt.detail for words in listed_doubts)
+        if doubt.verdict is Verdict.INCOMPLETE and is_listed:
             return doubt._replace(verdict=Verdict.LISTED)
         return doubt
     jobs = response.report.get("jobs", ())

@@ -84,8 +84,8 @@ class Trial(ABC):
         return self._observe(quiet_s)
 
     @abstractmethod
-    def may_be_doubted(self) -> bool:
-        """Whether the manual says that the answer can be incomplete."""
+    def listed_doubts(self) -> list[str]:
+        """Return words of the doubts that the manual announces for this case."""
 
     @abstractmethod
     def _prepare(self) -> list[Object]:
@@ -102,8 +102,9 @@ class Trial(ABC):
             return self._helm.upgrade(documents, HELM_FLAGS[applier], HOOK_START_S + quiet_s)
         return self._kubectl.run(["apply", "-f", "-", *KUBECTL_FLAGS[applier], *flags], documents)
 
-    def _hides_applier(self) -> bool:
-        return self._delivery.applier != CLIENT_SIDE and not self._delivery.has_managed_fields
+    def _applier_doubts(self) -> list[str]:
+        is_shown = self._delivery.applier == CLIENT_SIDE or self._delivery.has_managed_fields
+        return [] if is_shown else ["--show-managed-fields"]
 
 
 class BuiltInTrial(Trial):
@@ -113,9 +114,8 @@ class BuiltInTrial(Trial):
         super().__init__(testbed, kubectl, case)
         self._case = case
 
-    def may_be_doubted(self) -> bool:
-        is_update = self._case.earlier is not None and self._case.topic != "parked"
-        return is_update and self._hides_applier()
+    def listed_doubts(self) -> list[str]:
+        return self._applier_doubts() if self._case.earlier else []
 
     def _prepare(self) -> list[Object]:
         case, earlier = self._case, self._case.earlier
@@ -238,10 +238,11 @@ class OperatorTrial(Trial):
         self._earlier_started: set[str] = set()
         self._has_finished_starting = False
 
-    def may_be_doubted(self) -> bool:
-        return self._case.update == "template" or (
-            bool(self._case.update) and self._hides_applier()
-        )
+    def listed_doubts(self) -> list[str]:
+        doubts = self._applier_doubts() if self._case.earlier else []
+        if self._case.update == "template":
+            doubts.append("the template differs")
+        return doubts
 
     def _prepare(self) -> list[Object]:
         earlier, is_rerun = self._case.earlier, self._case.update == "rerun"

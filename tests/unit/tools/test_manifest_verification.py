@@ -17,8 +17,8 @@ REJECTED = Outcome("field is immutable", is_rejected=True)
 IGNORED = Outcome("it stops without these pods", is_ignored=True, starts_nothing=True)
 
 
-def response(exit_code, verdict):
-    return Response(exit_code, {"jobs": [{"verdict": verdict, "answer": ""}]})
+def response(exit_code, verdict, answer=""):
+    return Response(exit_code, {"jobs": [{"verdict": verdict, "answer": answer}]})
 
 
 @pytest.mark.parametrize(
@@ -41,10 +41,11 @@ def test_answer_is_judged_by_the_outcome(exit_code, answer, outcome, verdict):
     assert judge(response(exit_code, answer), outcome).verdict is verdict
 
 
-def test_documented_doubt_is_listed_and_excuses_no_yes():
-    assert judge(response(1, "Unknown"), RUNS, may_be_doubted=True).verdict is Verdict.LISTED
-    result = judge(response(0, "StartsNow"), PENDING, may_be_doubted=True)
-    assert result.verdict is Verdict.FALSE_YES
+def test_only_a_documented_doubt_is_listed():
+    doubt = response(1, "Unknown", "the template differs")
+
+    assert judge(doubt, RUNS, ["template"]).verdict is Verdict.LISTED
+    assert judge(doubt, RUNS, ["--show-managed-fields"]).verdict is Verdict.INCOMPLETE
 
 
 @pytest.mark.parametrize(
