@@ -86,7 +86,7 @@ class BuiltInCase(ManifestCase):
     """A manifest of `workload`. The `earlier` one is applied first, with as many pods as fit.
 
     Another manager then applies `patch` to the stored object, and may pause it. If it `is_scaled`,
-    the earlier manifest has no `replicas`, and `kubectl scale` or an HPA sets them.
+    `kubectl scale` or an HPA sets `replicas`, which both manifests have or both omit.
     """
 
     topic: str
@@ -101,7 +101,7 @@ class BuiltInCase(ManifestCase):
     def earlier_documents(self, replicas: int) -> list[Object]:
         assert self.earlier is not None
         objects = replace(self.earlier, replicas=replicas).objects()
-        if self.is_scaled:
+        if self.is_scaled and self.omits_replicas:
             del objects[-1]["spec"]["replicas"]
         return objects
 
