@@ -51,11 +51,11 @@ def at_hardest_stage(
     problems: list[InputProblem] = []
     for stage, trial in trials.items():
         own = trial.evaluation.decoded
-        new = [pod for pod in own.manifests if not pod.created]
-        fitting = [pod for pod in new if pod.key in trial.placed]
+        keys = [pod.key for pod in own.manifests if not pod.created]
+        pending = [trial.pending[key] for key in keys if key in trial.pending]
         problems += trial.evaluation.problems
-        is_doubted = any(item.is_blocking for item in trial.evaluation.check(new, fitting=fitting))
-        is_hard = is_doubted or any(trial.lacking(pod.key for pod in new))
+        doubts = trial.evaluation.check(pending, fitting=pending)
+        is_hard = any(trial.lacking(keys)) or any(item.is_blocking for item in doubts)
         if is_hard and not any(_covers(other, own) for other in hardest.values()):
             hardest = {key: other for key, other in hardest.items() if not _covers(own, other)}
             hardest[stage] = own
