@@ -188,6 +188,12 @@ def test_without_managed_fields_a_dump_shows_less(reports, applier, update, verd
     assert reports.run("plan", cluster, [update])[0] == (verdict != "StartsNow")
 
 
+def test_a_dump_does_not_show_who_has_set_the_strategy_of_a_chart(reports):
+    stored = deployed("helm 3", service(), "a", patch={"strategy": RECREATE}, shows_managers=False)
+
+    assert reports.verdict([node("a"), *stored], [service(1, NEXT)])["verdict"] == "Unknown"
+
+
 @pytest.mark.parametrize(("shows_managers", "verdict"), [(True, "Never"), (False, "Unknown")])
 def test_a_chart_that_drops_its_replicas_of_zero_starts_a_pod(reports, shows_managers, verdict):
     cluster = [node("a"), *deployed("helm 3", service(0), "", shows_managers=shows_managers)]

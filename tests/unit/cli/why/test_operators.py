@@ -5,10 +5,10 @@ import json
 import pytest
 
 from springtide.apps import snapshot
-from springtide.wire.documents import decode
+from springtide.wire.documents import admit, decode
 from springtide.wire.k8s.admission_input import DryRunResult
 from springtide.wire.k8s.controllers.fields import merge, nest
-from springtide.wire.k8s.pod_admission.dry_run import with_workload_results
+from springtide.wire.k8s.pod_admission.dry_run import dry_run_requests, with_workload_results
 from springtide.wire.k8s.pod_admission.manifests import admit_manifests
 from springtide.wire.source import InputSource
 from tests.support.builders.applied import Reports, manifest, node, stored, template
@@ -310,6 +310,24 @@ def test_the_note_names_the_checks_of_the_operator_with_and_without_a_dry_run():
     assert "their operator's checks" in offline
     assert offline.endswith("--server-dry-run checks all but the first.")
     assert online.endswith("their operator's checks, which a dry run omits.")
+
+
+@pytest.mark.parametrize(("length", "expected"), [(48, "StartsNow"), (49, "Never")])
+def test_the_names_of_a_job_sets_pods_have_63_characters_at_most(reports, length, expected):
+    value = edit(job_set(), "metadata.name", "n" * length)
+
+    assert outcome(reports, [], value)[0] == expected
+
+
+def test_a_dry_run_hides_a_pod_from_the_webhook_of_its_leader_worker_set():
+    label = "leaderworkerset.sigs.k8s.io/name"
+    spec = {"leaderWorkerTemplate": {"workerTemplate": template()}}
+    decoded = read(manifest("leaderworkerset.x-k8s.io/v1", "LeaderWorkerSet", spec))
+
+    ((key, pod),) = dry_run_requests(decoded.manifests, decoded.admission, "").items()
+    (admitted,) = admit(decoded, dry_runs={key: DryRunResult(json.dumps(pod).encode())}).manifests
+
+    assert (label in pod["metadata"]["labels"], admitted.labels[label]) == (False, "w")
 
 
 def condition(kind):

@@ -127,6 +127,10 @@ class Update:
         if not is_flux:
             yield self._by_helm(own)
         yield self._on_server(own, [_Manager(fields={"f:spec": _ADDED})])
+        # An admin may have tuned the strategy by hand.
+        yield self._by_helm(
+            {"f:spec": {k: v for k, v in own["f:spec"].items() if k[2:] not in STRATEGIES}}
+        )
         if self._spec.get("replicas") == 0 or self._spec.get("paused"):
             # The last manifest may be what has stopped it.
             yield self._by_helm(merge(own, {"f:spec": {"f:replicas": {}, "f:paused": {}}}))

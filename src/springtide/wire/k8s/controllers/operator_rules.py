@@ -6,6 +6,7 @@ Its Jobs and StatefulSets are checked like manifests. Of its own rules, only the
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from springtide.base.labels import NAME_BYTES_MAX
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.controllers.desired import WorkloadRole
 from springtide.wire.k8s.controllers.fields import Field
@@ -26,7 +27,9 @@ def refusal(kind: str, name: str, root: Field, roles: Sequence[WorkloadRole]) ->
     if (excess := name_excess(kind, name, root)) > _HASH_SHORTFALL_MAX:
         return f"its name makes a pod label too long; use at most {len(name) - excess} characters"
     try:
-        error = next((": ".join(e) for role in roles for e in _child_errors(kind, root, role)), "")
+        error = next(
+            (": ".join(e) for role in roles for e in _child_errors(kind, name, root, role)), ""
+        )
     except MalformedObjectError as malformed:
         error = str(malformed).removesuffix(".")
     child = "StatefulSet" if kind == "LeaderWorkerSet" else "Job"
@@ -56,15 +59,21 @@ def _ray_errors(kind: str, name: str, root: Field) -> Iterator[str]:
                 yield f"{group.path}: minReplicas exceeds maxReplicas; lower it"
 
 
-def _child_errors(kind: str, root: Field, role: WorkloadRole) -> Iterator[FieldProblem]:
+def _child_errors(kind: str, name: str, root: Field, role: WorkloadRole) -> Iterator[FieldProblem]:
     # Without an image, it is a sketch for sizing, which is not meant to be applied.
     if not role.count or not any(item.image for item in role.template.spec.containers):
         return
     pod = Field(decode_untyped(role.raw), role.path)["spec"]
     if kind == "JobSet":
         # Its webhook has other defaults than the API server.
-        specs = root.select("spec.replicatedJobs.*.template.spec")
-        job = next(spec for spec in specs if role.path.startswith(spec.path))
+        item = next(i for i in root.select("spec.replicatedJobs.*") if role.path.startswith(i.path))
+        job, longest = item["template.spec"], f"{name}-{role.name}-{item['replicas'].count(1) - 1}"
+        if job["completionMode"].text() != "NonIndexed":
+            longest += (
+                f"-{job['completions'].value - 1}-abcde" if job["completions"].count(0) else "-0"
+            )
+        if (excess := len(longest) - NAME_BYTES_MAX) > 0:
+            yield "metadata.name", f"it is too long; use at most {len(name) - excess} characters"
         check_spec("Job", Field({"completionMode": "Indexed"} | job.mapping(), job.path))
         pod = Field({"restartPolicy": "OnFailure"} | pod.mapping(), pod.path)
         yield from pod_errors("Job", pod, has_failure_policy=bool(job["podFailurePolicy"].value))

@@ -37,6 +37,8 @@ _WORKLOADS: Final = {
     for kind in (*API_KINDS, ApiKind(*CRON_JOB, "workloads"))
     if kind.field in {"workloads", "daemon_sets"} and kind.is_namespaced
 }
+_SET_NAME: Final = "leaderworkerset.sigs.k8s.io/name"
+"""Its operator's webhook refuses a pod with this label that no StatefulSet has made."""
 _CONSTRAINT: Final = "openshift.io/scc"
 _CONSTRAINT_SUBJECT: Final = "security.openshift.io/validated-scc-subject-type"
 
@@ -135,7 +137,7 @@ def _to_request(template: ManifestTemplate, name: str) -> dict[str, Any]:
     metadata = {
         "generateName": f"{name[:50].rstrip('.-')}-",
         "namespace": template.namespace,
-        "labels": dict(template.labels),
+        "labels": {key: value for key, value in template.labels if key != _SET_NAME},
         "annotations": dict(template.annotations),
     }
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
@@ -170,7 +172,7 @@ def apply_dry_run(
     spec = replace(pod.spec, volumes=tuple(v for v in pod.spec.volumes if v.name not in claims))
     return AdmittedTemplate(
         spec=apply_limit_defaults(to_spec(spec, DecodeCache(), is_manifest=True), ranges),
-        labels=pod.metadata.labels,
+        labels=pod.metadata.labels | {key: v for key, v in template.labels if key == _SET_NAME},
         annotations=pod.metadata.annotations,
         priority_class=spec.priority_class_name,
         is_from_server=True,
