@@ -103,23 +103,22 @@ def _stages(given: DecodedInput, scope: Scope, evaluate: Evaluate[EvaluatedT]) -
     # Helm waits for these to end. A hook of another kind stays beside the release.
     awaited = frozenset(key for key, item in hooks.items() if item.kind in {"Job", "Pod"})
     unused = frozenset(key for key, item in items.items() if item.hook and key not in hooks)
-    jobs = {label for pod in given.manifests for label in submitted_labels(pod)}.union(new) & {
-        *items
-    }
+    jobs = items.keys() & new.union(*map(submitted_labels, given.manifests))
     if jobs <= unused or any(map(scope.is_named, unused)):
-        unused = frozenset()  # Nothing else is asked about.
-    remarks = {
-        f"`helm {actions[-1]}` does not create these hooks": unused,
-        "These hooks run one at a time, and then free their room": awaited,
-    }
-    notes = tuple(f"{text}: {join_truncated(sorted(v))}." for text, v in remarks.items() if v)
-    release = _Stage(unused | awaited, notes=notes)
+        unused = frozenset()  # They are what is asked about.
+    notes = _note(f"`helm {actions[-1]}` does not create these hooks", unused)
     steps = {key: own for key, own in given.steps.items() if scope.is_named(key) or key in new}
-    if steps and given.kueue:
+    asked = jobs.union(steps)
+    whole = evaluate(_at(given, _Stage(unused, keeps_old=True))) if steps or awaited else None
+    pods = [pod for pod in whole.decoded.manifests if object_of(pod) in asked] if whole else []
+    if whole and any(map(whole.state.holds, pods)):
         # Kueue admits a job with the quota for all its steps, which another job may then lack.
-        whole = evaluate(_at(given, _Stage(unused)))
-        if any(object_of(pod) in jobs.union(steps) for pod in whole.state.held_pods()):
-            steps = {k: v for k, v in steps.items() if v[0].pods.isdisjoint(whole.state.admissions)}
+        steps = {k: v for k, v in steps.items() if v[0].pods.isdisjoint(whole.state.admissions)}
+    elif not whole or whole.relevance.is_sure_to_fit(pods):
+        yield _Stage(unused, notes=notes)  # With room for all at once, the order does not matter.
+        return
+    notes += _note("These hooks run one at a time, and then free their room", awaited)
+    release = _Stage(unused | awaited, notes=notes)
     first, *later = _with_steps(release, steps)
     if not awaited or jobs - release.absent:
         yield from (first, *later)
@@ -128,6 +127,10 @@ def _stages(given: DecodedInput, scope: Scope, evaluate: Evaluate[EvaluatedT]) -
             yield _Stage(unused | jobs - {label}, notes=notes, keeps_old=True)
         if after & hooks[label].hook:
             yield _Stage(release.absent - {label}, first.other_steps, notes, frozenset({label}))
+
+
+def _note(text: str, labels: frozenset[str]) -> tuple[str, ...]:
+    return (f"{text}: {join_truncated(sorted(labels))}.",) if labels else ()
 
 
 def _actions(given: DecodedInput, labels: set[str]) -> tuple[str, ...]:

@@ -8,6 +8,7 @@ from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.state.queues.admission import AdmittedState
+from springtide.state.relevance import Relevance
 from springtide.wire.documents import DecodedInput
 
 
@@ -15,6 +16,7 @@ class Evaluated(Protocol):
     decoded: DecodedInput
     state: AdmittedState
     problems: tuple[InputProblem, ...]
+    relevance: Relevance
 
     @property
     def plannable(self) -> AdmittedState: ...
