@@ -255,7 +255,8 @@ class ObjectCollector:
 
         self.ignore(kind)
         if (group, kind) in _SCALERS:
-            self._scalers.append((kind, without_nulls(decode_untyped(raw))))
+            value = without_nulls(decode_untyped(raw))
+            self._scalers.append((raw_object_name(kind, value, at), value))
         if (group, kind) == ("", "ServiceAccount"):
             with suppress(MalformedObjectError):
                 metadata = decode_typed(raw, CUSTOM_DECODER).metadata

@@ -12,7 +12,6 @@ from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.fields import Field, to_field
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
-from springtide.wire.k8s.kinds import raw_object_name
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
 from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
 
@@ -27,13 +26,13 @@ def autoscale(
     scalers: Iterable[tuple[str, Any]],
     rejections: dict[str, str],
 ) -> Iterator[str]:
-    """Bring each manifest within the limits of its scaler, and yield notes. `scalers` have a kind.
+    """Bring each manifest within the limits of its scaler, and yield notes. Each has its label.
 
     It follows `reconcileAutoscaler`, which leaves a target of 0 replicas alone.
     """
     limits = {}
-    for kind, value in scalers:
-        scaler, is_stored = Field(value), True
+    for label, value in scalers:
+        kind, scaler, is_stored = label.partition("/")[0], Field(value), True
         try:
             is_stored, spec = bool(scaler["metadata.uid"].value), scaler["spec"]
             least, most = _limits(spec, kind)
@@ -44,7 +43,7 @@ def autoscale(
                 limits[target] = kind, least, most
         except MalformedObjectError as error:
             if not is_stored:
-                rejections[raw_object_name(kind, value, "")] = str(error).removesuffix(".")
+                rejections[label] = str(error).removesuffix(".")
     for key, entry in entries.items():
         has_roles = key[:2] in WORKLOAD_KINDS and key.kind != "LeaderWorkerSet"
         if key[1:] not in limits or not entry.is_manifest or has_roles or key.kind.endswith("Job"):
