@@ -125,6 +125,9 @@ def judge(response: Response, outcome: Outcome, listed_doubts: Sequence[str] = (
         return Result(Verdict.AGREE, is_yes=False, detail=outcome.failure)
     verdict = Verdict.FALSE_NEVER if "Never" in verdicts else Verdict.FALSE_NO
     answers = [job["answer"] for job in jobs]
+    # The fake kubelets attach a volume to any number of nodes.
+    if any("shares the ReadWriteOnce claim" in answer for answer in answers):
+        verdict = Verdict.LISTED
     return Result(verdict, is_yes=False, detail=f"all pods run, but: {answers}")
 
 

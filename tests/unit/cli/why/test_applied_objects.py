@@ -50,6 +50,15 @@ def test_a_field_is_removed_only_if_it_was_applied_last(field, old, last, new, e
     assert three_way_merge(old, last, new, field=field) == expected
 
 
+@pytest.mark.parametrize(("mode", "count"), [("strategic", 1), ("server", 2)])
+def test_the_server_tells_spread_constraints_apart_by_two_keys(mode, count):
+    old, new = ([{"topologyKey": "zone", "whenUnsatisfiable": when}] for when in "ab")
+
+    assert (
+        len(three_way_merge(old, None, new, mode=mode, field="topologySpreadConstraints")) == count
+    )
+
+
 @pytest.mark.parametrize(
     ("replicas", "only_stored", "kind"),
     [

@@ -100,6 +100,20 @@ def test_an_unchanged_manifest_starts_no_rollout(reports, applier):
     assert reports.verdict(cluster, [service()])["verdict"] == "Scheduled"
 
 
+@pytest.mark.parametrize("applier", APPLIERS)
+def test_what_another_has_added_to_a_container_starts_no_rollout(reports, applier):
+    first, replica_set, pod = deployed(applier, service(), "a")
+    added = {"name": "main", "workingDir": "/data"}
+    for item in (first, replica_set):
+        item["spec"]["template"]["spec"]["containers"][0] |= added
+    patch = {"spec": {"template": {"spec": {"containers": [added]}}}}
+    first["metadata"]["managedFields"].append(manager("injector", "Update", patch))
+
+    assert (
+        reports.verdict([node("a"), first, replica_set, pod], [service()])["verdict"] == "Scheduled"
+    )
+
+
 @pytest.mark.parametrize(
     ("applier", "before", "after", "is_refused"),
     [

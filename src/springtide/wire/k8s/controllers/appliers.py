@@ -157,10 +157,8 @@ class Update:
         theirs: Owned = reduce(merge, (item.fields for item in others), {})
         kept = apply.pruned(self.stored, self._manifest, own, theirs)
         # Here, null removes nothing that the applier does not own.
-        manifest, is_built_in = without_nulls(self._manifest), self._is_built_in
-        value = apply.three_way_merge(
-            kept, None, manifest, is_strategic=is_built_in, has_unions=False
-        )
+        mode: apply.Mode = "server" if self._is_built_in else "json"
+        value = apply.three_way_merge(kept, None, without_nulls(self._manifest), mode=mode)
         conflicts = (
             (path, item.manager)
             for item in (others if manager and manager not in _FORCING else ())
@@ -182,8 +180,8 @@ class Update:
                 )
 
     def _merged(self, stored: Any, last: Any) -> Any:
-        merged = apply.three_way_merge(stored, last, self._manifest, is_strategic=self._is_built_in)
-        return without_nulls(merged)
+        mode: apply.Mode = "strategic" if self._is_built_in else "json"
+        return without_nulls(apply.three_way_merge(stored, last, self._manifest, mode=mode))
 
     def _without_defaults(self, own: Owned) -> Owned:
         """A strategy with the default values is taken to come from the API server."""

@@ -6,7 +6,7 @@ All other stored fields stay, whoever has set them.
 """
 
 from collections.abc import Iterator, Mapping
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, Literal, TypeAlias
 
 import msgspec
 
@@ -14,6 +14,9 @@ from springtide.wire.k8s.controllers.template_changes import differs
 
 Owned: TypeAlias = Mapping[str, "Owned"]
 """A `fieldsV1` tree of `managedFields`. `f:` precedes a key, and `k:` the keys of a list's entry."""
+
+Mode: TypeAlias = Literal["strategic", "server", "json"]
+"""How a built-in kind merges on the client and on the server. A JSON merge replaces every list."""
 
 STRATEGIES: Final = ("strategy", "updateStrategy")
 _ABSENT: Final[Any] = object()
@@ -32,52 +35,37 @@ _UNIONS: Final = frozenset({"strategy", "volumes", "resourceClaims"})
 
 
 def three_way_merge(
-    stored: Any,
-    last: Any,
-    manifest: Any,
-    *,
-    is_strategic: bool = True,
-    has_unions: bool = True,
-    field: str = "",
+    stored: Any, last: Any, manifest: Any, *, mode: Mode = "strategic", field: str = ""
 ) -> Any:
-    """Merge the values of one `field`, as the patch of `CreateThreeWayMergePatch` would.
-
-    Unless it `is_strategic`, every list is replaced, as by `CreateThreeWayJSONMergePatch`.
-    """
+    """Merge the values of one `field`, as the patch of `CreateThreeWayMergePatch` would."""
     if isinstance(stored, dict) and isinstance(manifest, dict):
         last = last if isinstance(last, dict) else {}
-        is_union = is_strategic and has_unions and manifest and field in _UNIONS
+        is_union = mode == "strategic" and manifest and field in _UNIONS
         return {key: v for key, v in stored.items() if not is_union and key not in last} | {
-            key: three_way_merge(
-                stored.get(key),
-                last.get(key),
-                value,
-                is_strategic=is_strategic,
-                has_unions=has_unions,
-                field=key,
-            )
+            key: three_way_merge(stored.get(key), last.get(key), value, mode=mode, field=key)
             for key, value in manifest.items()
         }
-    key = _LIST_KEYS.get(field, "") if is_strategic else ""
-    old, new = _by_key(stored, key), _by_key(manifest, key)
+    keys = [_LIST_KEYS.get(field, "") if mode != "json" else ""]
+    keys += ["whenUnsatisfiable"] * (mode == "server" and keys == ["topologyKey"])
+    old, new = _by_key(stored, keys), _by_key(manifest, keys)
     if old is None or new is None:
         return manifest
-    applied = _by_key(last, key) or {}
+    before = _by_key(last, keys) or {}
     merged = [
-        three_way_merge(old.get(n), applied.get(n), new[n], has_unions=has_unions, field=field)
-        for n in new
+        three_way_merge(old.get(n), before.get(n), new[n], mode=mode, field=field) for n in new
     ]
     for position, (name, entry) in enumerate(old.items()):
-        if name not in new and name not in applied:
+        if name not in new and name not in before:
             merged.insert(position, entry)
     return merged
 
 
-def _by_key(entries: Any, key: str) -> Mapping[str, Any] | None:
-    """Index a list, unless an entry lacks the key or shares its value."""
-    if not key or not isinstance(entries, list):
+def _by_key(entries: Any, keys: list[str]) -> Mapping[str, Any] | None:
+    """Index a list, unless an entry lacks a key or shares their values."""
+    if not keys[0] or not isinstance(entries, list):
         return None
-    keyed = {str(item[key]): item for item in entries if isinstance(item, dict) and key in item}
+    items = (item for item in entries if isinstance(item, dict) and item.keys() >= {*keys})
+    keyed = {str([item[key] for key in keys]): item for item in items}
     return keyed if len(keyed) == len(entries) else None
 
 
@@ -95,9 +83,9 @@ def pruned(stored: Any, manifest: Any, own: Owned, others: Owned) -> Any:
             is_shared = theirs is not None and (isinstance(stored, dict) or "." in theirs)
             is_dropped = mine is not None and not is_shared
         else:
-            is_dropped = (mine, theirs) != (None, None) and not (
-                mine or theirs or name in STRATEGIES
-            )
+            # A scalar is overwritten anyway, and may be the key by which its entry merges.
+            is_whole = not (mine or theirs or name in STRATEGIES or isinstance(new, str | int))
+            is_dropped = is_whole and (mine, theirs) != (None, None)
         if not is_dropped:
             kept[name] = pruned(old, new, mine or {}, theirs or {})
     return kept if isinstance(stored, dict) else list(kept.values())
