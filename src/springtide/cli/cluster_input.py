@@ -100,7 +100,7 @@ def decode_cluster(
 
 
 def named_deployments(names: Collection[str], namespace: str) -> list[ApiResource]:
-    """Return the lists that have the Deployments among these names. `namespace` is their default."""
+    """Return the lists that have any Deployments of these names. `namespace` is their default."""
     namespaces = filter(is_namespace, deployment_namespaces(names, namespace))
     return [replace(DEPLOYMENTS, namespace=name) for name in sorted(namespaces)]
 

@@ -100,7 +100,7 @@ def read_input(
     A manifest that names no namespace is in `namespace`, or else in a live cluster's default one.
     `skipped_kinds` are not listed in a cluster, so they must not matter to the caller's answer.
     With `events_in`, a cluster is asked for events in those namespaces, or if there are none, in all.
-    It is asked for the Deployments of the namespaces of those that are `named`, as in `deploy/chat`.
+    It is asked for the Deployments of each namespace in which one may be `named`.
     The modules in `preload` are imported while a cluster responds.
     """
     clock = MachineClock()

@@ -24,6 +24,7 @@ from springtide.apps.why.report import (
 from springtide.apps.why.run import WhyRequest
 from springtide.apps.why.selection.job_selection import SelectedJob, new_pods
 from springtide.apps.why.selection.pod_selection import SelectedPod, select_jobs, select_pods
+from springtide.apps.why.selection.typed_names import resolve_names
 from springtide.apps.why.selection.waiting import created, unscheduled_jobs
 from springtide.apps.why.timeline import job_timeline
 from springtide.apps.why.wording.advice import sentence
@@ -60,7 +61,7 @@ _NOTHING: Final = _Finding("PodNotEvaluated", "nothing in its namespace reports 
 
 def explain_own_objects(decoded: DecodedInput, request: WhyRequest) -> WhyReport:
     """Return the report. Raises the errors of `run`."""
-    selection = request.names
+    selection = resolve_names(decoded, request.names)
     scope = Scope(namespace=selection.namespace)
     evaluation = evaluate(
         decoded, request.policies, scope=scope, demand=Demand.NONE, queues=Queues.NONE

@@ -28,6 +28,7 @@ from springtide.apps.why.selection.job_selection import (
 )
 from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.apps.why.selection.pod_selection import SelectedPod, select_jobs, select_pods
+from springtide.apps.why.selection.typed_names import resolve_names
 from springtide.apps.why.selection.waiting import unscheduled_jobs, with_scheduled
 from springtide.apps.why.success import passes
 from springtide.apps.why.wording.advice import CHECKED_JOBS_MAX
@@ -104,7 +105,8 @@ def run(
 
     Raises `UnknownPodError`, `UnknownJobError` and the errors of `evaluate`.
     """
-    names = request.names
+    names = resolve_names(found, request.names, knows_jobs=request.knows_jobs)
+    request = replace(request, names=names)
     namespaces = {item.namespace for item in applied_manifests(found)} - {"", names.namespace}
     if namespaces and not (names.pods or names.selector):
         # `-n` is only the default of manifests, each of which needs a verdict.

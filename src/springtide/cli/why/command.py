@@ -6,6 +6,7 @@ from typing import Any, Final
 import click
 from click.core import ParameterSource
 
+from springtide.cli.completion.hooks import complete_job
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
     STDIN,
@@ -49,8 +50,9 @@ HELP: Final = """Say whether a job will start, why it waits, and what would help
 Without arguments, list the waiting jobs of the current cluster. With -f and a manifest, check that job before you
 submit it. With NAME, explain a job or pod that exists.
 
-NAME is a job, such as job/train, pytorchjob/train or deploy/web, or a pod, such as pod/train-0. Give its namespace
-with -n, or write job/team-a/train for a job and team-a/train-0 for a pod. -o wide shows each pod and node.
+NAME is a job or a pod as kubectl takes it, such as job/train, 'deploy web' or pod/train-0, or as a report prints
+it, such as team-a/train or job/team-a/train. Without a kind, it is the pod of that name, or else the workload.
+-o wide shows each pod and node.
 
 PATH, -f and a pipe take the same files as 'springtide plan'. If they contain nodes, they are used instead of the
 current cluster; --kubeconfig or --context adds a cluster to them. If you also pass -f, -n or a cluster option,
@@ -64,7 +66,7 @@ instead, pass -A, -f or a policy option.
   springtide why DIRECTORY
   springtide why -f job.yaml --allow-scale-up
   springtide why -n team-a job/train
-  springtide why -n team-a pod/train-0
+  springtide why -n team-a pod train-0
   springtide why team-a/train-0 -f dump.json
   springtide why -f dump.json -f job.yaml
   springtide why team-a/train-0 --server https://127.0.0.1:8443 --insecure-skip-tls-verify
@@ -87,6 +89,7 @@ Exit codes: 0 all that is selected fits, runs or has succeeded, 1 otherwise or i
     nargs=-1,
     type=click.Path(allow_dash=True, readable=False),
     metavar="[NAME|PATH]...",
+    shell_complete=complete_job,
 )
 @filename_option
 @group_by_label_option

@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.apps.why.selection.job_names import is_job_name, namespace_of
+from springtide.apps.why.selection.job_names import is_job_name, is_kind, namespace_of
 from springtide.apps.why.selection.job_selection import new_pods, owner_kind
 from springtide.apps.why.selection.pod_names import DEFAULT_NAMESPACE, PodSelection
 from springtide.base import kueue_keys
@@ -45,7 +45,7 @@ def read_own_namespaces(
         # In `a/b`, `a` was taken for a namespace, but may be a kind that is not modelled.
         doubtful = [name for name in selection.pods if name.count("/") == 1]
         doubtful = [name for name in doubtful if not is_job_name(name)]
-        if doubtful and not (decoded and decoded.pods):
+        if doubtful and namespaces != [default] and not (decoded and decoded.pods):
             own = read([default])
             if own and all(owner_kind(own, name) for name in doubtful):
                 return own
@@ -86,6 +86,10 @@ def _candidates(selection: PodSelection, files: DecodedInput, current: str) -> I
     """Yield the namespaces to try, in turn. The role `view` may cover all, but no node."""
     if selection.pods:
         yield sorted({namespace_of(name, selection.namespace) for name in selection.pods})
+        kind, *names = selection.pods
+        if names and is_kind(kind):
+            # `Job ml/train` needs no rights in the namespace where a pod of the first name would be.
+            yield sorted({namespace_of(f"{kind}/{name}", selection.namespace) for name in names})
     elif selection.namespace:
         yield [selection.namespace]
     else:

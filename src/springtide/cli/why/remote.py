@@ -21,7 +21,8 @@ if TYPE_CHECKING:
 SELECTOR: Final = "app.kubernetes.io/component=hami-scheduler"
 PATH: Final = "/v1/why"
 _OK: Final = 200
-_CLIENT_ERRORS: Final = (400, 404)
+_NOT_FOUND: Final = 404
+_CLIENT_ERRORS: Final = (400, _NOT_FOUND)
 
 
 class _ErrorBody(msgspec.Struct, frozen=True):
@@ -57,7 +58,7 @@ class RemoteWhyQuery(msgspec.Struct, frozen=True, kw_only=True):
 def query_cluster(
     cluster: "ClusterSession", query: RemoteWhyQuery, *, reporter: Reporter
 ) -> WhyReport | None:
-    """Query the cluster's extender; return None if none responds."""
+    """Query the cluster's extender; return None if none responds, or if it lacks a pod."""
     # Imported late: the Kubernetes client is slow to load.
     from springtide.edge import kube  # noqa: PLC0415
     from springtide.edge.kube.service_proxy import WHY_ACCOUNT  # noqa: PLC0415
@@ -81,6 +82,10 @@ def query_cluster(
         reporter.tell(
             LogLevel.DECISION, "extender_not_asked", why="No extender in the cluster responded."
         )
+        return None
+    if response.status == _NOT_FOUND:
+        # The extender knows only pods, and the name may be a workload's.
+        reporter.tell(LogLevel.DECISION, "extender_not_asked", why=_error_message(response.body))
         return None
     return _decode_report(response.status, response.body)
 

@@ -31,7 +31,9 @@ def why(tmp_path, capsys):
 
 
 @RIGHTS
-@pytest.mark.parametrize("name", ["deploy/chat", "deployment.apps/default/chat"])
+@pytest.mark.parametrize(
+    "name", ["deploy/chat", "deployment.apps/default/chat", "deploy chat", "default/chat", "chat"]
+)
 def test_a_named_deployment_is_read(why, name, is_owner):
     template = {"metadata": {"labels": {"app": "chat"}}, "spec": pod_spec(1)}
     spec = {"selector": {"matchLabels": {"app": "chat"}}, "template": template}
@@ -39,7 +41,9 @@ def test_a_named_deployment_is_read(why, name, is_owner):
     items = [api_object("apps/v1", "Deployment", "chat", spec, **metadata)]
     page = json.dumps({"kind": "DeploymentList", "apiVersion": "apps/v1", "items": items})
 
-    code, text, lists = why([], name, is_owner=is_owner, deployments=ListReply(body=page.encode()))
+    code, text, lists = why(
+        [], *name.split(), is_owner=is_owner, deployments=ListReply(body=page.encode())
+    )
 
     assert (code, lists) == (1, [DEPLOYMENTS])
     assert "Deployment default/chat (1 pod of 1 GPU) is held up" in text
@@ -57,7 +61,9 @@ def test_a_forbidden_deployment_is_known_by_its_pods(why, is_owner):
     assert "deployments" not in text
 
 
-@pytest.mark.parametrize("flags", [["job/train"], ["deploy/../chat"], ["-n", "a?b", "deploy/chat"]])
+@pytest.mark.parametrize(
+    "flags", [["job/train"], ["pod/chat"], ["deploy/../chat"], ["-n", "a?b", "deploy/chat"]]
+)
 def test_other_names_list_no_deployments(why, flags):
     assert why([], *flags, is_owner=False)[2] == []
 

@@ -47,7 +47,20 @@ def why(tmp_path, capsys, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    "flags", [[], ["-n", "ml"], ["job/train"], ["job/ml/train"], ["ml/train-0"], ["train-0"]]
+    "flags",
+    [
+        [],
+        ["-n", "ml"],
+        ["job/train"],
+        ["job/ml/train"],
+        ["ml/train-0"],
+        ["train-0"],
+        ["ml/train"],
+        ["train"],
+        ["job", "train"],
+        ["-n", "other", "Job", "ml/train"],
+        ["-n", "other", "Pod", "ml/train-0"],
+    ],
 )
 def test_a_pending_job_gets_its_schedulers_message(why, flags):
     code, text = why([pending("train-0", "0/9 nodes are available", owner="train")], *flags)

@@ -109,7 +109,9 @@ def test_service_without_tls_is_queried_over_http(tmp_path: Path, capsys: Captur
     assert "The extender says so." in capsys.readouterr().out
 
 
-def test_pod_unknown_to_the_extender_is_a_usage_error(tmp_path: Path, capsys: Captured) -> None:
+def test_a_name_unknown_to_the_extender_is_looked_up_in_the_cluster(
+    tmp_path: Path, capsys: Captured
+) -> None:
     message = "There is no pod team/tran in the input. Did you mean team/train?"
 
     code, server = run_why(
@@ -121,7 +123,7 @@ def test_pod_unknown_to_the_extender_is_a_usage_error(tmp_path: Path, capsys: Ca
 
     assert code == 2
     assert message in capsys.readouterr().err
-    assert server.count("/api/v1/pods") == 0
+    assert server.count("/api/v1/pods") == 1
 
 
 @pytest.mark.parametrize(

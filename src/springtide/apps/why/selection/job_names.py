@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from functools import cache
 from typing import Final
 
-from springtide.apps.why.selection.pod_names import key_of
+from springtide.apps.why.selection.pod_names import is_pod_kind, key_of
 from springtide.model.capacity_request import CapacityBuffer, ProvisioningRequest
 from springtide.wire.k8s.kinds import API_KINDS
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
@@ -31,6 +31,13 @@ def is_job_name(name: str) -> bool:
     return "/" in name and parse_kind(name) is not None
 
 
+def is_kind(word: str) -> bool:
+    """Return whether a word can be the first of `KIND NAME`. No object's name has a capital."""
+    if "/" in word:
+        return False
+    return is_pod_kind(word) or parse_kind(word) is not None or word[:1].isupper()
+
+
 def job_label(name: str, namespace: str) -> str:
     """Return a name as `kind/namespace/name` in lower case, supposing that it is a job's."""
     prefix, *rest = name.split("/")
@@ -42,12 +49,15 @@ def job_label(name: str, namespace: str) -> str:
 
 
 def deployment_namespaces(names: Iterable[str], default: str) -> set[str]:
-    """Return the namespaces of the Deployments among these names."""
+    """Return the namespaces in which these names may be those of Deployments."""
     namespaces = set()
-    for name in filter(is_job_name, names):
-        kind, namespace, _ = job_label(name, default).split("/", 2)
-        if kind == "deployment":
-            namespaces.add(namespace)
+    for name in names:
+        if is_job_name(name):
+            may_be_deployment = job_label(name, default).startswith("deployment/")
+        else:
+            may_be_deployment = not is_pod_kind(name.partition("/")[0])
+        if may_be_deployment:
+            namespaces.add(namespace_of(name, default))
     return namespaces
 
 

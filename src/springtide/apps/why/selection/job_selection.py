@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.why.selection.capacity import capacity_objects, pods_of
-from springtide.apps.why.selection.custom_jobs import custom_entry, descendant_pods
+from springtide.apps.why.selection.custom_jobs import custom_entries, custom_entry, descendant_pods
 from springtide.apps.why.selection.job_names import POD_GROUP, parse_kind
 from springtide.base import kueue_keys
 from springtide.base.errors import SpringtideError
@@ -27,6 +27,9 @@ from springtide.wire.k8s.workloads import WorkloadEntry
 
 PLAIN_JOBS_MAX: Final = 20
 """More plain pods than this are a backlog: equal ones are explained together, without verdicts."""
+
+JobKey = tuple[str, str, str]
+"""A kind, a namespace and a name."""
 
 
 class UnknownJobError(SpringtideError):
@@ -68,7 +71,7 @@ def find_job(decoded: DecodedInput, name: str, namespace: str) -> SelectedJob | 
     if len(matches) > 1:
         raise UnknownJobError(
             f"Both Kubernetes and Volcano have a Job {namespace}/{rest[-1]}. "
-            f"Use job.batch/{rest[-1]} or vcjob/{rest[-1]}."
+            f"Use job.batch/{name.partition('/')[2]} or vcjob/{name.partition('/')[2]}."
         )
     is_modelled = parse_kind(name) is not None
     entry = None if matches and is_modelled else custom_entry(decoded, kind, namespace, rest[-1])
@@ -196,6 +199,37 @@ def owner_kind(decoded: DecodedInput, name: str) -> str:
     return next((kind for kind in kinds if prefix in {kind.lower(), f"{kind.lower()}s"}), "")
 
 
+def known_jobs(decoded: DecodedInput) -> set[JobKey]:
+    """Return all that can be named as a job, also the children of others."""
+    jobs = main_jobs(decoded)
+    for pod in (*decoded.pods, *decoded.manifests):
+        jobs.update((kind, pod.namespace, name) for kind, name in _jobs_of(pod))
+    jobs.update(key[1:] for key in decoded.workloads)
+    jobs.update((o.kind, o.namespace, o.name) for o in capacity_objects(decoded).values())
+    custom = custom_entries(decoded, {item.resource.kind for item in decoded.custom_objects})
+    jobs.update(entry.key[1:] for entry in custom)
+    return jobs
+
+
+def main_jobs(decoded: DecodedInput) -> set[JobKey]:
+    """Return the jobs under the names that the reports list them by."""
+    jobs = set()
+    for label in set(map(workload_name, (*decoded.pods, *decoded.manifests))):
+        kind, namespace, name = label.split("/", 2)
+        if kind != "Pod":
+            jobs.add((kind, namespace, name))
+    for key, entry in decoded.workloads.items():
+        if not entry.workload.metadata.owner_references:
+            jobs.add(key[1:])
+    return jobs
+
+
+def typed_name(job: JobKey) -> str:
+    """Return the name that selects a job whatever `-n` says."""
+    kind, namespace, name = job
+    return f"{kind.lower()}/{namespace}/{name}"
+
+
 def _matches(
     decoded: DecodedInput, kind: str, group: str, namespace: str, name: str
 ) -> Iterator[Sequence[Pod]]:
@@ -246,12 +280,8 @@ def _not_found(decoded: DecodedInput, kind: str, namespace: str, name: str) -> s
     for problem in decoded.problems:
         if problem.is_blocking and problem.object == f"{kind}/{namespace}/{name}":
             return problem.text
-    pods = (*decoded.pods, *decoded.manifests)
-    jobs = {(job[0], pod.namespace, job[1]) for pod in pods for job in _jobs_of(pod)}
-    jobs.update(key[1:] for key in decoded.workloads)
-    jobs.update((o.kind, o.namespace, o.name) for o in capacity_objects(decoded).values())
-    names = sorted(f"{job[0].lower()}/{job[1]}/{job[2]}" for job in jobs)
-    wanted = f"{kind.lower()}/{namespace}/{name}"
+    names = sorted(map(typed_name, known_jobs(decoded)))
+    wanted = typed_name((kind, namespace, name))
     suggestion = next((other for other in names if other.endswith(f"/{name}")), None)
     if suggestion == wanted:
         return f"The {kind} {namespace}/{name} is of another API group. Use {wanted}."

@@ -27,10 +27,14 @@ class PodSelection(msgspec.Struct, frozen=True, kw_only=True):
         return frozenset({self.namespace or DEFAULT_NAMESPACE, *named})
 
 
+def is_pod_kind(word: str) -> bool:
+    return word.lower() in _KINDS
+
+
 def key_of(name: str, namespace: str) -> str:
     """Normalize `[pod/]namespace/name` or `[pod/]name` to `namespace/name`."""
     parts = name.split("/")
-    if len(parts) > 1 and parts[0] in _KINDS and (len(parts) > 2 or namespace):  # noqa: PLR2004
+    if len(parts) > 1 and is_pod_kind(parts[0]) and (len(parts) > 2 or namespace):  # noqa: PLR2004
         parts = parts[1:]
     if len(parts) == 1:
         return f"{namespace or DEFAULT_NAMESPACE}/{parts[0]}"
@@ -41,5 +45,5 @@ def candidate_keys(name: str, namespace: str) -> Iterator[str]:
     """Yield the keys that a name can mean: `pod/x` is x in namespace `pod`, or the pod x."""
     yield key_of(name, namespace)
     kind, _, rest = name.partition("/")
-    if kind in _KINDS and rest and "/" not in rest:
+    if is_pod_kind(kind) and rest and "/" not in rest:
         yield key_of(rest, namespace)

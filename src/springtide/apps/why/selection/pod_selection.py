@@ -9,8 +9,10 @@ from springtide.apps.why.selection.job_selection import (
     SelectedJob,
     applied_manifests,
     find_job,
+    main_jobs,
     new_jobs,
     new_pods,
+    typed_name,
 )
 from springtide.apps.why.selection.pod_names import PodSelection, candidate_keys
 from springtide.base.errors import SpringtideError
@@ -136,7 +138,7 @@ def _find_by_name(
     key = next((candidate for candidate in keys if candidate in by_key), None)
     if key is not None:
         return by_key[key]
-    prefix, message = keys[-1].partition("/")[0], _not_found_message(keys[-1], by_key)
+    prefix, message = keys[-1].partition("/")[0], _not_found_message(decoded, keys[-1])
     namespaces = {*decoded.namespaces, *(pod.namespace for pod in decoded.pods)}
     if decoded.is_live and name.startswith(f"{prefix}/") and prefix not in namespaces:
         message += (
@@ -145,14 +147,19 @@ def _find_by_name(
     raise UnknownPodError(message)
 
 
-def _not_found_message(key: str, by_key: Mapping[str, SelectedPod]) -> str:
+def _not_found_message(decoded: DecodedInput, key: str) -> str:
     text = f"There is no pod {key} in the input."
+    # The pods that a workload has yet to create have made-up names, so it is suggested instead.
+    pods = [pod.key for pod in decoded.pods]
+    pods += (pod.key for pod in decoded.manifests if pod.owner is None)
+    jobs = {"/".join(job[1:]): typed_name(job) for job in sorted(main_jobs(decoded))}
+    typed = {pod: pod for pod in pods} | jobs
     name = key.rpartition("/")[2]
-    elsewhere = [other for other in by_key if other.rpartition("/")[2] == name]
-    suggestion = elsewhere[0] if elsewhere else closest_match(key, list(by_key))
+    elsewhere = [other for other in typed if other.rpartition("/")[2] == name]
+    suggestion = elsewhere[0] if elsewhere else closest_match(key, list(typed))
     if suggestion is not None:
-        return f"{text} Did you mean {suggestion}?"
-    return f"{text} Use NAMESPACE/NAME; the input has {_sample_names(by_key)}."
+        return f"{text} Did you mean {typed[suggestion]}?"
+    return f"{text} Use NAMESPACE/NAME; the input has {_sample_names(pods or jobs.values())}."
 
 
 def _sample_names(keys: Iterable[str], limit: int = 3) -> str:

@@ -1,0 +1,86 @@
+"""Finds out from the input what `KIND NAME`, or a workload's name without its kind, stands for."""
+
+from msgspec.structs import replace
+
+from springtide.apps.why.selection.job_names import is_kind, job_label, parse_kind
+from springtide.apps.why.selection.job_selection import (
+    UnknownJobError,
+    known_jobs,
+    main_jobs,
+    owner_kind,
+    typed_name,
+)
+from springtide.apps.why.selection.pod_names import (
+    PodSelection,
+    candidate_keys,
+    is_pod_kind,
+    key_of,
+)
+from springtide.state.reporting.text import join_words
+from springtide.wire.documents import DecodedInput
+
+
+def resolve_names(
+    decoded: DecodedInput, selection: PodSelection, *, knows_jobs: bool = True
+) -> PodSelection:
+    """Return the selection with a kind in the name of each job. Raises `UnknownJobError`."""
+    if not selection.pods:
+        return selection
+    resolver = _Resolver(decoded, selection.namespace)
+    names = selection.pods
+    if knows_jobs or is_pod_kind(names[0]):
+        names = resolver.joined(names)
+    if knows_jobs:
+        names = tuple(map(resolver.with_kind, names))
+    return replace(selection, pods=names)
+
+
+class _Resolver:
+    def __init__(self, decoded: DecodedInput, namespace: str) -> None:
+        self._decoded = decoded
+        self._namespace = namespace
+        self._pods = {pod.key for pod in (*decoded.pods, *decoded.manifests)}
+
+    def joined(self, words: tuple[str, ...]) -> tuple[str, ...]:
+        """Return `KIND A B` as `KIND/A KIND/B`. As for kubectl, only the first word is a kind."""
+        kind, *names = words
+        if "/" in kind or not (is_kind(kind) or owner_kind(self._decoded, kind)):
+            return words
+        # A pod may be called `job`.
+        if self._is_pod(kind) and all(self._is_pod(n) or self._has_kind(n) for n in names):
+            return words
+        if names:
+            return tuple(f"{kind}/{name}" for name in names)
+        # So may a workload.
+        if self.with_kind(kind) != kind:
+            return words
+        raise UnknownJobError(
+            f"{kind} is a kind. Write {kind}/NAME, or leave it out to list the waiting jobs."
+        )
+
+    def with_kind(self, name: str) -> str:
+        """Return `[NAMESPACE/]NAME` with the kind of the workload that has it, if no pod does."""
+        if self._is_pod(name) or name.count("/") > 1:
+            return name
+        # Not by `key_of`, which would drop the `pod/` that rules out a workload.
+        key = name if "/" in name else key_of(name, self._namespace)
+        known = known_jobs(self._decoded)
+        # In `jobs/train`, `jobs` is a namespace only if there is no such Job.
+        if self._has_kind(name) and job_label(name, self._namespace) in map(typed_name, known):
+            return name
+        # A child often has its parent's name, such as the JobSet of a TrainJob.
+        for jobs in (main_jobs(self._decoded), known):
+            matches = sorted(typed_name(job) for job in jobs if "/".join(job[1:]) == key)
+            if len(matches) > 1:
+                raise UnknownJobError(
+                    f"Several workloads are named {key}: {join_words(matches)}. Use one of these."
+                )
+            if matches:
+                return matches[0]
+        return name
+
+    def _is_pod(self, name: str) -> bool:
+        return not self._pods.isdisjoint(candidate_keys(name, self._namespace))
+
+    def _has_kind(self, name: str) -> bool:
+        return "/" in name and bool(parse_kind(name) or owner_kind(self._decoded, name))
