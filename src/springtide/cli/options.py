@@ -16,6 +16,7 @@ import click
 
 from springtide.base.quantity import MalformedQuantityError, parse
 from springtide.base.suggestions import closest_match
+from springtide.cli.completion_hooks import complete_context, complete_namespace
 from springtide.cli.help_format import HelpContext, SectionedCommand
 from springtide.cli.output.verbosity import verbose_option
 
@@ -190,7 +191,11 @@ _KUBECONFIG: Final = click.option(
     help="Path of the kubeconfig. Default: as for kubectl, then the pod's service account.",
 )
 _CONTEXT: Final = click.option(
-    "--context", default="", metavar="NAME", help="The kubeconfig context to use."
+    "--context",
+    default="",
+    metavar="NAME",
+    shell_complete=complete_context,
+    help="The kubeconfig context to use.",
 )
 request_timeout_option: Final = click.option(
     "--request-timeout",
@@ -282,6 +287,7 @@ _NAMESPACE: Final = click.option(
     "--namespace",
     default="",
     metavar="NAME",
+    shell_complete=complete_namespace,
     help="Evaluate only pods in this namespace; running pods elsewhere still use capacity. "
     "Without other input, reads the current context's cluster.",
 )
@@ -304,6 +310,7 @@ _CLUSTER: Final = (
         "--context",
         default="",
         metavar="NAME",
+        shell_complete=complete_context,
         help="Also read the live cluster of this context.",
     ),
     click.option(

@@ -18,6 +18,11 @@ HELP: Final = """Print the completion script for a shell.
 
 The kubectl plugin needs no script: kubectl's own completion covers it.
 
+Besides commands and options, it completes contexts, namespaces, and the jobs and pods of 'why', by the --kubeconfig,
+--context, --as and -n on the line. It reads the metadata of at most 500 objects of a kind. It offers no name if
+that takes more than 2 seconds, or if the credential plugin would have to prompt. A word that begins a file's name
+is completed as a path.
+
 Exit codes: 0 success, 2 invalid usage.
 """
 

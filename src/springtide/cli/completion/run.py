@@ -20,6 +20,7 @@ VARIABLE: Final = "_SPRINGTIDE_COMPLETE"
 PLUGIN: Final = "kubectl springtide"
 
 UNKNOWN: Final = 1
+_JOINERS: Final = (":", "@")
 
 # Shell directives of Cobra's completion protocol.
 FILES: Final = 0
@@ -28,14 +29,42 @@ FOLDERS: Final = 16
 
 
 class BashCompleter(BashComplete):
-    """Completion for bash, which splits `--option=value` into three words."""
+    """Completion for bash, which splits `--option=value`, `arn:aws` and `admin@prod` into three words."""
 
     def get_completion_args(self) -> tuple[list[str], str]:
-        words, incomplete = super().get_completion_args()
-        return [word for word in words if word != "="], incomplete
+        before, incomplete = super().get_completion_args()
+        words: list[str] = []
+        for word in (*(word for word in before if word != "="), incomplete):
+            if words and (word in _JOINERS or words[-1].endswith(_JOINERS)):
+                words[-1] += word
+            else:
+                words.append(word)
+        return words[:-1], words[-1]
+
+    def format_completion(self, item: CompletionItem[str]) -> str:
+        # Bash replaces only what follows the last colon, or what starts with the last `@`.
+        _, word = self.get_completion_args()
+        kept = max(word.rfind(":") + 1, word.rfind("@"))
+        return f"{item.type},{item.value[kept:]}"
 
 
-class FishCompleter(FishComplete):
+class _WholeWords(ShellComplete):
+    """Keeps the `--option=` of a word, because zsh and fish replace all of it."""
+
+    def get_completions(self, args: list[str], incomplete: str) -> list[CompletionItem[str]]:
+        items = super().get_completions(args, incomplete)
+        option, equals, _ = incomplete.partition("=")
+        for item in items:
+            if equals and option.startswith("-") and item.type == "plain":
+                item.value = f"{option}={item.value}"
+        return items
+
+
+class ZshCompleter(_WholeWords, ZshComplete):
+    """Completion for zsh."""
+
+
+class FishCompleter(_WholeWords, FishComplete):
     """Completion for fish that allows commas in candidates and descriptions."""
 
     source_template = FishComplete.source_template.replace(
@@ -45,7 +74,7 @@ class FishCompleter(FishComplete):
 
 _SHELLS: Final[dict[str, type[ShellComplete]]] = {
     "bash": BashCompleter,
-    "zsh": ZshComplete,
+    "zsh": ZshCompleter,
     "fish": FishCompleter,
 }
 

@@ -5,6 +5,7 @@ from typing import Any
 
 import click
 
+from springtide.cli.completion_hooks import complete_namespace
 from springtide.cli.exit_codes import INCOMPLETE
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
@@ -24,6 +25,7 @@ from springtide.cli.options import (
     default="default",
     show_default=True,
     metavar="NAME",
+    shell_complete=complete_namespace,
     help="Namespace of the dry-run pod that tests the webhook.",
 )
 @request_timeout_option

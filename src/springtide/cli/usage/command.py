@@ -5,6 +5,7 @@ from typing import Any, Final
 import click
 
 from springtide.base.labels import label_key_errors
+from springtide.cli.completion_hooks import complete_namespace
 from springtide.cli.exit_codes import INCOMPLETE
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
@@ -78,7 +79,12 @@ class _Rows(SuggestingChoice):
     help="Rows of the table and of CSV. JSON and YAML have all but those of a pod label.",
 )
 @click.option(
-    "-n", "--namespace", default="", metavar="NAME", help="Count only the pods in this namespace."
+    "-n",
+    "--namespace",
+    default="",
+    metavar="NAME",
+    shell_complete=complete_namespace,
+    help="Count only the pods in this namespace.",
 )
 @click.option(
     "-l", "--selector", default="", help="Count only the pods with these labels, as in kubectl."

@@ -6,7 +6,7 @@ from typing import Any, Final
 import click
 from click.core import ParameterSource
 
-from springtide.cli.completion.hooks import complete_job
+from springtide.cli.completion_hooks import complete_job
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
     STDIN,

@@ -63,11 +63,16 @@ def single_context(name: str, cluster: Fields, user: Fields, *, user_file: str =
 
 def load_kubeconfig(path: str, context: str, *, environ: Mapping[str, str]) -> Kubeconfig | None:
     """Return the selected context, or None without a kubeconfig. Raises `KubeconfigError`."""
-    files = [_read(Path(path))] if path else [_read(p) for p in default_kubeconfigs(environ)]
+    files = _read_all(path, environ)
     if not files:
         return None
     merged = _merge(files)
     return _select_context(merged, context)
+
+
+def context_names(path: str, environ: Mapping[str, str]) -> list[str]:
+    """Return the names of all contexts. Raises `KubeconfigError`."""
+    return list(_merge(_read_all(path, environ))["contexts"])
 
 
 def replace_values(path: Path, changes: Mapping[tuple[str, str], str]) -> None:
@@ -105,6 +110,10 @@ def replace_values(path: Path, changes: Mapping[tuple[str, str], str]) -> None:
 def _drain(pipe: Path, _inode: int) -> bytes:
     """Keep a pipe's content, because the kubeconfig is loaded again to renew credentials."""
     return pipe.read_bytes()
+
+
+def _read_all(path: str, environ: Mapping[str, str]) -> list[Fields]:
+    return [_read(Path(path))] if path else [_read(p) for p in default_kubeconfigs(environ)]
 
 
 def _read(path: Path) -> Fields:
