@@ -77,24 +77,27 @@ async def _jobs(connection: kube.KubeConnection, query: _Query, default: str) ->
         return []
     if kind:
         return [typed + item.name for item in await _list(connection, kind, namespace)]
-    # The old ReplicaSets of each Deployment would make the longest list.
-    kinds = sorted(_WORKLOADS - {"ReplicaSet"})
-    slots = asyncio.Semaphore(CONCURRENCY_MAX)
-
-    async def list_in_turn(kind: str) -> list[Metadata]:
-        async with slots:
-            return await _list(connection, kind, namespace)
-
-    lists = await asyncio.gather(*map(list_in_turn, kinds))
-    names = []
-    for kind, items in zip(kinds, lists, strict=True):
-        for item in items:
-            if any(owner.kind in _WORKLOADS for owner in item.owner_references):
-                continue
-            names.append(f"{kind.lower()}/{item.name}")
-            if query.incomplete:
-                names.append(typed + item.name)
+    workloads = await _workloads(connection, namespace)
+    names = [f"{kind.lower()}/{name}" for kind, name in workloads]
+    # An empty word would be offered each job twice.
+    if query.incomplete:
+        names += (typed + name for _, name in workloads)
     return names
+
+
+async def _workloads(connection: kube.KubeConnection, namespace: str) -> list[tuple[str, str]]:
+    """Return the kinds and names of the workloads that are not part of another."""
+    slots, found = asyncio.Semaphore(CONCURRENCY_MAX), []
+
+    async def add(kind: str) -> None:
+        async with slots:
+            for item in await _list(connection, kind, namespace):
+                if not any(owner.kind in _WORKLOADS for owner in item.owner_references):
+                    found.append((kind, item.name))
+
+    # The old ReplicaSets of each Deployment would make the longest list.
+    await asyncio.gather(*map(add, _WORKLOADS - {"ReplicaSet"}))
+    return found
 
 
 async def _list(connection: kube.KubeConnection, kind: str, namespace: str) -> list[Metadata]:
