@@ -92,7 +92,8 @@ async def _workloads(connection: kube.KubeConnection, namespace: str) -> list[tu
     async def add(kind: str) -> None:
         async with slots:
             for item in await _list(connection, kind, namespace):
-                if not any(owner.kind in _WORKLOADS for owner in item.owner_references):
+                owners = {owner.kind for owner in item.owner_references}
+                if owners.isdisjoint(_WORKLOADS):
                     found.append((kind, item.name))
 
     # The old ReplicaSets of each Deployment would make the longest list.
