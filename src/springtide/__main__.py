@@ -1,8 +1,13 @@
 """Entry points for `springtide`, `kubectl springtide` and `python -m springtide`."""
 
 import gc
+import os
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Final, NoReturn
+
+from springtide.base.interrupts import is_interrupt
 
 INTERRUPTED: Final = 130
 SHORT_LIVED: Final = frozenset({
@@ -20,12 +25,10 @@ def main() -> NoReturn:
     if SHORT_LIVED.issuperset(sys.argv[1:2]) or sys.argv[1:3] == ["gang", "plan"]:
         gc.disable()
     try:
-        from springtide.cli.main import main as run  # noqa: PLC0415
+        with _exit_on_interrupt():
+            from springtide.cli.main import main as run  # noqa: PLC0415
 
-        run()
-    except KeyboardInterrupt:
-        # Interrupted outside click's own handler: during imports or at exit.
-        sys.exit(INTERRUPTED)
+            run()
     finally:
         if not gc.isenabled():
             # The interpreter collects at exit even so, unless the objects are frozen.
@@ -35,9 +38,31 @@ def main() -> NoReturn:
 def complete() -> NoReturn:
     """Handle a completion request from kubectl."""
     gc.disable()
-    from springtide.cli.main import complete as run  # noqa: PLC0415
+    with _exit_on_interrupt():
+        from springtide.cli.main import complete as run  # noqa: PLC0415
 
-    run()
+        run()
+
+
+@contextmanager
+def _exit_on_interrupt() -> Iterator[None]:
+    """Handle the interrupts that click does not see, such as those during imports and at exit."""
+    print_unraisable = sys.unraisablehook
+
+    def on_unraisable(event: "sys.UnraisableHookArgs") -> None:
+        # Python would print an interrupt in a finalizer or a weak reference's callback, and go on.
+        if is_interrupt(event.exc_value):
+            os._exit(INTERRUPTED)
+        print_unraisable(event)
+
+    sys.unraisablehook = on_unraisable
+    try:
+        yield
+    except BaseException as error:
+        # After an interrupt, `SystemExit` already has the right code.
+        if isinstance(error, SystemExit) or not is_interrupt(error):
+            raise
+        sys.exit(INTERRUPTED)
 
 
 if __name__ == "__main__":

@@ -14,6 +14,7 @@ import click
 
 from springtide import __version__
 from springtide.base.errors import SpringtideError
+from springtide.base.interrupts import is_interrupt
 from springtide.cli.exit_codes import BROKEN_PIPE, INTERNAL_ERROR, INTERRUPTED, USAGE, CommandError
 from springtide.cli.lazy_commands import LazyCommands
 from springtide.cli.options import SuggestingGroup
@@ -104,6 +105,8 @@ def _dispatch(path: str, arguments: Sequence[str]) -> int:
     try:
         return run(arguments, prog_name=program_name(path))
     except Exception as error:  # noqa: BLE001 - Python's own exit code, 1, would mean "does not fit"
+        if is_interrupt(error):
+            return INTERRUPTED
         _report_internal_error(error, is_server=not _SERVERS.isdisjoint(arguments[:1]))
         return INTERNAL_ERROR
 
@@ -143,6 +146,8 @@ def run(arguments: Sequence[str], *, prog_name: str | None = None) -> int:
         write_error(message.getvalue().removesuffix("\n"))
         return USAGE
     except SpringtideError as error:
+        if is_interrupt(error):
+            raise
         write_error(f"Error: {error}")
         return error.code if isinstance(error, CommandError) else USAGE
     except (BrokenPipeError, SystemExit):

@@ -91,9 +91,11 @@ class Overlay:
         depth = self.depth
         try:
             yield
-        finally:
             assert self.depth == depth, "an inner fork was left open"
-            self.revert()
+        finally:
+            # An exception leaves the inner forks open.
+            while self.depth >= depth:
+                self.revert()
 
     def add_node(
         self, node: Node, inventories: Mapping[str, Inventory] | None = None, *, name: str = ""

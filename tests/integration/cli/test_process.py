@@ -156,3 +156,36 @@ def test_interrupt_exits_with_130() -> None:
 
     assert code == 130
     assert b"Traceback" not in stderr
+
+
+INTERRUPTS = {
+    "clean-up fails": "try: stop()\nfinally: assert False",
+    "own error": "try: stop()\nfinally: raise SpringtideError('lost')",
+    "task group": "raise BaseExceptionGroup('', [KeyboardInterrupt()])",
+    "class body": "type('A', (), {'a': type('B', (), {'__set_name__': stop})()})",
+    "finalizer": "type('A', (), {'__del__': stop})()",
+    "exit": "atexit.register(stop)",
+}
+
+
+@pytest.mark.parametrize("code", INTERRUPTS.values(), ids=INTERRUPTS)
+def test_an_interrupt_that_python_wraps_or_drops_exits_with_130(code: str) -> None:
+    program = f"""
+import atexit, signal
+from springtide.__main__ import main
+from springtide.base.errors import SpringtideError
+from springtide.cli.main import version
+
+def stop(*_):
+    signal.raise_signal(signal.SIGINT)
+
+signal.signal(signal.SIGINT, signal.default_int_handler)
+version.callback = lambda: exec({code!r}, globals())
+main()
+"""
+
+    done = subprocess.run(
+        [sys.executable, "-c", program, "version"], capture_output=True, text=True, check=False
+    )
+
+    assert (done.returncode, done.stderr) == (130, "")

@@ -94,6 +94,7 @@ def test_a_trial_is_reverted_even_if_it_fails(overlay: Overlay) -> None:
     def fail() -> None:
         with overlay.trial():
             overlay.hold(holding("new"))
+            overlay.fork()
             raise ZeroDivisionError
 
     with pytest.raises(ZeroDivisionError):
