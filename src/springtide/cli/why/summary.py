@@ -1,7 +1,6 @@
 """The default output of `springtide why`: an answer for each job or pod, or the waiting jobs."""
 
 import shlex
-import textwrap
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 from itertools import islice
@@ -156,14 +155,19 @@ def waiting_table(waiting: WaitingJobs, style: TableStyle, now_s: float) -> Iter
     rows = [_row(job, now_s) for job in jobs]
     widths = [max(map(len, column)) for column in zip(_HEADERS, *rows, strict=True)]
     if style.width:
-        # A long name pushes its own row aside, and is never cut.
-        widths[0] = min(widths[0], style.width - sum(widths[1:]) - len(GAP) * (len(widths) - 1))
-    lines = [click.style(_line(_HEADERS, widths, None), bold=True)] if style.has_headers else []
-    for job, row in zip(jobs, rows, strict=True):
-        text = _line((*row[:-1], ""), widths, style.width and style.width - len(row[-1]))
-        lines.append(text + click.style(row[-1], fg=_colour(job)))
+        room = style.width - sum(widths[1:]) - len(GAP) * (len(widths) - 1)
+        widths[0] = max(min(widths[0], room), len(_HEADERS[0]))
+    header = _line(_HEADERS, widths) + _HEADERS[-1]
+    lines = [click.style(header, bold=True)] if style.has_headers else []
+    for job, (name, *cells) in zip(jobs, rows, strict=True):
+        # A name is never cut. A long one gets its own line, so the cells stay under their headers.
+        is_long = len(name) > widths[0]
+        if is_long:
+            lines.append(name)
+        text = _line(["" if is_long else name, *cells], widths)
+        lines.append(text + click.style(cells[-1], fg=_colour(job)))
         if job.cause and job.verdict is not Verdict.STARTS_NOW:
-            lines.append(INDENT + _shortened(job.cause.text, style))
+            lines += paragraph(job.cause.text, width=style.width, indent=INDENT)
     if omitted := waiting.total - len(jobs):
         hint = "name one to see it" if style.is_wide else "-o wide lists more"
         lines.append(f"... and {pluralize(omitted, 'newer job')}; {hint}.")
@@ -199,25 +203,10 @@ def _row(job: JobWhy, now_s: float) -> tuple[str, str, str, str]:
     return escape_controls(name), escape_controls(wants), _age(job.created, now_s), verdict.lower()
 
 
-def _line(cells: Sequence[str], widths: Sequence[int], width: int | None) -> str:
-    """Return a row. If a long name leaves no room, the columns after it are left out."""
-    *padded, last = cells
-    line = ""
-    for index, cell in enumerate(padded):
-        end = sum(widths[: index + 1]) + len(GAP) * index
-        longer = (line + cell).ljust(end) + GAP
-        if index and width and len(longer) > width:
-            break
-        line = longer
-    return line + last
-
-
-def _shortened(text: str, style: TableStyle) -> str:
-    text = escape_controls(text)
-    if style.width is None or style.is_wide:
-        return text
-    width = style.width - len(INDENT)
-    return textwrap.shorten(text, width, placeholder=" ...", break_on_hyphens=False)
+def _line(cells: Sequence[str], widths: Sequence[int]) -> str:
+    """Return a row without its last cell, which is not padded."""
+    padded = (cell.ljust(width) for cell, width in zip(cells[:-1], widths, strict=False))
+    return GAP.join(padded) + GAP
 
 
 def _age(created: str, now_s: float) -> str:

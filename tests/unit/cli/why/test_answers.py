@@ -319,17 +319,20 @@ def test_the_list_searches_for_no_change(reports, monkeypatch):
     assert "2 jobs wait" in text
 
 
-def test_a_long_name_in_the_list_stays_whole_and_drops_other_columns(reports, monkeypatch):
-    name = "n" * 50
+@pytest.mark.parametrize("columns", [50, 60, 80])
+def test_a_narrow_list_keeps_whole_names_and_causes_and_its_columns(reports, monkeypatch, columns):
+    name = "n" * 42
+    objects = [node("a"), pod(name, 9), pod("short", 9)]
+    _, unlimited = reports.text("why", objects)
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
-    monkeypatch.setenv("COLUMNS", "80")
+    monkeypatch.setenv("COLUMNS", str(columns))
 
-    _, text = reports.text("why", [node("a"), pod(name, 9), pod("short", 9)])
+    text = click.unstyle(reports.text("why", objects)[1])
 
-    rows = [line for line in click.unstyle(text).splitlines() if line.startswith("default/")]
-    assert rows[0].split() == [f"default/{name}", "never", "starts"]
-    assert "1 × 9 GPUs" in rows[1]
-    assert max(map(len, rows)) <= 80
+    header, *lines = text.split("\n\n")[1].splitlines()
+    assert text.split() == unlimited.split()
+    assert [line.index("1 × 9") for line in lines if "×" in line] == [header.index("WANTS")] * 2
+    assert max(map(len, lines)) <= columns
 
 
 @pytest.mark.parametrize(("gpus", "colour"), [(8, "green"), (9, "red")])
