@@ -1,4 +1,4 @@
-"""Springtide: elastic scheduling for accelerator clusters on Kubernetes.
+"""Springtide: why GPU jobs on Kubernetes wait, and which GPUs are wasted.
 
 Decisions are pure functions over immutable records; files, clocks and sockets are injected. The
 import contracts in `pyproject.toml` enforce the layers.

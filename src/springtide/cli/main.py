@@ -52,7 +52,7 @@ _COMMAND_MODULES: Final = {
     cls=SuggestingGroup,
     commands=LazyCommands(_COMMAND_MODULES),
     command_sections={
-        "Reports": "plan why headroom usage consolidate ui",
+        "Reports": "why usage ui plan headroom consolidate",
         "Setup and troubleshooting": "demo doctor groups profile snapshot",
         "Components": "autoscaler extender gang replicas",
         "Policy evaluation": "replay bench",
@@ -65,7 +65,16 @@ _COMMAND_MODULES: Final = {
 @click.version_option(__version__, message="springtide %(version)s")
 @click.pass_context
 def springtide(ctx: click.Context) -> None:
-    """Elastic scheduling for GPU and NPU clusters on Kubernetes."""
+    """Tell why a GPU job on Kubernetes is waiting, and when it will start. Find the GPUs that you pay
+    for and that do no work.
+
+    The reports read your current cluster, as kubectl does, and change nothing.
+
+    \b
+      springtide why      # which jobs wait, and why?
+      springtide usage    # which GPUs are wasted?
+      springtide demo     # try it without a cluster
+    """
     # BLAS is unused, and its thread pool is slow to start. `replicas` runs the user's programs,
     # which must not inherit the setting.
     if ctx.invoked_subcommand != "replicas":

@@ -98,13 +98,24 @@ def resolve_inputs(
     if paths or is_selected:
         stdin.leave_unread(was_expected=not paths and not cluster.is_named)
         return paths, cluster if is_selected else None
-    if sys.stdin is None or sys.stdin.isatty() or stdin.is_missing():
-        raise click.UsageError(
-            "No input: pass a file or directory, pipe in "
-            "'kubectl get nodes,pods,daemonsets -A -o json', or read a live cluster with -A. "
-            "If there is no ~/.kube/config, name the kubeconfig with KUBECONFIG or --kubeconfig."
-        )
+    if _is_device() or stdin.is_missing():
+        raise click.UsageError(_no_input())
     return (STDIN,), None
+
+
+def _no_input() -> str:
+    """Return what can be done without input. Without a kubeconfig, kubectl would fail too."""
+    from springtide.edge.kubeconfig_paths import default_kubeconfigs  # noqa: PLC0415 - keeps --help fast
+
+    if default_kubeconfigs(os.environ) or os.environ.get("KUBERNETES_SERVICE_HOST"):
+        return (
+            "No input: pass a file or directory, pipe in "
+            "'kubectl get nodes,pods,daemonsets -A -o json', or read a live cluster with -A."
+        )
+    return (
+        "No input, and no kubeconfig. Name one with KUBECONFIG or --kubeconfig, pass a file or "
+        "directory, or try an example cluster with 'springtide demo'."
+    )
 
 
 def is_piped() -> bool:
@@ -112,13 +123,17 @@ def is_piped() -> bool:
 
     A pipe that nothing writes to is nothing, which can take seconds to find out.
     """
+    return not _is_device() and not _standard_input().is_idle
+
+
+def _is_device() -> bool:
+    """Return whether standard input is a terminal, /dev/null or closed."""
     if sys.stdin is None or sys.stdin.isatty():
-        return False
-    try:
-        is_device = stat.S_ISCHR(os.fstat(sys.stdin.fileno()).st_mode)
-    except (OSError, ValueError):
         return True
-    return not is_device and not _standard_input().is_idle
+    try:
+        return stat.S_ISCHR(os.fstat(sys.stdin.fileno()).st_mode)
+    except (OSError, ValueError):
+        return False
 
 
 def _standard_input() -> StandardInput:

@@ -70,7 +70,7 @@ def _render(status: AutoscalerStatus, width: int | None, *, is_old: bool) -> str
         subject = "Each of the idle nodes" if names[1:] else "Idle node"
         notes.append(f"{subject} {', '.join(names)} stays: {message}.")
     if omitted := status.omitted_idle_nodes:
-        notes.append(f"And {omitted} more: springtide consolidate -A -o wide")
+        notes.append(f"And {omitted} more: springtide consolidate -o wide")
     warning = " Check that the autoscaler is running." if is_old else ""
     notes.append(f"Last updated {status.time}.{warning}")
     table = layout.table(_HEADERS, list(map(_row, status.node_groups)), width=width)

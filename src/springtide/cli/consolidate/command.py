@@ -28,7 +28,7 @@ Each node follows the rules of its autoscaler: Karpenter, Cluster Autoscaler or 
 scale-down flag that you pass applies to all nodes. Read-only.
 
 \b
-  springtide consolidate -A
+  springtide consolidate
   kubectl get -A -o json \\
     nodes,pods,pdb,jobs,rs,sts,ns,quota,limits,pc,pvc,pv,sc,csinodes \\
     | springtide consolidate

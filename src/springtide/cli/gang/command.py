@@ -49,7 +49,7 @@ def plan(ctx: click.Context, /, *, allow_incomplete: bool, **options: Any) -> No
 
     \b
       springtide gang plan examples/super-pod
-      springtide gang plan -A --previous yesterday.json
+      springtide gang plan --previous yesterday.json
 
     Exit codes: 0 every pending pod has a place, 1 some do not or the result is incomplete, 2 invalid
     usage or input, 3 cluster unreachable, 4 access denied.

@@ -21,7 +21,7 @@ gcloud, az and aws. NodeGroups in the input are ignored.
 
 \b
   springtide groups -A > groups.yaml
-  springtide plan -A --groups groups.yaml
+  springtide plan --groups groups.yaml
 
 Exit codes: 0 groups were found, 1 none was found, 2 invalid usage or input, 3 the cluster is
 unreachable, 4 access to nodes or pods is denied.

@@ -31,7 +31,7 @@ largest gang that can start. Accepts the same input as 'springtide plan', includ
 with --kubeconfig, --context or -A. Read-only.
 
 \b
-  springtide headroom -A
+  springtide headroom
   springtide headroom DIRECTORY --requests gpu=1,gpumem=16384,cpu=4,memory=16Gi
   kubectl get nodes,pods -A -o json | springtide headroom --chart
 

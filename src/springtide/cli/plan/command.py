@@ -40,7 +40,7 @@ a pipe without PATH). --kubeconfig and --context add a live cluster; -n and -A r
 other input. Read-only. Scheduler extenders are contacted only with --call-extenders.
 
 \b
-  springtide plan -A
+  springtide plan
   springtide plan --context prod job.yaml --groups groups.yaml
   springtide plan DIRECTORY
   kubectl get nodes,pods,daemonsets -A -o json | springtide plan

@@ -24,7 +24,7 @@ Reads files or standard input once, or watches a live cluster. Listens on 127.0.
 with an access token. Read-only.
 
 \b
-  springtide ui -A
+  springtide ui
   springtide ui cluster.json --export report.html
 
 Exit codes: 0 success, 2 invalid usage or input, 3 cluster unreachable, 4 access to nodes or pods

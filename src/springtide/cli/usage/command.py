@@ -63,7 +63,7 @@ class _Rows(SuggestingChoice):
     cls=SectionedCommand,
     sections={"Report": "--by --selector", **PROMETHEUS_SECTION},
     help=HELP,
-    short_help="Show who uses the devices, and their cost.",
+    short_help="Show which GPUs are wasted, and what they cost.",
 )
 @paths_argument
 @filename_option
