@@ -256,6 +256,9 @@ class DeviceCauses:
         elif running := [pod for pod in plugins if "plugin" in pod.name]:
             status = f"pod {running[0].key} runs but reports no healthy device"
             repair = f"check the driver and the log of pod {running[0].key}"
+        elif self._has_unseen_plugin(node, family, capacity):
+            status = "all are unhealthy" if capacity else "other nodes advertise theirs"
+            repair = "check the driver and the device plugin"
         else:
             status = "the input has no device plugin pod on it"
             status += (
@@ -274,23 +277,38 @@ class DeviceCauses:
             taint=taint,
         )
 
+    def _has_unseen_plugin(self, node: Node, family: str, capacity: int) -> bool:
+        """Return whether a plugin works that the input does not show, so its absence proves nothing.
+
+        A dump may lack the plugin's namespace, and Bottlerocket runs it outside of any pod.
+        """
+        if _disabling_label(node) or self._plugin_spec(family):
+            return False
+        resources = self._ledger.resources
+        for index, name in enumerate(resources.names.values):
+            # The rows after those of the nodes are templates, which prove nothing.
+            offered = resources.allocatable[index, : len(self._nodes)]
+            if accelerator_family(name) == family and offered.any():
+                return True
+        # Only a plugin gives a node its capacity.
+        return capacity > 0
+
     def _plugin_obstacle(self, node: Node, family: str) -> str:
         """Return what keeps the plugin's DaemonSet off a node, as far as the input shows."""
-        labels = node.labels
-        for key, value in _PLUGIN_OFF_LABELS:
-            if labels.get(key) == value:
-                return f"the label {key}={value} turns the plugin off"
-        if (value := labels.get(_OPERATOR_SELECTOR, "true")) != "true":
-            return f"its DaemonSet selects {_OPERATOR_SELECTOR}=true, which is {value} there"
-        if family not in self._plugin_specs:
-            self._plugin_specs[family] = self._plugin_spec(family)
-        if (plugin := self._plugin_specs[family]) is None:
+        if label := _disabling_label(node):
+            return label
+        if (plugin := self._plugin_spec(family)) is None:
             has_all = any(daemon.namespace == "kube-system" for daemon in self._daemon_sets)
             return "no DaemonSet is one" if has_all else ""
         name, spec = plugin
         return f"DaemonSet {name} {rule}" if (rule := _excluding_rule(spec, node)) else ""
 
     def _plugin_spec(self, family: str) -> tuple[str, PodSpec] | None:
+        if family not in self._plugin_specs:
+            self._plugin_specs[family] = self._find_plugin_spec(family)
+        return self._plugin_specs[family]
+
+    def _find_plugin_spec(self, family: str) -> tuple[str, PodSpec] | None:
         """Return the name and template of the plugin's DaemonSet, or else as one of its pods shows."""
         pod = self.running_plugin(family)
         name = pod.owner.name if pod and pod.owner else ""
@@ -324,6 +342,16 @@ class DeviceCauses:
 
 def _is_plugin(daemon: DaemonSet, family: str) -> bool:
     return "plugin" in daemon.name and is_plugin_name(daemon.key, family)
+
+
+def _disabling_label(node: Node) -> str:
+    """Return how a label keeps the plugin off a node, or ''."""
+    for key, value in _PLUGIN_OFF_LABELS:
+        if node.labels.get(key) == value:
+            return f"the label {key}={value} turns the plugin off"
+    if (value := node.labels.get(_OPERATOR_SELECTOR, "true")) != "true":
+        return f"its DaemonSet selects {_OPERATOR_SELECTOR}=true, which is {value} there"
+    return ""
 
 
 def _repelling_taint(daemon: DaemonSet, node: Node) -> Taint | None:

@@ -134,6 +134,37 @@ def test_a_node_that_advertises_nothing_is_described_by_its_plugin(labels, pods,
     assert sentences(result).endswith(expected)
 
 
+CHECK = "check the driver and the device plugin on node gpu-1"
+RUN = "run the NVIDIA device plugin on node gpu-1"
+
+
+@pytest.mark.parametrize(
+    ("others", "pods", "status", "repair"),
+    [
+        ([], [], "the input has no device plugin pod on it", RUN),
+        ([node("gpu-2", others={GPU: 1})], [], "other nodes advertise theirs", CHECK),
+        (
+            [node("gpu-2", others={GPU: 1})],
+            [daemon("nvidia-device-plugin-a", on="gpu-2")],
+            "the input has no device plugin pod on it",
+            RUN,
+        ),
+    ],
+)
+def test_a_missing_plugin_pod_is_no_cause_if_working_nodes_show_none(others, pods, status, repair):
+    result = explained([node("gpu-1", labels=PRESENT), *others], pod(gpu=2), *pods)
+
+    assert status in sentences(result)
+    assert result.changes[0].text.startswith(repair)
+
+
+def test_a_node_with_only_unhealthy_devices_is_not_said_to_lack_a_plugin():
+    result = explained([degraded(0)], pod(gpu=1))
+
+    assert sentences(result).endswith("advertises none: all are unhealthy")
+    assert result.changes[0].text == CHECK
+
+
 def test_a_plugin_that_fails_on_a_cpu_node_is_not_blamed_for_full_gpu_nodes():
     nodes = [node("cpu-1"), node("gpu-1", others={GPU: 1})]
 

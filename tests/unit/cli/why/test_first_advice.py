@@ -166,7 +166,7 @@ PLANTED = {
         [node(offers={GPU: "0"})],
         {},
         "advertises none",
-        "Run the NVIDIA device plugin on node own-1.",
+        "Check the driver and the device plugin on node own-1.",
     ),
     "devices in use": (
         [node(), neighbour({GPU: "4"})],
@@ -307,7 +307,11 @@ def test_broken_node_is_blamed_for_the_profile_that_its_label_promises(reports):
     ("state", "cause", "first"),
     [
         ("cordoned", "is cordoned", "Uncordon node own-2."),
-        ("no device plugin", "does not offer all", "Run the NVIDIA device plugin on node own-2."),
+        (
+            "no device plugin",
+            "does not offer all",
+            "Check the driver and the device plugin on node own-2.",
+        ),
     ],
 )
 @pytest.mark.parametrize("pods", [2, 3])
@@ -356,7 +360,11 @@ def test_cordoned_node_that_is_also_full_is_named_with_both(reports):
     ("state", "also", "advice"),
     [
         ({"unschedulable": True}, "own-1, which is also cordoned", "Restore node own-1"),
-        ({"offers": {GPU: "0"}}, "own-1, and own-1 has NVIDIA", "and run the NVIDIA device plugin"),
+        (
+            {"offers": {GPU: "0"}},
+            "own-1, and own-1 has NVIDIA",
+            "and check the driver and the device plugin",
+        ),
     ],
 )
 def test_only_node_that_is_tainted_and_broken_is_named_with_both(reports, state, also, advice):
