@@ -31,6 +31,7 @@ def test_a_pod_waits_on_a_real_cluster_and_then_counts_as_usage(planes, page, se
         plane.create(PODS, a_pod("train", limits=({GPU: "2"},)))
         page.get_by_role("link", name="Waiting 1", exact=True).click()
         expect(page.get_by_role("main")).to_contain_text("default/train")
+        expect(page.get_by_role("table", name="Timeline")).to_contain_text("Pod train: created")
 
         plane.request("DELETE", f"{PODS}/holder", {"gracePeriodSeconds": 0})
         page.get_by_role("link", name="Overview").click()

@@ -33,7 +33,7 @@ def test_suspended_job_waits_for_quota_and_then_counts_as_usage(planes, page, se
     page.get_by_role("link", name="Waiting").click()
 
     row = page.get_by_role("row", name="ml/second")
-    for text in "2 × gpu=2", "Waits for quota", "3 used, 1 left":
+    for text in "2 × 2 GPUs", "Waits for quota", "3 used, 1 left":
         expect(row).to_contain_text(text)
     # Playwright occupies this thread's event loop.
     with ThreadPoolExecutor(1) as pool:

@@ -90,7 +90,7 @@ def test_overview_has_the_totals_of_usage_and_ranks_the_findings(page, mixed_url
     findings = region(page, "Needs attention").get_by_role("listitem")
     expect(findings.get_by_role("heading")).to_have_text(
         [
-            "Can never start: 1 job",
+            "Never starts: 1 job",
             "Not ready: 1 node, 8 devices unavailable",
             "Waits for quota: 1 job",
             "Device faults: 1 node, 1 device unavailable",
@@ -202,14 +202,13 @@ def test_waiting_jobs_have_the_verdicts_of_why(page, mixed_url, cli, mixed):
     open_view(page, f"{mixed_url}#view=waiting")
 
     never, queued, scaling = rows(page, "Waiting jobs")
-    assert never[1:4] == ["1 × gpu=6 cpu=48 memory=384Gi", "2 d", "Can never start"]
-    assert never[4] == verdicts[0]["cause"]["text"]
+    assert (never[1], never[3:5]) == ("1 × 6 L4", ["Never starts", "See the answer"])
     assert queued[3:] == [
         "Waits for quota",
         "The queue research/main lacks quota for 16 more GPUs.",
         f"research/mainh100: {research['used']} used, {research['quotaLeft']} left",
     ]
-    assert scaling[3:5] == ["Starts after a scale-up", verdicts[1]["cause"]["text"]]
+    assert scaling[3:5] == ["Needs new nodes", verdicts[1]["cause"]["text"]]
     for verdict in verdicts:
         page.get_by_role("link", name=verdict["job"].partition("/")[2]).click()
         expect(region(page, "Verdict").locator(".lead")).to_have_text(verdict["answer"])
@@ -250,12 +249,10 @@ def test_pending_pods_are_explained_as_by_why(page, url, cli, cluster):
     for entry in entries:
         page.goto(f"{url}#view=pending&pod={entry['pods'][0]}")
 
-        for text in (
-            entry["pods"][0],
-            entry["answer"],
-            *(change["text"] for change in entry["changes"]),
-        ):
-            expect(region(page, "Verdict")).to_contain_text(text)
+        # A change is either among the job's advice, as a sentence, or listed for the pod.
+        for change in entry["changes"]:
+            expect(region(page, "Verdict")).to_contain_text(change["text"], ignore_case=True)
+        expect(region(page, "Verdict")).to_contain_text(entry["message"])
         assert [row[1:] for row in rows(page, "Rejection reasons")] == [
             [str(len(verdict["nodes"])), verdict["sentence"] or "–"]
             for verdict in entry["verdicts"]

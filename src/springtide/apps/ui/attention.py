@@ -11,12 +11,18 @@ from springtide.apps.plan import PlanReport
 from springtide.apps.plan.compose import format_added
 from springtide.apps.plan.moves_report import describe_moves
 from springtide.apps.ui.autoscaler import AutoscalerState
-from springtide.apps.ui.waiting import CAUSES, WaitingJob
+from springtide.apps.ui.waiting import WaitingJob
 from springtide.apps.usage.accounts import NodeAccount
 from springtide.apps.usage.node_status import STARTING
 from springtide.apps.usage.report import NodeStatus, NodeUsage, UsageReport
 from springtide.apps.usage.savings import wasting_pools, working_nodes
-from springtide.apps.why.report import HELD_UP, Verdict, without_subject
+from springtide.apps.why.report import (
+    GETTING_ROOM,
+    HELD_UP,
+    VERDICT_TITLES,
+    Verdict,
+    without_subject,
+)
 from springtide.base.formatting import join_truncated, pluralize
 from springtide.model.prices import HOURS_PER_MONTH
 
@@ -28,7 +34,8 @@ _NODE_TITLES: Final[Mapping[NodeStatus, tuple[Severity, str]]] = {
     NodeStatus.CORDONED: ("info", "Cordoned"),
 }
 _NO_CONCERN: Final = frozenset(
-    CAUSES[key] for key in (Verdict.STARTS_NOW, Verdict.AFTER_SCALE_UP, Verdict.AFTER_PREEMPTION)
+    VERDICT_TITLES[verdict]
+    for verdict in (*GETTING_ROOM, Verdict.SCHEDULED, Verdict.AFTER_PREEMPTION)
 )
 
 
@@ -84,21 +91,13 @@ def _jobs(jobs: Sequence[WaitingJob]) -> Iterator[AttentionItem]:
             severity="error" if oldest.verdict is Verdict.NEVER or cause == HELD_UP else "warning",
             title=f"{cause}: {pluralize(len(members), 'job')}",
             detail=_example(f"{name} {without_subject(oldest.answer)}", len(members) - 1),
-            remedy=oldest.remedy or _default_remedy(oldest),
+            remedy=oldest.remedy,
             link={"view": "waiting", "cause": cause},
         )
 
 
 def _example(text: str, others: int) -> str:
     return f"For example, {text}" if others else text
-
-
-def _default_remedy(job: WaitingJob) -> str:
-    if job.verdict is Verdict.WAITS_FOR_QUOTA:
-        return "Raise the quota, or wait for the jobs that hold it."
-    if job.verdict is Verdict.WAITS_FOR_NODES:
-        return "Allow more nodes, or wait for other jobs to end."
-    return f"See springtide why -A {job.pods[0]}."
 
 
 def _nodes(nodes: Sequence[NodeUsage]) -> Iterator[AttentionItem]:

@@ -74,6 +74,8 @@ class ReportFeed:
             while not self._is_closed:
                 changed = self._changed
                 sections = {name: self._section(name) for name in names if name in self._reports}
+                if "ages" in names and self._reports:
+                    sections |= encode_sections(ages=self._ages())
                 sections |= encode_sections(status=self._status_of(needed))
                 update = {name: data for name, data in sections.items() if sent.get(name) != data}
                 sent |= update
@@ -143,6 +145,13 @@ class ReportFeed:
             stale=self._status.stale or next(errors, ""),
             updating=tuple(name for name in self._outdated(self._version) if name in needed),
         )
+
+    def _ages(self) -> dict[str, str]:
+        # A file's jobs do not age. A cluster's do, even while nothing is counted again.
+        now_s = self._reports["presentS"]
+        if self._status.is_live:
+            now_s = self.builder.wall_clock.unix_s()
+        return self.builder.ages(self._reports["waiting"], now_s)
 
     def _section(self, name: str) -> msgspec.Raw:
         report = self._reports[name]

@@ -4,7 +4,7 @@ Sections are *counted* after each change, from the nodes that changed; *simulate
 the whole cluster; or *derived* from the latest of both.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -22,7 +22,13 @@ from springtide.apps.ui.attention import attention
 from springtide.apps.ui.autoscaler import autoscaler_state
 from springtide.apps.ui.device_states import NodeAnnotator, states_by_model
 from springtide.apps.ui.gangs import GangTracker
-from springtide.apps.ui.waiting import QueueQuotas, jobs_to_evaluate, pending_jobs, waiting_jobs
+from springtide.apps.ui.waiting import (
+    QueueQuotas,
+    WaitingJob,
+    jobs_to_evaluate,
+    pending_jobs,
+    waiting_jobs,
+)
 from springtide.apps.usage.devices import DeviceLister
 from springtide.apps.usage.run import UsageCounter
 from springtide.apps.usage.samples.history import Measurement
@@ -31,12 +37,14 @@ from springtide.apps.why.report import JobWhy
 from springtide.apps.why.run import explain
 from springtide.apps.why.selection.job_selection import new_jobs
 from springtide.apps.why.selection.pod_names import PodSelection
+from springtide.apps.why.selection.waiting import with_scheduled
 from springtide.base.clock import WallClock
 from springtide.base.escaping import escape_json_controls
 from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng
 from springtide.model.prices import PriceSettings
 from springtide.state.cluster_state import ClusterState, build_cluster_state
 from springtide.state.evaluation import Evaluation
+from springtide.state.present import present_s
 from springtide.state.queues.admission import Queues
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import DecodedInput
@@ -55,6 +63,7 @@ SECTIONS: Final[Mapping[str, tuple[str, ...]]] = {
     "autoscaler": (),
     "waitingCount": (),
     "waiting": ("plan", "why", "quotas"),
+    "ages": (),
     "attention": ("plan", "why", "consolidation"),
     "plan": ("plan",),
     "why": ("plan", "why"),
@@ -134,7 +143,10 @@ def derive(reports: Reports) -> Reports:
 
 
 class ReportBuilder:
-    """Builds the reports for successive states of one cluster. Only one thread may `count`."""
+    """Builds the reports for successive states of one cluster. Only one thread may `count`.
+
+    `format_age` is that of the list of `why`, which is in a higher layer.
+    """
 
     def __init__(
         self,
@@ -143,6 +155,7 @@ class ReportBuilder:
         group_by_label: str,
         previous: DecodedInput,
         prices: PriceSettings = _LIST_PRICES,
+        format_age: Callable[[str, float], str] = lambda created, _now_s: created,
     ) -> None:
         self.policies = policies
         self.measurement: Measurement | None = None
@@ -150,6 +163,7 @@ class ReportBuilder:
         """For a live cluster, its API server's."""
         self._label = group_by_label
         self._prices = prices
+        self._format_age = format_age
         self._gangs = GangTracker(previous, policies)
         self._devices, self._usage = DeviceLister(), UsageCounter()
         self._annotator = NodeAnnotator()
@@ -169,6 +183,7 @@ class ReportBuilder:
         for name in SIMULATED:
             reports[name] = self.simulate(name, decoded, reports["counted"])
         reports |= derive(reports)
+        reports["ages"] = self.ages(reports["waiting"], reports["presentS"])
         return encode_sections(**{name: reports[name] for name in SECTIONS})
 
     def count(
@@ -197,7 +212,12 @@ class ReportBuilder:
             "resources": what_if.device_resources(state),
             "autoscaler": autoscaler_state(decoded, autoscaler_namespace, now_s),
             "jobs": jobs,
+            "presentS": present_s(decoded),
         }
+
+    def ages(self, jobs: Sequence[WaitingJob], now_s: float) -> dict[str, str]:
+        """Return the age of each job. It is a section of its own, as it changes while the jobs do not."""
+        return {job.job: self._format_age(job.created, now_s) for job in jobs}
 
     def simulate(  # noqa: PLR0911 - one case for each simulation
         self, name: str, decoded: DecodedInput, counted: CountedUsage | None = None
@@ -228,6 +248,16 @@ class ReportBuilder:
             case _:
                 assert name == "gangs", name
                 return self._gangs.report(decoded, self.wall_clock.unix_s())
+
+    def explain_job(self, decoded: DecodedInput, label: str) -> JobWhy | None:
+        """Return the answer of `why` for this job alone, or None if it no longer waits."""
+        jobs = [job for job in pending_jobs(decoded) if job.label == label]
+        if not jobs:
+            return None
+        # A bare pod is named by its key, and gets a verdict only as one of the request's jobs.
+        names = PodSelection(pods=(label.removeprefix("Pod/"),))
+        request = why.WhyRequest(names=names, jobs=with_scheduled(jobs, decoded.pods))
+        return next(iter(self._why(decoded, request, None).jobs), None)
 
     def plan_pods(self, decoded: DecodedInput, size: str, count: int) -> PlanReport:
         """Plan with `count` more pods. Raises the errors of `with_pods`."""

@@ -88,10 +88,19 @@ def build_application(feed: ReportFeed, token: str) -> Starlette:
             return PlainTextResponse(escape_lines(str(error).removeprefix("--requests ")), 400)
         return Response(encode(report), media_type="application/json")
 
+    async def job(request: Request) -> Response:
+        label = request.query_params.get("name", "")
+        try:
+            report = await feed.what_if(partial(feed.builder.explain_job, label=label))
+        except SpringtideError as error:
+            return PlainTextResponse(escape_lines(str(error)), 400)
+        return Response(encode(report), media_type="application/json")
+
     return Starlette(
         routes=[
             Route("/", _require_token(page, token)),
             Route("/events", _require_token(events, token)),
+            Route("/job", _require_token(job, token)),
             Route("/what-if", _require_token(what_if, token), methods=["GET", "POST"]),
         ],
         middleware=[Middleware(TrustedHostMiddleware, allowed_hosts=[LOOPBACK, "localhost"])],

@@ -10,10 +10,21 @@ from msgspec.structs import replace
 
 from springtide.apps.headroom.display_names import format_requests, requests_of
 from springtide.apps.headroom.report import QueueRoom
-from springtide.apps.why.report import HELD_UP, Advice, JobWhy, PodWhy, State, Verdict, WhyReport
+from springtide.apps.why.report import (
+    HELD_UP,
+    VERDICT_TITLES,
+    Advice,
+    JobWhy,
+    PodDemand,
+    PodWhy,
+    State,
+    Verdict,
+    WhyReport,
+)
 from springtide.apps.why.selection.job_selection import SelectedJob
 from springtide.apps.why.selection.waiting import created, unscheduled_jobs, with_scheduled
-from springtide.apps.why.wording.advice import ADVICE_MAX, pod_advice
+from springtide.apps.why.wording.advice import ADVICE_MAX, CHECKED_JOBS_MAX, pod_advice
+from springtide.apps.why.wording.demand import format_quantity, main_request
 from springtide.wire.documents import DecodedInput
 
 VERDICTS_MAX: Final = 1_000
@@ -21,23 +32,8 @@ _EVALUATING: Final = "Evaluating"
 _NO_NODE: Final = "Fits no node"
 _QUEUED: Final = "Held by its queue"
 _OTHER: Final = "Not evaluated"
-CAUSES: Final = {
-    HELD_UP: HELD_UP,
-    Verdict.NEVER: "Can never start",
-    Verdict.WAITS_FOR_NODES: "Waits for nodes",
-    _NO_NODE: _NO_NODE,
-    Verdict.WAITS_FOR_QUOTA: "Waits for quota",
-    _QUEUED: _QUEUED,
-    Verdict.WAITS_FOR_PODS: "Waits for its pods",
-    Verdict.UNKNOWN: "Unknown",
-    _OTHER: _OTHER,
-    Verdict.AFTER_PREEMPTION: "Starts after preemption",
-    Verdict.AFTER_SCALE_UP: "Starts after a scale-up",
-    Verdict.STARTS_NOW: "Starts now",
-    Verdict.SCHEDULED: "Starts now",
-    _EVALUATING: _EVALUATING,
-}
-"""The title of each verdict, or of what is known without one. The most urgent comes first."""
+_CAUSES: Final = (HELD_UP, *VERDICT_TITLES.values(), _NO_NODE, _QUEUED, _OTHER, _EVALUATING)
+"""The titles in the order of `why`, and then what is known of a job without a verdict."""
 
 
 class QueueQuotas(msgspec.Struct, frozen=True):
@@ -51,12 +47,14 @@ class WaitingJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """A workload's unscheduled `pods`. `requests` are per pod, with the number of such pods.
 
     `created` is that of the oldest pod, and empty for a manifest. `summary` is the cause in a
-    sentence, `remedy` the first advice, and `doubt` what leaves the verdict open.
+    sentence, `remedy` the first advice, and `doubt` what leaves the verdict open. `wants` are the
+    requests as `why` names them. If it `needs_check`, `why` knows more when asked about it alone.
     """
 
     job: str
     pods: Sequence[str]
     requests: Sequence[tuple[int, str]]
+    wants: Sequence[PodDemand]
     created: str
     cause: str = _EVALUATING
     verdict: Verdict | None = None
@@ -68,6 +66,7 @@ class WaitingJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     doubt: str = ""
     queue: str = ""
     quotas: Sequence[QueueRoom] = ()
+    needs_check: bool = False
 
 
 def pending_jobs(decoded: DecodedInput) -> list[SelectedJob]:
@@ -86,15 +85,19 @@ def waiting_jobs(
     """Return the jobs by cause, then by age. `why` may describe an earlier state of the cluster."""
     verdicts = {pod: entry for entry in (why.jobs if why else ()) for pod in entry.pending}
     entries = {pod: entry for entry in (why.pods if why else ()) for pod in entry.pods}
+    is_long_list = why is not None and len(why.jobs) > CHECKED_JOBS_MAX
     rows = []
     for job in jobs:
         keys, shapes = [pod.key for pod in job.pods], Counter[str]()
+        demands = Counter[tuple[str, int]]()
         for spec, count in Counter(pod.spec for pod in job.pods).items():
             shapes[format_requests(requests_of(spec))] += count
+            demands[main_request(spec)] += count
         row = WaitingJob(
             job=job.label,
             pods=keys,
             requests=[(count, text) for text, count in shapes.items()],
+            wants=[_demand(*request, pods=count) for request, count in demands.items()],
             created=created(job.pods),
         )
         explained = [entries[key] for key in keys if key in entries]
@@ -102,17 +105,24 @@ def waiting_jobs(
         if verdict := next((verdicts[key] for key in keys if key in verdicts), None):
             row = _with_verdict(row, verdict)
             row = replace(row, quotas=tuple(_quotas(job, verdict.queue, quotas)))
+            row = replace(row, needs_check=is_long_list and not verdict.starts_now)
         elif worst:
             row = _without_verdict(row, worst)
         rows.append(row)
-    order = list(CAUSES.values())
-    return sorted(rows, key=lambda row: order.index(row.cause))
+    return sorted(rows, key=lambda row: _CAUSES.index(row.cause))
+
+
+def _demand(resource: str, amount: int, *, pods: int) -> PodDemand:
+    """Name a request without its model, which only the verdict knows."""
+    text = format_quantity(resource, amount) if amount else ""
+    return PodDemand(pods=pods, resource=resource, amount=amount, text=text)
 
 
 def _with_verdict(row: WaitingJob, job: JobWhy) -> WaitingJob:
     return replace(
         row,
-        cause=CAUSES[HELD_UP if job.overdue else job.verdict],
+        cause=HELD_UP if job.overdue else VERDICT_TITLES[job.verdict],
+        wants=job.wants,
         verdict=job.verdict,
         answer=job.answer,
         summary=job.cause.text if job.cause and not job.starts_now else "",

@@ -179,9 +179,9 @@ def test_waiting_jobs_have_their_verdict_and_the_quota_of_their_cluster_queue(bu
     jobs = section(builder, example("job-check"), "waiting")
 
     assert [(job["job"], job["cause"], job["quotas"][0]["queue"]) for job in jobs] == [
-        ("Job/ml/train", "Can never start", "research"),
+        ("Job/ml/train", "Never starts", "research"),
         ("Job/ml/sweep", "Waits for quota", "research"),
-        ("Job/ml/finetune", "Starts after a scale-up", "product"),
+        ("Job/ml/finetune", "Needs new nodes", "product"),
         ("Job/ml/distill", "Starts now", "product"),
     ]
     assert jobs[1]["requests"] == [[2, "gpu=8"]]
@@ -199,6 +199,7 @@ def test_job_without_a_verdict_is_not_said_to_start(builder, monkeypatch):
         "Pod/shop/b": "Not evaluated",
         "Pod/shop/c": "Fits no node",
     }
+    assert [job["wants"][0]["text"] for job in jobs] == ["3 CPUs", "9 CPUs", "3 CPUs"]
 
 
 def test_incomplete_plan_advises_no_purchase(builder):

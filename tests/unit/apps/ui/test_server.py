@@ -19,7 +19,9 @@ def client():
     return TestClient(build_application(feed, "secret"), base_url="http://localhost:8000")
 
 
-@pytest.mark.parametrize("path", ["/?", "/events?", "/what-if?size=cpu=1&count=1&"])
+@pytest.mark.parametrize(
+    "path", ["/?", "/events?", "/job?name=Job/a/b&", "/what-if?size=cpu=1&count=1&"]
+)
 def test_every_endpoint_needs_the_token_and_a_loopback_host(client, path):
     assert client.get(f"{path}token=secret").status_code == 200
     assert client.get(path).status_code == 403

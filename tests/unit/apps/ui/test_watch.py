@@ -35,8 +35,8 @@ NODE = "gpu-a100-80g-00000"
 class RecordingBuilder(ReportBuilder):
     """Lists what it computes. The simulation named `broken` fails."""
 
-    def __init__(self):
-        super().__init__(PlacementPolicies(), group_by_label="", previous=DecodedInput())
+    def __init__(self, **options):
+        super().__init__(PlacementPolicies(), group_by_label="", previous=DecodedInput(), **options)
         self.computed, self.broken = [], ""
 
     def count(self, *arguments, **options):
@@ -53,7 +53,7 @@ class RecordingBuilder(ReportBuilder):
 class LivePage:
     def __init__(self):
         self.store, self.builder, self.data = ObjectStore(), RecordingBuilder(), {}
-        self.feed = ReportFeed(self.builder, PageStatus(source="test", read_s=0))
+        self.feed = ReportFeed(self.builder, PageStatus(source="test", read_s=0, is_live=True))
         self.store.objects |= {(kueue.GROUP, api.plural): {} for api in KUEUE_RESOURCES}
         for row in range(2):
             self.store.create(NODES, "", clusters.node(row, 1, images=0))
@@ -128,6 +128,20 @@ async def test_simulations_are_at_the_servers_time(live):
     live.builder.wall_clock = SimpleNamespace(unix_s=lambda: 1000.0)
     async with live.showing("usage"):
         assert await live.feed.what_if(present_s) == 1000
+
+
+async def test_ages_advance_with_the_servers_clock_while_nothing_is_computed(live):
+    pod = clusters.pod(0, clusters.shapes(1)[0], placed=None)
+    live.store.create(PODS, pod["metadata"]["namespace"], pod)
+    live.builder = live.feed.builder = RecordingBuilder(format_age=lambda _, now_s: f"{now_s}s")
+    live.builder.wall_clock = SimpleNamespace(unix_s=lambda: 1000)
+    async with live.showing("waiting", "ages"):
+        assert list(live.data["ages"].values()) == ["1000s"]
+
+        live.builder.wall_clock = SimpleNamespace(unix_s=lambda: 1200)
+
+        assert await live.computed() == []
+        assert list(live.data["ages"].values()) == ["1200s"]
 
 
 async def test_handshakes_and_node_locks_are_dropped_before_the_cache(live):
@@ -243,8 +257,8 @@ async def test_suspended_job_and_gated_pod_each_wait_once(live):
 
     async with live.showing("waiting"):
         assert {job["job"]: (len(job["pods"]), job["cause"]) for job in live.data["waiting"]} == {
-            "Job/ml/job": (1, "Can never start"),
-            "Pod/ml/p": (1, "Can never start"),
+            "Job/ml/job": (1, "Never starts"),
+            "Pod/ml/p": (1, "Never starts"),
         }
 
 

@@ -32,6 +32,16 @@ export async function fetchWhatIf({ manifest, ...query }) {
   }
 }
 
+/** Returns the answer of `why` for one job, or null if there is none. */
+export async function fetchJob(name) {
+  try {
+    const response = await fetch(`job${location.search}&${new URLSearchParams({ name })}`);
+    return response.ok ? await response.json() : null;
+  } catch {
+    return null;
+  }
+}
+
 function connect(sections) {
   const events = new EventSource(`events${location.search}&sections=${sections}`);
   let timer = setTimeout(reconnect, SILENCE_MS_MAX);

@@ -47,7 +47,7 @@ const VIEWS = [
     alias: "pending",
     title: "Waiting",
     show: waitingView,
-    needs: ["waiting", "nodes"],
+    needs: ["waiting", "ages", "nodes"],
     later: ["why"],
     count: () => data.waitingCount,
   },

@@ -65,7 +65,7 @@ function attention(items) {
           )
         : null,
       h("p", { class: "muted clamped", title: detail }, detail),
-      h("p", { class: "remedy clamped", title: remedy }, withCode(remedy)),
+      remedy && h("p", { class: "remedy clamped", title: remedy }, withCode(remedy)),
     );
   return [
     items.length > 0 && h("ol", { class: "findings" }, items.map(item)),

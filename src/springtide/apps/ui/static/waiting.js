@@ -1,9 +1,9 @@
 // The Waiting view: the jobs that have unscheduled pods, and the report of `springtide why`.
 
 import { h } from "preact";
-import { data } from "ui/data.js";
+import { data, fetchJob, isExported } from "ui/data.js";
 import { groupingSelect, heatmap } from "ui/heatmap.js";
-import { memoize, view } from "ui/state.js";
+import { memoize, redraw, view } from "ui/state.js";
 import {
   abbreviate,
   badge,
@@ -38,11 +38,9 @@ const TONES = {
   StartsAfterScaleUp: "info",
   StartsNow: "good",
 };
-const AGE_UNITS = [
-  ["d", 86_400],
-  ["h", 3_600],
-  ["min", 60],
-];
+const WANTS_MAX = 3;
+// The last answer for a job on its own, and the entry of the list for which it was asked.
+const alone = { key: "", verdict: null, isPending: false };
 
 const verdictBadge = (text, verdict) => badge(text, TONES[text] ?? TONES[verdict] ?? "neutral");
 
@@ -85,17 +83,26 @@ export function waitingView() {
 
 function jobTable(jobs, selected) {
   const select = (job) => (text) => link({ job, pod: "", reason: "" }, text, job === selected.job);
-  const requests = (job) =>
-    job.requests.slice(0, 3).map(([count, text]) => h("p", null, `${number(count)} × ${text}`));
+  const want = ({ pods, text }) => (text ? `${number(pods)} × ${text}` : plural(pods, "pod"));
+  const wants = (job) =>
+    h(
+      "span",
+      { title: job.requests.map(([count, text]) => `${number(count)} × ${text}`).join("\n") },
+      abbreviate(job.wants.map(want), WANTS_MAX),
+    );
+  const onClick = () => document.querySelector("[aria-label=Verdict]").scrollIntoView();
+  // The answer below states the cause of the selected job.
+  const cause = (each) =>
+    each === selected ? h("button", { class: "more", onClick }, "See the answer") : each.summary;
   const columns = {
     Job: { value: (each) => each.job, show: ({ job }) => jobName(job, select(job)) },
-    "Pods and requests": { show: requests },
-    Age: { value: ageS, show: (each) => formatAge(ageS(each)) },
+    Wants: { show: wants },
+    Age: { value: (each) => -Date.parse(each.created), show: (each) => data.ages[each.job] },
     Verdict: {
       value: (each) => each.cause,
       show: (each) => verdictBadge(each.cause, each.verdict),
     },
-    Cause: { value: (each) => each.summary },
+    Cause: { value: (each) => each.summary, show: cause },
     "Queue quota": {
       value: (each) => each.queue,
       show: (each) => [each.queue, each.quotas.map(quotaBar)],
@@ -105,16 +112,6 @@ function jobTable(jobs, selected) {
     isSortable: true,
     isSelected: (each) => each === selected,
   });
-}
-
-function ageS({ created }) {
-  const nowS = data.status.isLive ? Date.now() / 1000 : data.status.readS;
-  return created ? Math.max(0, nowS - Date.parse(created) / 1000) : null;
-}
-
-function formatAge(seconds) {
-  const [unit, size] = AGE_UNITS.find(([, size]) => seconds >= size) ?? ["s", 1];
-  return `${Math.floor(seconds / size)} ${unit}`;
 }
 
 export function quotaBar({ flavor, resource, used, quotaLeft, problem }) {
@@ -138,19 +135,59 @@ function jobDetails(job) {
     abbreviate(each.pods, 1),
     each === entry,
   ];
+  const listed = data.why?.jobs.find((each) => each.job === job.job);
+  const checked = job.needsCheck && !isExported && checkedVerdict(job);
+  const { answer, evidence, advice } = checked || job;
   return [
     panel(
       "Verdict",
       h("h3", null, jobName(job.job)),
-      h("p", { class: "lead" }, job.answer || "Evaluating…"),
-      job.evidence.length > 0 && h("p", null, job.evidence.join(" ")),
-      adviceList(job.advice),
+      h("p", { class: "lead" }, answer || "Evaluating…"),
+      evidence.length > 0 && h("p", null, evidence.join(" ")),
+      adviceList(advice),
+      job.needsCheck && !checked && muted(withCode(checkNote(job))),
       job.doubt && muted(["Incomplete: ", withCode(job.doubt)]),
+      timeline(listed?.timeline ?? []),
       entries.length > 1 && segments("Pods", entries.slice(0, 8).map(choice)),
-      entry && explanation(entry, job),
+      entry && explanation(entry, job, advice),
     ),
     entry?.verdicts.length > 0 && rejections(entry),
   ];
+}
+
+/**
+ * Checking advice takes a plan, which `why` spends only on a job that it is asked about. So ask
+ * for the selected job, one request at a time, and again only when the list says something else.
+ */
+function checkedVerdict({ job, answer, evidence, advice }) {
+  const key = JSON.stringify([job, answer, evidence, advice]);
+  if (key !== alone.key && !alone.isPending) {
+    alone.isPending = true;
+    fetchJob(job).then((verdict) => {
+      Object.assign(alone, { key, verdict, isPending: false });
+      redraw();
+    });
+  }
+  return key === alone.key && alone.verdict;
+}
+
+function checkNote({ job }) {
+  if (alone.isPending) return "Checking what would start the whole job…";
+  const command = `springtide why ${job.replace(/^Pod\//, "")}`;
+  return `To check what would start the whole job, run \`${command}\`.`;
+}
+
+function timeline(entries) {
+  const what = ({ object, text, count }) =>
+    `${object.replace(/\/(.*\/)?/, " ")}: ${text}${count > 1 ? ` (${number(count)} times)` : ""}`;
+  const columns = { Time: (each) => each.time, Actor: (each) => each.actor, What: what };
+  return (
+    entries.length > 0 && [
+      h("h3", null, "Timeline"),
+      table("Timeline", entries, columns, { size: Infinity }),
+      data.status.isLive && muted(withCode("`springtide why -o wide` adds the cluster's events.")),
+    ]
+  );
 }
 
 function adviceList(advice) {
@@ -162,14 +199,19 @@ function adviceList(advice) {
   );
 }
 
-function explanation(entry, job) {
-  const changes = entry.changes.map((each) => each.text);
+function explanation(entry, job, advice) {
+  const advised = advice.map((each) => each.text.toLowerCase()).join(" ");
+  const changes = entry.changes
+    .map((each) => each.text)
+    .filter((text) => !advised.includes(text.toLowerCase()));
+  // The answer for a job of one pod is that for the pod.
+  const own = [
+    job.pods.length > 1 && entry.answer !== job.answer && h("p", null, entry.answer),
+    !advised.includes(entry.remedy.toLowerCase()) && h("p", null, withCode(entry.remedy)),
+    changes.length > 0 && [muted("Other changes that make it fit:"), list("Changes", changes)],
+  ];
   return [
-    h("h3", null, "One pod on its own ", h("small", null, abbreviate(entry.pods))),
-    entry.answer !== job.answer && h("p", null, entry.answer),
-    entry.remedy !== job.remedy && entry.remedy && h("p", null, withCode(entry.remedy)),
-    changes.length > 0 && muted("Changes that make it fit, in the order to try them:"),
-    list("Changes", changes),
+    own.some(Boolean) && details(`One pod on its own: ${abbreviate(entry.pods)}`, own),
     entry.groups.length > 0 &&
       details(
         `Why ${plural(entry.groups.length, "node group")} cannot help`,

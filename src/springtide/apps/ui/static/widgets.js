@@ -150,7 +150,10 @@ export function table(name, rows, columns, { size, isSortable, isSelected } = {}
   const cell = (row, column) => {
     const value = column.value?.(row);
     const text = () => column.show?.(row) ?? (typeof value === "number" ? number(value) : value);
-    return h("td", { class: align(column) }, column.value && isAbsent(value) ? "–" : text());
+    const isBlank = Boolean(column.value) && isAbsent(value);
+    // On a phone, a cell shows its own label, and a blank one is left out.
+    const props = { class: isBlank ? `blank ${align(column) ?? ""}` : align(column) };
+    return h("td", { ...props, "data-label": column.title }, isBlank ? "–" : text());
   };
   const line = (row) =>
     h(
