@@ -1,5 +1,7 @@
 """Relates pods to the workloads of the input."""
 
+import re
+from datetime import datetime
 from functools import cached_property
 from typing import Final
 
@@ -12,6 +14,8 @@ from springtide.wire.k8s.job_endings import ended_condition
 from springtide.wire.k8s.job_owners import marked_job
 from springtide.wire.k8s.workloads import WorkloadEntry
 
+_CRON_RUN: Final = re.compile(r"(.+)-([0-9]{8})")
+_CRON_DELAY_S_MAX: Final = 30 * 86_400
 _CHILD_KINDS: Final = frozenset({"Job", "StatefulSet", "ReplicaSet"})
 _PARENT_LABELS: Final = {
     row.name_labels[0]: row.kind
@@ -35,6 +39,18 @@ def workload_name(pod: Pod) -> str:
     implied = implied_owners(owner, labels) if owner.kind == "ReplicaSet" else iter(())
     kind, name = next(implied, (owner.kind, owner.name))
     return f"{kind}/{pod.namespace}/{name}"
+
+
+def cron_job(pod: Pod) -> str:
+    """Name the pod's CronJob, or ''. Its Jobs end in the Unix minute for which they were due."""
+    match = pod.owner and pod.owner.kind == "Job" and _CRON_RUN.fullmatch(pod.owner.name)
+    if not match:
+        return ""
+    try:
+        delay_s = datetime.fromisoformat(pod.created).timestamp() - 60 * int(match[2])
+    except ValueError:
+        return ""
+    return match[1] if abs(delay_s) <= _CRON_DELAY_S_MAX else ""
 
 
 class PodOwners:

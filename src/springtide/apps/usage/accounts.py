@@ -1,9 +1,7 @@
 """Divides one node's devices and price among the states, and among the pods that hold them."""
 
-import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from datetime import datetime
 from typing import Final
 
 import msgspec
@@ -17,15 +15,13 @@ from springtide.base import kueue_keys
 from springtide.base.selectors import Selector
 from springtide.model.pod import Pod
 from springtide.state.checks.pods import has_hidden_request
-from springtide.state.pod_owners import workload_name
+from springtide.state.pod_owners import cron_job, workload_name
 from springtide.state.usage.holders import UNUSED_CLAIM, Fault
 from springtide.state.usage.records import CLAIM
 from springtide.state.usage.unrequested import may_use_unrequested_devices
 
 NO_LABEL: Final = "(none)"
 """The row of the pods that lack a label. No value of a label has parentheses."""
-_CRON_RUN: Final = re.compile(r"(.+)-([0-9]{8})")
-_CRON_DELAY_S_MAX: Final = 30 * 86_400
 """A number that is further from the pod's creation is something else, such as a date."""
 
 
@@ -224,16 +220,5 @@ def _charge_key(pod: Pod) -> ChargeKey:
 
 def charged_workload(pod: Pod) -> str:
     """Return `Kind/namespace/name` of the workload that pays for a pod."""
-    return _cron_job(pod) or workload_name(pod)
-
-
-def _cron_job(pod: Pod) -> str:
-    """Name the pod's CronJob, or ''. Its Jobs end in the Unix minute for which they were due."""
-    match = pod.owner and pod.owner.kind == "Job" and _CRON_RUN.fullmatch(pod.owner.name)
-    if not match:
-        return ""
-    try:
-        delay_s = datetime.fromisoformat(pod.created).timestamp() - 60 * int(match[2])
-    except ValueError:
-        return ""
-    return f"CronJob/{pod.namespace}/{match[1]}" if abs(delay_s) <= _CRON_DELAY_S_MAX else ""
+    name = cron_job(pod)
+    return f"CronJob/{pod.namespace}/{name}" if name else workload_name(pod)

@@ -146,3 +146,15 @@ def test_a_pod_that_is_yet_to_be_created_is_not_suggested(why, name):
 
     assert "job/default/train" in error
     assert "train-0" not in error
+
+
+@pytest.mark.parametrize("name", ["CronJob/default/etl", "etl"])
+def test_the_cron_job_that_usage_names_is_known_by_its_pods(why, name):
+    pod = stored_pod("run", owner="etl-29453760")
+    pod["metadata"]["creationTimestamp"] = "2026-01-01T00:00:01Z"
+
+    assert why([gpu_node("a"), pod], name) == ["CronJob/default/etl"]
+
+
+def test_a_node_is_not_taken_for_a_namespace(why):
+    assert "Only workloads and pods can be named." in why(TRAIN, "Node/a")

@@ -17,7 +17,7 @@ from springtide.base.suggestions import closest_match
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
-from springtide.state.pod_owners import PodOwners, workload_name
+from springtide.state.pod_owners import PodOwners, cron_job, workload_name
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.admission_input import ManifestObject, object_of, submitted_labels
 from springtide.wire.k8s.controllers.ownership import Ownership, implied_owners
@@ -252,6 +252,8 @@ def _jobs_of(pod: Pod) -> Iterator[tuple[str, str]]:
         yield POD_GROUP, group
     if job := marked_job(pod):
         yield job
+    if name := cron_job(pod):
+        yield "CronJob", name
     if pod.owner:
         yield pod.owner.kind, pod.owner.name
         yield from implied_owners(pod.owner, pod.labels)

@@ -139,6 +139,9 @@ def _find_by_name(
     if key is not None:
         return by_key[key]
     prefix, message = keys[-1].partition("/")[0], _not_found_message(decoded, keys[-1])
+    # No namespace has a capital. The reports also print nodes and pools as `Kind/name`.
+    if prefix[:1].isupper():
+        message = f"There is no job {name} in the input. Only workloads and pods can be named."
     namespaces = {*decoded.namespaces, *(pod.namespace for pod in decoded.pods)}
     if decoded.is_live and name.startswith(f"{prefix}/") and prefix not in namespaces:
         message += (
