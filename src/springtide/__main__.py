@@ -1,13 +1,19 @@
 """Entry points for `springtide`, `kubectl springtide` and `python -m springtide`."""
 
+from __future__ import annotations
+
 import gc
 import os
 import sys
-from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Final, NoReturn
 
 from springtide.base.interrupts import is_interrupt
+
+# An interrupt before `main` prints a traceback, and importing `typing` would double that time.
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from typing import Final, NoReturn
 
 INTERRUPTED: Final = 130
 SHORT_LIVED: Final = frozenset({
@@ -49,7 +55,7 @@ def _exit_on_interrupt() -> Iterator[None]:
     """Handle the interrupts that click does not see, such as those during imports and at exit."""
     print_unraisable = sys.unraisablehook
 
-    def on_unraisable(event: "sys.UnraisableHookArgs") -> None:
+    def on_unraisable(event: sys.UnraisableHookArgs) -> None:
         # Python would print an interrupt in a finalizer or a weak reference's callback, and go on.
         if is_interrupt(event.exc_value):
             os._exit(INTERRUPTED)
