@@ -104,6 +104,7 @@ schema: setup ## Regenerate the JSON Schemas and OpenAPI documents in docs/schem
 	$(BIN)/python tools/schema.py plan > docs/schema/plan.v1alpha1.json
 	$(BIN)/python tools/schema.py consolidate > docs/schema/consolidate.v1alpha1.json
 	$(BIN)/python tools/schema.py why > docs/schema/why.v1alpha1.json
+	$(BIN)/python tools/schema.py why-wait > docs/schema/why-wait.v1alpha1.json
 	$(BIN)/python tools/schema.py headroom > docs/schema/headroom.v1alpha1.json
 	$(BIN)/python tools/schema.py usage > docs/schema/usage.v1alpha1.json
 	$(BIN)/python tools/schema.py bench > docs/schema/bench.v1alpha1.json

@@ -23,12 +23,14 @@ from springtide.apps.replay import ReplayReport
 from springtide.apps.simulation import endpoints as simulation
 from springtide.apps.usage.report import UsageReport
 from springtide.apps.why.report import WhyReport
+from springtide.apps.why.wait.report import JobChange
 
 DIALECT: Final = "https://json-schema.org/draft/2020-12/schema"
 REPORTS: Final[dict[str, type[msgspec.Struct]]] = {
     "plan": PlanReport,
     "consolidate": ConsolidationReport,
     "why": WhyReport,
+    "why-wait": JobChange,
     "headroom": HeadroomReport,
     "usage": UsageReport,
     "bench": BenchReport,
@@ -42,7 +44,11 @@ APIS: Final[dict[str, Callable[[], dict[str, object]]]] = {
     "simulation": simulation.openapi,
 }
 """OpenAPI generator by server."""
-COMMAND_NAMES: Final = {"bench": "bench openb", "profile": "profile check"}
+COMMAND_NAMES: Final = {
+    "bench": "bench openb",
+    "profile": "profile check",
+    "why-wait": "why --wait",
+}
 """Commands whose name differs from that of their report."""
 
 

@@ -19,6 +19,8 @@ BIND_FAILED: Final = "failed"
 
 NODE_LOCK: Final = "hami.io/mutex.lock"
 """On a node: the pod that the device plugins allocate next, and when it took the lock."""
+HEARTBEATS: Final = ("hami.io/node-handshake", NODE_LOCK)
+"""The prefixes of the node annotations that are rewritten all the time."""
 
 RETRY_AT: Final = "springtide.io/retry-at"
 """On a pending pod: updated to make kube-scheduler retry it, in Unix seconds."""

@@ -72,6 +72,7 @@ class Admission(msgspec.Struct, frozen=True, kw_only=True):
     - `eviction`: how Volcano may start it although it has to wait, as a clause
     - `enqueue_limit`: for `ADMITTED`; what keeps Volcano from enqueuing it until nodes are added
     - `cause`: for `NEVER`, the part of `reason` that does not name the queue, if there is one
+    - `is_outage`: for `NEVER`; the queue admits no job at all for now, as during maintenance
     - `quota_queue`: the queue that has the quota, if that is another: Kueue's ClusterQueue
     - `quote`: what the queue's own status says
     - `is_surplus`: for `WAITING`; the job starts without these pods, which are not created
@@ -102,6 +103,7 @@ class Admission(msgspec.Struct, frozen=True, kw_only=True):
     limit: str = ""
     eviction: str = ""
     enqueue_limit: str = ""
+    is_outage: bool = False
 
     @property
     def flavors(self) -> tuple[str, ...]:

@@ -61,12 +61,18 @@ _NOTHING: Final = _Finding("PodNotEvaluated", "nothing in its namespace reports 
 
 def explain_own_objects(decoded: DecodedInput, request: WhyRequest) -> WhyReport:
     """Return the report. Raises the errors of `run`."""
+    return explain_own(decoded, evaluate_own(decoded, request), request)
+
+
+def evaluate_own(decoded: DecodedInput, request: WhyRequest) -> Evaluation:
+    scope = Scope(namespace=request.names.namespace)
+    return evaluate(decoded, request.policies, scope=scope, demand=Demand.NONE, queues=Queues.NONE)
+
+
+def explain_own(decoded: DecodedInput, evaluation: Evaluation, request: WhyRequest) -> WhyReport:
     selection = resolve_names(decoded, request.names)
-    scope = Scope(namespace=selection.namespace)
-    evaluation = evaluate(
-        decoded, request.policies, scope=scope, demand=Demand.NONE, queues=Queues.NONE
-    )
     jobs, names = select_jobs(decoded, selection)
+    jobs += request.jobs
     named = jobs if selection.pods else ()
     pods = select_pods(decoded, evaluation.state.snapshot, replace(selection, pods=names), named)
     covered = {pod.key for job in jobs for pod in job.pods}

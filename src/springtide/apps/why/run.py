@@ -92,6 +92,8 @@ class WhyRequest(msgspec.Struct, frozen=True, kw_only=True):
     """How many of the cluster's waiting jobs get a verdict, if nothing is selected."""
     is_brief: bool = False
     """Search for changes only where the default output shows them: not for each pod of a job."""
+    advises: bool = True
+    """False if only the verdicts and causes of jobs are shown."""
     now_s: float = 0.0
     """The Unix time, at which a pod's protection against moves may have expired."""
     reused: tuple[ReusedNode, ...] | None = None
@@ -111,16 +113,35 @@ def run(
     if namespaces and not (names.pods or names.selector):
         # `-n` is only the default of manifests, each of which needs a verdict.
         request = replace(request, names=replace(names, namespace=""))
-    evaluated = partial(evaluate_input, request=request, reporter=onlooker)
-    explained = partial(explain, request=request, clock=clock, reporter=onlooker)
-    if not found.has_stages:
-        return explained(evaluated(found))
-    # Imported late to keep start-up fast.
-    from springtide.apps.why.worst_stage import at_worst_stages  # noqa: PLC0415
-    from springtide.state.stages import stages  # noqa: PLC0415
+    return explain_stages(evaluate_stages(found, request, onlooker), request, clock, onlooker)
 
-    inputs = stages(found, _scope(request), evaluated)
-    return at_worst_stages([explained(evaluated(item)) for item in inputs])
+
+def evaluate_stages(
+    decoded: DecodedInput, request: WhyRequest, reporter: Reporter = NULL_REPORTER
+) -> Iterator[Evaluation]:
+    """Yield one evaluation for each set of new pods that run together. Most inputs have one."""
+    evaluated = partial(evaluate_input, request=request, reporter=reporter)
+    if not decoded.has_stages:
+        yield evaluated(decoded)
+        return
+    from springtide.state.stages import stages  # noqa: PLC0415 - keeps start-up fast
+
+    yield from map(evaluated, stages(decoded, _scope(request), evaluated))
+
+
+def explain_stages(
+    evaluations: Iterable[Evaluation],
+    request: WhyRequest,
+    clock: Clock,
+    reporter: Reporter = NULL_REPORTER,
+) -> WhyReport:
+    """Return the report in which each job has its worst verdict."""
+    reports = [explain(item, request, clock=clock, reporter=reporter) for item in evaluations]
+    if len(reports) == 1:
+        return reports[0]
+    from springtide.apps.why.worst_stage import at_worst_stages  # noqa: PLC0415 - keeps start-up fast
+
+    return at_worst_stages(reports)
 
 
 def evaluate_input(
@@ -190,7 +211,7 @@ def explain(
         request=request,
         explainer=explainer,
         planner=planner,
-        advises=not request.is_brief or len(queue) <= 1,
+        advises=request.advises and (not request.is_brief or len(queue) <= 1),
         clock=clock,
     )
     # A brief list shows nothing of a pod that its queue holds, and has failed with it anyway.

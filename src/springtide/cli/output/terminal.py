@@ -24,6 +24,7 @@ class Terminal(msgspec.Struct, frozen=True, kw_only=True):
     width: int | None = None
     has_colour: bool = False
     encoding: str = "utf-8"
+    can_erase: bool = False
 
     @property
     def is_utf8(self) -> bool:
@@ -51,10 +52,11 @@ class Terminal(msgspec.Struct, frozen=True, kw_only=True):
 
 def standard_output() -> Terminal:
     is_terminal = sys.stdout.isatty()
-    wants_colour = not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb"
+    has_controls = is_terminal and os.environ.get("TERM") != "dumb"
     return Terminal(
         width=max(WIDTH_MIN, _columns()) if is_terminal else None,
-        has_colour=is_terminal and wants_colour,
+        has_colour=has_controls and not os.environ.get("NO_COLOR"),
+        can_erase=has_controls,
         encoding=sys.stdout.encoding or "utf-8",
     )
 

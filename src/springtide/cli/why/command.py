@@ -1,5 +1,6 @@
 """Options and exit codes of `springtide why`."""
 
+import math
 import os
 from typing import Any, Final
 
@@ -10,6 +11,7 @@ from springtide.cli.completion_hooks import complete_job
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
     STDIN,
+    DurationParam,
     allow_incomplete_option,
     cluster_options,
     display_options,
@@ -43,6 +45,15 @@ _INPUT_OPTIONS: Final = (
     "as_user",
     "server",
 )
+_NOT_WITH_WAIT: Final = (
+    "server",
+    "server_dry_run",
+    "allow_scale_up",
+    "allow_preemption",
+    "allow_waiting",
+    "allow_incomplete",
+)
+"""These are about a prediction, and --wait ends on what has happened."""
 _SUFFIXES: Final = (".json", ".yaml", ".yml", ".gz")
 
 HELP: Final = """Say whether a job will start, why it waits, and what would help. Read-only.
@@ -58,6 +69,9 @@ PATH, -f and a pipe take the same files as 'springtide plan'. If they contain no
 current cluster; --kubeconfig or --context adds a cluster to them. If you also pass -f, -n or a cluster option,
 write a directory as ./DIRECTORY, so that it is not taken for a name.
 
+With --wait, follow jobs that have been submitted: print a line whenever a cause changes, and exit with 0 once they
+run or have succeeded, or with 1 as soon as one has failed, is deleted or can never start.
+
 If Springtide's scheduler extender runs in the cluster, it is asked about a named pod. To evaluate the pod here
 instead, pass -A, -f or a policy option.
 
@@ -66,6 +80,7 @@ instead, pass -A, -f or a policy option.
   springtide why DIRECTORY
   springtide why -f job.yaml --allow-scale-up
   springtide why -n team-a job/train
+  springtide why -n team-a job/train --wait --timeout 2h
   springtide why -n team-a pod train-0
   springtide why team-a/train-0 -f dump.json
   springtide why -f dump.json -f job.yaml
@@ -99,6 +114,12 @@ Exit codes: 0 all that is selected fits, runs or has succeeded, 1 otherwise or i
     "--selector",
     default="",
     help="Label selector of the pods to explain, as in kubectl.",
+)
+@click.option("--wait", is_flag=True, help="Follow the jobs until they run, or never will.")
+@click.option(
+    "--timeout",
+    type=DurationParam(),
+    help="Give up --wait after this long, such as 30m; 0 checks once. No limit by default.",
 )
 @click.option("--all-nodes", is_flag=True, help="Show every node and device separately.")
 @format_option(FORMATS, "Output format; 'name' prints only the pods that do not fit.")
@@ -141,6 +162,8 @@ def why(
     allow_scale_up: bool,
     allow_preemption: bool,
     allow_waiting: bool,
+    wait: bool,
+    timeout: float | None,
     **options: Any,
 ) -> None:
     from springtide.apps.why.success import passes  # noqa: PLC0415 - keeps --help fast
@@ -153,6 +176,13 @@ def why(
     flags = run.WhyFlags.from_options(options)
     if flags.pods and flags.selector:
         ctx.fail("Pod names and -l are mutually exclusive.")
+    if wait:
+        _check_wait(ctx, flags.display.output)
+        from springtide.cli.why.wait import execute  # noqa: PLC0415 - seldom needed
+
+        ctx.exit(FITS if execute(flags, math.inf if timeout is None else timeout) else DOES_NOT_FIT)
+    if timeout is not None:
+        ctx.fail("--timeout limits --wait. Add that, or use --request-timeout.")
     is_local = bool(flags.input.filenames or flags.input.groups) or _is_given(ctx, _LOCAL_OPTIONS)
     if flags.server and not flags.pods:
         ctx.fail("--server requires at least one pod name.")
@@ -170,6 +200,15 @@ def why(
         waiting=allow_waiting,
     )
     ctx.exit(FITS if is_success else DOES_NOT_FIT)
+
+
+def _check_wait(ctx: click.Context, output: str) -> None:
+    for name in _NOT_WITH_WAIT:
+        if _is_given(ctx, (name,)):
+            flag = f"--{name.replace('_', '-')}"
+            ctx.fail(f"--wait follows what the cluster does, so it cannot be combined with {flag}.")
+    if output == "name":
+        ctx.fail("--wait prints changes, not names. Use -o json, or leave out -o.")
 
 
 def _is_given(ctx: click.Context, names: tuple[str, ...]) -> bool:

@@ -39,7 +39,7 @@ def read_own_namespaces(
     read = partial(_read, error.files, session, selection, current, reporter)
     decoded = None
     with cluster_input.translate_errors():
-        for namespaces in _candidates(selection, files, default):
+        for namespaces in candidate_namespaces(selection, files, default):
             if decoded := read(namespaces):
                 break
         # In `a/b`, `a` was taken for a namespace, but may be a kind that is not modelled.
@@ -78,11 +78,13 @@ def _read(  # noqa: PLR0917 - all but the last are bound once
     decoded = decode([*files, *pages], namespace=current)
     decoded = replace(decoded, is_live=True, read_at_s=dumps[-1].read_at_s)
     with_events = cluster_input.add_events(decoded, session, set(namespaces) - {_ALL})
-    problem = _unseen(namespaces, dumps, has_events=with_events.notes == decoded.notes)
+    problem = unseen_problem(namespaces, dumps, has_events=with_events.notes == decoded.notes)
     return in_listed_order(replace(with_events, problems=(*decoded.problems, problem)))
 
 
-def _candidates(selection: PodSelection, files: DecodedInput, current: str) -> Iterator[list[str]]:
+def candidate_namespaces(
+    selection: PodSelection, files: DecodedInput, current: str
+) -> Iterator[list[str]]:
     """Yield the namespaces to try, in turn. The role `view` may cover all, but no node."""
     if selection.pods:
         yield sorted({namespace_of(name, selection.namespace) for name in selection.pods})
@@ -97,7 +99,7 @@ def _candidates(selection: PodSelection, files: DecodedInput, current: str) -> I
         yield [current]
 
 
-def _unseen(
+def unseen_problem(
     namespaces: Sequence[str], dumps: Sequence[kube.ClusterDump], *, has_events: bool
 ) -> InputProblem:
     unseen = ["nodes"] if _ALL in namespaces else ["nodes", "other namespaces"]

@@ -89,6 +89,11 @@ def execute(flags: WhyFlags, *, queries_extender: bool) -> WhyReport:
         stopwatch.end_reading()
         if report is None:
             report, now_s = _evaluate(flags, source, session, stopwatch, reporter)
+    print_answer(report, flags, stopwatch, now_s=now_s)
+    return report
+
+
+def print_answer(report: WhyReport, flags: WhyFlags, stopwatch: Stopwatch, *, now_s: float) -> None:
     table = partial(
         render,
         report,
@@ -102,7 +107,6 @@ def execute(flags: WhyFlags, *, queries_extender: bool) -> WhyReport:
     rejected = {job.job for job in report.jobs if job.cause and job.cause.kind == "Rejected"}
     shown = rejected if flags.display.output in {"table", "wide"} else ()
     print_problems([item for item in report.problems if item.object not in shown], flags.display)
-    return report
 
 
 def _with_default_namespace(flags: WhyFlags, cluster: ClusterOptions) -> WhyFlags:

@@ -40,7 +40,7 @@ from springtide.edge.cluster.kinds import TypedResource, WatchScope
 from springtide.edge.cluster.port import EventHandler
 from springtide.edge.kube.discovery import ApiDiscovery
 from springtide.edge.kube.pagination import PAGE_OBJECTS, RESTARTS_MAX, ListPage, iter_pages
-from springtide.edge.kube.retry import ApiBackoff, Sleep
+from springtide.edge.kube.retry import WAIT_MAX_S, ApiBackoff, Sleep
 from springtide.edge.kube.transport import ApiRequest, ApiResponse, ApiTransport, Query
 from springtide.edge.kube.version_index import ObjectHeader, VersionDelta, VersionIndex
 from springtide.edge.kube.watch import WatchEvent, watch_events
@@ -54,6 +54,8 @@ RETRY_AFTER_S_MAX: Final = 120.0
 WATCH_FAILURES_MAX: Final = 3
 """Consecutive watch failures that trigger a relist."""
 _WATCH_S_SHORTEST: Final = 1.0
+_POLL_PAUSE_RATIO: Final = 20
+"""A pause between two polls is at least this many times as long as the list took."""
 
 T = TypeVar("T")
 
@@ -66,11 +68,12 @@ class InformerTiming(msgspec.Struct, frozen=True, kw_only=True):
     rng: Rng
     pause: Sleep = asyncio.sleep
     silence_s_max: float = SILENCE_S_MAX
+    backoff_s_max: float = WAIT_MAX_S
 
     @property
     def backoff(self) -> ApiBackoff:
         """Return the retry backoff."""
-        return ApiBackoff(rng=self.rng, pause=self.pause)
+        return ApiBackoff(rng=self.rng, pause=self.pause, wait_s_max=self.backoff_s_max)
 
 
 class _Item(msgspec.Struct, frozen=True, gc=False):
@@ -84,6 +87,11 @@ _DECODE_ERRORS: Final = (SpringtideError, msgspec.MsgspecError, ValueError, Recu
 
 
 class Informer(Generic[T]):
+    """With `poll_s`, a kind that may be listed but not watched is listed again at that interval.
+
+    One that `notices_restore` asks for the server's version whenever its watches have been quiet.
+    """
+
     def __init__(
         self,
         transport: ApiTransport,
@@ -92,7 +100,14 @@ class Informer(Generic[T]):
         *,
         scope: WatchScope,
         timing: InformerTiming,
+        poll_s: float = 0.0,
+        notices_restore: bool = True,
     ) -> None:
+        self.is_polling = False
+        self._poll_s = poll_s
+        self._notices_restore = notices_restore
+        self._has_watched = False
+        self._list_s = 0.0
         self._transport = transport
         self._kind = kind
         self._handler = handler
@@ -105,17 +120,49 @@ class Informer(Generic[T]):
         self._quiet_watches = 0
         self._is_interrupted = False
 
+    @property
+    def version(self) -> str:
+        """Return the API version in which the kind is read."""
+        return self._kind.resource.versions[self._api_version_index]
+
+    @property
+    def pause_s(self) -> float:
+        """Return the time between two polls, or 0 if the kind is watched."""
+        return max(self._poll_s, _POLL_PAUSE_RATIO * self._list_s) if self.is_polling else 0.0
+
     async def run(self) -> Never:
         """List and watch until cancelled."""
         while True:
             try:
                 if not self._last_version:
-                    await self._list_served()
-                await self._watch()
+                    await self.sync()
+                await (self._await_poll() if self.is_polling else self._watch())
             except ClusterError as error:
+                if self._must_poll(error):
+                    self.is_polling = True
+                    continue
                 if self._needs_relist(error):
                     self._last_version = ""
                 await self._on_failure(error)
+
+    async def sync(self) -> None:
+        """Deliver the current objects, from which `run` continues. Raises `ClusterError`."""
+        started_s = self._timing.clock.monotonic_s()
+        await self._list_served()
+        self._list_s = self._timing.clock.monotonic_s() - started_s
+
+    def _must_poll(self, error: ClusterError) -> bool:
+        """Only the first watch tells: an API server that is starting forbids everything for a moment."""
+        is_forbidden = isinstance(error, ForbiddenError) and not isinstance(
+            error, UnauthorizedError
+        )
+        is_first_watch = bool(self._last_version) and not self._has_watched
+        return is_forbidden and is_first_watch and self._poll_s > 0
+
+    async def _await_poll(self) -> None:
+        self._failures = 0
+        await self._timing.pause(self.pause_s)
+        self._last_version = ""
 
     def _needs_relist(self, error: ClusterError) -> bool:
         """Return whether to relist. After a connection failure, the watch can resume."""
@@ -206,6 +253,7 @@ class Informer(Generic[T]):
         )
         async with aclosing(batches):
             async for batch in batches:
+                self._has_watched = True
                 await self._report_resumed()
                 for event in batch:
                     is_silent = False
@@ -216,7 +264,7 @@ class Informer(Generic[T]):
             )
         self._failures = 0
         self._quiet_watches = self._quiet_watches + 1 if is_silent else 0
-        if self._quiet_watches >= WATCH_FAILURES_MAX:
+        if self._notices_restore and self._quiet_watches >= WATCH_FAILURES_MAX:
             self._quiet_watches = 0
             await self._check_last_version()
 
@@ -290,8 +338,7 @@ class Informer(Generic[T]):
 
     @property
     def _path(self) -> str:
-        resource = self._kind.resource
-        return resource.path(resource.versions[self._api_version_index], self._scope.namespace)
+        return self._kind.resource.path(self.version, self._scope.namespace)
 
     @property
     def _query(self) -> list[tuple[str, str]]:

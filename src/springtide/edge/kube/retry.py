@@ -29,10 +29,11 @@ class ApiBackoff(msgspec.Struct, frozen=True, kw_only=True):
 
     rng: Rng
     pause: Sleep = asyncio.sleep
+    wait_s_max: float = WAIT_MAX_S
 
     async def wait(self, tries: int, at_least_s: float | None) -> None:
         """Sleep after `tries` failures, for at least the server's `Retry-After`."""
-        delay_s = backoff_delay(tries, WAIT_FIRST_S, WAIT_MAX_S, jitter=self.rng)
+        delay_s = backoff_delay(tries, WAIT_FIRST_S, self.wait_s_max, jitter=self.rng)
         await self.pause(max(delay_s, at_least_s or 0.0))
 
 

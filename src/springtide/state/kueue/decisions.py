@@ -540,6 +540,7 @@ class KueueDecisions:
             behind=behind,
             missing_kinds=kinds,
             cause=hold.cause,
+            is_outage=hold.is_outage,
             quote=workload.message,
             quota_queue=local.cluster_queue if local else "",
         )

@@ -33,10 +33,15 @@ class Hold(NamedTuple):
     cause: str
     remedy: str = ""
     kinds: tuple[str, ...] = ()
+    is_outage: bool = False
 
 
 def never(cause: str, remedy: str) -> Hold:
     return Hold(AdmissionState.NEVER, cause, remedy)
+
+
+def _outage(cause: str, remedy: str) -> Hold:
+    return Hold(AdmissionState.NEVER, cause, remedy, is_outage=True)
 
 
 def waiting(cause: str, remedy: str = "") -> Hold:
@@ -163,9 +168,9 @@ class KueueQueues:
         remedy = f"`kubectl describe clusterqueue {name}` shows its conditions."
         for check in queue.checks:
             if check in objects.checks and not objects.checks[check].is_active:
-                return never(f"AdmissionCheck {check} of ClusterQueue {name} is inactive", remedy)
+                return _outage(f"AdmissionCheck {check} of ClusterQueue {name} is inactive", remedy)
         if queue.inactive and not objects.has_changes:
-            return never(f'ClusterQueue {name} is inactive ("{queue.inactive}")', remedy)
+            return _outage(f'ClusterQueue {name} is inactive ("{queue.inactive}")', remedy)
         return None
 
     def _blind_spot(self, queue: QueueState) -> Hold | None:
@@ -255,4 +260,4 @@ class KueueQueues:
 
 
 def _stop(queue: str, policy: str) -> Hold:
-    return never(f"{queue} is stopped ({policy})", f"Set the stopPolicy of {queue} to None.")
+    return _outage(f"{queue} is stopped ({policy})", f"Set the stopPolicy of {queue} to None.")

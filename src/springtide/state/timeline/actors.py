@@ -3,6 +3,7 @@
 import re
 from collections.abc import Sequence
 from functools import cache
+from math import inf
 from typing import Final
 
 from springtide.model.pod import Pod
@@ -16,16 +17,26 @@ _GENERIC_WORDS: Final = frozenset({"cluster", "controller", "manager", "operator
 
 
 class Actors:
-    """A controller is known by a regular expression for the names of its pods."""
+    """A controller is known by a regular expression for the names of its pods.
+
+    `next_due_s` is when the first of the steps that were found on time becomes overdue.
+    """
 
     def __init__(self, decoded: DecodedInput, timelines: Timelines) -> None:
         self._decoded = decoded
         self._timelines = timelines
         self.pods = cache(self._pods)
+        self.next_due_s = inf
 
     def is_overdue(self, step: Step, since_s: float) -> bool:
         """Return False also if the time is unknown."""
-        return since_s > 0 and self._timelines.now_s - since_s >= step.normal_s
+        if since_s <= 0:
+            return False
+        due_s = since_s + step.normal_s
+        if self._timelines.now_s >= due_s:
+            return True
+        self.next_due_s = min(self.next_due_s, due_s)
+        return False
 
     def judge(
         self,

@@ -21,6 +21,7 @@ from springtide.wire.k8s.controllers.desired import DesiredState, Milestone, Wor
 from springtide.wire.k8s.controllers.fields import Field, to_field
 from springtide.wire.k8s.controllers.missing import desired_state, has_ended, job_size, pods_by_role
 from springtide.wire.k8s.controllers.ray import selected_cluster
+from springtide.wire.k8s.controllers.rollouts import ordinal_of
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 from springtide.wire.k8s.custom_objects import conditions_of
 from springtide.wire.k8s.workloads import WorkloadEntry
@@ -28,6 +29,8 @@ from springtide.wire.k8s.workloads import WorkloadEntry
 _HAS_PODS: Final = frozenset({"Available", "Ready", "Running"})
 _HAS_RUN: Final = _HAS_PODS | {"RayClusterProvisioned", "Restarting"}
 _REPLACE_AT_ONCE: Final = (schema.Deployment, schema.ReplicaSet, schema.ReplicationController)
+_UPDATING: Final = frozenset({"UpdateInProgress", "UpgradeInProgress"})
+"""The conditions of a LeaderWorkerSet and of a RayService."""
 _JOB_FAILED: Final = frozenset({"Failed", "FailureTarget"})
 
 
@@ -120,6 +123,17 @@ class WorkloadSteps:
         if isinstance(step, Delay):
             return replace(step, text=f"is in a rollout, and {step.text}")
         return step
+
+    def settling(self, entry: WorkloadEntry) -> Delay | None:
+        """Return what a workload whose pods are ready lacks to satisfy `kubectl rollout status`."""
+        pods = _live(self._timelines.pods(entry))
+        if pause := self._own_pods.becoming_available(pods, _min_ready_s(entry)):
+            return pause
+        for member in (entry, *self._timelines.children(entry)):
+            is_updating = _is_unseen(member) or _has_condition(member, _UPDATING)
+            if is_updating or _has_outdated_pods(member, _live(self._timelines.pods(member))):
+                return _on_time(member, Step.ROLL_OUT)
+        return None
 
     def cluster_pods(self, entry: WorkloadEntry) -> Sequence[Pod]:
         """Return the stored pods of the existing RayCluster that a job runs on."""
@@ -396,6 +410,19 @@ def _is_unseen(entry: WorkloadEntry) -> bool:
     elif not isinstance(workload, schema.Job | schema.CustomResource) and workload.status:
         observed = workload.status.observed_generation
     return isinstance(observed, int) and observed < (workload.metadata.generation or 0)
+
+
+def _has_outdated_pods(entry: WorkloadEntry, pods: Sequence[Pod]) -> bool:
+    """Return whether a StatefulSet's controller has yet to replace a pod."""
+    workload = entry.workload
+    if not (isinstance(workload, schema.StatefulSet) and workload.status):
+        return False
+    strategy, revision = workload.spec.update_strategy, workload.status.update_revision
+    if not revision or (strategy and strategy.type == "OnDelete"):
+        return False
+    partition = strategy.rolling_update.partition if strategy and strategy.rolling_update else 0
+    first, label = workload.spec.ordinals.start + (partition or 0), REVISION_LABELS["StatefulSet"]
+    return any(pod.labels.get(label) != revision for pod in pods if ordinal_of(pod) >= first)
 
 
 def _has_condition(entry: WorkloadEntry, types: frozenset[str]) -> bool:

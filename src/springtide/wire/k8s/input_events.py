@@ -165,6 +165,13 @@ def event_queries(objects: Iterable[tuple[str, str]]) -> Iterator[tuple[str, str
             yield from ((namespace, f"{_SELECTOR},involvedObject.name={n}") for n in sorted(names))
 
 
+def watch_queries(namespaces: Iterable[str]) -> Iterator[tuple[str, str]]:
+    """Yield the queries for all events of these namespaces that may explain a wait."""
+    for namespace in sorted(filter(_NAME.fullmatch, set(namespaces))):
+        yield namespace, _SELECTOR
+        yield namespace, f"reason={KILLING}"
+
+
 def kill_queries(namespaces: Iterable[str]) -> Iterator[tuple[str, str]]:
     """Yield the queries for the containers that were killed in the first few of these namespaces."""
     for namespace in sorted(filter(_NAME.fullmatch, set(namespaces)))[:NAMESPACES_MAX]:

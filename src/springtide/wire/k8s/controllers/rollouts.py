@@ -135,20 +135,20 @@ def stateful_set_rollout(
         return None
     start = spec["ordinals.start"].count(0)
     partition = spec["updateStrategy.rollingUpdate.partition"].count(0)
-    old = [pod for pod in pods if _ordinal(pod) >= start + min(partition, replicas)]
-    remaining = sum(_ordinal(pod) < start + replicas for pod in old)
+    old = [pod for pod in pods if ordinal_of(pod) >= start + min(partition, replicas)]
+    remaining = sum(ordinal_of(pod) < start + replicas for pod in old)
     added = max(0, replicas - remaining - (len(pods) - len(old)))
     # The pods of new ordinals must run before the first old one is replaced.
     steps = RolloutStep(remaining, added), RolloutStep(remaining - 1, added + 1)
     return Rollout(
         label=label,
-        old=tuple(sorted(old, key=_ordinal, reverse=True)),
+        old=tuple(sorted(old, key=ordinal_of, reverse=True)),
         first_steps=tuple(step for step in steps if step.old > 0 and step.new),
         is_fixed=True,
     )
 
 
-def _ordinal(pod: Pod) -> int:
+def ordinal_of(pod: Pod) -> int:
     suffix = pod.name.rpartition("-")[2]
     return int(suffix) if suffix.isascii() and suffix.isdecimal() else 0
 

@@ -48,10 +48,20 @@ class Ordinals(ApiStruct, frozen=True):
     start: int = 0
 
 
+class RollingUpdate(ApiStruct, frozen=True):
+    partition: int | None = None
+
+
+class UpdateStrategy(ApiStruct, frozen=True):
+    type: str = ""
+    rolling_update: RollingUpdate | None = None
+
+
 class StatefulSetSpec(ReplicaSpec, frozen=True):
     volume_claim_templates: tuple[Raw, ...] = ()
     ordinals: Ordinals = Ordinals()
     pod_management_policy: str = ""
+    update_strategy: UpdateStrategy | None = None
 
 
 class StatefulSet(ApiStruct, frozen=True, tag="StatefulSet", tag_field="kind"):

@@ -1,0 +1,63 @@
+"""Decides when to evaluate again, so that a wait costs a few percent of a core on any cluster."""
+
+from math import inf
+from typing import Final
+
+from msgspec import MsgspecError
+from msgspec.structs import replace
+
+from springtide.base.annotations import HEARTBEATS
+from springtide.base.errors import SpringtideError
+from springtide.wire.k8s.decode_cache import DecodeCache
+from springtide.wire.k8s.decoders import decode_node, decode_pod
+
+URGENT_RATIO: Final = 2
+RATIO: Final = 30
+"""A pause is this many times as long as the evaluation before it, unless the job itself has changed."""
+PAUSE_S_MIN: Final = 1.0
+RECHECK_S: Final = 300.0
+"""Events expire and an autoscaler's status goes stale without any change."""
+
+
+class Pacer:
+    """The schedule of one kind of evaluation, in seconds of a monotonic clock."""
+
+    def __init__(self) -> None:
+        self.has_changed = self.is_urgent = True
+        self._ended_s, self._cost_s = -inf, 0.0
+
+    def is_due(self, now_s: float) -> bool:
+        paused_s = now_s - self._ended_s
+        if self.is_urgent:
+            return paused_s >= URGENT_RATIO * self._cost_s
+        pause_s = PAUSE_S_MIN if self.has_changed else RECHECK_S
+        return paused_s >= max(pause_s, RATIO * self._cost_s)
+
+    def record(self, started_s: float, ended_s: float) -> None:
+        """Note an evaluation."""
+        self.has_changed = self.is_urgent = False
+        self._ended_s, self._cost_s = ended_s, ended_s - started_s
+
+
+def can_matter(kind: str, before: bytes | None, after: bytes | None) -> bool:
+    """Return whether the change of another object than the job's own can change its verdict."""
+    if before is None or after is None or kind not in {"Node", "Pod"}:
+        return True
+    essence, cache = _node_essence if kind == "Node" else _pod_essence, DecodeCache()
+    try:
+        return essence(before, cache) != essence(after, cache)
+    except (SpringtideError, MsgspecError):
+        return True
+
+
+def _node_essence(data: bytes, cache: DecodeCache) -> object:
+    node = decode_node(data, cache)
+    kept = {key: value for key, value in node.annotations.items() if not key.startswith(HEARTBEATS)}
+    return replace(node, annotations=kept)
+
+
+def _pod_essence(data: bytes, cache: DecodeCache) -> object:
+    """Return what decides the room that a pod takes, and whom it attracts or repels."""
+    pod = decode_pod(data, cache)
+    place = pod.node_name, pod.nominated_node, pod.is_finished, pod.is_terminating
+    return pod.spec, pod.labels, pod.annotations, pod.resize, place

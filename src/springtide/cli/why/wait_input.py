@@ -1,0 +1,161 @@
+"""Reads what `why --wait` follows: the names in its files, and a cluster that stays current."""
+
+from collections.abc import Collection, Iterable, Sequence
+from functools import partial
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from springtide.apps.groups import resolve_groups
+from springtide.apps.why.selection.pod_names import DEFAULT_NAMESPACE, PodSelection
+from springtide.apps.why.wait.targets import Target, submission
+from springtide.cli import cluster_input
+from springtide.cli.exit_codes import DENIED, USAGE, CommandError
+from springtide.cli.input import InputFlags, file_loader
+from springtide.cli.why.own_namespaces import candidate_namespaces, unseen_problem
+from springtide.edge import kube
+from springtide.edge.kube.mirror import ClusterMirror, ObjectChange, Objects, Select
+from springtide.state.reporting.reporter import Reporter
+from springtide.state.reporting.text import join_words
+from springtide.wire.documents import DecodedInput, decode
+from springtide.wire.k8s.api_resources import (
+    EVENTS,
+    ApiResource,
+    own_resources,
+    planning_resources,
+)
+from springtide.wire.k8s.input_events import STOCK_OUTS, watch_queries
+from springtide.wire.k8s.installation import DEPLOYMENTS
+from springtide.wire.source import InputSource
+
+OWN_KINDS: Final = frozenset(item.kind for item in (*own_resources(""), DEPLOYMENTS, EVENTS))
+_RUNTIMES: Final = frozenset({"ClusterTrainingRuntime", "ClusterServingRuntime"})
+"""These belong to no namespace, and say which pods a job has."""
+_ALL: Final = ""
+
+
+class Files(NamedTuple):
+    """The jobs in the files, those that are `skipped`, and the files that are `settings`."""
+
+    targets: list[Target]
+    skipped: list[str]
+    settings: list[InputSource]
+
+
+def read_files(paths: Sequence[str], namespace: str, reporter: Reporter) -> Files:
+    """The manifests have been applied, so only the cluster says what has become of them."""
+    files = Files([], [], [])
+    for source in file_loader(reporter)(paths):
+        decoded = decode([source], namespace=namespace)
+        if decoded.nodes or source.rest:
+            raise CommandError(
+                f"{source.name} is a dump, which never changes. --wait needs a live cluster: pass "
+                "only the jobs' manifests.",
+                USAGE,
+            )
+        targets, skipped = submission(decoded)
+        files.targets.extend(targets)
+        files.skipped.extend(skipped)
+        if not (targets or skipped or decoded.admission.submitted):
+            files.settings.append(source)
+    return files
+
+
+class LiveInput:
+    """Without the right to list all nodes and pods, it has only the namespaces of the `selection`."""
+
+    def __init__(
+        self,
+        mirror: ClusterMirror,
+        flags: InputFlags,
+        settings: Sequence[InputSource],
+        selection: PodSelection,
+    ) -> None:
+        self._mirror = mirror
+        self._flags = flags
+        self._settings = settings
+        self._selection = selection
+        self._own: list[str] = []
+
+    @property
+    def sees_cluster(self) -> bool:
+        return not self._own
+
+    def open(self, current: str) -> None:
+        """Make the first lists. `current` is the context's namespace. Raises `CommandError`."""
+        with cluster_input.translate_errors():
+            try:
+                namespaces = self._selection.namespaces or [_ALL]
+                self._mirror.add([*planning_resources(), *_deployments(namespaces)])
+            except kube.UnauthorizedError:
+                raise
+            except kube.ForbiddenError as error:
+                self._open_own(error, current or DEFAULT_NAMESPACE)
+
+    def _open_own(self, error: kube.ForbiddenError, current: str) -> None:
+        for namespaces in candidate_namespaces(self._selection, DecodedInput(), current):
+            valid = [n for n in namespaces if n == _ALL or cluster_input.is_namespace(n)]
+            resources = [item for name in valid for item in own_resources(name)]
+            try:
+                self._mirror.add([*resources, *_deployments(valid)])
+            except kube.ForbiddenError:
+                continue
+            if valid:
+                self._own = valid
+                return
+        message = f"{error} Nor may you list the pods in {join_words(namespaces)}."
+        raise CommandError(message, DENIED)
+
+    def add_events(self, namespaces: Collection[str]) -> None:
+        queries = list(watch_queries(namespaces))
+        if self._mirror.has_objects("NodePool"):
+            queries.append(STOCK_OUTS)
+        with cluster_input.translate_errors():
+            self._mirror.add([replace(EVENTS, namespace=n, field_selector=s) for n, s in queries])
+
+    def own(self, namespaces: Collection[str], nodes: Collection[str] = ()) -> DecodedInput:
+        """Return the jobs' objects in these namespaces, or in all if there are none."""
+        return self._decode(partial(_select_own, namespaces, nodes))
+
+    def last_version(self, change: ObjectChange) -> DecodedInput:
+        """Return an input with only an object that has been deleted."""
+        assert change.before is not None
+        decoded = decode(self._mirror.pages(change.resource, [change.before]))
+        return replace(decoded, is_live=True, read_at_s=self._mirror.now_s())
+
+    def whole(self) -> DecodedInput:
+        """Return all that `why` would read now."""
+        dump = self._mirror.dump()
+        decoded = decode([*self._settings, *dump.sources])
+        if not self.sees_cluster:
+            has_events = any(item.kind == EVENTS.kind for item in dump.listed)
+            problem = unseen_problem(self._own, [dump], has_events=has_events)
+            problems = (*decoded.problems, problem)
+            return replace(decoded, is_live=True, read_at_s=dump.read_at_s, problems=problems)
+        denied = tuple(item for item in dump.denied if item.kind != DEPLOYMENTS.kind)
+        decoded = cluster_input.as_live(decoded, replace(dump, sources=(), denied=denied))
+        decoded = cluster_input.add_published_groups(decoded, self._flags.cluster)
+        return resolve_groups(decoded, label=self._flags.group_by_label)
+
+    def _decode(self, select: Select) -> DecodedInput:
+        dump = self._mirror.dump(select)
+        return replace(decode(dump.sources), is_live=True, read_at_s=dump.read_at_s)
+
+
+def _deployments(namespaces: Iterable[str]) -> list[ApiResource]:
+    valid = (name for name in namespaces if name == _ALL or cluster_input.is_namespace(name))
+    return [replace(DEPLOYMENTS, namespace=name) for name in sorted(valid)]
+
+
+def _select_own(
+    namespaces: Collection[str], nodes: Collection[str], resource: ApiResource, objects: Objects
+) -> list[bytes] | None:
+    if resource.kind == "Node":
+        named = objects.get("", {})
+        return [named[name] for name in sorted(nodes) if name in named]
+    if resource.kind in _RUNTIMES:
+        return list(objects.get("", {}).values())
+    if resource.kind not in OWN_KINDS:
+        return None
+    wanted = sorted(namespaces or objects)
+    return [data for name in wanted for _, data in sorted(objects.get(name, {}).items())]

@@ -1,0 +1,225 @@
+"""A copy of a cluster's objects as JSON, which watches keep current for a synchronous command.
+
+The watches advance only during `pause`. So nothing changes while the caller works, and Ctrl-C
+interrupts that work at once.
+"""
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from springtide.edge.cluster.changes import (
+    Added,
+    Deleted,
+    InformerEvent,
+    Interrupted,
+    Resumed,
+    Updated,
+)
+from springtide.edge.cluster.errors import (
+    ClusterError,
+    ForbiddenError,
+    NotServedError,
+    UnauthorizedError,
+)
+from springtide.edge.cluster.kinds import TypedResource, WatchScope, raw
+from springtide.edge.kube.connection import KubeConnection
+from springtide.edge.kube.discovery import ApiDiscovery
+from springtide.edge.kube.dump import ClusterDump
+from springtide.edge.kube.factory import machine_timing
+from springtide.edge.kube.informer import Informer
+from springtide.edge.kube.pagination import PAGE_OBJECTS
+from springtide.edge.kube.session import ClusterSession
+from springtide.wire.k8s.api_resources import EVENTS, ApiResource
+from springtide.wire.source import InputSource
+
+POLL_S: Final = 10.0
+"""How often a kind is listed if the user may not watch it."""
+BACKOFF_S_MAX: Final = 4.0
+"""Somebody is waiting, so a server that is back must be noticed soon."""
+
+Objects = Mapping[str, Mapping[str, bytes]]
+"""By namespace, which is '' for a kind without one, and then by name."""
+Select = Callable[[ApiResource, Objects], Iterable[bytes] | None]
+"""Returns those objects of a resource that are wanted, or None to leave it out."""
+
+
+class ObjectChange(NamedTuple):
+    """A new object has no `before`, and a deleted one no `after`."""
+
+    resource: ApiResource
+    namespace: str
+    name: str
+    uid: str
+    before: bytes | None
+    after: bytes | None
+
+
+class ClusterMirror:
+    """The owner must `close` it before the session. `on_change` may be set at any time."""
+
+    def __init__(self, session: ClusterSession) -> None:
+        self.on_change: Callable[[ObjectChange], None] = lambda _: None
+        self._session = session
+        self._timing = replace(machine_timing(), backoff_s_max=BACKOFF_S_MAX)
+        self._name = ""
+        self._informers: dict[ApiResource, Informer[bytes]] = {}
+        self._objects: dict[ApiResource, dict[str, dict[str, bytes]]] = {}
+        self._unread: dict[ApiResource, ClusterError] = {}
+        self._interrupted: dict[ApiResource, ClusterError] = {}
+        self._tasks: list[asyncio.Task[object]] = []
+
+    @property
+    def interruption(self) -> ClusterError | None:
+        """Return why some kind is out of date, if any is."""
+        return next(iter(self._interrupted.values()), None)
+
+    @property
+    def polled(self) -> dict[ApiResource, float]:
+        """Return the seconds between two lists, for the resources that may not be watched."""
+        return {api: item.pause_s for api, item in self._informers.items() if item.is_polling}
+
+    def now_s(self) -> float:
+        """Return the API server's time."""
+        return self._session.now_s()
+
+    def has_objects(self, kind: str) -> bool:
+        return any(self._objects[api] for api in self._informers if api.kind == kind)
+
+    def add(self, resources: Sequence[ApiResource]) -> None:
+        """List these resources, and follow those that can be read. Raises `ClusterError`.
+
+        As for `dump_cluster`, a forbidden resource is an error only if it is essential.
+        """
+
+        async def start(connection: KubeConnection) -> None:
+            self._name = connection.name
+            discovery = ApiDiscovery(connection.get, self._timing.backoff)
+            informers: dict[ApiResource, Informer[bytes] | ClusterError] = {}
+
+            async def read(resource: ApiResource) -> None:
+                informers[resource] = await self._listed(connection, discovery, resource)
+
+            try:
+                async with asyncio.TaskGroup() as group:
+                    for resource in resources:
+                        group.create_task(read(resource))
+            except ExceptionGroup as errors:
+                for resource in resources:
+                    self._objects.pop(resource, None)
+                first = errors.exceptions[0]
+                raise first from first.__cause__
+            for resource in resources:
+                self._follow(resource, informers[resource])
+
+        self._session.run(start)
+
+    def pause(self, seconds: float) -> None:
+        """Receive changes for this long."""
+        self._session.run(lambda _: asyncio.sleep(seconds))
+        for task in self._tasks:
+            if task.done():
+                task.result()  # An informer ends only by a bug.
+
+    def dump(self, select: Select | None = None) -> ClusterDump:
+        """Return the objects as a list of the whole cluster would, or only some of them."""
+        listed, sources = [], []
+        for resource in self._informers:
+            objects = self._objects[resource]
+            items = select(resource, objects) if select else _in_listed_order(objects)
+            if items is not None:
+                listed.append(resource)
+                sources += self.pages(resource, list(items))
+        unread = self._unread.items()
+        return ClusterDump(
+            name=self._name,
+            read_at_s=self.now_s(),
+            sources=tuple(sources),
+            listed=tuple(listed),
+            denied=tuple(api for api, error in unread if not isinstance(error, NotServedError)),
+            unserved=tuple(
+                api
+                for api, error in unread
+                if isinstance(error, NotServedError) and not api.is_optional
+            ),
+        )
+
+    def pages(self, resource: ApiResource, items: Sequence[bytes]) -> list[InputSource]:
+        """Return some objects of a resource as the pages of its list."""
+        version = f"{resource.group}/{self._informers[resource].version}".removeprefix("/")
+        head = f'{{"kind":"{resource.kind}List","apiVersion":"{version}","items":['.encode()
+        name = f"cluster {self._name}, {resource.name}"
+        return [
+            InputSource(name, b"%b%b]}" % (head, b",".join(items[start : start + PAGE_OBJECTS])))
+            for start in range(0, max(len(items), 1), PAGE_OBJECTS)
+        ]
+
+    def close(self) -> None:
+        for task in self._tasks:
+            task.cancel()
+        if self._tasks:
+            self._session.run(lambda _: asyncio.wait(self._tasks))
+
+    async def _listed(
+        self, connection: KubeConnection, discovery: ApiDiscovery, resource: ApiResource
+    ) -> Informer[bytes] | ClusterError:
+        """Return an informer that has listed the resource, or why the cluster is read without it."""
+        try:
+            versions = await discovery.versions(resource)
+            if not versions:
+                return NotServedError(f"The cluster does not serve {resource.name}.")
+            informer = Informer(
+                connection,
+                TypedResource(replace(resource, versions=versions), raw),
+                partial(self._receive, resource),
+                scope=WatchScope(namespace=resource.namespace, fields=resource.field_selector),
+                timing=self._timing,
+                poll_s=POLL_S,
+                # Most kinds are always quiet, and each check is a list.
+                notices_restore=resource.is_essential,
+            )
+            self._objects[resource] = defaultdict(dict)
+            await informer.sync()
+        except ClusterError as error:
+            is_unreadable = isinstance(error, ForbiddenError | NotServedError)
+            is_unreadable &= not isinstance(error, UnauthorizedError)
+            # No cache serves events, so their list may fail where all others work.
+            if resource.is_essential or not (is_unreadable or resource.kind == EVENTS.kind):
+                raise
+            return error
+        return informer
+
+    def _follow(self, resource: ApiResource, informer: Informer[bytes] | ClusterError) -> None:
+        if isinstance(informer, ClusterError):
+            self._unread[resource] = informer
+        else:
+            self._informers[resource] = informer
+            self._tasks.append(asyncio.create_task(informer.run()))
+
+    async def _receive(self, resource: ApiResource, event: InformerEvent[bytes]) -> None:
+        match event:
+            case Interrupted(fault=error):
+                self._interrupted[resource] = error
+            case Resumed():
+                del self._interrupted[resource]
+            case Added() | Updated() | Deleted():
+                namespace, _, name = event.key.rpartition("/")
+                by_namespace = self._objects[resource]
+                before = by_namespace[namespace].pop(name, None)
+                after = None if isinstance(event, Deleted) else event.record
+                if after is not None:
+                    by_namespace[namespace][name] = after
+                elif not by_namespace[namespace]:
+                    del by_namespace[namespace]
+                self.on_change(ObjectChange(resource, namespace, name, event.uid, before, after))
+            case _:
+                pass
+
+
+def _in_listed_order(objects: Objects) -> list[bytes]:
+    """The order of the objects breaks ties, which must not depend on when they changed."""
+    return [data for _, named in sorted(objects.items()) for _, data in sorted(named.items())]

@@ -1,0 +1,488 @@
+"""`why --wait` from a job's submission to the end of the wait."""
+
+import copy
+import json
+import re
+from contextlib import closing
+
+import pytest
+import yaml
+
+from springtide.cli.main import run
+from springtide.cli.output.terminal import Terminal
+from springtide.cli.why import wait_output
+from springtide.edge.kube import mirror
+from tests.support.builders import kueue
+from tests.support.builders import lives as life
+from tests.support.builders.queued_jobs import GPU, gpu_pool, pod_spec
+from tests.support.builders.statuses import NOON, at
+from tests.support.fakes.kube_api import ApiReply
+from tests.support.harness.waiting import FORBIDDEN, Wait
+
+JOB = life.job(NOON)
+PENDING = life.pod("w-0", JOB, NOON, node="", status=life.rejected(NOON))
+BOUND = life.pod("w-0", JOB, NOON, status=life.waiting(NOON))
+RUNNING = life.pod("w-0", JOB, NOON)
+HOLDER = life.pod("holder", None, namespace="other")
+NOT_FOUND = (
+    'failed to pull and unpack image "a:1": failed to resolve reference "a:1": a:1: not found'
+)
+
+
+@pytest.fixture
+def wait(tmp_path, capsys, monkeypatch):
+    with closing(Wait(tmp_path, capsys, monkeypatch)) as opened:
+        opened.put(*life.nodes(1))
+        yield opened
+
+
+def ended(job, kind, reason=""):
+    return job | {"status": {"conditions": [life.condition(kind, "True", NOON, reason)]}}
+
+
+def with_spec(item, **spec):
+    item = copy.deepcopy(item)
+    item["spec"].get("template", item)["spec"] |= spec
+    return item
+
+
+def asking(item, gpus):
+    return with_spec(item, containers=pod_spec(gpus)["containers"])
+
+
+def failing(reason, message=""):
+    pod = life.pod("w-0", JOB, NOON, status=life.waiting(NOON, reason))
+    pod["status"]["containerStatuses"][0]["state"]["waiting"]["message"] = message
+    return pod
+
+
+def event(pod, reason, message, **fields):
+    item = life.event(pod, reason, message, NOON, **fields)
+    return item | {"metadata": {"namespace": "ml", "name": reason.lower()}}
+
+
+def manifest(item, **metadata):
+    return item | {"metadata": {"name": item["metadata"]["name"], **metadata}}
+
+
+def starts_later(wait, seconds=30):
+    yield seconds
+    wait.put(RUNNING)
+
+
+def test_each_cause_gets_one_line_until_the_job_runs(wait):
+    def script():
+        yield 10
+        wait.delete(HOLDER)
+        wait.put(BOUND)
+        yield 10
+        wait.put(event(BOUND, "Pulling", 'Pulling image "a:1"'))
+        yield 10
+        wait.put(event(BOUND, "Pulling", 'Pulling image "a:1"', count=2))
+        yield 10
+        wait.put(RUNNING)
+
+    wait.put(JOB, PENDING, HOLDER)
+    assert wait.run("job/w", script=script()) == 0
+    waits, bound, pulls, runs = wait.lines
+    assert waits.startswith("Job ml/w ")
+    assert "8 free GPUs" in waits
+    assert bound.endswith("ContainerCreating.")
+    assert "has been pulling a:1" in pulls
+    assert runs == "Job ml/w runs, with 1 pod and 8 GPUs, after 40 seconds."
+    assert wait.err == ""
+    assert {request.method for request in wait.api.requests} == {"GET"}
+
+
+def test_cause_that_passes_at_once_gets_no_line(wait):
+    def script():
+        yield 10
+        wait.put(BOUND)
+        yield 1
+        wait.put(RUNNING)
+
+    wait.put(JOB, PENDING)
+    assert wait.run("job/w", script=script()) == 0
+    assert len(wait.lines) == 2
+
+
+@pytest.mark.parametrize(
+    "names", [["w"], ["job", "w"], ["job.batch/w"], ["Job/ml/w"], ["-l", "app=w"], ["pod/w-0"]]
+)
+def test_jobs_are_named_as_for_why(wait, names):
+    wait.put(JOB, life.pod("w-0", JOB, labels={"app": "w"}))
+    assert wait.run(*names) == 0
+    assert wait.lines in (["Job ml/w runs, with 1 pod and 8 GPUs."], ["Pod ml/w-0 runs."])
+
+
+def test_selector_finds_a_job_that_has_no_pod_yet(wait):
+    job = copy.deepcopy(JOB)
+    job["spec"]["template"]["metadata"] = {"labels": {"app": "w"}}
+    wait.put(job)
+    assert wait.run("-l", "app=w", script=starts_later(wait)) == 0
+
+
+def test_manifests_only_name_the_jobs(wait):
+    hook = manifest(life.job(name="migrate"), annotations={"helm.sh/hook": "pre-install"})
+    settings = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}}
+    wait.put(JOB, RUNNING)
+    assert wait.run("-f", wait.file(asking(manifest(JOB), 99), hook, settings)) == 0
+    assert "Not waited for, as hooks, CronJobs or DaemonSets: Job ml/migrate." in wait.err
+
+
+def test_output_of_kubectl_create_names_the_job(wait):
+    wait.put(JOB, RUNNING)
+    assert wait.run("-f", wait.file(JOB)) == 0
+
+
+@pytest.mark.parametrize(
+    ("item", "message"),
+    [
+        (manifest(JOB), "There is no Job ml/w in the cluster. Submit it first"),
+        (JOB | {"metadata": {"generateName": "w-"}}, "kubectl create -f FILE -o json |"),
+        (life.nodes(1)[0], "is a dump, which never changes"),
+        ({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}}, "no job to wait"),
+        (manifest(JOB) | {"apiVersion": "example.com/v1", "kind": "Run"}, "with -l"),
+    ],
+)
+def test_file_that_cannot_be_followed_is_an_error(wait, item, message):
+    assert wait.run("-f", wait.file(item)) == 2
+    assert message in wait.err
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        ["--timeout=1m"],
+        ["--wait", "--allow-waiting"],
+        ["--wait", "--server-dry-run"],
+        ["--wait", "-o", "name"],
+        ["--wait", "--timeout=-1s"],
+    ],
+)
+def test_options_that_do_not_go_together_are_refused(options, capsys):
+    assert run(["why", "job/w", *options]) == 2
+    assert "--" in capsys.readouterr().err.rpartition("Error:")[2]
+
+
+def test_job_that_never_fits_ends_the_wait_with_the_full_answer(wait):
+    wait.put(asking(JOB, 16), asking(PENDING, 16))
+    assert wait.run("job/w") == 1
+    assert wait.lines == ["Job ml/w will not start."]
+    assert "can never start: a pod needs 16 GPUs" in wait.out
+    assert "What would help" in wait.out
+    assert 5 <= wait.clock.now_s < 6
+
+
+def test_never_that_is_seen_only_once_is_not_reported(wait):
+    def script():
+        yield 3
+        node = life.nodes(1)[0]
+        node["metadata"]["labels"]["pool"] = "new"
+        wait.put(node)
+        yield from starts_later(wait)
+
+    wait.put(with_spec(JOB, nodeSelector={"pool": "new"}))
+    assert wait.run("job/w", script=script()) == 0
+    assert "never" not in wait.out
+
+
+def test_node_groups_in_a_file_count(wait):
+    node = life.nodes(1)[0]
+    node["metadata"]["labels"]["pool"] = "gpu"
+    wait.put(node, JOB, PENDING, HOLDER)
+    assert wait.run("job/w", "--groups", wait.file(gpu_pool(3)), script=starts_later(wait)) == 0
+    assert "after adding 1 node" in wait.lines[0]
+
+
+def cordon(node):
+    node["spec"] = {"unschedulable": True}
+
+
+def lose(node):
+    node["status"]["conditions"][0]["status"] = "Unknown"
+    node["spec"] = {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]}
+
+
+def restart_plugin(node):
+    node["status"]["capacity"] = dict(node["status"]["allocatable"])
+    node["status"]["allocatable"][GPU] = "0"
+
+
+@pytest.mark.parametrize("outage", [cordon, lose, restart_plugin])
+@pytest.mark.parametrize("pods", [1, 2])
+def test_node_that_is_out_for_a_while_ends_no_wait(wait, outage, pods):
+    nodes = life.nodes(pods)
+    outage(nodes[0])
+    service = life.stored("apps/v1", "ReplicaSet", "w", life.TEMPLATE | {"replicas": pods})
+    wait.put(*nodes, service)
+    assert wait.run("rs/w", timeout="20s") == 1
+    assert "can never" in wait.lines[0]
+    assert wait.lines[-1] == "ReplicaSet ml/w does not run after 20 seconds."
+
+
+@pytest.mark.parametrize(
+    ("name", "spec", "last"),
+    [("main", {"stopPolicy": "Hold"}, "does not run after"), ("other", {}, "will not start")],
+)
+def test_queue_that_is_stopped_may_resume_unlike_one_that_does_not_exist(wait, name, spec, last):
+    job = life.job(NOON, labels={"kueue.x-k8s.io/queue-name": "main"}, suspend=True)
+    queues = kueue.queue(name, {"a": 8}, **spec)
+    wait.put(job, kueue.flavor("a", nodeLabels={}), *queues, kueue.workload("w", "main", gpus=8))
+    assert wait.run("job/w", timeout="20s") == 1
+    assert last in wait.lines[-1]
+
+
+def test_job_whose_pods_run_in_turns_may_succeed(wait):
+    def script():
+        yield 30
+        wait.put(ended(job, "Complete"))
+
+    job = life.job(NOON, parallelism=2, completions=2)
+    wait.put(job, RUNNING)
+    assert wait.run("job/w", script=script()) == 0
+    assert "can never" in wait.lines[0]
+    assert wait.lines[-1].startswith("Job ml/w has succeeded")
+
+
+def test_pod_may_wait_for_the_pods_that_it_wants_to_be_near(wait):
+    term = {
+        "labelSelector": {"matchLabels": {"app": "db"}},
+        "topologyKey": "kubernetes.io/hostname",
+    }
+    affinity = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    wait.put(JOB, with_spec(PENDING, affinity=affinity))
+    assert wait.run("job/w", script=starts_later(wait)) == 0
+
+
+def test_pod_with_a_scheduling_gate_is_waited_for(wait):
+    gates = [{"name": "example.com/approval"}]
+    wait.put(JOB, with_spec(PENDING, schedulingGates=gates) | {"status": {"phase": "Pending"}})
+    assert wait.run("job/w", script=starts_later(wait)) == 0
+
+
+@pytest.mark.parametrize(
+    ("pod", "seconds"),
+    [(failing("InvalidImageName"), 5), (failing("ErrImagePull", NOT_FOUND), 125)],
+)
+def test_image_that_does_not_exist_ends_the_wait(wait, pod, seconds):
+    wait.put(JOB, pod)
+    assert wait.run("job/w", timeout="1h") == 1
+    assert wait.lines[-1] == "Job ml/w will not start."
+    assert seconds <= wait.clock.now_s <= seconds + 11
+
+
+def test_missing_image_shows_in_the_events_of_an_old_kubelet(wait):
+    pod = failing("ImagePullBackOff", 'Back-off pulling image "a:1"')
+    wait.put(JOB, pod, event(pod, "Failed", NOT_FOUND, is_warning=True))
+    assert wait.run("job/w", timeout="1h") == 1
+    assert wait.lines[-1] == "Job ml/w will not start."
+
+
+@pytest.mark.parametrize(("message", "seconds"), [(NOT_FOUND, 90), ("503 Unavailable", 400)])
+def test_pull_that_may_yet_work_is_waited_for(wait, message, seconds):
+    wait.put(JOB, failing("ErrImagePull", message))
+    assert wait.run("job/w", script=starts_later(wait, seconds), timeout="1h") == 0
+    assert len(wait.lines) == 2
+
+
+def test_overdue_step_is_reported_when_it_falls_due_and_the_wait_goes_on(wait):
+    wait.put(JOB)
+    assert wait.run("job/w", script=starts_later(wait, 200), timeout="1h") == 0
+    assert f"{at(2)}  is held up: kube-controller-manager has not created its pods" in wait.out
+    assert wait.evaluations["whole"] <= 3
+
+
+def test_failed_job_ends_the_wait_at_once(wait):
+    def script():
+        yield 10
+        pod = life.pod("w-0", JOB, NOON, status=life.finished(NOON, NOON, 137, "OOMKilled"))
+        wait.put(pod, ended(JOB, "Failed", "BackoffLimitExceeded"))
+
+    wait.put(JOB, BOUND)
+    assert wait.run("job/w", script=script()) == 1
+    assert wait.lines[-1] == "Job ml/w has failed."
+    assert "OOMKilled" in wait.out
+    assert wait.clock.now_s < 11
+
+
+@pytest.mark.parametrize(("code", "exit_code"), [(0, 0), (3, 1)])
+def test_pod_that_has_ended_decides_by_its_phase(wait, code, exit_code):
+    wait.put(life.pod("w", None, status=life.finished(NOON, NOON, code)))
+    assert wait.run("pod/w") == exit_code
+    assert ("exited with code 3" in wait.out) == bool(code)
+
+
+@pytest.mark.parametrize(
+    ("last", "code", "line"),
+    [
+        (JOB, 1, "has been deleted."),
+        (ended(JOB, "Complete"), 0, "has succeeded, and has been deleted."),
+        (ended(JOB, "Failed", "Deadline"), 1, "has failed (Deadline), and has been deleted."),
+    ],
+)
+def test_deleted_job_is_judged_by_its_last_version(wait, last, code, line):
+    def script():
+        yield 10
+        wait.put(last)
+        wait.delete(JOB, BOUND)
+        wait.put(life.stored("batch/v1", "Job", "w", JOB["spec"], uid="successor"))
+
+    wait.put(JOB, BOUND)
+    assert wait.run("job/w", script=script()) == code
+    assert wait.lines[-1] == f"Job ml/w {line}"
+
+
+def test_all_jobs_must_run_and_only_the_late_one_is_explained(wait):
+    other = life.job(NOON, name="v")
+    wait.put(JOB, RUNNING, other, life.pod("v-0", other, NOON, status=life.waiting(NOON)))
+    assert wait.run("job/w", "job/v", timeout="10s") == 1
+    assert wait.lines[-1] == "Job ml/v does not run after 10 seconds."
+    assert wait.out.count("Job ml/w") == 1
+
+
+def test_pod_that_is_not_ready_does_not_run_yet(wait):
+    wait.put(JOB, life.pod("w-0", JOB, NOON, status=life.running(NOON, is_ready=False)))
+    assert wait.run("job/w", timeout="0") == 1
+    assert "has not been ready" in wait.out.splitlines()[-2]
+
+
+@pytest.mark.parametrize(
+    ("strategy", "code"),
+    [({}, 1), ({"type": "OnDelete"}, 0), ({"rollingUpdate": {"partition": 1}}, 0)],
+)
+def test_stateful_set_runs_once_its_controller_has_replaced_all_that_it_will(wait, strategy, code):
+    spec = life.TEMPLATE | {"replicas": 1, "updateStrategy": strategy}
+    status = {"replicas": 1, "currentRevision": "w-old", "updateRevision": "w-new"}
+    owner = life.stored("apps/v1", "StatefulSet", "w", spec, status=status)
+    wait.put(owner, life.pod("w-0", owner, labels={"controller-revision-hash": "w-old"}))
+    assert wait.run("sts/w", timeout="0") == code
+
+
+@pytest.mark.parametrize("broken", [asking(PENDING, 16), failing("InvalidImageName")])
+def test_rollout_that_corrects_a_fault_is_not_blamed_for_its_old_pod(wait, broken):
+    def revision(name, since):
+        labels = {"pod-template-hash": name}
+        spec = {"template": life.TEMPLATE["template"] | {"metadata": {"labels": labels}}}
+        return life.stored("apps/v1", "ReplicaSet", f"w-{name}", spec, since, owner=deployment)
+
+    def script():
+        yield 30
+        wait.delete(old_pod, old)
+        wait.put(new_pod | {"status": life.running(NOON)})
+
+    deployment = life.stored("apps/v1", "Deployment", "w", life.TEMPLATE | {"replicas": 1})
+    old, new = revision("old", at(-9)), revision("new", NOON)
+    old_pod = life.pod("w-old-0", old, at(-9), labels={"pod-template-hash": "old"})
+    old_pod |= {key: broken[key] for key in ("spec", "status")}
+    labels = {"pod-template-hash": "new"}
+    new_pod = life.pod("w-new-0", new, NOON, node="n1", status=life.waiting(NOON), labels=labels)
+    wait.put(*life.nodes(2), deployment, old, new, old_pod, new_pod)
+    assert wait.run("deploy/w", script=script()) == 0
+    assert "never" not in wait.out
+
+
+@pytest.mark.parametrize(
+    ("output", "load"),
+    [("json", lambda text: map(json.loads, text.splitlines())), ("yaml", yaml.safe_load_all)],
+)
+def test_each_change_is_one_object_and_the_last_has_the_advice(wait, output, load):
+    def script():
+        yield 10
+        wait.put(asking(PENDING, 16))
+
+    wait.put(JOB, PENDING)
+    assert wait.run("job/w", "-o", output, script=script()) == 1
+    first, last = load(wait.out)
+    assert (first["kind"], first["job"], first["time"]) == ("WhyChange", "Job/ml/w", NOON)
+    assert (first["state"], last["state"]) == ("Waiting", "Never")
+    assert last["details"]["advice"]
+    assert last["details"]["timeline"]
+
+
+def test_terminal_gets_short_lines_and_a_live_last_one(wait, monkeypatch):
+    monkeypatch.setattr(wait_output, "standard_output", lambda: Terminal(width=80, can_erase=True))
+    wait.put(JOB, failing("ErrImagePull", "\x1b[2J" + "long " * 40))
+    assert wait.run("job/w", script=starts_later(wait, 3)) == 0
+    assert "\r\x1b[KWaiting 0:00:02 of 0:02:00: 1 of 1 pod scheduled, 0 ready\r" in wait.out
+    assert "\x1b[2J" not in wait.out
+    screen = [line.rpartition("\r\x1b[K")[2] for line in wait.out.split("\n")]
+    assert max(map(len, screen)) <= 80
+    assert re.fullmatch(r"\d\d:\d\d:03  Job ml/w runs, .*", screen[-2])
+
+
+def test_interrupt_exits_with_130(wait):
+    def script():
+        yield 10
+        raise KeyboardInterrupt
+
+    wait.put(JOB, BOUND)
+    assert wait.run("job/w", script=script()) == 130
+    assert wait.err.strip() == ""
+
+
+def test_changes_that_cannot_matter_cause_no_evaluation_and_no_list(wait):
+    def script():
+        yield 10
+        before = dict(wait.evaluations), len(lists())
+        node = life.nodes(1)[0]
+        node["status"]["conditions"][0]["lastHeartbeatTime"] = at(1)
+        wait.put(node, HOLDER | {"status": life.running(NOON, is_ready=False)})
+        yield 10
+        assert (wait.evaluations, len(lists())) == before
+        wait.delete(HOLDER)
+        yield 10
+        assert (wait.evaluations["whole"], len(lists())) == (before[0]["whole"] + 1, before[1])
+        wait.put(RUNNING)
+
+    def lists():
+        return [request for request in wait.api.requests if "watch" not in request.query]
+
+    wait.put(JOB, PENDING, HOLDER)
+    assert wait.run("job/w", script=script()) == 0
+
+
+def test_wait_outlasts_an_outage_and_gives_no_job_up_during_it(wait):
+    def script():
+        yield 1
+        wait.is_cut_off, wait.api.guard = True, lambda _: ApiReply(aborts=True)
+        wait.call(wait.api.fail_watches, "cut")
+        wait.put(RUNNING)
+        wait.call(wait.api.store.compact)
+        yield 30
+        # A server that is starting forbids everything for a moment.
+        wait.api.guard = lambda _: FORBIDDEN
+        yield 1
+        wait.is_cut_off, wait.api.guard = False, lambda _: None
+
+    wait.put(JOB, asking(PENDING, 16))
+    assert wait.run("job/w", script=script()) == 0
+    lost, back = wait.err.splitlines()
+    assert lost.endswith("The wait goes on.")
+    assert back == "The cluster can be read again."
+
+
+def owner_only(request):
+    return None if "/namespaces/ml/" in request.path or request.path == "/apis" else FORBIDDEN
+
+
+def test_owner_is_told_what_the_namespace_shows(wait):
+    wait.api.guard = owner_only
+    wait.put(JOB, asking(PENDING, 16))
+    assert wait.run("job/w", script=starts_later(wait)) == 0
+    assert "its scheduler reports" in wait.lines[0]
+    assert "You may not list the nodes" in wait.err
+
+
+def test_user_who_may_not_watch_polls_and_is_told(wait, monkeypatch):
+    monkeypatch.setattr(mirror, "POLL_S", 0.01)
+    wait.api.guard = lambda request: FORBIDDEN if "watch" in request.query else owner_only(request)
+    wait.put(JOB, PENDING)
+    assert wait.run("job/w", script=starts_later(wait)) == 0
+    assert "You may not watch pods" in wait.err
+
+
+def test_user_without_any_right_is_denied(wait):
+    wait.api.guard = lambda _: FORBIDDEN
+    assert wait.run("job/w") == 4
+    assert "Nor may you list the pods in ml." in wait.err
