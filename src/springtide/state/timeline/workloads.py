@@ -1,5 +1,6 @@
 """The steps of a workload's controller: to create its pods, and to start the work on them."""
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Final
@@ -22,7 +23,7 @@ from springtide.wire.k8s.controllers.fields import Field, to_field
 from springtide.wire.k8s.controllers.missing import desired_state, has_ended, job_size, pods_by_role
 from springtide.wire.k8s.controllers.ray import selected_cluster
 from springtide.wire.k8s.controllers.rollouts import ordinal_of
-from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
+from springtide.wire.k8s.controllers.table import JOB_SET, WORKLOAD_KINDS
 from springtide.wire.k8s.custom_objects import conditions_of
 from springtide.wire.k8s.workloads import WorkloadEntry
 
@@ -130,6 +131,9 @@ class WorkloadSteps:
         if pause := self._own_pods.becoming_available(pods, _min_ready_s(entry)):
             return pause
         for member in (entry, *self._timelines.children(entry)):
+            if name := self._unstarted_job(member):
+                text = f"has yet to start its replicated job {name}"
+                return Delay(kind=DelayKind.OWN_POD, text=text)
             is_updating = _is_unseen(member) or _has_condition(member, _UPDATING)
             if is_updating or _has_outdated_pods(member, _live(self._timelines.pods(member))):
                 return _on_time(member, Step.ROLL_OUT)
@@ -172,6 +176,29 @@ class WorkloadSteps:
             if milestone is Milestone.READY:
                 awaited += earlier_pods
         return awaited, is_complete and all(pod.node_name for pod in awaited)
+
+    def _unstarted_job(self, entry: WorkloadEntry) -> str:
+        """Return a replicated job of a JobSet that is a later step, or that a restart has deleted."""
+        if entry.key.kind != JOB_SET.kind:
+            return ""
+        owned = (child.workload.metadata for child in self._timelines.children(entry))
+        label = JOB_SET.role_labels[0]
+        jobs = Counter(job.labels.get(label) for job in owned if not job.deletion_timestamp)
+        roles = stored_state(entry).roles
+        pods = self._timelines.pods(entry)
+        kept = [pod for pod in pods if not pod.is_terminating and pod.phase != "Failed"]
+        # Either is enough: a pod that has completed may be deleted, and the input may lack the Jobs.
+        staffed = {
+            role.name
+            for role, own in zip(roles, pods_by_role(entry, roles, kept), strict=True)
+            if len(own) >= role.count
+        }
+        with suppress(MalformedObjectError):
+            for item in _root(entry)["spec.replicatedJobs"].entries():
+                name = item["name"].text()
+                if name not in staffed and jobs[name] < item["replicas"].count(1):
+                    return name
+        return ""
 
     def _subject(self, entry: WorkloadEntry) -> str:
         return "its cluster's pod" if cluster_of(entry) else "its pod"
