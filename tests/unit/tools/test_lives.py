@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from tools.verification.lives import checker, clock, recording
-from tools.verification.lives.generator import FAULTS, SHAPES, generate
+from tools.verification.lives import checker, clock, recording, waiter
+from tools.verification.lives.generator import FAULTS, SHAPES, Life, generate
 
 ROOT = Path(__file__).parents[3]
-LEADER_READY, RECREATE, OUT_OF_MEMORY, STOPPED_OPERATOR = 9, 21, 2, 50
+LEADER_READY, RECREATE, OUT_OF_MEMORY, STOPPED_OPERATOR, QUOTA = 9, 21, 2, 50, 23
 
 
 @cache
@@ -66,6 +66,55 @@ def test_same_answer_throughout_a_healthy_life_breaks_rules(number, given, rules
 )
 def test_overdue_fault_must_fail_and_name_only_its_actor(number, given, rules):
     assert broken_rules(number, given, only_due=True) == rules
+
+
+@pytest.mark.parametrize(
+    ("number", "state", "rules"),
+    [
+        (RECREATE, "Running", {"wait-ends-early"}),
+        (RECREATE, "Waiting", {"wait-goes-on"}),
+        (RECREATE, "Never", {"wait-gives-up"}),
+        (RECREATE, "", {"no-answer"}),
+        (STOPPED_OPERATOR, "Failed", {"wait-gives-up"}),
+        (QUOTA, "Waiting", {"wait-goes-on", "wait-in-vain"}),
+    ],
+)
+def test_same_state_of_a_wait_throughout_a_life_breaks_rules(number, state, rules):
+    subject, moments = life(number)
+    checks = (checker.check_wait(subject, moment, lambda *_: (state, "")) for moment in moments)
+    assert {violation.rule for check in checks for violation in check} == rules
+
+
+def judged(code, start_s, fault="", **flags):
+    """Judge a process that prints from second 1 to second 10, and exits a second later."""
+    given = checker.Answer([], code, "", "")
+    ending = waiter.Ending(answer=given, first_line_s=1, last_line_s=10, exit_s=11, **flags)
+    subject = Life(name="life", kind="Job", fault=fault)
+    result, problem = waiter.judge(subject, ending, start_s, has_failed=False)
+    return result.delay_s, problem and problem[0]
+
+
+@pytest.mark.parametrize(
+    ("code", "start_s", "options", "expected"),
+    [
+        (0, 9, {}, (2, None)),
+        (0, 0, {}, (None, None)),
+        (0, 12, {}, (None, "live-wait-ends-early")),
+        (0, None, {"fault": "kubelet"}, (None, "live-wait-ends-early")),
+        (-9, 9, {}, (None, "live-wait-goes-on")),
+        (1, None, {"fault": "kubelet"}, (None, "live-wait-gives-up")),
+        (1, None, {"fault": "image"}, (None, None)),
+        (70, None, {"fault": "image"}, (None, "live-wait-code")),
+        (130, None, {"is_interrupted": True}, (None, None)),
+        (-2, None, {"is_interrupted": True}, (None, "live-wait-code")),
+        (1, None, {"is_immediate": True}, (None, None)),
+        (0, 0, {"is_immediate": True}, (None, "live-wait-code")),
+    ],
+)
+def test_real_wait_is_judged_by_its_exit_code_and_the_start_of_the_job(
+    code, start_s, options, expected
+):
+    assert judged(code, start_s, **options) == expected
 
 
 def test_live_read_may_differ_from_the_dump_only_in_its_words():

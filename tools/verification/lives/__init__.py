@@ -5,6 +5,7 @@
 | Generator: a seed becomes a life, and a life its objects | `generator`, `manifests` |
 | Fakes: the kubelets, a volume provisioner and Ray's dashboard | `agents`, `kubelet`, `provisioner`, `dashboard` |
 | Testbed: lives share a control plane, each with its own clock | `testbed`, `driver`, `clock` |
+| The real `why --wait` beside each life | `waiter` |
 | Checker: a recording becomes dumps, and their answers violations | `recording`, `progress`, `questions`, `checker` |
 | Runner: the processes and the results | `runner` |
 

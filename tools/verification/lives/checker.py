@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tools.verification.api import Object, name_of
 from tools.verification.lives import manifests
-from tools.verification.lives.generator import Life
+from tools.verification.lives.generator import HOPELESS_FAULTS, Life
 from tools.verification.lives.progress import Progress
 from tools.verification.lives.recording import Entry, Recording
 
@@ -36,6 +36,8 @@ _FAILURES = {
 # No answer depends on these alone, so a change to them gets no dump of its own.
 _BOOKKEEPING = {"finalizers", "resourceVersion", "generation"}
 _TELLING_EVENTS = {"Pulling", "Pulled", "Unhealthy", "FailedCreate", "ProvisioningFailed"}
+_GOOD_STATES = {"Running", "Succeeded"}
+_HOPELESS_STATES = {"Failed", "Deleted", "Never"}
 
 
 @dataclass(frozen=True)
@@ -55,6 +57,10 @@ def question(life: Life, *, allows_waiting: bool) -> list[str]:
     return ["why", "-n", life.name, f"{life.kind.lower()}/{manifests.NAME}", "-o", "json", *flags]
 
 
+def wait_question(life: Life, timeout: str) -> list[str]:
+    return [*question(life, allows_waiting=False), "--wait", "--timeout", timeout]
+
+
 Ask = Callable[[list[str], bytes], Answer]
 
 
@@ -64,11 +70,20 @@ class Moment:
 
     index: int
     age_s: int
+    now_s: float
     is_settled: bool
     is_faulty: bool
     is_due: bool
     progress: Progress
     dump: bytes
+
+    @property
+    def name(self) -> str:
+        return f"{self.index}+{self.age_s}s"
+
+
+Look = Callable[[Life, Moment], tuple[str, str]]
+"""Returns the state and the answer that `why --wait` has for a moment."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -106,6 +121,7 @@ def moments(recording: Recording) -> Iterator[Moment]:
             yield Moment(
                 index=index,
                 age_s=age_s,
+                now_s=now_s,
                 is_settled=bool(entry.lasts_s),
                 is_faulty=fault_s is not None and entry.at_s >= fault_s,
                 is_due=due_s is not None and now_s >= due_s,
@@ -137,7 +153,7 @@ def check(life: Life, moment: Moment, ask: Ask) -> Iterator[Violation]:
         text = " ".join(job["answer"] for job in answer.jobs)
         return Violation(
             rule=rule,
-            moment=f"{moment.index}+{moment.age_s}s",
+            moment=moment.name,
             detail=f"{detail}: {text}",
             dump=moment.dump,
             answer=answer,
@@ -202,6 +218,40 @@ def _not_working(progress: Progress) -> tuple[str, str] | None:
     for pod in progress.awaited:
         if "nodeName" in pod["spec"]:
             return "waiting-passes", f"a pod is missing because of {name_of(pod)}"
+    return None
+
+
+def check_wait(life: Life, moment: Moment, look: Look) -> Iterator[Violation]:
+    state, text = look(life, moment)
+    if problem := _wrong_state(life, moment, state):
+        output = json.dumps({"state": state, "answer": text})
+        # `--wait` takes no dump, so the saved command gives the answer that the state rests on.
+        arguments = [*question(life, allows_waiting=False), "-f", DUMP]
+        yield Violation(
+            rule=problem[0],
+            moment=moment.name,
+            detail=f"{problem[1]}, and its state is {state}: {text}",
+            dump=moment.dump,
+            answer=Answer(arguments, int(state not in _GOOD_STATES), output, ""),
+        )
+
+
+def _wrong_state(life: Life, moment: Moment, state: str) -> tuple[str, str] | None:
+    progress = moment.progress
+    if not state:
+        return "no-answer", "--wait fails"
+    if state in _GOOD_STATES:
+        obstacle = progress.obstacle(moment.now_s)
+        return ("wait-ends-early", obstacle) if obstacle else None
+    is_hopeless = moment.is_faulty and life.fault in HOPELESS_FAULTS
+    if state in _HOPELESS_STATES:
+        is_right = is_hopeless or progress.has_failed
+        return None if is_right else ("wait-gives-up", "it may yet run")
+    if is_hopeless and moment.is_due and moment.age_s:
+        return "wait-in-vain", f"the fault is {life.fault}"
+    is_working = progress.has_succeeded or (moment.is_settled and progress.runs_completely)
+    if is_working and not moment.is_faulty:
+        return "wait-goes-on", "it runs completely or has succeeded"
     return None
 
 

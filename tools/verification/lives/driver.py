@@ -15,6 +15,7 @@ from tools.verification.lives.provisioner import Provisioner
 from tools.verification.lives.questions import ask_cluster, ask_dump
 from tools.verification.lives.recording import Entry, Recording, difference, without_other_pools
 from tools.verification.lives.testbed import STOPPED, Testbed
+from tools.verification.lives.waiter import Waiter, WaitResult, judge, start_of
 
 Script = Iterator[None]
 """Yields whenever it has to wait, so that one thread can lead many lives."""
@@ -26,6 +27,8 @@ QUIET_RAY_JOB_S = 4.0
 QUIET_IN_FAULT_S = 6.0
 """Here only silence shows that the other controllers are done."""
 STALLED_S = 120
+WAIT_END_S = 30
+"""For how long `why --wait` may go on once its job runs, on a machine that is busy."""
 LIVE_READS = 3
 # When a fault is well past its limit, and for how much longer it is watched. The scheduler would give
 # up on a volume after 10 minutes, which the clock cannot make it do.
@@ -53,6 +56,7 @@ class Driver:
         self.is_stopped = False
         self.violations: list[Violation] = []
         self.live_reads = 0
+        self.waits: list[WaitResult] = []
         self._testbed = testbed
         self._client = testbed.client
         self._view = testbed.views[life.name]
@@ -66,8 +70,16 @@ class Driver:
         self._waits: list[tuple[int, Entry]] = []
         self._fault_s: float | None = None
         self._due_s: float | None = None
+        self._waiter: Waiter | None = None
 
     def script(self) -> Script:
+        try:
+            yield from self._live()
+        finally:
+            if self._waiter:
+                self._waiter.kill()
+
+    def _live(self) -> Script:
         life = self.life
         # 1. The surroundings are old, so that nothing in them dates the workload.
         for item in manifests.surroundings(life):
@@ -86,11 +98,8 @@ class Driver:
             return
         yield from self._run()
         # 3. It is updated, or restarts.
-        if life.sequel == "update":
-            yield from self._update()
-        elif life.sequel == "failure":
-            running = [pod for pod in self._progress.pods if not has_ended(pod)]
-            self._kubelet.exit(running[-1], 1)
+        if life.sequel:
+            yield from self._update() if life.sequel == "update" else self._fail_pod()
         if life.fault:
             yield from self._watch_fault()
             return
@@ -131,6 +140,7 @@ class Driver:
         for item in items:
             self._client.create(item)
         yield from self._until(lambda: self._progress.workload is not None, settles=False)
+        yield from self._start_waiter()
         if not life.waits_for:
             return
         yield from self._pass(life.wait_s)
@@ -159,6 +169,12 @@ class Driver:
         assert self._progress.workload is not None
         self._client.patch(self._progress.workload, {"spec": manifests.spec(self.life, 2)})
         self._acted_s = real_s()
+        yield from self._start_waiter()
+
+    def _fail_pod(self) -> Script:
+        running = [pod for pod in self._progress.pods if not has_ended(pod)]
+        self._kubelet.exit(running[-1], 1)
+        yield from self._start_waiter()
 
     def _finish(self) -> Script:
         for pod in self._progress.pods:
@@ -194,6 +210,46 @@ class Driver:
         yield from self._pass(self._due_s - self._clock.now_s)
         yield from self._pass(longer_s)
         yield from self._wait(1, reads_live=True)
+        # Real time has not jumped, so the wait has not reached its timeout.
+        if self._waiter:
+            self._waiter.interrupt()
+            yield from self._end_waiter()
+        yield from self._start_waiter(is_immediate=True)
+        yield from self._end_waiter()
+
+    def _start_waiter(self, *, is_immediate: bool = False) -> Script:
+        """The kubelets rest until its first line, so that it sees all their steps."""
+        assert self._waiter is None
+        self._waiter = Waiter(self.life, self._testbed.kubeconfig, is_immediate=is_immediate)
+        end_s = real_s() + STALLED_S
+        while self._waiter.first_line_s is None and self._waiter.is_alive:
+            if real_s() > end_s:
+                raise StalledError(f"why --wait has printed nothing in {STALLED_S} s")
+            yield
+            # A volume takes almost as long as `why` allows, so the provisioner must not be late.
+            self._tick(resting=self._kubelet)
+
+    def _end_waiter(self) -> Script:
+        """Let the process end, and judge how it did."""
+        waiter, end_s = self._waiter, real_s() + WAIT_END_S
+        assert waiter is not None
+        while waiter.is_alive and real_s() < end_s:
+            yield
+        waiter.kill()
+        self._waiter = None
+        ending = waiter.ending()
+        start_s = start_of(self.life, self._view.changes, waiter.spawned_s)
+        result, problem = judge(self.life, ending, start_s, has_failed=self._progress.has_failed)
+        self.waits.append(result)
+        if problem:
+            violation = Violation(
+                rule=problem[0],
+                moment=str(len(self.waits)),
+                detail=f"{problem[1]}: {ending.last_words}",
+                dump=self._testbed.dump(),
+                answer=ending.answer,
+            )
+            self.violations.append(violation)
 
     def _runs(self, app: str, count: int) -> bool:
         return sum(map(is_up, self._progress.pods_of(app))) == count
@@ -203,14 +259,14 @@ class Driver:
         tasks = (task for agent in self._agents for task in agent.tasks.values())
         return min((task.due_s for task in tasks if task.due_s is not None), default=None)
 
-    def _tick(self) -> None:
+    def _tick(self, resting: Kubelet | None = None) -> None:
         if self._observed != len(self._view.changes):
             self._observed = len(self._view.changes)
             self._progress = Progress(self.life, self._view.objects.values())
             for agent in self._agents:
                 agent.observe(self._progress)
         for agent in self._agents:
-            if agent.advance():
+            if agent is not resting and agent.advance():
                 self._acted_s = real_s()
             self._fault_s = self._fault_s or agent.failed_s
 
@@ -266,6 +322,9 @@ class Driver:
         """Jump, and first compare with a live read at the first waits and at the last."""
         end_s = self._clock.now_s + length_s
         yield from self._settle()
+        if self._waiter and not (self._fault_s or self._progress.obstacle(real_s())):
+            yield from self._end_waiter()
+            yield from self._settle()
         if self._progress.workload and (reads_live or self.live_reads < LIVE_READS - 1):
             yield from self._read_live()
             yield from self._settle()

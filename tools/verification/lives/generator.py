@@ -51,6 +51,8 @@ FAULTS = [
     ("operator", "update", LEADER_SETS),
     ("scheduler", "update", [*SERVERS, *LEADER_SETS]),
 ]
+HOPELESS_FAULTS = {"image", "quota"}
+"""Time alone brings no missing image, and no quota for the extra pod of a rollout."""
 FAULTY_EVERY = 3
 
 

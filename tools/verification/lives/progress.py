@@ -5,6 +5,7 @@ from collections.abc import Iterable
 
 from tools.verification.api import Object, name_of
 from tools.verification.lives import manifests
+from tools.verification.lives.clock import seconds_of
 from tools.verification.lives.generator import Life
 from tools.verification.lives.manifests import GPU, NAME
 
@@ -72,6 +73,30 @@ class Progress:
         if self.workload is None or self._leaving or self._outdated():
             return False
         return len(self._kept) == self._total() and all(map(self._is_available, self._kept))
+
+    @property
+    def has_failed(self) -> bool:
+        workload = self.workload or {}
+        if self._life.kind == "RayJob":
+            return workload.get("status", {}).get("jobDeploymentStatus") == "Failed"
+        return is_true(workload, "Failed") or is_true(workload, "FailureTarget")
+
+    def obstacle(self, now_s: float) -> str:
+        """Return why a wait for the workload must go on, or ''. Old pods may still be terminating."""
+        if self.has_succeeded:
+            return ""
+        if self.workload is None or len(self._kept) < self._total():
+            return "a pod is missing"
+        if outdated := self._outdated():
+            return f"{name_of(outdated[0])} is outdated"
+        for pod in self._kept:
+            if not is_up(pod):
+                return f"{name_of(pod)} is not up"
+            # As `IsPodAvailable`: time alone ends `minReadySeconds`, whatever a controller has counted.
+            ready_s = seconds_of(condition(pod, "Ready")["lastTransitionTime"])
+            if self._life.min_ready_s and now_s < ready_s + self._life.min_ready_s:
+                return f"{name_of(pod)} is not yet available"
+        return ""
 
     @property
     def unstarted(self) -> list[Object]:

@@ -6,8 +6,23 @@ import traceback
 from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
 
+import msgspec
+from msgspec.structs import replace
+
+from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.wait.report import GOOD, JobState
+from springtide.apps.why.wait.standing import Standing, look_at_cluster, look_at_own
+from springtide.apps.why.wait.targets import Target
 from springtide.cli.main import run
-from tools.verification.lives.checker import DUMP, Answer
+from springtide.cli.why.wait_input import OWN_KINDS
+from springtide.edge.machine import MachineClock
+from springtide.wire.documents import DecodedInput, decode
+from springtide.wire.source import InputSource
+from tools.verification.api import name_of
+from tools.verification.lives.checker import DUMP, Answer, Moment
+from tools.verification.lives.generator import Life
+from tools.verification.lives.manifests import NAME
+from tools.verification.lives.recording import as_list
 
 INTERNAL_ERROR = 70
 
@@ -21,6 +36,43 @@ def ask_dump(arguments: list[str], dump: bytes) -> Answer:
 
 def ask_cluster(arguments: list[str], kubeconfig: str) -> Answer:
     return Answer(arguments, *_run([*arguments, "--kubeconfig", kubeconfig]))
+
+
+def look(life: Life, moment: Moment) -> tuple[str, str]:
+    """Return the state and the answer of `why --wait`, which itself follows only a live cluster."""
+    try:
+        standing = _standing(life, moment)
+    except Exception:  # noqa: BLE001 - a crash is a violation, not the end of the run
+        return "", traceback.format_exc()
+    return standing.state, standing.answer
+
+
+def _standing(life: Life, moment: Moment) -> Standing:
+    """Take the steps of `Follower`. Only a state that has lasted confirms a suspicion."""
+    target = Target(kind=life.kind, namespace=life.name, name=NAME)
+    request = WhyRequest(is_brief=True, advises=False)
+    own = _decoded(_own_objects(moment), moment)
+    standing = look_at_own(own, [target], request).standings[target]
+    if standing.state in GOOD:
+        return standing
+    if not moment.age_s:
+        is_open = standing.is_suspected or standing.needs_cluster
+        return replace(standing, state=JobState.WAITING) if is_open else standing
+    if not standing.needs_cluster:
+        return standing
+    whole, request = _decoded(moment.dump, moment), replace(request, now_s=moment.now_s)
+    return look_at_cluster(whole, [target], request, MachineClock()).standings[target]
+
+
+def _own_objects(moment: Moment) -> bytes:
+    nodes = {pod["spec"].get("nodeName") for pod in moment.progress.pods}
+    items = msgspec.json.decode(moment.dump)["items"]
+    own = [item for item in items if item["kind"] in OWN_KINDS]
+    return as_list(own + [i for i in items if i["kind"] == "Node" and name_of(i) in nodes])
+
+
+def _decoded(dump: bytes, moment: Moment) -> DecodedInput:
+    return replace(decode([InputSource(DUMP, dump)]), is_live=True, read_at_s=moment.now_s)
 
 
 def _run(arguments: list[str]) -> tuple[int, str, str]:

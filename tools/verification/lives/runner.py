@@ -12,14 +12,16 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 from multiprocessing import get_context
 from pathlib import Path
+from statistics import median
 
 from tools.addons.build import OPERATORS, addon_dir
 from tools.verification.api import ApiError
 from tools.verification.lives import checker, recording
 from tools.verification.lives.driver import Driver, Script, StalledError
 from tools.verification.lives.generator import STOPPED_PROCESSES, Life, generate
-from tools.verification.lives.questions import ask_dump
+from tools.verification.lives.questions import ask_dump, look
 from tools.verification.lives.testbed import Testbed, running_testbed
+from tools.verification.lives.waiter import WaitResult
 from tools.verification.runner import Options
 
 ADDONS = ("kueue", *OPERATORS)
@@ -28,6 +30,7 @@ TICK_S = 0.05
 JUDGE_NICENESS = 10
 """The controllers must not wait for the judges."""
 GC_ALLOCATIONS = 100_000
+DELAY_GOAL_S = 3
 SAVED_PER_RULE = 3
 """Of each life. A wrong answer mostly stays for many moments."""
 
@@ -39,6 +42,7 @@ class Outcome:
     life: Life
     moments: int = 0
     live_reads: int = 0
+    waits: list[WaitResult] = field(default_factory=list)
     counts: Counter[str] = field(default_factory=Counter)
     examples: dict[str, str] = field(default_factory=dict)
 
@@ -63,7 +67,7 @@ def run(options: Options, numbers: Sequence[int]) -> int:
         def finish(driver: Driver, error: Exception | None) -> None:
             life, recorded = driver.life, driver.recording()
             shutil.rmtree(output / life.name, ignore_errors=True)
-            outcome = Outcome(life, live_reads=driver.live_reads)
+            outcome = Outcome(life, live_reads=driver.live_reads, waits=driver.waits)
             for violation in driver.violations:
                 outcome.add(violation, output)
             if error:
@@ -94,7 +98,7 @@ def replay(paths: Sequence[Path], numbers: Sequence[str] | None, output: Path, j
                 continue
             # Only a cluster can repeat a live read, so those violations stay.
             for folder in (output / recorded.life.name).glob("*"):
-                if not folder.name.startswith("live-differs"):
+                if not folder.name.startswith("live-"):
                     shutil.rmtree(folder)
             futures.append(judges.submit(_judge, recorded, Outcome(recorded.life), output))
         if not futures:
@@ -157,7 +161,30 @@ def _judge(recorded: recording.Recording, outcome: Outcome, output: Path) -> Out
         outcome.moments += 1
         for violation in checker.check(recorded.life, moment, ask_dump):
             outcome.add(violation, output)
+        for violation in checker.check_wait(recorded.life, moment, look):
+            outcome.add(violation, output)
     return outcome
+
+
+def _print_waits(outcomes: list[Outcome]) -> None:
+    """A long delay is no violation, since the lives and the judges keep the machine busy."""
+    waits = [(outcome.life, wait) for outcome in outcomes for wait in outcome.waits]
+    if not waits:
+        return
+    print()
+    for name, is_faulty in (("healthy", False), ("faulty", True)):
+        lives = sum(bool(outcome.life.fault) == is_faulty for outcome in outcomes)
+        codes = Counter(wait.exit_code for life, wait in waits if bool(life.fault) == is_faulty)
+        ends = ", ".join(f"{count} with {code}" for code, count in sorted(codes.items()))
+        print(f"Ends of --wait in {lives} {name} lives: {ends or 'none'}.")
+    delays = [(wait.delay_s, life.name) for life, wait in waits if wait.delay_s is not None]
+    if delays:
+        longest_s, slowest = max(delays)
+        print(
+            f"From a job's start to the exit, in {len(delays)} waits: median "
+            f"{median(delay_s for delay_s, _ in delays):.2f} s, maximum {longest_s:.2f} s "
+            f"({slowest}), {sum(delay_s > DELAY_GOAL_S for delay_s, _ in delays)} above {DELAY_GOAL_S} s."
+        )
 
 
 def _summarize(outcomes: list[Outcome], start_s: float) -> int:
@@ -170,6 +197,7 @@ def _summarize(outcomes: list[Outcome], start_s: float) -> int:
         print(f"\n{rule}: {count} times in {len(violators)} lives")
         for outcome in violators:
             print(f"  {outcome.examples[rule]}")
+    _print_waits(outcomes)
     print(
         f"\n{sum(bool(outcome.counts) for outcome in outcomes)} of {len(outcomes)} lives have a "
         f"violation, in {sum(outcome.moments for outcome in outcomes)} dumps and "

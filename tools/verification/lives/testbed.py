@@ -49,7 +49,10 @@ _QUEUED_RESOURCES = {"jobs", "jobsets", "rayjobs", "rayclusters"}
 
 @dataclass(frozen=True, kw_only=True)
 class Change:
+    """It has arrived at `received_s`, and become part of its view at `seen_s`."""
+
     version: int
+    received_s: float
     seen_s: float
     item: Object
     is_deleted: bool
@@ -65,6 +68,11 @@ class View:
     is_over: bool = False
 
 
+class _Arrivals(SimpleQueue[Object]):
+    def put(self, item: Object, block: bool = True, timeout: float | None = None) -> None:  # noqa: FBT001, FBT002
+        super().put(item | {"received_s": real_s()}, block, timeout)
+
+
 class Testbed:
     def __init__(self, plane: ControlPlane, client: Client, finished_ray_jobs: set[str]) -> None:
         self.client = client
@@ -72,7 +80,7 @@ class Testbed:
         self.finished_ray_jobs = finished_ray_jobs
         self.views: dict[str, View] = defaultdict(View)
         self._plane = plane
-        self._events: SimpleQueue[Object] = SimpleQueue()
+        self._events = _Arrivals()
         for kind in KINDS:
             Thread(target=client.watch, args=(kind, self._events), daemon=True).start()
 
@@ -137,7 +145,13 @@ class Testbed:
             return
         version = int(metadata["resourceVersion"])
         view.changes.append(
-            Change(version=version, seen_s=real_s(), item=item, is_deleted=is_deleted)
+            Change(
+                version=version,
+                received_s=event["received_s"],
+                seen_s=real_s(),
+                item=item,
+                is_deleted=is_deleted,
+            )
         )
         if item["kind"] not in {"Event", "Node"}:
             view.changed_s = real_s()

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tools.verification.lives import checker, recording
-from tools.verification.lives.questions import ask_dump
+from tools.verification.lives.questions import ask_dump, look
 
 LIVES = sorted((Path(__file__).parents[3] / "recorded/lives").glob(f"*{recording.SUFFIX}"))
 LONG_WAIT_S = 900
@@ -17,7 +17,10 @@ def violations(life, moments):
     return [
         f"{violation.rule} at {violation.moment}: {violation.detail}"
         for moment in moments
-        for violation in checker.check(life, moment, ask_dump)
+        for violation in (
+            *checker.check(life, moment, ask_dump),
+            *checker.check_wait(life, moment, look),
+        )
     ]
 
 
@@ -41,6 +44,17 @@ def telling_moments(recorded):
 def test_answers_at_the_end_of_long_waits_and_just_after_break_no_rule(path):
     recorded = recording.load(path)
     assert violations(recorded.life, telling_moments(recorded)) == []
+
+
+def test_job_does_not_run_right_after_its_update_is_stored():
+    states = []
+    for recorded in map(recording.load, LIVES):
+        if recorded.life.sequel == "update":
+            moments = checker.moments(recorded)
+            first = next(m for m in moments if m.progress.workload["metadata"]["generation"] > 1)
+            assert "is outdated" in first.progress.obstacle(first.now_s)
+            states.append(look(recorded.life, first)[0])
+    assert set(states) == {"Waiting"}
 
 
 @pytest.mark.exhaustive
