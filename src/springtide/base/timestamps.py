@@ -21,3 +21,14 @@ def parse_timestamp(text: str | None) -> float:
     except ValueError:
         return 0.0
     return parsed.timestamp() if parsed.tzinfo else 0.0
+
+
+def short_age(created: str, now_s: float) -> str:
+    """Return the age in its largest unit, such as `3h`, or '-' if it is unknown."""
+    if not (created_s := parse_timestamp(created)):
+        return "-"
+    seconds = max(int(now_s - created_s), 0)
+    for unit, size in (("d", 86_400), ("h", 3_600), ("m", 60)):
+        if seconds >= size:
+            return f"{seconds // size}{unit}"
+    return f"{seconds}s"

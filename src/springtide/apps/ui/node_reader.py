@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from springtide.base.annotations import NODE_LOCK
+from springtide.base.annotations import HEARTBEATS
 from springtide.engine.devices.family import DeviceRegistration
 from springtide.engine.devices.handshake import is_down, kubelet_count
 from springtide.model.node import Node
@@ -18,7 +18,6 @@ from springtide.state.cache import ClusterCache
 from springtide.wire.k8s.decode_cache import DecodeCache, decode_typed
 from springtide.wire.k8s.decoders import decode_node
 
-_HEARTBEATS: Final = ("hami.io/node-handshake", NODE_LOCK)
 _ABSENT: Final = msgspec.Raw(b"null")
 
 
@@ -38,7 +37,7 @@ class _Outline(msgspec.Struct, gc=False):
 
     def digest(self) -> int:
         annotations = (self.metadata.annotations or {}).items()
-        kept = [pair for pair in annotations if not pair[0].startswith(_HEARTBEATS)]
+        kept = [pair for pair in annotations if not pair[0].startswith(HEARTBEATS)]
         parts = self.metadata.uid, self.metadata.labels, kept, self.spec, self.status
         return hash(msgspec.json.encode(parts))
 
@@ -88,7 +87,7 @@ class NodeReader:
 
 def _essence(node: Node, uncounted: list[DeviceRegistration]) -> tuple[Node, list[bool]]:
     annotations = {
-        key: value for key, value in node.annotations.items() if not key.startswith(_HEARTBEATS)
+        key: value for key, value in node.annotations.items() if not key.startswith(HEARTBEATS)
     }
     stopped = [is_down(kind, node, now_s=inf) for kind in uncounted]
     return replace(node, annotations=annotations), stopped

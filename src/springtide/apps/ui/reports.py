@@ -4,7 +4,7 @@ Sections are *counted* after each change, from the nodes that changed; *simulate
 the whole cluster; or *derived* from the latest of both.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -40,6 +40,7 @@ from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.apps.why.selection.waiting import with_scheduled
 from springtide.base.clock import WallClock
 from springtide.base.escaping import escape_json_controls
+from springtide.base.timestamps import short_age
 from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng
 from springtide.model.prices import PriceSettings
 from springtide.state.cluster_state import ClusterState, build_cluster_state
@@ -143,10 +144,7 @@ def derive(reports: Reports) -> Reports:
 
 
 class ReportBuilder:
-    """Builds the reports for successive states of one cluster. Only one thread may `count`.
-
-    `format_age` is that of the list of `why`, which is in a higher layer.
-    """
+    """Builds the reports for successive states of one cluster. Only one thread may `count`."""
 
     def __init__(
         self,
@@ -155,7 +153,6 @@ class ReportBuilder:
         group_by_label: str,
         previous: DecodedInput,
         prices: PriceSettings = _LIST_PRICES,
-        format_age: Callable[[str, float], str] = lambda created, _now_s: created,
     ) -> None:
         self.policies = policies
         self.measurement: Measurement | None = None
@@ -163,7 +160,6 @@ class ReportBuilder:
         """For a live cluster, its API server's."""
         self._label = group_by_label
         self._prices = prices
-        self._format_age = format_age
         self._gangs = GangTracker(previous, policies)
         self._devices, self._usage = DeviceLister(), UsageCounter()
         self._annotator = NodeAnnotator()
@@ -217,7 +213,7 @@ class ReportBuilder:
 
     def ages(self, jobs: Sequence[WaitingJob], now_s: float) -> dict[str, str]:
         """Return the age of each job. It is a section of its own, as it changes while the jobs do not."""
-        return {job.job: self._format_age(job.created, now_s) for job in jobs}
+        return {job.job: short_age(job.created, now_s) for job in jobs}
 
     def simulate(  # noqa: PLR0911 - one case for each simulation
         self, name: str, decoded: DecodedInput, counted: CountedUsage | None = None

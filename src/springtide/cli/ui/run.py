@@ -18,7 +18,6 @@ from springtide.cli.output.stderr import write_error
 from springtide.cli.prices import PriceFlags
 from springtide.cli.prometheus import PrometheusFlags, measure
 from springtide.cli.serving import run_server
-from springtide.cli.why.summary import _age as format_age
 from springtide.edge.files import write
 from springtide.edge.json_log import Log
 from springtide.edge.machine import MachineWallClock
@@ -47,7 +46,6 @@ def execute(flags: UiFlags) -> None:
         group_by_label=flags.input.group_by_label,
         previous=_read(flags.previous),
         prices=flags.price.to_settings(),
-        format_age=format_age,
     )
     read_s = MachineWallClock().unix_s()
     if flags.export is not None:

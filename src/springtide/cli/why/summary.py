@@ -2,7 +2,6 @@
 
 import shlex
 from collections.abc import Iterator, Sequence
-from datetime import datetime
 from itertools import islice
 from typing import Final
 
@@ -25,6 +24,7 @@ from springtide.apps.why.wording.advice import ADVICE_MAX, pod_advice
 from springtide.base.escaping import escape_controls
 from springtide.base.formatting import pluralize
 from springtide.base.resource_names import CPU
+from springtide.base.timestamps import short_age
 from springtide.cli.output.layout import GAP, INDENT, TableStyle, paragraph
 from springtide.engine.explain.changes import ChangeKind
 
@@ -39,7 +39,6 @@ _WAITS: Final = "yellow"
 _SETTLED: Final = frozenset({State.RUNNING, State.FINISHED})
 _NOT_WAITING: Final = frozenset({State.STARTING, State.RESERVED, State.DELETED})
 _HEADERS: Final = ("JOB", "WANTS", "AGE", "VERDICT")
-_AGE_UNITS: Final = (("d", 86_400), ("h", 3_600), ("m", 60))
 _SHAPES_MAX: Final = 2
 _PODS_BESIDE_LIST_MAX: Final = 3
 
@@ -200,20 +199,15 @@ def _row(job: JobWhy, now_s: float) -> tuple[str, str, str, str]:
         job.job.partition("/")[2],
         HELD_UP if job.overdue else VERDICT_TITLES[job.verdict],
     )
-    return escape_controls(name), escape_controls(wants), _age(job.created, now_s), verdict.lower()
+    return (
+        escape_controls(name),
+        escape_controls(wants),
+        short_age(job.created, now_s),
+        verdict.lower(),
+    )
 
 
 def _line(cells: Sequence[str], widths: Sequence[int]) -> str:
     """Return a row without its last cell, which is not padded."""
     padded = (cell.ljust(width) for cell, width in zip(cells[:-1], widths, strict=False))
     return GAP.join(padded) + GAP
-
-
-def _age(created: str, now_s: float) -> str:
-    """Return the age in its largest unit, or '-' if it is unknown."""
-    try:
-        seconds = max(int(now_s - datetime.fromisoformat(created).timestamp()), 0)
-    except ValueError:
-        return "-"
-    ages = (f"{seconds // size}{unit}" for unit, size in _AGE_UNITS if seconds >= size)
-    return next(ages, f"{seconds}s")

@@ -132,16 +132,16 @@ async def test_simulations_are_at_the_servers_time(live):
 
 async def test_ages_advance_with_the_servers_clock_while_nothing_is_computed(live):
     pod = clusters.pod(0, clusters.shapes(1)[0], placed=None)
+    pod["metadata"]["creationTimestamp"] = "1970-01-01T00:01:00Z"
     live.store.create(PODS, pod["metadata"]["namespace"], pod)
-    live.builder = live.feed.builder = RecordingBuilder(format_age=lambda _, now_s: f"{now_s}s")
     live.builder.wall_clock = SimpleNamespace(unix_s=lambda: 1000)
     async with live.showing("waiting", "ages"):
-        assert list(live.data["ages"].values()) == ["1000s"]
+        assert list(live.data["ages"].values()) == ["15m"]
 
         live.builder.wall_clock = SimpleNamespace(unix_s=lambda: 1200)
 
         assert await live.computed() == []
-        assert list(live.data["ages"].values()) == ["1200s"]
+        assert list(live.data["ages"].values()) == ["19m"]
 
 
 async def test_handshakes_and_node_locks_are_dropped_before_the_cache(live):
