@@ -1,7 +1,7 @@
 """What five minutes of `springtide why --wait` cost on a real API server with 1,000 nodes.
 
-The job waits for a whole node, so the cluster has to be evaluated all the time. Meanwhile other pods
-come and go, also in its namespace, and the nodes report their status.
+No scheduler runs, so the job stays pending and the cluster has to be evaluated throughout. Meanwhile
+other pods come and go, also in its namespace, and the nodes report their status.
 """
 
 import mmap

@@ -44,6 +44,7 @@ class Wait:
         self.api = GuardedApi(ObjectStore())
         self.clock = FixedClock()
         self.is_cut_off = False
+        self.removed_kinds = 0
         self.out = self.err = ""
         self.evaluations = {"own": 0, "whole": 0}
         self._script, self._wakes_s = iter(()), 0.0
@@ -126,9 +127,8 @@ class Wait:
         if self.is_cut_off:
             return instance.interruption is not None
         dump = instance.dump()
-        if instance.interruption or len(self.api.watchers) + len(instance.polled) < len(
-            dump.listed
-        ):
+        followed = len(self.api.watchers) + len(instance.polled) + self.removed_kinds
+        if instance.interruption or followed != len(dump.listed):
             return False
         items = (item for page in dump.sources for item in json.loads(page.data)["items"])
         kinds = {resource.kind for resource in dump.listed}

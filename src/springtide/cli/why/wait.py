@@ -60,6 +60,8 @@ def execute(flags: WhyFlags, timeout_s: float) -> bool:
             names = join_truncated([label.replace("/", " ", 1) for label in files.skipped])
             log.note(f"Not waited for, as hooks, CronJobs or DaemonSets: {names}.")
         wait = _Wait(flags, mirror, live, targets, log, started_s=started_s, timeout_s=timeout_s)
+        # The watches advance meanwhile, so the wait must already hear of deletions.
+        live.add_events({target.namespace for target in targets})
         return wait.until_over()
 
 
@@ -87,10 +89,8 @@ def _open(
     live.open(current)
     own = live.own(selection.namespaces)
     named = selected(own, WhyRequest(names=selection)) if is_selected else files.targets
-    targets = list(
-        {(item.label, item.uid): item for item in (stored(own, t) for t in named)}.values()
-    )
-    live.add_events({target.namespace for target in targets})
+    live.require_kinds(named)
+    targets = stored(own, named)
     return live, files, targets
 
 
@@ -140,8 +140,8 @@ class _Wait:
                 return False
             if not (self._has_waited or self._live.sees_cluster):
                 self._log.note(
-                    "You may not list the nodes or other namespaces, so a job that fits nowhere is "
-                    "not told from one that waits."
+                    "You may not list the nodes or other namespaces, so the wait cannot tell if a "
+                    "job fits no node."
                 )
             self._has_waited = True
             self._log.show(self._live_line())
@@ -183,14 +183,12 @@ class _Wait:
         nodes = [name for kind, _, name in self._objects if kind == "Node"]
         follower.see_own(self._live.own(self._namespaces, nodes))
         self._objects = follower.objects()
-        own.record(started_s, started_s := self._clock.monotonic_s())
+        own.record(started_s, self._clock.monotonic_s())
+        started_s = self._clock.monotonic_s()
         # 3. Only the whole cluster shows why a pod has no node. The last answer evaluates it anyway.
         whole.is_urgent |= follower.has_moved
-        if (
-            follower.needs_cluster
-            and whole.is_due(started_s)
-            and not (is_last or follower.hopeless)
-        ):
+        is_ending = is_last or bool(follower.hopeless)
+        if follower.needs_cluster and whole.is_due(started_s) and not is_ending:
             follower.see_cluster(self._live.whole())
             whole.record(started_s, self._clock.monotonic_s())
         if not gc.isenabled():
@@ -209,10 +207,9 @@ class _Wait:
         if error is not None:
             self._follower.forget_suspicions()
             self._outage_s = min(self._outage_s, now_s)
-            is_expired = isinstance(error, kube.GoneError)
-            if now_s - self._outage_s >= QUIET_OUTAGE_S and not (
-                is_expired or self._is_outage_told
-            ):
+            # An expired watch is routine, however long its new list takes.
+            is_news = not (self._is_outage_told or isinstance(error, kube.GoneError))
+            if is_news and now_s - self._outage_s >= QUIET_OUTAGE_S:
                 self._is_outage_told = True
                 self._log.note(f"{error} The wait goes on.")
         elif self._outage_s < inf:

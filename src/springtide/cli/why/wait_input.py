@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from springtide.apps.groups import resolve_groups
 from springtide.apps.why.selection.pod_names import DEFAULT_NAMESPACE, PodSelection
-from springtide.apps.why.wait.targets import Target, submission
+from springtide.apps.why.wait.targets import Target, is_read, submission
 from springtide.cli import cluster_input
 from springtide.cli.exit_codes import DENIED, USAGE, CommandError
 from springtide.cli.input import InputFlags, file_loader
@@ -106,6 +106,19 @@ class LiveInput:
         message = f"{error} Nor may you list the pods in {join_words(namespaces)}."
         raise CommandError(message, DENIED)
 
+    def require_kinds(self, targets: Sequence[Target]) -> None:
+        """Raise `CommandError` if the user may not list a job's own object."""
+        dump = self._mirror.dump(lambda _resource, _objects: ())
+        for target in filter(is_read, targets):
+            if any(_has(resource, target) for resource in dump.listed):
+                continue
+            for resource in (item for item in dump.denied if _has(item, target)):
+                raise CommandError(
+                    f"You may not list {resource.name} in {target.namespace}, so nothing shows which "
+                    f"pods {target.name} needs. Ask for that right, or name its pods.",
+                    DENIED,
+                )
+
     def add_events(self, namespaces: Collection[str]) -> None:
         queries = list(watch_queries(namespaces))
         if self._mirror.has_objects("NodePool"):
@@ -140,6 +153,11 @@ class LiveInput:
     def _decode(self, select: Select) -> DecodedInput:
         dump = self._mirror.dump(select)
         return replace(decode(dump.sources), is_live=True, read_at_s=dump.read_at_s)
+
+
+def _has(resource: ApiResource, target: Target) -> bool:
+    is_kind = resource.kind == target.kind and target.group in {"", resource.group}
+    return is_kind and resource.namespace in {_ALL, target.namespace}
 
 
 def _deployments(namespaces: Iterable[str]) -> list[ApiResource]:

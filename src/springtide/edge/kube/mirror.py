@@ -202,10 +202,13 @@ class ClusterMirror:
 
     async def _receive(self, resource: ApiResource, event: InformerEvent[bytes]) -> None:
         match event:
+            case Interrupted(fault=NotServedError()) if resource.is_optional:
+                # Its CRD has been removed, which is no outage.
+                self._interrupted.pop(resource, None)
             case Interrupted(fault=error):
                 self._interrupted[resource] = error
             case Resumed():
-                del self._interrupted[resource]
+                self._interrupted.pop(resource, None)
             case Added() | Updated() | Deleted():
                 namespace, _, name = event.key.rpartition("/")
                 by_namespace = self._objects[resource]

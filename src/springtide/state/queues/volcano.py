@@ -195,13 +195,15 @@ class _VolcanoQueues:
             yield _decision(job, job.pending, AdmissionState.UNKNOWN, reason=reason)
             return
         if problem := shares.problem(job):
-            yield _decision(
+            refusal = _decision(
                 job,
                 job.pending,
                 AdmissionState.NEVER,
                 reason=f"can never start in Volcano: {problem}",
                 remedy="Submit the job to an open queue without children.",
             )
+            path = shares.tree.paths.get(job.queue, ())
+            yield replace(refusal, is_outage=not all(queue.is_open for queue in path))
             return
         required = required_first(job, job.pending)[: max(missing_pods(job, ()), 1)]
         needed = self._needed(job, required)

@@ -440,8 +440,11 @@ def _is_unseen(entry: WorkloadEntry) -> bool:
 
 
 def _has_outdated_pods(entry: WorkloadEntry, pods: Sequence[Pod]) -> bool:
-    """Return whether a StatefulSet's controller has yet to replace a pod."""
+    """Return whether the controller of a Deployment or a StatefulSet has yet to replace a pod."""
     workload = entry.workload
+    if isinstance(workload, schema.Deployment) and workload.status.observed_generation:
+        wanted = max(workload.spec.replicas, workload.status.replicas or 0)
+        return (workload.status.updated_replicas or 0) < wanted
     if not (isinstance(workload, schema.StatefulSet) and workload.status):
         return False
     strategy, revision = workload.spec.update_strategy, workload.status.update_revision

@@ -12,9 +12,9 @@ from springtide.cli.main import run
 from springtide.cli.output.terminal import Terminal
 from springtide.cli.why import wait_output
 from springtide.edge.kube import mirror
-from tests.support.builders import kueue
+from tests.support.builders import applied, kueue
 from tests.support.builders import lives as life
-from tests.support.builders.queued_jobs import GPU, gpu_pool, pod_spec
+from tests.support.builders.queued_jobs import GPU, api_object, gpu_pool, pod_spec
 from tests.support.builders.statuses import NOON, at
 from tests.support.fakes.kube_api import ApiReply
 from tests.support.harness.waiting import FORBIDDEN, Wait
@@ -382,6 +382,147 @@ def test_rollout_that_corrects_a_fault_is_not_blamed_for_its_old_pod(wait, broke
     assert "never" not in wait.out
 
 
+@pytest.mark.parametrize(("updated", "code"), [(0, 1), (1, 0)])
+def test_deployment_runs_only_once_it_counts_its_pods_as_updated(wait, updated, code):
+    deployment, *others = applied.running(applied.service(), ["n0"])
+    deployment["status"] = {"observedGeneration": 1, "replicas": 1, "updatedReplicas": updated}
+    wait.put(deployment, *others)
+    assert wait.run("deploy/default/w", timeout="0") == code
+
+
+def training(workers=1, memory="1Gi"):
+    worker = copy.deepcopy(life.TEMPLATE) | {"replicas": workers}
+    worker["template"]["spec"]["containers"][0]["resources"]["limits"]["memory"] = memory
+    roles = {"Master": life.TEMPLATE | {"replicas": 1}, "Worker": worker}
+    job = life.stored("kubeflow.org/v1", "PyTorchJob", "w", {"pytorchReplicaSpecs": roles})
+    pods = []
+    for role in ("master", "worker"):
+        labels = {"job-name": "w", "replica-type": role, "replica-index": "0"}
+        labels = {f"training.kubeflow.org/{key}": value for key, value in labels.items()}
+        pods.append(life.pod(f"w-{role}-0", job, labels=labels))
+    return job, *pods
+
+
+@pytest.mark.parametrize(("exit_code", "code"), [(1, 1), (0, 0)])
+def test_gang_with_a_pod_that_has_failed_does_not_run(wait, exit_code, code):
+    job, master, worker = training()
+    wait.put(job, master, worker | {"status": life.finished(NOON, NOON, exit_code)})
+    assert wait.run("pytorchjob/w", timeout="0") == code
+
+
+def test_job_whose_other_pods_cannot_be_read_does_not_run(wait):
+    job, master, _ = training(workers=3, memory="4GB")
+    wait.put(job, master)
+    assert wait.run("pytorchjob/w", timeout="0") == 1
+
+
+def test_job_that_may_not_be_listed_is_not_judged_by_its_pods(wait):
+    wait.api.guard = lambda request: FORBIDDEN if "pytorchjobs" in request.path else None
+    wait.put(*training(workers=3))
+    assert wait.run("pytorchjob/w") == 4
+    assert "You may not list pytorchjobs.kubeflow.org in ml" in wait.err
+
+
+def test_job_is_not_taken_for_one_of_another_kind(wait):
+    wait.put(JOB, RUNNING)
+    assert wait.run("rayjob/w") == 2
+
+
+def test_pod_that_a_failed_job_has_left_over_is_no_success(wait):
+    job, master, _ = training()
+    wait.put(job | {"status": {"conditions": [life.condition("Failed", "True", at(-60))]}}, master)
+    assert wait.run("pod/w-master-0") == 1
+
+
+def gang(minimum, state="Open"):
+    version = "scheduling.volcano.sh/v1beta1"
+    group = life.stored(version, "PodGroup", "g", {"minMember": minimum, "queue": "default"}, NOON)
+    return group, api_object(version, "Queue", "default", {"weight": 1}, {"state": state})
+
+
+def member(name, **fields):
+    pod = life.pod(name, None, NOON, annotations={"scheduling.k8s.io/group-name": "g"}, **fields)
+    return with_spec(pod, schedulerName="volcano")
+
+
+@pytest.mark.parametrize("first", [{}, {"node": "", "status": {"phase": "Pending"}}])
+def test_pod_group_waits_for_the_pods_that_are_yet_to_be_created(wait, first):
+    def script():
+        yield 30
+        wait.put(member("a"), member("b"))
+
+    wait.put(*gang(2), member("a", **first))
+    assert wait.run("pg/g", script=script()) == 0
+    assert wait.lines[0] == "PodGroup ml/g has only 1 of its 2 pods."
+
+
+def test_closed_queue_may_be_opened(wait):
+    wait.put(*gang(1, "Closed"), member("a", node="", status={"phase": "Pending"}))
+    assert wait.run("pg/g", timeout="20s") == 1
+    assert wait.lines[0].endswith("is not open. That may pass, so the wait goes on.")
+
+
+def without_gpus(node):
+    del node["status"]["allocatable"][GPU]
+    return {}
+
+
+def without_labels(_node):
+    return {"nodeSelector": {"nvidia.com/gpu.product": "H100"}}
+
+
+def with_startup_taint(node):
+    node["spec"] = {"taints": [{"key": "example.com/driver-not-ready", "effect": "NoSchedule"}]}
+    return {}
+
+
+@pytest.mark.parametrize("boot", [without_gpus, without_labels, with_startup_taint])
+@pytest.mark.parametrize(("created", "code"), [(NOON, 0), (at(-60), 1)])
+def test_only_a_new_node_may_yet_get_what_it_lacks(wait, boot, created, code):
+    node = life.nodes(1)[0]
+    node["metadata"]["creationTimestamp"] = created
+    spec = boot(node)
+    wait.put(node, with_spec(JOB, **spec), with_spec(PENDING, **spec))
+    assert wait.run("job/w", script=starts_later(wait)) == code
+
+
+def test_new_node_is_no_reason_to_wait_for_a_misspelt_label(wait):
+    node = life.nodes(1)[0]
+    node["metadata"]["creationTimestamp"] = NOON
+    node["metadata"]["labels"]["nvidia.com/gpu.product"] = "H100"
+    wait.put(node, JOB, with_spec(PENDING, nodeSelector={"nvidia.com/gpu.prodcut": "H100"}))
+    assert wait.run("job/w", script=starts_later(wait)) == 1
+
+
+def test_autoscaler_that_has_asked_for_a_node_knows_better(wait):
+    pod, message = asking(PENDING, 16), "pod triggered scale-up: [{big 0->1 (max: 3)}]"
+    wait.put(JOB, pod, event(pod, "TriggeredScaleUp", message, by="cluster-autoscaler"))
+    assert wait.run("job/w", script=starts_later(wait)) == 0
+
+
+def test_pod_that_fits_no_node_does_not_run_after_its_siblings(wait):
+    job = life.job(NOON, parallelism=2, completions=2)
+    large = life.pod("w-1", job, NOON, node="", status=life.rejected(NOON))
+    wait.put(job, RUNNING, asking(large, 16))
+    assert wait.run("job/w") == 1
+    assert wait.lines[-1] == "Job ml/w will not start."
+
+
+def test_selector_passes_over_an_earlier_run(wait):
+    old, labels = ended(life.job(name="old"), "Failed"), {"app": "w"}
+    failed = life.pod("old-0", old, status=life.finished(at(-90), at(-80)), labels=labels)
+    wait.put(old, failed, JOB, life.pod("w-0", JOB, labels=labels))
+    assert wait.run("-l", "app=w") == 0
+
+
+@pytest.mark.parametrize(("exit_code", "last"), [(0, "pods have succeeded"), (1, "does not run")])
+def test_kind_that_is_not_read_is_judged_by_its_pods(wait, exit_code, last):
+    owner = life.stored("argoproj.io/v1alpha1", "Workflow", "w", {})
+    wait.put(life.pod("w-0", owner, status=life.finished(NOON, NOON, exit_code), labels={"a": "b"}))
+    assert wait.run("-l", "a=b", timeout="20s") == exit_code
+    assert last in wait.lines[-1]
+
+
 @pytest.mark.parametrize(
     ("output", "load"),
     [("json", lambda text: map(json.loads, text.splitlines())), ("yaml", yaml.safe_load_all)],
@@ -460,6 +601,18 @@ def test_wait_outlasts_an_outage_and_gives_no_job_up_during_it(wait):
     lost, back = wait.err.splitlines()
     assert lost.endswith("The wait goes on.")
     assert back == "The cluster can be read again."
+
+
+def test_kind_that_is_uninstalled_is_no_outage(wait):
+    def script():
+        yield 1
+        wait.api.guard = lambda request: ApiReply(status=404) if "jobsets" in request.path else None
+        wait.removed_kinds = 1
+        wait.call(wait.api.fail_watches, "cut")
+
+    wait.put(JOB, asking(PENDING, 16))
+    assert wait.run("job/w", script=script()) == 1
+    assert wait.lines == ["Job ml/w will not start."]
 
 
 def owner_only(request):

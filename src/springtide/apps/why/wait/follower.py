@@ -59,6 +59,10 @@ class _Job:
     suspected_s: float = inf
     is_gone: bool = False
 
+    @property
+    def is_over(self) -> bool:
+        return self.is_gone or self.own.state is JobState.SUCCEEDED
+
 
 class Follower:
     """Unless it `sees_cluster`, the jobs' own objects are all that there is to know.
@@ -112,7 +116,7 @@ class Follower:
 
     def see_own(self, decoded: DecodedInput) -> None:
         """Take the objects of the jobs' namespaces."""
-        targets = [target for target, job in self._jobs.items() if not job.is_gone]
+        targets = [target for target, job in self._jobs.items() if not job.is_over]
         look = look_at_own(decoded, targets, self._request)
         self.own_due_s = look.due_s
         for target, standing in look.standings.items():
@@ -135,8 +139,9 @@ class Follower:
     def see_deleted(self, target: Target, last: DecodedInput) -> None:
         """Take the last version of a job's object. A successor of its name is another job."""
         job = self._jobs[target]
-        job.own, job.is_gone = after_deletion(last, target), True
-        self._take(target, job.own, last.read_at_s)
+        if not job.is_over:
+            job.own, job.is_gone = after_deletion(last, target), True
+            self._take(target, job.own, last.read_at_s)
 
     def changes(self) -> list[JobChange]:
         """Return those that are worth a line by now, other than the ones that end the wait badly."""

@@ -16,6 +16,7 @@ from springtide.apps.why.selection.job_names import POD_GROUP
 from springtide.apps.why.selection.job_selection import SelectedJob, UnknownJobError, find_job
 from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.apps.why.wait.certainty import is_hopeless, replaced_pod
+from springtide.apps.why.wait.missing_pods import awaited_pods, gang_size, members
 from springtide.apps.why.wait.report import JobState
 from springtide.apps.why.wait.targets import POD, Target
 from springtide.apps.why.wording.demand import format_devices
@@ -25,16 +26,15 @@ from springtide.base.formatting import pluralize
 from springtide.model.pod import Pod
 from springtide.model.step import Delay, DelayKind, Stall
 from springtide.state.evaluation import Evaluation
-from springtide.state.pod_owners import workload_name
 from springtide.state.timeline.containers import job_failure, pod_failure
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s import schema
-from springtide.wire.k8s.job_endings import ending_of
+from springtide.wire.k8s.custom_objects import conditions_of
+from springtide.wire.k8s.job_endings import Ending, ending_of
 from springtide.wire.k8s.workloads import WorkloadEntry
 
 FAILURE_RECHECK_S: Final = 10.0
 """A container stops counting as one that crashes by running on, which changes no object."""
-_ENDS: Final = {Finished.kind: JobState.SUCCEEDED, Failed.kind: JobState.FAILED}
 
 
 class Standing(msgspec.Struct, frozen=True, kw_only=True):
@@ -131,7 +131,7 @@ def _request_for(jobs: dict[Target, SelectedJob], request: WhyRequest) -> WhyReq
 def _find(decoded: DecodedInput, target: Target) -> SelectedJob | None:
     """Return the job, unless it is gone or cannot be read."""
     if target.kind == POD:
-        pods = tuple(_members(decoded, target))
+        pods = tuple(members(decoded, target))
         job = SelectedJob(kind=POD, namespace=target.namespace, name=target.name, pods=pods)
         return job if pods else None
     try:
@@ -144,9 +144,9 @@ def after_deletion(last: DecodedInput, target: Target) -> Standing:
     """Judge a job by its `last` version. A TTL may delete it in the moment of its success."""
     entry = target.entry(last)
     if ending := entry and ending_of(entry):
-        state = JobState.FAILED if ending.has_failed else JobState.SUCCEEDED
         reason = f" ({ending.reason})" if ending.reason else ""
-        return Standing(state=state, answer=f"It has {ending.how}{reason}, and has been deleted.")
+        answer = f"It has {ending.how}{reason}, and has been deleted."
+        return Standing(state=_end_state(ending), answer=answer)
     ended = _ended_pods(last, target)
     return ended or Standing(state=JobState.DELETED, answer="It has been deleted.")
 
@@ -183,26 +183,27 @@ def _leaving(decoded: DecodedInput, target: Target, job: SelectedJob) -> Standin
     return None
 
 
-def _members(decoded: DecodedInput, target: Target) -> list[Pod]:
-    """Return the pods of a target that has no controller to report its end."""
-    pods = (pod for pod in decoded.pods if pod.namespace == target.namespace)
-    if target.kind == POD:
-        return [pod for pod in pods if pod.name == target.name]
-    return [pod for pod in pods if target.kind == POD_GROUP and workload_name(pod) == target.label]
-
-
 def _ended_pods(decoded: DecodedInput, target: Target) -> Standing | None:
-    pods = _members(decoded, target)
-    # A pod that is deleted also ends as Failed.
-    if failed := [pod for pod in pods if pod.phase == "Failed" and not pod.is_terminating]:
+    """Judge a job whose end no object reports."""
+    # A pod that is deleted ends too, in either phase.
+    pods = [pod for pod in members(decoded, target) if not (pod.is_finished and pod.is_terminating)]
+    if failed := [pod for pod in pods if pod.phase == "Failed"]:
         now_s = decoded.read_at_s
         failure = (
             pod_failure(failed[0], now_s) if target.kind == POD else job_failure(failed, now_s)
         )
-        answer = f"It has failed: {failure.text}." if failure else "It has failed."
-        return Standing(state=JobState.FAILED, answer=answer)
-    if pods and all(pod.phase == "Succeeded" for pod in pods):
-        return Standing(state=JobState.SUCCEEDED, answer="It has succeeded.")
+        reason = f": {failure.text}" if failure else ""
+        if target.kind in {POD, POD_GROUP}:
+            return Standing(state=JobState.FAILED, answer=f"It has failed{reason}.")
+        if all(pod.is_finished for pod in pods):
+            answer = f"It has no pod left that runs, and its controller may try again{reason}."
+            return Standing(state=JobState.WAITING, answer=answer)
+    is_whole = len(pods) >= max(1, gang_size(decoded, target, pods))
+    if is_whole and all(pod.phase == "Succeeded" for pod in pods):
+        answer = (
+            "It has succeeded." if target.kind == POD else "It has run: its pods have succeeded."
+        )
+        return Standing(state=JobState.SUCCEEDED, answer=answer)
     return None
 
 
@@ -213,17 +214,36 @@ def _standing(
     standing = Standing(
         state=JobState.WAITING, answer=verdict.answer, details=verdict, pods=job.pods
     )
-    if kind in _ENDS:
-        return replace(standing, state=_ENDS[kind])
-    if old := replaced_pod(job, verdict):
-        text = f"is in a rollout, which has yet to replace its pending pod {old.name}"
-        return _awaiting(standing, verdict, Delay(kind=DelayKind.OWN_POD, text=text, pod=old.key))
+    if kind in {Finished.kind, Failed.kind}:
+        entry = target.entry(evaluation.decoded)
+        return replace(standing, state=_end_state(ending_of(entry) if entry else None))
+    if verdict.verdict is Verdict.NEVER and (step := _to_come(evaluation, target, job, verdict)):
+        return _awaiting(standing, verdict, step)
     if is_hopeless(evaluation, job, verdict):
         return replace(standing, state=JobState.NEVER, is_suspected=True)
+    if verdict.verdict is Verdict.NEVER:
+        return replace(standing, answer=f"{verdict.answer} That may pass, so the wait goes on.")
     delayed_pod = verdict.cause.pod if verdict.cause else ""
     if kind != Scheduled.kind or delayed_pod or not verdict.starts_now:
         return standing
     return _started(evaluation, target, job, verdict) or standing
+
+
+def _end_state(ending: Ending | None) -> JobState:
+    """A job may also have been stopped, or be what another has left over."""
+    if ending and ending.has_failed:
+        return JobState.FAILED
+    return JobState.SUCCEEDED if ending and ending.how == "succeeded" else JobState.NEVER
+
+
+def _to_come(
+    evaluation: Evaluation, target: Target, job: SelectedJob, verdict: JobWhy
+) -> Delay | None:
+    """Return the wait for pods that are yet to be created, and that a Never has not considered."""
+    if old := replaced_pod(job, verdict):
+        text = f"is in a rollout, which has yet to replace its pending pod {old.name}"
+        return Delay(kind=DelayKind.OWN_POD, text=text, pod=old.key)
+    return awaited_pods(evaluation, target, job.pods) if target.kind == POD_GROUP else None
 
 
 def _started(
@@ -234,7 +254,7 @@ def _started(
     if not (job.pods or (entry and _may_have_no_pods(entry))):
         return None
     standing = Standing(state=JobState.WAITING, answer="", details=verdict, pods=job.pods)
-    step = steps.own_pods.becoming_ready(job.pods)
+    step = awaited_pods(evaluation, target, job.pods) or steps.own_pods.becoming_ready(job.pods)
     if step := step or (steps.workloads.settling(entry) if entry else None):
         return _awaiting(standing, verdict, step)
     size = " and ".join(filter(None, (pluralize(len(job.pods), "pod"), format_devices(job.pods))))
@@ -258,6 +278,8 @@ def _awaiting(standing: Standing, verdict: JobWhy, step: Stall | Delay) -> Stand
 
 def _may_have_no_pods(entry: WorkloadEntry) -> bool:
     """A service may be scaled to zero. Any other job has yet to report how its pods have ended."""
+    if entry.key.kind == "InferenceService":
+        return any((c.type, c.status) == ("Ready", "True") for c in conditions_of(entry.workload))
     is_batch = isinstance(entry.workload, schema.Job | schema.CustomResource)
     return not is_batch or entry.key.kind == "LeaderWorkerSet"
 

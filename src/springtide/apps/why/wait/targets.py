@@ -1,6 +1,6 @@
 """Finds the objects to follow: by name, by selector, or by the names in their manifests."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 import msgspec
@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from springtide.apps.why.own_objects import evaluate_own
 from springtide.apps.why.run import WhyRequest
 from springtide.apps.why.selection.capacity import capacity_objects
-from springtide.apps.why.selection.job_names import parse_kind
+from springtide.apps.why.selection.job_names import POD_GROUP, parse_kind
 from springtide.apps.why.selection.job_selection import UnknownJobError, find_job, typed_name
 from springtide.apps.why.selection.pod_selection import select_jobs, select_pods
 from springtide.apps.why.selection.typed_names import resolve_names
@@ -105,8 +105,10 @@ def selected(cluster: DecodedInput, request: WhyRequest) -> list[Target]:
     selection = resolve_names(cluster, request.names)
     snapshot = evaluate_own(cluster, request).state.snapshot
     if selection.selector:
-        pods = select_pods(cluster, snapshot, selection)
-        return [_target(label) for label in dict.fromkeys(workload_name(i.pod) for i in pods)]
+        pods = [item.pod for item in select_pods(cluster, snapshot, selection)]
+        # Earlier runs often have the same labels.
+        pods = [pod for pod in pods if not (pod.is_finished or pod.is_terminating)] or pods
+        return [_target(label) for label in dict.fromkeys(map(workload_name, pods))]
     targets = []
     for name in selection.pods:
         one = replace(selection, pods=(name,))
@@ -126,23 +128,40 @@ def _target(label: str, group: str = "") -> Target:
     return Target(kind=kind, namespace=namespace, name=name, group=group)
 
 
-def stored(cluster: DecodedInput, target: Target) -> Target:
-    """Return the target with its UID. Raises `UnknownJobError` if the cluster does not have it."""
+def stored(cluster: DecodedInput, targets: Sequence[Target]) -> list[Target]:
+    """Return each target once, with its UID. Raises `UnknownJobError` if the cluster lacks one."""
+    by_label: dict[str, Target] = {}
+    for target in targets:
+        uid = _uid(cluster, target)
+        # Only the object itself says how many pods a job needs.
+        if not uid and (is_read(target) or not _is_shown_by_pods(cluster, target)):
+            raise UnknownJobError(
+                f"There is no {target.kind} {target.namespace}/{target.name} in the cluster. "
+                "Submit it first, or give its namespace with -n."
+            )
+        if by_label.setdefault(target.label, replace(target, uid=uid)).uid != uid:
+            raise UnknownJobError(
+                f"Two kinds have a {target.kind} {target.namespace}/{target.name}. "
+                "Wait for one after the other."
+            )
+    return list(by_label.values())
+
+
+def is_read(target: Target) -> bool:
+    """Return whether the object of a target is listed, rather than inferred from its pods."""
+    is_known = target.kind == POD or parse_kind(target.typed) is not None
+    return is_known and target.kind not in {POD_GROUP, "CronJob"}
+
+
+def _uid(cluster: DecodedInput, target: Target) -> str:
     if target.kind == POD:
-        uid = next((pod.uid for pod in cluster.pods if f"{POD}/{pod.key}" == target.label), "")
-    else:
-        entry = target.entry(cluster)
-        uid = entry.uid if entry else ""
-    if not (uid or _is_shown_by_pods(cluster, target)):
-        raise UnknownJobError(
-            f"There is no {target.kind} {target.namespace}/{target.name} in the cluster. "
-            "Submit it first, or give its namespace with -n."
-        )
-    return replace(target, uid=uid)
+        return next((pod.uid for pod in cluster.pods if f"{POD}/{pod.key}" == target.label), "")
+    entry = target.entry(cluster)
+    return entry.uid if entry else ""
 
 
 def _is_shown_by_pods(cluster: DecodedInput, target: Target) -> bool:
     try:
-        return target.kind != POD and find_job(cluster, target.typed, "") is not None
+        return find_job(cluster, target.typed, "") is not None
     except UnknownJobError:
         return False

@@ -25,6 +25,7 @@ class ReplicaSpec(ApiStruct, frozen=True):
 class ReplicaStatus(ApiStruct, frozen=True):
     conditions: tuple[Condition, ...] = ()
     replicas: int | None = None
+    updated_replicas: int | None = None
     observed_generation: int | None = None
     current_revision: str | None = None
     update_revision: str | None = None
