@@ -11,6 +11,7 @@ nav:
       - guides/monitoring.md
   - Reports:
       - guides/check-a-job.md
+      - guides/wait-for-a-job.md
       - guides/explain-pending-pods.md
       - guides/check-headroom.md
       - guides/usage.md

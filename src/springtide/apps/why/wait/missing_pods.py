@@ -39,9 +39,10 @@ def awaited_pods(evaluation: Evaluation, target: Target, active: Sequence[Pod]) 
     entry = target.entry(decoded)
     stored = timelines.pods(entry) if entry else members(decoded, target)
     wanted = gang_size(decoded, target, active)
-    if entry and isinstance(entry.workload, schema.CustomResource):
-        # A child workload knows its pods, even if its parent's runtime was not read.
-        for problem in () if timelines.children(entry) else decoded.problems:
+    # Child workloads know their own pods, even if their parent's runtime was not read.
+    is_custom = entry is not None and isinstance(entry.workload, schema.CustomResource)
+    if entry and is_custom and not timelines.children(entry):
+        for problem in decoded.problems:
             if problem.object == target.label and (problem.is_blocking or problem.prevents_pods):
                 reason = ": ".join(filter(None, (problem.field, problem.finding)))
                 return Delay(kind=DelayKind.OWN_POD, text=f"may lack pods: {reason}")
