@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from springtide.apps.why.selection.job_names import POD_GROUP
-from springtide.apps.why.wait.targets import POD, Target
+from springtide.apps.why.wait.targets import POD, Target, is_read
 from springtide.base import kueue_keys
 from springtide.model.pod import Pod
 from springtide.model.step import Delay, DelayKind
@@ -20,7 +20,7 @@ def members(decoded: DecodedInput, target: Target) -> list[Pod]:
     pods = (pod for pod in decoded.pods if pod.namespace == target.namespace)
     if target.kind == POD:
         return [pod for pod in pods if pod.name == target.name]
-    return [] if target.uid else [pod for pod in pods if workload_name(pod) == target.label]
+    return [] if is_read(target) else [pod for pod in pods if workload_name(pod) == target.label]
 
 
 def gang_size(decoded: DecodedInput, target: Target, pods: Sequence[Pod]) -> int:
