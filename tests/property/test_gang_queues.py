@@ -59,10 +59,7 @@ class Run:
 
 @pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_busy_cluster_settles_and_then_finishes_every_feasible_job(seed, request):
-    if seed == 125:
-        reason = "a job that arrives after the eviction reclaims part of the reservation"
-        request.applymarker(pytest.mark.xfail(reason=reason, strict=True))
+def test_a_busy_cluster_settles_and_then_finishes_every_feasible_job(seed):
     run = Run(seed)
     world = run.world
     for _ in range(20):

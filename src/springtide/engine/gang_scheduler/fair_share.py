@@ -7,6 +7,7 @@ once terminating pods have left, so that capacity which is already being freed c
 import heapq
 from collections import defaultdict, deque
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -26,7 +27,7 @@ from springtide.engine.gang_scheduler.reclaim import ReclaimRules
 from springtide.engine.gang_scheduler.reservations import Reservations, unplaced
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.starvation import Hold, Starvation, barred, behind
-from springtide.engine.gang_scheduler.victims import collect_victims, tasks_of
+from springtide.engine.gang_scheduler.victims import collect_victims
 from springtide.model.gang_job import (
     Assignment,
     Eviction,
@@ -111,6 +112,8 @@ class _Cycle:
                 shares.charge(job, rest.running[len(job.running) :])
             if rest.pending:
                 jobs.append(rest)
+        # Whoever took these placements would bind only in the next cycle, and could lose them too.
+        self._binding |= session.assignments.keys()
         self._keep_min_resources()
         for job in self._in_order(jobs):
             if waiting := self._allocate(job):
@@ -215,16 +218,15 @@ class _Cycle:
             session.revert()
         else:
             session.commit()
-            del self._reservations.plans[job.key]
+            self._reservations.cancel(job.key)
 
     def _plan_evictions(self, jobs: Sequence[Job], protected: set[str]) -> None:
         session = self._session
         rules = ReclaimRules(session, self.shares, jobs)
         excluded = {*self._reservations.since_s, *(e.task.pod.uid for e in session.evictions)}
         excluded |= self._binding
-        search = VictimSearch(
-            session, self.shares, rules, collect_victims(session, excluded | protected)
-        )
+        search_among = partial(VictimSearch, session, self.shares, rules, self._reservations)
+        search = search_among(collect_victims(session, excluded | protected))
         infeasible: dict[Hashable, list[Job]] = {}
         for job in self._in_order(jobs):
             if job.key in self._displaced:
@@ -239,7 +241,7 @@ class _Cycle:
                 else:
                     infeasible[shape] = [job]
         if protected and infeasible:
-            search = VictimSearch(session, self.shares, rules, collect_victims(session, excluded))
+            search = search_among(collect_victims(session, excluded))
             for alike in infeasible.values():
                 self._explain_protection(alike, self._plan(alike[0], search), protected)
 
@@ -255,7 +257,10 @@ class _Cycle:
     def _explain_protection(
         self, jobs: Iterable[Job], plan: PreemptionPlan, protected: set[str]
     ) -> None:
-        young = {job.key for uid, (job, _) in tasks_of(plan.victims).items() if uid in protected}
+        young = set()
+        for victim in plan.victims:
+            if any(task.pod.uid in protected for task in victim.tasks or victim.job.running):
+                young.add(victim.job.key)
         for job in jobs if young else ():
             waiting = self._session.waiting[job.key]
             note = f"evictions wait for the minimum run time of {join_truncated(sorted(young))}"
@@ -300,8 +305,8 @@ class _Cycle:
         return job.queue, job.priority, size, required_count(job), kinds, policy
 
     def _reserve(self, job: Job, plan: PreemptionPlan, search: VictimSearch) -> None:
-        session, plans = self._session, self._reservations.plans
-        for victim, task in search.apply(job, plan):
+        session, released = self._session, search.apply(job, plan)
+        for victim, task in released:
             reason, message = EvictionReason.PREEMPT, f"preempted by {job.key}"
             if victim.queue != job.queue:
                 reason = EvictionReason.RECLAIM
@@ -315,12 +320,11 @@ class _Cycle:
                 self._reservations.evict(session, eviction)
             else:
                 self._withdrawn.append(task.pod.uid)
-                plans.pop(victim.key, None)
                 session.waiting[victim.key] = Waiting(WaitReason.RESOURCES, message)
         # Capacity that frees up by itself is not reserved: a restarting job may want it back.
         if plan.victims or any(item.node in self._victims_on for item in plan.assignments):
             self._starvation.holds.pop(job.key, None)
-            plans[job.key] = (*plans.get(job.key, ()), *plan.assignments)
+            self._reservations.reserve(job, plan.assignments, released)
         else:
             session.waiting[job.key] = self._describe(plan.assignments)
 

@@ -6,7 +6,7 @@ Victims are added in order of cost until the job fits, and then spared where it 
 
 from bisect import bisect_left
 from collections import Counter, defaultdict
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from heapq import merge
 from itertools import islice
 from math import inf
@@ -15,14 +15,15 @@ from typing import Final
 import msgspec
 
 from springtide.engine.gang_scheduler.allocate import missing_pods, required_first
-from springtide.engine.gang_scheduler.min_resources import keep, release_kept, start_job
+from springtide.engine.gang_scheduler.min_resources import keep, kept, release_kept, start_job
 from springtide.engine.gang_scheduler.queues import (
     QueueShares,
     requested,
     share_resource,
     unused_minimum,
 )
-from springtide.engine.gang_scheduler.reclaim import Claim, ReclaimRules
+from springtide.engine.gang_scheduler.reclaim import Claim, Loss, ReclaimRules
+from springtide.engine.gang_scheduler.reservations import Reservations
 from springtide.engine.gang_scheduler.services import has_independent_replicas, is_service
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.victims import Victim, order_victims, tasks_of
@@ -34,6 +35,9 @@ from springtide.model.pod import Pod
 
 _SPARING_PLACEMENTS_MAX: Final = 4096
 """The limit on the pods placed in trials that spare single victims, per job."""
+_NO_LOSS: Final = Loss()
+
+_Filter = Callable[[Victim], object]
 
 
 class PreemptionPlan(msgspec.Struct, frozen=True):
@@ -68,12 +72,18 @@ class VictimSearch:
     """Plans evictions in a session from which terminating pods have been released."""
 
     def __init__(
-        self, session: Session, shares: QueueShares, rules: ReclaimRules, victims: Sequence[Victim]
+        self,
+        session: Session,
+        shares: QueueShares,
+        rules: ReclaimRules,
+        reservations: Reservations,
+        victims: Sequence[Victim],
     ) -> None:
         self._session = session
         self._shares = shares
         self._victims = victims
         self._rules = rules
+        self._reservations = reservations
         self._queues = frozenset(victim.job.queue for victim in victims)
         self._on_row: dict[int, list[Victim]] = defaultdict(list)
         for victim in victims:
@@ -88,7 +98,9 @@ class VictimSearch:
     def plan(self, job: Job, reason: EvictionReason) -> PreemptionPlan:
         """Return the plan that starts the most pods; it is empty if no eviction helps."""
         count = required_count(job)
-        claims: Iterable[Claim] = [Claim(job, count, frozenset({job.queue}), lambda *_: True)]
+        # No quota protects a leader within its queue, so it is never left without its workers.
+        own = Claim(job, count, frozenset({job.queue}), lambda victim, _: bool(victim.tasks))
+        claims: Iterable[Claim] = [own]
         if reason is EvictionReason.RECLAIM:
             claims = self._rules.claims(job, count, self._queues)
         best = PreemptionPlan()
@@ -129,10 +141,18 @@ class VictimSearch:
     def _pursue(self, claim: Claim) -> PreemptionPlan:
         if missing_pods(claim.job, claim.job.pending):
             return PreemptionPlan()
-        plan = self._search(claim, self._candidates(claim))
+        job, reservations = claim.job, self._reservations
+        plan = self._search_without(claim, lambda victim: reservations.goes_back(victim, job))
+        # It takes a plan to tell which nodes the job would use.
+        if reservations.wastes_evictions(plan.victims, plan.assignments):
+            return self._search_without(claim, reservations.evicted_for)
+        return plan
+
+    def _search_without(self, claim: Claim, is_spared: _Filter) -> PreemptionPlan:
+        plan = self._search(claim, self._candidates(claim, is_spared))
         # Limits apply last, or victims that turn out to be useless would use them up.
         if len(list(self._permitted(claim, plan.victims))) < len(plan.victims):
-            return self._search(claim, self._permitted(claim, self._candidates(claim)))
+            return self._search(claim, self._permitted(claim, self._candidates(claim, is_spared)))
         return plan
 
     def _search(self, claim: Claim, candidates: Iterator[Victim]) -> PreemptionPlan:
@@ -170,7 +190,7 @@ class VictimSearch:
             plan = without({victim})
         return plan
 
-    def _candidates(self, claim: Claim) -> Iterator[Victim]:
+    def _candidates(self, claim: Claim, is_spared: _Filter) -> Iterator[Victim]:
         session, job, task = self._session, claim.job, claim.job.pending[-1]
         order = self._order(job, claim.queues)
         if not order:
@@ -178,10 +198,10 @@ class VictimSearch:
         kinds = {session.evaluate(job, job.pending[0]), session.evaluate(job, task)}
 
         def is_useful(victim: Victim) -> bool:
+            if is_spared(victim):
+                return False
             is_usable = any(not kind.is_excluded(row) for row in victim.rows for kind in kinds)
-            return (
-                is_usable and any(self._placed([victim])) and claim.permits(victim.job, Counter())
-            )
+            return is_usable and self._holds_capacity(victim) and claim.permits(victim, _NO_LOSS)
 
         if (cheapest := next(filter(is_useful, order), None)) is None:
             return
@@ -222,7 +242,7 @@ class VictimSearch:
                 for victim in self._victims
                 if victim.job.queue in queues
                 and victim.job.priority < below
-                and any(self._placed([victim]))
+                and self._holds_capacity(victim)
                 and not self._exceeds_budgets([victim])
             ]
             order = order_victims(self._session, victims, resource, amount)
@@ -231,18 +251,34 @@ class VictimSearch:
 
     def _permitted(self, claim: Claim, victims: Iterable[Victim]) -> Iterator[Victim]:
         """Skip victims once their queue has lost what it borrowed, or a budget is used up."""
-        lost: dict[str, Counter[str]] = defaultdict(Counter)
+        lost: dict[str, Loss] = defaultdict(Loss)
         chosen: list[Victim] = []
         counted: set[str] = set()
         for victim in victims:
-            amounts = lost[victim.job.queue]
-            if claim.permits(victim.job, amounts) and not self._exceeds_budgets([*chosen, victim]):
-                for task in victim.tasks:
-                    if task.pod.uid not in counted and self._session.row_of(task) is not None:
-                        counted.add(task.pod.uid)
-                        amounts.update(pod_requests(task.pod.spec))
+            loss = lost[victim.job.queue]
+            if claim.permits(victim, loss) and not self._exceeds_budgets([*chosen, victim]):
+                self._add_loss(loss, victim, counted)
                 chosen.append(victim)
                 yield victim
+
+    def _add_loss(self, loss: Loss, victim: Victim, counted: set[str]) -> None:
+        """Add all that `_release` frees of a victim, except for the uids that are `counted`."""
+        for task in victim.tasks:
+            if task.pod.uid not in counted and self._session.row_of(task) is not None:
+                counted.add(task.pod.uid)
+                requests = pod_requests(task.pod.spec)
+                loss.pods.update(requests)
+                if task.pod.node_name:
+                    loss.bound.update(requests)
+        for holding in kept(self._session, victim.job) if victim.cost.stops_job else ():
+            if holding.uid not in counted:
+                counted.add(holding.uid)
+                loss.kept.update(dict(holding.amounts))
+
+    def _holds_capacity(self, victim: Victim) -> bool:
+        if not victim.tasks:
+            return bool(kept(self._session, victim.job))
+        return any(self._session.row_of(task) is not None for task in victim.tasks)
 
     def _exceeds_budgets(self, victims: Iterable[Victim]) -> bool:
         if not self._session.input.budgets or not (pods := self._budgeted(self._placed(victims))):

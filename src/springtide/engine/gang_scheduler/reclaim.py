@@ -4,6 +4,9 @@ A queue's quota, from `guarantee` and `deserved`, holds in the whole cluster. Sh
 in a pool: the nodes that a job can use. Idle devices elsewhere therefore hide no borrower.
 Where pools overlap, a victim is spared if the shares of its own pool would let it take the devices
 back.
+
+Only bound pods put running pods at risk: a placement or a reservation may never be bound, and
+`minResources` may never be used. These count only when they are what is taken.
 """
 
 from collections import Counter
@@ -29,6 +32,7 @@ from springtide.engine.gang_scheduler.queues import (
     uncreated,
 )
 from springtide.engine.gang_scheduler.session import Session
+from springtide.engine.gang_scheduler.victims import Victim
 from springtide.model.columns import Bool
 from springtide.model.gang_job import Job, Task
 from springtide.model.queue import ROOT_QUEUE
@@ -36,17 +40,25 @@ from springtide.model.queue import ROOT_QUEUE
 _NO_QUEUE: Final = ""
 
 
+class Loss(msgspec.Struct, frozen=True):
+    """What a queue loses, by resource: its `pods`, the `bound` ones of them, and what is `kept`."""
+
+    pods: Counter[str] = msgspec.field(default_factory=Counter)
+    bound: Counter[str] = msgspec.field(default_factory=Counter)
+    kept: Counter[str] = msgspec.field(default_factory=Counter)
+
+
 class Claim(msgspec.Struct, frozen=True):
     """The pods of a job that may reclaim, and the queues of their victims.
 
-    Victims are added until `count` of the pods fit. `permits` tells whether a job may lose pods,
+    Victims are added until `count` of the pods fit. `permits` tells whether a victim may be taken,
     given what its queue has already lost.
     """
 
     job: Job
     count: int
     queues: frozenset[str]
-    permits: Callable[[Job, Counter[str]], bool]
+    permits: Callable[[Victim, Loss], bool]
 
 
 class _Pool(msgspec.Struct, frozen=True, eq=False):
@@ -58,7 +70,10 @@ class _Pool(msgspec.Struct, frozen=True, eq=False):
 
 
 class _Usage:
-    """What each queue holds of one resource on each row, including its child queues."""
+    """What each queue holds of one resource on each row, including its child queues.
+
+    `bound` is what the bound pods of a queue's own jobs hold.
+    """
 
     def __init__(self, session: Session, shares: QueueShares, resource: str) -> None:
         self._session, self._resource = session, resource
@@ -69,6 +84,7 @@ class _Usage:
         }
         self._amounts = np.zeros((len(index), session.ledger.count), np.int64)
         self._rows: dict[str, int | None] = {}
+        self.bound: Counter[str] = Counter()
         for job in session.jobs.values():
             self.update(job, job.tasks)
         is_accelerator = any(job.resource == resource for job in session.jobs.values())
@@ -81,6 +97,8 @@ class _Usage:
             before, row = self._rows.get(task.pod.uid), self._session.row_of(task)
             if row != before and (amount := requested((task,), self._resource)):
                 self._rows[task.pod.uid] = row
+                if task.pod.node_name:
+                    self.bound[job.queue] += -amount if row is None else amount
                 for index in self._paths.get(job.queue, (0,)):
                     if before is not None:
                         self._amounts[index, before] -= amount
@@ -143,30 +161,43 @@ class ReclaimRules:
             entitled, len(entitled.pending), queues, partial(self._is_above_quota, resource)
         )
 
-    def _is_above_quota(self, resource: str, victim: Job, lost: Counter[str]) -> bool:
+    def _is_above_quota(self, resource: str, victim: Victim, lost: Loss) -> bool:
         """A victim's own resource counts too, or a job that needs CPU could take deserved GPUs."""
-        own = share_resource(victim)
-        contested = {own, resource} if requested(victim.tasks[-1:], resource) else {own}
-        return all(self._shares.unused_quota(victim.queue, r) + lost[r] < 0 for r in contested)
+        job, account = victim.job, self._shares.by_name[victim.job.queue]
+        contested = {share_resource(job)}
+        if resource not in contested and (
+            requested(job.tasks[-1:], resource) or uncreated(job, resource)
+        ):
+            contested.add(resource)
+        for name in contested:
+            if victim.tasks and victim.cost.is_running:
+                left = self._usage(name).bound[job.queue] - lost.bound[name]
+            else:
+                left = account.used[name] - lost.pods[name] - lost.kept[name]
+            if left <= account.quota[name] + ROUNDING:
+                return False
+        return True
 
     def _is_above_share(
-        self, job: Job, pool: _Pool, borrowed: Mapping[str, float], victim: Job, lost: Counter[str]
+        self, job: Job, pool: _Pool, borrowed: Mapping[str, float], victim: Victim, lost: Loss
     ) -> bool:
-        queue, resource = victim.queue, pool.resource
-        if lost[resource] >= borrowed[queue] or not self._is_above_quota(resource, victim, lost):
+        owner, queue, resource = victim.job, victim.job.queue, pool.resource
+        if lost.pods[resource] >= borrowed[queue] or not self._is_above_quota(
+            resource, victim, lost
+        ):
             return False
         try:
-            other = self._by_victim.get(victim.key) or self._pool(victim, victim.tasks)
+            other = self._by_victim.get(owner.key) or self._pool(owner, owner.tasks)
         except InvalidJobError:
             return True
-        self._by_victim[victim.key] = other
+        self._by_victim[owner.key] = other
         if other is pool:
             return True
         # Pools overlap. Spare a victim that could take the capacity back by the shares of its own.
         resource, shares = other.resource, self._pool_shares(other, queue)
         used, needed = self._usage(resource).within(other.rows), requested(job.pending, resource)
         return (
-            used[queue] - lost[resource] > shares[queue] + ROUNDING
+            used[queue] - lost.pods[resource] > shares[queue] + ROUNDING
             or used[job.queue] + needed <= shares[job.queue] + ROUNDING
             or needed <= self._shares.unused_quota(job.queue, resource)
         )

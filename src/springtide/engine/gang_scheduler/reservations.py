@@ -2,16 +2,29 @@
 
 A reservation is checked against the cluster in every cycle. It ends when its pods are bound or
 gone, or when they would no longer fit, which includes a victim that outstays the timeout.
+
+An eviction should start a job. So a reservation is final in the cycle in which it can be bound, and
+until then it yields only to a job that puts its evictions to use.
 """
 
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from springtide.engine.gang_scheduler.allocate import missing_pods
 from springtide.engine.gang_scheduler.services import is_replica
 from springtide.engine.gang_scheduler.session import Session
-from springtide.model.gang_job import Assignment, Eviction, Job, Waiting, WaitReason
+from springtide.engine.gang_scheduler.victims import Victim, tasks_of
+from springtide.model.gang_job import Assignment, Eviction, Job, Task, Waiting, WaitReason
+
+
+class _Evicted(NamedTuple):
+    """Where a pod ran that was evicted for a reservation."""
+
+    queue: str
+    node: str
 
 
 class Reservations:
@@ -27,6 +40,7 @@ class Reservations:
         self.leaving: list[str] = []
         self.since_s: dict[str, float] = {}
         self._broken: set[str] = set()
+        self._evicted_for: dict[str, set[_Evicted]] = {}
 
     def observe(self, session: Session) -> None:
         """Begin a cycle: find the leaving pods, and repeat evictions that had no effect yet."""
@@ -59,6 +73,53 @@ class Reservations:
         if job.pending:
             session.waiting[eviction.job] = Waiting(WaitReason.RESTARTING, eviction.message)
 
+    def reserve(
+        self, job: Job, plan: Sequence[Assignment], released: Sequence[tuple[Job, Task]]
+    ) -> None:
+        """Reserve placements for a job, for which pods were evicted or lost their placements."""
+        self.plans[job.key] = (*self.plans.get(job.key, ()), *plan)
+        evicted = self._evicted_for.setdefault(job.key, set())
+        withdrawn: dict[str, set[str]] = defaultdict(set)
+        for owner, task in released:
+            if task.pod.node_name:
+                evicted.add(_Evicted(owner.queue, task.pod.node_name))
+            elif owner.key in self.plans:
+                withdrawn[owner.key].add(task.pod.uid)
+        for key, uids in withdrawn.items():
+            self.plans[key] = tuple(a for a in self.plans[key] if a.task.pod.uid not in uids)
+            if not self.plans[key]:
+                evicted |= self._evicted_for[key]
+                self.cancel(key)
+
+    def evicted_for(self, victim: Victim) -> Collection[_Evicted]:
+        """Return the evictions that made room for a victim, if it has reserved pods."""
+        evicted = self._evicted_for.get(victim.job.key)
+        if evicted and not all(task.pod.node_name for task in victim.tasks):
+            return evicted
+        return ()
+
+    def goes_back(self, victim: Victim, job: Job) -> bool:
+        """Return whether a job would reclaim a reservation for which its own queue lost pods."""
+        if job.queue == victim.job.queue:
+            return False  # It outranks the holder, and so any job that the holder has preempted.
+        return any(item.queue == job.queue for item in self.evicted_for(victim))
+
+    def wastes_evictions(self, victims: Sequence[Victim], plan: Sequence[Assignment]) -> bool:
+        """Return whether a plan ends a reservation without using every node freed for it."""
+        holders = {victim.job.key for victim in victims if self.evicted_for(victim)}
+        if not holders:
+            return False
+        taken, nodes = tasks_of(victims), {item.node for item in plan}
+        for key in holders:
+            is_ended = all(item.task.pod.uid in taken for item in self.plans[key])
+            if is_ended and any(item.node not in nodes for item in self._evicted_for[key]):
+                return True
+        return False
+
+    def cancel(self, key: str) -> None:
+        """End the reservation of a job."""
+        del self.plans[key], self._evicted_for[key]
+
     def _cancel_needless(self, session: Session) -> None:
         """Spare the victims of a job that no longer waits, unless their gang is already broken."""
         if not self.evictions:
@@ -78,7 +139,7 @@ class Reservations:
         """Assign the reserved pods whose capacity is free, and hold it for the others."""
         by_key = {job.key: job for job in jobs}
         plans = [(by_key[key], plan) for key, plan in self.plans.items() if key in by_key]
-        self.plans = {}
+        evicted_for, self._evicted_for, self.plans = self._evicted_for, {}, {}
         if not plans:
             return
         for job, plan in plans:
@@ -89,6 +150,7 @@ class Reservations:
             for job, plan in plans:
                 if held := replay(session, unplaced(session, job), plan):
                     self.plans[job.key] = held
+                    self._evicted_for[job.key] = evicted_for[job.key]
         for plan in self.plans.values():
             for assignment in plan:
                 session.hold(assignment)

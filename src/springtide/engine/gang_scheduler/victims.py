@@ -1,6 +1,7 @@
 """Which pods may be evicted together, and in which order they are considered.
 
 A gang is evicted whole, except for the pods or blocks that it runs beyond its minimum.
+What is kept for the `minResources` of a running job can also be taken without its pods.
 """
 
 from collections import Counter, defaultdict
@@ -9,6 +10,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from springtide.engine.gang_scheduler.min_resources import kept
 from springtide.engine.gang_scheduler.policy import InvalidJobError
 from springtide.engine.gang_scheduler.queues import requested
 from springtide.engine.gang_scheduler.session import Session
@@ -28,7 +30,10 @@ class EvictionCost(NamedTuple):
 
 
 class Victim(msgspec.Struct, frozen=True, kw_only=True, eq=False):
-    """Pods that can only be evicted together, with their tasks by row."""
+    """Pods that can only be evicted together, with their tasks by row.
+
+    A victim without tasks stands for the placeholders of its job's `minResources`.
+    """
 
     job: Job
     tasks: Sequence[Task]
@@ -49,6 +54,8 @@ def collect_victims(session: Session, excluded: Container[str]) -> list[Victim]:
             is_running = any(task.pod.node_name for task in tasks)
             cost = EvictionCost(is_running, job.priority, stops_job, sum(t.count for t in tasks))
             victims.append(Victim(job=job, tasks=tasks, rows=rows, cost=cost))
+        if job.group and job.group.min_resources and job.running:
+            victims += _placeholders(session, job, excluded)
     return sorted(victims, key=lambda victim: victim.cost)
 
 
@@ -104,6 +111,19 @@ def _eviction_sets(session: Session, job: Job) -> Iterator[tuple[Sequence[Task],
             yield block, False
     if placed:
         yield placed, True
+
+
+def _placeholders(session: Session, job: Job, excluded: Container[str]) -> Iterator[Victim]:
+    """Yield what is kept for a job. Its pods may be within the quota although the rest is not."""
+    if any(task.pod.uid in excluded or _is_protected(job, task) for task in job.tasks):
+        return
+    if rows := dict.fromkeys([holding.row for holding in kept(session, job)], ()):
+        # A job cannot work without the pods that it still lacks, so this costs as much as its end.
+        size = sum(task.count for task in job.tasks)
+        cost = EvictionCost(
+            is_running=True, priority=job.priority, stops_job=True, accelerators=size
+        )
+        yield Victim(job=job, tasks=(), rows=rows, cost=cost)
 
 
 def _block_size(session: Session, job: Job) -> int:

@@ -1,9 +1,16 @@
-"""Reclaim on clusters with devices that the claimant cannot use."""
+"""Which queues lose pods to a reclaim, also where the claimant cannot use every device."""
 
 import pytest
 
 from springtide.model.npu import ASCEND_910 as NPU
-from tests.unit.engine.gang_scheduler.test_fair_share import ELASTIC, cluster_of, evicted, running
+from tests.unit.engine.gang_scheduler.test_fair_share import (
+    ELASTIC,
+    HIGH,
+    cluster_of,
+    evicted,
+    running,
+    terminate,
+)
 
 FAST = {"nodeSelector": {"pool": "fast"}}
 SLOW = {"nodeSelector": {"pool": "slow"}}
@@ -107,3 +114,93 @@ def test_two_borrowers_together_leave_a_guarantee_free():
 
     assert running(cluster, "a") + running(cluster, "b") == 2
     assert "guarantee" in waiting["default/b"].message
+
+
+def with_notebook():
+    """Queue `a` deserves 4 chips, and runs a notebook with 2 on the only fast node."""
+    cluster = mixed(1, 1, a={"deserved": {NPU: 4}}, b={"deserved": {NPU: 8}})
+    cluster.add_job("notebook", chips=2, queue="a", spec=FAST | {"priority": 10})
+    cluster.cycle()
+    return cluster
+
+
+@pytest.mark.parametrize("pods", [1, 6], ids=["leader only", "with workers"])
+def test_min_resources_do_not_expose_a_job_within_the_quota(pods):
+    cluster = with_notebook()
+    cluster.add_job("staged", pods, 1, queue="a", spec=FAST, minResources={NPU: 6}, **ELASTIC)
+    cluster.cycle()
+    cluster.add_job("train", queue="b", spec=FAST)
+
+    assert not evicted(cluster.cycle())
+
+
+def test_a_placement_stays_once_a_victim_has_freed_the_borrowed_min_resources():
+    cluster = mixed(1, 1, a={"deserved": {NPU: 4}, "priority": 1}, b={"deserved": {NPU: 8}})
+    cluster.add_job("staged", chips=1, queue="a", spec=FAST, minResources={NPU: 6})
+    cluster.add_job("notebook", chips=2, queue="a", spec=FAST | {"priority": 10})
+    cluster.add_job("train", queue="b", spec=FAST)
+
+    cluster.cycle()
+
+    assert running(cluster, "notebook") == 1
+
+
+@pytest.mark.parametrize("leader", [1, {"cpu": 1}])
+def test_a_leader_within_the_quota_stays_but_loses_its_borrowed_min_resources(leader):
+    cluster = cluster_of(2, a={"deserved": {NPU: 4}}, b={"deserved": {NPU: 8}})
+    jobs = {"staged": {"chips": leader, "queue": "a", "minResources": {NPU: 16}}}
+    settle(cluster, jobs, 1)
+
+    evictions = settle(cluster, jobs | {"train": {"queue": "b"}}, 3)
+
+    assert (evictions, running(cluster, "staged"), running(cluster, "train")) == (0, 1, 1)
+
+
+@pytest.mark.parametrize("leader", [1, {"cpu": 1}])
+def test_min_resources_within_the_quota_are_not_reclaimed(leader):
+    cluster = mixed(1, 1, a={"deserved": {NPU: 8}}, b={"deserved": {NPU: 8}})
+    jobs = {"staged": {"chips": leader, "queue": "a", "spec": FAST, "minResources": {NPU: 8}}}
+    settle(cluster, jobs, 1)
+
+    evictions = settle(cluster, jobs | {"train": {"queue": "b", "spec": FAST}}, 3)
+
+    assert (evictions, running(cluster, "staged"), running(cluster, "train")) == (0, 1, 0)
+
+
+def test_a_leader_above_the_quota_is_evicted():
+    cluster = cluster_of(2, a={"deserved": {NPU: 4}}, b={"deserved": {NPU: 8}})
+    cluster.add_job("staged", queue="a", minResources={NPU: 16})
+    cluster.cycle()
+    cluster.add_job("train", queue="b")
+
+    assert evicted(cluster.cycle()) == ["staged-0"]
+
+
+def test_a_running_pod_is_reclaimed_only_after_the_bind_that_exceeds_the_quota():
+    cluster = with_notebook()
+    cluster.add_job("large", queue="a", spec=SLOW)
+    cluster.add_job("train", queue="b", spec=FAST)
+
+    first, second = cluster.cycle(), cluster.cycle()
+
+    assert (evicted(first), evicted(second)) == ([], ["notebook-0"])
+
+
+def test_a_reservation_does_not_expose_a_job_within_the_quota():
+    cluster = with_notebook()
+    cluster.add_job("low", chips=2, queue="a", spec=SLOW)
+    cluster.cycle()
+    cluster.add_job("large", queue="a", spec=SLOW | HIGH)
+    terminate(cluster, cluster.decide())
+    cluster.add_job("train", queue="b", spec=FAST)
+
+    assert not evicted(cluster.decide())
+
+
+def test_a_gang_above_the_guarantee_is_evicted_whole():
+    cluster = cluster_of(3, a={"guarantee": {"resource": {NPU: 8}}}, b={"deserved": {NPU: 16}})
+    cluster.add_job("gang", 2, queue="a")
+    cluster.cycle()
+    cluster.add_job("train", 2, queue="b")
+
+    assert evicted(cluster.cycle()) == ["gang-0", "gang-1"]
