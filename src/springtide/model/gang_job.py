@@ -1,6 +1,6 @@
 """The input and the decisions of one gang scheduling cycle."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from enum import StrEnum
 from typing import Final
 
@@ -54,6 +54,7 @@ class GangConfig(msgspec.Struct, frozen=True, kw_only=True):
     return_tolerance_percent: int = 0
     bind_timeout_s: float = 600
     pull_bytes_per_s: int = 50_000_000
+    image_disk_bytes: int = 0
 
 
 class Task(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -147,7 +148,10 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class GangInput(msgspec.Struct, frozen=True, kw_only=True):
-    """What a cycle reads besides the ledger. `grants` are the chips of bound pods, by uid."""
+    """What a cycle reads besides the ledger. `grants` are the chips of bound pods, by uid.
+
+    `node_pods` has the pods of every scheduler, by the name of their node.
+    """
 
     config: GangConfig = GangConfig()
     jobs: tuple[Job, ...] = ()
@@ -156,6 +160,7 @@ class GangInput(msgspec.Struct, frozen=True, kw_only=True):
     queues: tuple[Queue, ...] = ()
     budgets: tuple[DisruptionBudget, ...] = ()
     problems: tuple[InputProblem, ...] = ()
+    node_pods: Mapping[str, Sequence[Pod]] = {}
 
 
 class MissReason(StrEnum):

@@ -6,9 +6,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from springtide.engine.gang_scheduler.image_disks import stored_bytes
 from springtide.model.node import Node, NodeImage
 from springtide.model.pod import Pod
 
+GC_LOW: Final = 0.8
+_GC_HIGH: Final = 0.85
+"""The kubelet's default `imageGCLowThresholdPercent` and `imageGCHighThresholdPercent`."""
 _BUILD: Final = "#"
 
 _Images = tuple[str, ...]
@@ -21,16 +25,20 @@ def with_new_build(pod: Pod, build: str) -> Pod:
 
 
 class ImageCaches:
-    """Each node keeps the images of `size` workloads, and drops the least recently used idle ones.
+    """The images on each node's disk, whose size is in `disks`. `image_bytes` has the listed sizes.
 
     Like a default kubelet, a node pulls for one pod at a time, and finishes even if the pod goes.
     """
 
     def __init__(
-        self, nodes: Iterable[Node], size: int, image_bytes: Mapping[str, int], bytes_per_s: int
+        self,
+        nodes: Iterable[Node],
+        disks: Mapping[str, int],
+        image_bytes: Mapping[str, int],
+        bytes_per_s: int,
     ) -> None:
         self.nodes = {node.name: replace(node, images=()) for node in nodes}
-        self._size = size
+        self._disks = disks
         self._image_bytes = image_bytes
         self._bytes_per_s = bytes_per_s
         self._cached: dict[str, list[_Images]] = defaultdict(list)
@@ -55,22 +63,38 @@ class ImageCaches:
             self._due_s[node, images] = max([now_s, *queued.values()]) + size / self._bytes_per_s
         return self._due_s[node, images]
 
-    def finish(self, until_s: float, pods: Iterable[Pod]) -> None:
-        """Store the images whose pulls have ended. Those that `pods` use stay."""
+    def finish(self, until_s: float, pods: Iterable[Pod]) -> bool:
+        """Store the images whose pulls have ended, and return whether there were any.
+
+        The images that `pods` use stay.
+        """
         done = [key for key, at_s in self._due_s.items() if at_s <= until_s]
         in_use = {(pod.node_name, pod.preferences.images) for pod in pods} if done else set()
         for node, images in done:
             del self._due_s[node, images]
             cached = self._cached[node]
             cached.append(images)
-            idle = [entry for entry in cached if (node, entry) not in in_use]
-            for entry in idle[: max(len(cached) - self._size, 0)]:
-                cached.remove(entry)
+            self._collect_garbage(node, [entry for entry in cached if (node, entry) not in in_use])
             listed = tuple(
                 NodeImage((name, f"{name}:latest"), self._image_bytes[_original(name)])
                 for name in sorted(set[str]().union(*cached))
             )
             self.nodes[node] = replace(self.nodes[node], images=listed)
+        return bool(done)
+
+    def _collect_garbage(self, node: str, idle: Iterable[_Images]) -> None:
+        """Remove unused images from a full disk, the least recently used first."""
+        if self._share_used(node) < _GC_HIGH:
+            return
+        for images in idle:
+            if self._share_used(node) <= GC_LOW:
+                return
+            self._cached[node].remove(images)
+
+    def _share_used(self, node: str) -> float:
+        names = set[str]().union(*self._cached[node])
+        used_bytes = stored_bytes(self._image_bytes[_original(name)] for name in names)
+        return used_bytes / self._disks[node]
 
 
 def _original(name: str) -> str:

@@ -66,6 +66,7 @@ class RunTotals(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     that, they spent `image_wait_seconds` on a node, until their gang's last pod had its images.
     `pulls` and `pull_seconds` are those of rescheduled pods. `hit_rate` is 1 if there are none.
     `occupied` counts the misses whose node was running a pod of the same or a higher priority.
+    `node_free` counts the rescheduled pods whose previous node had enough free accelerators.
     `starts` includes first starts, except those at the very beginning, and `warm_starts` needed no pull.
     `pre_pulls` are the images that were pulled in advance. That cannot help the
     `cold_starts_without_wait`, whose pods found room at once and had to pull.
@@ -85,6 +86,7 @@ class RunTotals(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     warm_starts: int = 0
     pre_pulls: int = 0
     cold_starts_without_wait: int = 0
+    node_free: int = 0
 
 
 class RunComparison(msgspec.Struct, frozen=True, kw_only=True):

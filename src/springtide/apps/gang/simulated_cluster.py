@@ -23,6 +23,7 @@ from springtide.engine.gang_scheduler.lookahead import Lookahead
 from springtide.model.deletion_costs import cost_patch
 from springtide.model.gang_job import Assignment, GangConfig, GangInput, Job, WaitReason
 from springtide.model.pod import Pod
+from springtide.model.resources import amounts
 from springtide.policies.gang.registry import policy_for, policy_name
 from springtide.state.cache import ClusterCache
 from springtide.state.cluster_state import ClusterState
@@ -75,7 +76,7 @@ class SimulatedCluster:
     def advance(self, now_s: int, background: Sequence[Pod]) -> None:
         """Simulate the step that begins at this time."""
         # 1. Create and delete pods to match the demand.
-        self._images.finish(now_s, self._pods.values())
+        has_new_images = self._images.finish(now_s, self._pods.values())
         demand = [
             pod
             for workload in self._workloads
@@ -86,6 +87,7 @@ class SimulatedCluster:
         self._waited = self._pending()
         is_due = now_s % HOUR_S == 0 or min(self._timeouts_s, default=inf) <= now_s
         self._timeouts_s = {at_s for at_s in self._timeouts_s if at_s > now_s}
+        is_due |= has_new_images and bool(self._lookahead.refused)  # A size may be known now.
         if (is_due and self._waited) or self._pods.keys() != {pod.key for pod in demand}:
             self._settle(demand, now_s)
         if now_s == START_S:  # The pods that fit at the start count as running already.
@@ -103,9 +105,9 @@ class SimulatedCluster:
     def totals(self, kinds: Container[str], policy: str) -> RunTotals:
         """Return the totals so far of these kinds of workload, with one policy or with any."""
         counts = Counter[str]()
-        for (kind, name), amounts in self._counts.items():
+        for (kind, name), part in self._counts.items():
             if kind in kinds and policy in {"", name}:
-                counts += amounts
+                counts += part
         return RunTotals(
             time_to_run_seconds=counts["pending_s"] + counts["image_wait_s"],
             image_wait_seconds=counts["image_wait_s"],
@@ -121,6 +123,7 @@ class SimulatedCluster:
             warm_starts=counts["warm_starts"],
             pre_pulls=counts["pre_pulls"],
             cold_starts_without_wait=counts["cold_starts_without_wait"],
+            node_free=counts["node_free"],
         )
 
     def never_started(self) -> dict[str, str]:
@@ -234,27 +237,48 @@ class SimulatedCluster:
             for task in other.running
             if task.count and other.priority >= job.priority
         }
+        free = self._free_devices(job.resource, gang_input)
         for assignment, at_s in zip(assignments, pulled_s, strict=True):
             self._running_s[assignment.task.pod.uid] = last_s if job.minimum > 1 else at_s
             if assignment.task.count:
-                self._count_start(assignment, occupied, round(at_s - now_s), now_s)
+                self._count_start(assignment, round(at_s - now_s), now_s)
+                self._count_return(assignment, round(at_s - now_s), occupied, free)
         if self._config.min_run_s:
             self._timeouts_s.add(now_s + self._config.min_run_s)
 
-    def _count_start(
-        self, assignment: Assignment, occupied: Container[str], pull_s: int, now_s: int
-    ) -> None:
-        pod, node, pulls = assignment.task.pod, assignment.node, pull_s > 0
+    def _free_devices(self, resource: str, gang_input: GangInput) -> dict[str, int]:
+        """Return how much of a resource each node had left when the cycle began."""
+        free = {
+            name: amounts(node.allocatable).get(resource, 0)
+            for name, node in self._images.nodes.items()
+        }
+        for job in gang_input.jobs:
+            for task in job.running:
+                if job.resource == resource and task.pod.node_name in free:
+                    free[task.pod.node_name] -= task.count
+        return free
+
+    def _count_start(self, assignment: Assignment, pull_s: int, now_s: int) -> None:
+        pod, pulls = assignment.task.pod, pull_s > 0
         if now_s > START_S:
             self._count(pod, starts=1, warm_starts=not pulls)
             self._count(pod, cold_starts_without_wait=pulls and pod.key not in self._waited)
-        if workload := self._sources.get(pod.key):
-            rank = workload.job.key, workload.generation, assignment.task.rank
-            if previous := self._last_node.get(rank):
-                self._count(pod, rescheduled=1, returned=previous == node)
-                self._count(pod, pulls=pulls, pull_s=pull_s)
-                self._count(pod, occupied=previous != node and previous in occupied)
-            self._last_node[rank] = node
+
+    def _count_return(
+        self, assignment: Assignment, pull_s: int, occupied: Container[str], free: dict[str, int]
+    ) -> None:
+        """Count a rank that ran before, and take what it needs from its previous node in `free`."""
+        task, pod, node = assignment.task, assignment.task.pod, assignment.node
+        if (workload := self._sources.get(pod.key)) is None:
+            return
+        rank = workload.job.key, workload.generation, task.rank
+        if previous := self._last_node.get(rank):
+            self._count(pod, rescheduled=1, returned=previous == node)
+            self._count(pod, pulls=pull_s > 0, pull_s=pull_s)
+            self._count(pod, occupied=previous != node and previous in occupied)
+            self._count(pod, node_free=previous == node or free[previous] >= task.count)
+            free[previous] -= task.count
+        self._last_node[rank] = node
 
     def _pre_pull(self, now_s: float, until_s: float) -> None:
         """Begin the pulls that the last cycle asked for, each when an earlier one makes way."""
@@ -269,8 +293,8 @@ class SimulatedCluster:
                 self._count(item.task.pod, pre_pulls=1)
             self._pre_pulls_s, now_s = busy, min(busy.values(), default=until_s)
 
-    def _count(self, pod: Pod, **amounts: int) -> None:
+    def _count(self, pod: Pod, **counts: int) -> None:
         if workload := self._sources.get(pod.key):
-            self._counts[workload.kind, self._policies[workload.job.key]].update(amounts)
+            self._counts[workload.kind, self._policies[workload.job.key]].update(counts)
         elif pod.key in self._pods:
-            self._counts[BACKGROUND, ""].update(amounts)
+            self._counts[BACKGROUND, ""].update(counts)

@@ -1,6 +1,7 @@
 """Runs the gang scheduler against changing demand, with and without return to previous nodes."""
 
-from collections.abc import Collection, Iterator, Sequence
+import math
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -8,7 +9,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from springtide.apps.gang.demand import background_demand
-from springtide.apps.gang.images import ImageCaches
+from springtide.apps.gang.images import GC_LOW, ImageCaches
 from springtide.apps.gang.report import NEVER_STARTED, GangSimulationReport, RunComparison
 from springtide.apps.gang.simulated_cluster import BACKGROUND, SEEDS, SimulatedCluster
 from springtide.apps.gang.workloads import (
@@ -22,10 +23,12 @@ from springtide.apps.gang.workloads import (
 )
 from springtide.base.progress import ProgressReporter
 from springtide.edge.machine import SeededRng
+from springtide.engine.gang_scheduler.image_disks import disk_bytes, stored_bytes
 from springtide.engine.gang_scheduler.policy import InvalidJobError
 from springtide.engine.scheduler.scoring.image_locality import listed_bytes
 from springtide.model.gang_job import GangConfig, GangInput, Job
 from springtide.model.ledger import Ledger
+from springtide.model.node import Node
 from springtide.model.problem import InputProblem
 from springtide.policies.gang.registry import policy_for, policy_name
 from springtide.state.checks.completeness import denied_pods, unplanned_pods
@@ -39,19 +42,20 @@ from springtide.wire.k8s import schema
 
 _KINDS: Final = ("training", "inference", BACKGROUND)
 _POD_HOURS_MAX: Final = 1_000_000
+_CACHED_IMAGES: Final = 3
 
 
 class SimulationOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """A node caches the images of `cached_images` workloads, and pulls unlisted ones in `pull_s`.
+    """A node pulls a workload's images in `pull_s` if no node lists their size.
 
-    `pull_bytes_per_s` overrides the scheduler's setting.
+    `cached_images` overrides the size of the disks, and `pull_bytes_per_s` the scheduler's setting.
     Demand differs between days by up to `variation`. A training job runs for `job_s` on average.
     """
 
     days: int
     churn: float
     seed: int
-    cached_images: int
+    cached_images: int | None
     pull_s: float
     variation: float = 0.2
     job_s: float = 48 * HOUR_S
@@ -78,12 +82,13 @@ def simulate(
     bytes_per_s = options.pull_bytes_per_s or gang_input.config.pull_bytes_per_s
     sizes = _image_bytes(jobs, state.snapshot.ledger, options.pull_s * bytes_per_s)
     config = replace(gang_input.config, tracks_free_chips=True, pre_pulls_max=options.pre_pulls_max)
+    config, disks = _with_disks(config, fixed.nodes, jobs, sizes, options.cached_images)
     runs = [
         _cluster(
             fixed,
             replace(config, prefer_previous_node=prefers),
             jobs,
-            ImageCaches(fixed.nodes, options.cached_images, sizes, bytes_per_s),
+            ImageCaches(fixed.nodes, disks, sizes, bytes_per_s),
             options,
         )
         for prefers in (True, False)
@@ -200,6 +205,25 @@ def _simulated_jobs(gang_input: GangInput, hours: int) -> list[Job]:
             "Lower --days or simulate part of the cluster."
         )
     return jobs
+
+
+def _with_disks(
+    config: GangConfig,
+    nodes: Sequence[Node],
+    jobs: Sequence[Job],
+    sizes: Mapping[str, int],
+    cached_images: int | None,
+) -> tuple[GangConfig, dict[str, int]]:
+    """Return the scheduler's settings and the size of each node's disk.
+
+    Where the input has no size, the disk holds so many of the largest workload's images.
+    """
+    workloads = {frozenset(task.pod.preferences.images) for job in jobs for task in job.tasks}
+    largest = max(stored_bytes(sizes[name] for name in images) for images in workloads)
+    assumed = math.ceil(max(largest, 1) * (cached_images or _CACHED_IMAGES) / GC_LOW)
+    if cached_images or not any(disk_bytes(node, config) for node in nodes):
+        config = replace(config, image_disk_bytes=assumed)
+    return config, {node.name: disk_bytes(node, config) or assumed for node in nodes}
 
 
 def _image_bytes(jobs: Sequence[Job], ledger: Ledger, default_bytes: float) -> dict[str, int]:

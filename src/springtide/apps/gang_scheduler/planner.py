@@ -56,6 +56,7 @@ class Decisions(msgspec.Struct, frozen=True, kw_only=True):
     npu_nodes: Mapping[str, NpuNode] = {}
     deletion_costs: Mapping[str, int] = {}
     pulls: Sequence[Pull] = ()
+    refused_pulls: Mapping[str, str] = {}
 
 
 class GangPlanner:
@@ -123,6 +124,7 @@ class GangPlanner:
             npu_nodes=gang_input.npu_nodes,
             deletion_costs=self.lookahead.deletion_costs,
             pulls=self.lookahead.pulls,
+            refused_pulls=self.lookahead.refused,
         )
 
     @property

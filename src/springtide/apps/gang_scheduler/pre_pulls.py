@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 import msgspec
 
@@ -19,20 +19,27 @@ from springtide.wire.k8s.pull_pods import PULL_S_MAX, is_pull_pod, pull_error, p
 
 UNSEEN_S_MAX: Final = 60.0
 """A pod that may have been created counts as running until it is seen, or for this long."""
+_UNLISTED_S_MAX: Final = 60.0
+"""A kubelet takes up to 40 s to list a new image. Until then, the room on its disk is unknown."""
+_TELL_AGAIN_S: Final = 3600.0
 _RAW_POD: Final = TypedResource(PODS, msgspec.json.Decoder(dict[str, Any]).decode)
 
 
-class PrePuller:
-    """`warn` records an event on a job."""
+class JobRecorder(Protocol):
+    """Records an event on a job."""
 
-    def __init__(
-        self, context: GangContext, limiter: PullLimiter, warn: Callable[[Job, str, str], None]
-    ) -> None:
+    def __call__(self, job: Job, reason: str, message: str, *, is_warning: bool = True) -> None: ...
+
+
+class PrePuller:
+    def __init__(self, context: GangContext, limiter: PullLimiter, record: JobRecorder) -> None:
         self._context = context
         self._limiter = limiter
-        self._warn = warn
+        self._record = record
         self._unseen_s: dict[str, float] = {}
+        self._pulled_s: dict[str, float] = {}
         self._ended: set[str] = set()
+        self._told_s: dict[str, float] = {}
 
     def writes(self, decisions: Decisions) -> Iterator[tuple[str, Callable[[], Awaitable[None]]]]:
         """Yield the deletions and creations that are due, each with a key."""
@@ -57,17 +64,30 @@ class PrePuller:
                     self._report(pod, error, decisions, now_s)
                 yield pod.uid, partial(self._delete, pod)
         # 2. A node stays busy until its pod is gone, so no result is overtaken by a new attempt.
-        for item in self._limiter.start(decisions.pulls, {*nodes, *self._unseen_s}, limit, now_s):
+        self._pulled_s = {
+            node: at_s for node, at_s in self._pulled_s.items() if now_s < at_s + _UNLISTED_S_MAX
+        }
+        wanted = (item for item in decisions.pulls if item.node not in self._pulled_s)
+        for item in self._limiter.start(wanted, {*nodes, *self._unseen_s}, limit, now_s):
             self._unseen_s[item.node] = now_s
             yield item.node, partial(self._create, decisions.jobs[item.job], item)
+        # 3. Tell a job that a disk forbids a pull, but not in every cycle in which it does.
+        self._told_s = {
+            key: at_s for key, at_s in self._told_s.items() if now_s < at_s + _TELL_AGAIN_S
+        }
+        for key, message in decisions.refused_pulls.items():
+            if key not in self._told_s:
+                self._told_s[key] = now_s
+                self._record(decisions.jobs[key], "PrePullSkipped", message, is_warning=False)
 
     def _report(self, pod: Pod, error: str, decisions: Decisions, now_s: float) -> None:
         images = pod.preferences.images
         self._limiter.adopt(pod.node_name, images, now_s)
+        self._pulled_s[pod.node_name] = now_s
         self._context.metrics.pre_pulls.labels("failed" if error else "pulled").inc()
         for item in decisions.pulls if error else ():
             if item.node == pod.node_name and set(item.task.pod.preferences.images) == set(images):
-                self._warn(decisions.jobs[item.job], "FailedPrePull", f"{item.node}: {error}")
+                self._record(decisions.jobs[item.job], "FailedPrePull", f"{item.node}: {error}")
                 break
 
     async def _delete(self, pod: Pod) -> None:
@@ -84,5 +104,5 @@ class PrePuller:
                 await context.cluster.create_pod(pod.namespace, body)
         except ClusterError as error:
             context.metrics.pre_pulls.labels("failed").inc()
-            self._warn(job, "FailedPrePull", f"{item.node}: {error}")
+            self._record(job, "FailedPrePull", f"{item.node}: {error}")
             raise

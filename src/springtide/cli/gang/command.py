@@ -95,9 +95,7 @@ def plan(ctx: click.Context, /, *, allow_incomplete: bool, **options: Any) -> No
 @click.option(
     "--cached-images",
     type=click.IntRange(min=1),
-    default=3,
-    show_default=True,
-    help="Number of workload images that fit a node's disk.",
+    help="Number of workload images that fit a node's disk. Default: by the disk's size, or 3.",
 )
 @click.option(
     "--pull-time",

@@ -26,7 +26,7 @@ class SimulateFlags(Flags, frozen=True):
     churn: float
     seed: int
     days: int
-    cached_images: int
+    cached_images: int | None
     pull_time: float
     pull_bandwidth: str | None
     svg: str | None

@@ -6,7 +6,6 @@ first to go in a scale-in, and its image can be pulled. Neither idles a device n
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from functools import cache, partial
 from math import inf
 from typing import Final
 from zlib import crc32
@@ -14,10 +13,10 @@ from zlib import crc32
 from msgspec.structs import replace
 
 from springtide.engine.gang_scheduler.allocate import allocate_job
+from springtide.engine.gang_scheduler.image_disks import ImageDisks
 from springtide.engine.gang_scheduler.likely_nodes import Pull, likely_nodes
 from springtide.engine.gang_scheduler.services import is_replica, is_service
 from springtide.engine.gang_scheduler.session import Session
-from springtide.engine.scheduler.scoring.image_locality import has_all_images
 from springtide.model.deletion_costs import has_own_cost
 from springtide.model.gang_job import Assignment, Job, Waiting, WaitReason
 
@@ -40,18 +39,19 @@ class Lookahead:
     """The last action of a cycle. It changes nothing in the session.
 
     `deletion_costs` are the costs that replicas should have, by uid. `pulls` are those whose node
-    lacks an image, the most urgent first.
+    lacks an image, the most urgent first. `refused` has, by job, the first that a disk forbids.
     """
 
     def __init__(self) -> None:
         self.deletion_costs: Mapping[str, int] = {}
         self.pulls: list[Pull] = []
+        self.refused: dict[str, str] = {}
         self.limiter = PullLimiter()
         self._busy_s = inf
 
     def __call__(self, session: Session) -> None:
         """Update the costs and the pulls."""
-        config, self.pulls = session.config, []
+        config, self.pulls, self.refused = session.config, [], {}
         if session.assignments or session.evictions:
             self._busy_s = min(self._busy_s, session.now_s)
             if session.now_s < self._busy_s + _DEFER_S_MAX:
@@ -64,12 +64,18 @@ class Lookahead:
         if config.steers_scale_in and plans:
             self.deletion_costs = _deletion_costs(session, plans)
         if config.pre_pulls_max:
-            has_images = cache(partial(has_all_images, ledger=session.ledger))
-            for item in likely_nodes(session, gangs, plans, self.deletion_costs):
-                if has_images(item.task.pod.preferences.images)[session.ledger.rows[item.node]]:
-                    self.limiter.reset(item)
-                else:
-                    self.pulls.append(item)
+            self._choose_pulls(session, likely_nodes(session, gangs, plans))
+
+    def _choose_pulls(self, session: Session, likely: Iterable[Pull]) -> None:
+        disks = ImageDisks(session)
+        for item in likely:
+            row, images = session.ledger.rows[item.node], item.task.pod.preferences.images
+            if not disks.missing(row, images):
+                self.limiter.reset(item)
+            elif refusal := disks.reserve(row, images):
+                self.refused.setdefault(item.job, f"{item.node}: {refusal}")
+            else:
+                self.pulls.append(item)
 
 
 class PullLimiter:
@@ -110,7 +116,7 @@ class PullLimiter:
 def _waiting_gangs(session: Session) -> list[Job]:
     """Return the first waiting gangs or, only if there are none, the first single pods.
 
-    Each single pod would push an image off a disk, and take a node from a gang's expected place.
+    Each single pod would take room on a disk, and a node from a gang's expected place.
     """
     jobs = [
         job

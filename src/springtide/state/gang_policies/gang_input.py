@@ -108,6 +108,7 @@ class GangInputBuilder:
             grants={uid: grant for entry in entries for uid, grant in entry.grants.items()},
             queues=decoded.queues,
             budgets=decoded.budgets,
+            node_pods=pods_by_node,
             problems=tuple(
                 replace(problem, source=decoded.sources.get(problem.object, ""))
                 for problem in (

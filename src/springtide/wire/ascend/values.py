@@ -17,7 +17,9 @@ T = TypeVar("T")
 StrT = TypeVar("StrT", bound=str)
 
 INTEGER_MAX: Final = 999_999_999
-_BANDWIDTH_MIN, _BANDWIDTH_MAX = 10**6, 10**12
+_BYTES_MIN: Final = 10**6
+"""A smaller quantity surely lacks its unit."""
+_BANDWIDTH_MAX, _DISK_BYTES_MAX = 10**12, 10**15
 _INTEGER: Final = re.compile(r"[0-9]{1,9}")
 _CHIP: Final = re.compile(r"(?:[A-Za-z]\w*-)?([0-9]{1,2})")
 _VNPU: Final = re.compile(r"\w+-[0-9]+c[\w.]*-[0-9]+-([0-9]{1,2})(?:_[0-9]+)?")
@@ -47,14 +49,23 @@ def parse_seconds(text: str, field: str) -> float:
 
 
 def parse_bandwidth(text: str, field: str) -> int:
-    """Return a quantity of bytes per second. One below a megabyte surely lacks its unit."""
+    """Return a quantity of bytes per second."""
+    return _parse_bytes(text, field, _BANDWIDTH_MAX, "bytes per second from 1M to 1T, such as 50M")
+
+
+def parse_disk_size(text: str, field: str) -> int:
+    """Return a quantity of bytes."""
+    return _parse_bytes(text, field, _DISK_BYTES_MAX, "bytes from 1M to 1P, such as 2Ti")
+
+
+def _parse_bytes(text: str, field: str, high: int, expected: str) -> int:
     try:
-        bytes_per_s = quantity.parse(text).value()
+        count = quantity.parse(text).value()
     except quantity.MalformedQuantityError:
-        bytes_per_s = 0
-    if not _BANDWIDTH_MIN <= bytes_per_s <= _BANDWIDTH_MAX:
-        raise invalid_value(text, field, "bytes per second from 1M to 1T, such as 50M")
-    return bytes_per_s
+        count = 0
+    if not _BYTES_MIN <= count <= high:
+        raise invalid_value(text, field, expected)
+    return count
 
 
 def parse_choice(text: str, field: str, choices: Iterable[StrT]) -> StrT:

@@ -48,6 +48,12 @@ _KUBELET: Final = {
     "enableServer": False,
     "nodeStatusUpdateFrequency": "1s",
 }
+KUBELET_WITH_DISK: Final = _KUBELET | {
+    "localStorageCapacityIsolation": True,
+    "evictionHard": {"nodefs.available": "10%", "imagefs.available": "15%"},
+    "imageGCHighThresholdPercent": 85,
+}
+"""The thresholds are the kubelet's defaults."""
 _NETWORK: Final = {
     "cniVersion": "0.4.0",
     "name": "pods",

@@ -4,6 +4,7 @@ The node has no route to the host. It reaches only the API server, through a rel
 """
 
 import asyncio
+import json
 import socket
 import sys
 from collections.abc import Iterator, Mapping
@@ -76,13 +77,24 @@ def node_programs() -> Path:
 
 
 @contextmanager
-def real_node(plane: ControlPlane, shared: Mapping[str, Path] | None = None) -> Iterator[RealNode]:
-    """Run a node until it is Ready. `shared` maps paths in it to read-only files of the host."""
+def real_node(
+    plane: ControlPlane, shared: Mapping[str, Path] | None = None, *, disk_bytes: int = 0
+) -> Iterator[RealNode]:
+    """Run a node until it is Ready. `shared` maps paths in it to read-only files of the host.
+
+    With `disk_bytes`, the kubelet reports a disk of that size, and evicts pods when it is full.
+    """
     programs = node_programs()
     mounts = {PROGRAMS: programs, **{path: Path(path) for path in PYTHON_FOLDERS}, **(shared or {})}
     with sandbox(plane.processes, plane.layout.file("node"), mounts) as box:
         for path, content in {**configuration.FILES, CA_FILE: plane.ca_pem}.items():
             box.write(path, content)
+        if disk_bytes:
+            box.run("busybox", "mkdir", "/var/lib")
+            box.run(
+                "busybox", "mount", "-t", "tmpfs", "-o", f"size={disk_bytes}", "disk", "/var/lib"
+            )
+            box.write(configuration.KUBELET_FILE, json.dumps(configuration.KUBELET_WITH_DISK))
         box.run("busybox", "hostname", NODE)
         box.run("busybox", "ip", "link", "set", "lo", "up")
         for address in (NODE_IP, API_SERVICE_IP):

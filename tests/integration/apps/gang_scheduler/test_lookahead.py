@@ -18,11 +18,14 @@ SECRETS = [{"name": "registry"}]
 TOLERATIONS = [{"key": "gpu", "operator": "Exists"}]
 
 
-def blocked_gang():
-    """Return a cluster whose four nodes run replicas, while a gang of three waits."""
+def blocked_gang(disk="1Ti"):
+    """Return a cluster whose four GPU nodes run replicas, while a gang of three waits."""
     objects = GangCluster(*"abcd", resource="nvidia.com/gpu")
+    objects.add_node("cpu", 0, images=["train:1", "tune:1"])
     for node in "abcd":
-        objects.add_replica("chat", node, spec={"nodeName": node, "priority": 9})
+        objects.nodes[node]["status"]["capacity"]["ephemeral-storage"] = disk
+        replica = objects.add_replica("chat", node, spec={"nodeName": node, "priority": 9})
+        replica["status"]["phase"] = "Running"
     objects.add_job("train", 3, spec={"imagePullSecrets": SECRETS, "tolerations": TOLERATIONS})
     return LiveGangs(objects)
 
@@ -108,6 +111,32 @@ async def test_pulls_are_limited_and_go_on_when_one_ends(behind_volcano):
     assert [container["image"] for container in spec["containers"]] == ["train:1"]
     sample = context.metrics.registry.get_sample_value
     assert sample("springtide_gang_pre_pulls_total", {"result": "pulled"}) == 1
+
+
+@pytest.mark.parametrize(("disk", "pulls", "skipped"), [("1Ti", 2, 0), ("150Gi", 0, 1)])
+async def test_a_pull_that_a_disk_forbids_is_reported_once(disk, pulls, skipped):
+    live = blocked_gang(disk)
+    async with live.running(config=PULLS):
+        await sleep(60)
+
+    assert len(pull_pods(live)) == pulls
+    message = "a: the disk could become 80% full, and the limit is 70%"
+    assert events(live, "PrePullSkipped") == [message] * skipped
+
+
+async def test_a_node_pulls_another_image_only_once_it_can_have_listed_the_last():
+    objects = GangCluster("a", resource="nvidia.com/gpu")
+    objects.add_node("cpu", 0, images=["train:1", "tune:1"])
+    objects.add_job("train", 3, chips=4)
+    objects.add_job("tune", 3, chips=4)
+    live = LiveGangs(objects)
+    async with live.running(config=PULLS):
+        update(live, pull_pods(live)["a"]["metadata"]["name"], {"status": {"phase": "Failed"}})
+        await sleep(50)
+        assert not pull_pods(live)
+        await sleep(20)
+
+    assert pull_pods(live)["a"]["spec"]["containers"][0]["image"] == "tune:1"
 
 
 async def test_a_node_that_lists_the_image_pulls_nothing():

@@ -12,6 +12,7 @@ from tests.support.harness.topology_cluster import TopologyCluster, super_pods
 
 EXAMPLES = Path(__file__).parents[4] / "examples"
 POOLS = Path(__file__).with_name("pools")
+ONE_GANG = Path(__file__).parents[4] / "bench/workloads/one-gang.yaml"
 SAME_DAYS = "--variation=0", "--job-time=0s"
 
 
@@ -105,6 +106,15 @@ def test_vnpus_reach_the_hit_rate(gang, churn, min_hit_rate):
 
 
 @pytest.mark.exhaustive
+def test_four_fifths_of_one_evicted_gang_return_with_default_settings(gang):
+    _, out, _ = gang("simulate", ONE_GANG, "--days=7", "--seed=1", "-o", "json")
+
+    runs = json.loads(out)["workloads"]["training"]
+    assert runs["preferred"]["rescheduled"] > 20
+    assert runs["preferred"]["hitRate"] >= 0.8 > runs["baseline"]["hitRate"]
+
+
+@pytest.mark.exhaustive
 def test_training_returns_under_every_policy_with_a_hold(gang):
     code, out, err = gang("simulate", POOLS, "--days=2", "-o", "json")
 
@@ -137,7 +147,32 @@ def test_a_returning_pod_pulls_again_if_the_disk_is_too_small(gang, cached, pull
         "warmStarts": 6 - pulls,
         "prePulls": 0,
         "coldStartsWithoutWait": 2 + pulls // 3,
+        "nodeFree": 6,
     }
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize(
+    ("disk", "flags", "pulls"),
+    [("300G", [], 0), ("200G", [], 6), ("200G", ["--cached-images=2"], 0)],
+)
+def test_a_node_keeps_as_many_images_as_its_disk_holds(gang, disk, flags, pulls):
+    cluster = tidal_cluster()
+    for node in cluster.nodes.values():
+        node["status"]["capacity"]["ephemeral-storage"] = disk
+
+    _, out, _ = gang("simulate", cluster, "--days=2", *SAME_DAYS, *flags, "-o", "json")
+
+    assert json.loads(out)["total"]["preferred"]["pulls"] == pulls
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize(("cached", "pre_pulls"), [(3, 2), (2, 1)])
+def test_the_simulation_pulls_in_advance_only_onto_disks_with_room(gang, cached, pre_pulls):
+    # The first pull goes to an idle node, and tells the image's size.
+    flags = "--pre-pull-limit=1", f"--cached-images={cached}"
+
+    assert training_totals(gang, tidal_cluster("2,0,0"), *flags)["prePulls"] == pre_pulls
 
 
 def training_totals(gang, cluster, *flags):
@@ -165,6 +200,20 @@ def test_a_pull_takes_the_listed_size_over_the_bandwidth(gang, listed_bytes, fla
     # The second replica leaves half an hour after the first.
     assert totals["timeToRunSeconds"] == 2 * (8.5 * 3600 + pull_s)
     assert totals["imageWaitSeconds"] == 2 * pull_s
+
+
+@pytest.mark.exhaustive
+def test_a_rank_whose_node_is_busy_does_not_count_as_having_a_free_one(gang):
+    cluster = TopologyCluster(2, resource="nvidia.com/gpu")
+    cluster.add_job("train")
+    # The second service still runs on the job's node when the first one leaves the other.
+    for name, profile in (("first", "1,1,0"), ("second", "0,1,1")):
+        annotations = {"springtide.io/daily-replicas": profile}
+        cluster.add_job(name, annotations=annotations, spec={"priority": 9})
+
+    totals = training_totals(gang, cluster)
+
+    assert (totals["rescheduled"], totals["nodeFree"], totals["returned"]) == (1, 0, 0)
 
 
 def test_a_gang_runs_only_when_its_last_rank_has_the_image(gang):
@@ -205,8 +254,9 @@ def test_days_differ_and_jobs_are_replaced(gang):
 
 
 @pytest.mark.exhaustive
-@pytest.mark.parametrize(("pull_time", "warm"), [("10m", 2), ("5h", 1), ("9h", 0)])
+@pytest.mark.parametrize(("pull_time", "warm"), [("10m", 2), ("25m", 1), ("5h", 0)])
 def test_a_pull_in_advance_helps_only_once_it_is_complete(gang, pull_time, warm):
+    # The image's size is unknown until the node that is free half an hour earlier has pulled it.
     flags = "--days=1", "--pre-pull-limit=1", "--pull-time", pull_time, "-o", "json"
 
     _, out, _ = gang("simulate", tidal_cluster("2,0,0"), *SAME_DAYS, *flags)

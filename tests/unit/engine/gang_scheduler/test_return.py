@@ -21,6 +21,14 @@ def cluster_of(nodes, *actions, **config):
     return GangCluster(*nodes, resource="nvidia.com/gpu", scheduler=scheduler, **config)
 
 
+def pulling(nodes, lookahead, **config):
+    """Return a cluster with large disks, in which a node without GPUs lists every job's image."""
+    cluster = cluster_of(nodes, lookahead, pre_pulls_max=1, image_disk_bytes=10**13, **config)
+    images = [f"{name}:1" for name in ("app", "chat", "train", "single", "large", "small")]
+    cluster.add_node("cpu", 0, images=images)
+    return cluster
+
+
 def replica_on(cluster, node, chips=8):
     cluster.add_replica("chat", node, chips, spec={"nodeName": node, **HIGH})
 
@@ -120,7 +128,7 @@ def test_a_held_gang_starts_if_few_enough_ranks_move(tolerance, waits):
 
 def test_replicas_leave_first_where_the_fewest_block_a_gang():
     lookahead = Lookahead()
-    cluster = cluster_of("abcdef", lookahead, steers_scale_in=True, pre_pulls_max=1)
+    cluster = pulling("abcdef", lookahead, steers_scale_in=True)
     cluster.scheduler.cache.restore("large", {0: "b", 1: "c", 2: "d"}, last_seen_s=0)
     cluster.scheduler.cache.restore("small", {0: "e", 1: "f"}, last_seen_s=0)
     for node in "abcde":
@@ -134,12 +142,12 @@ def test_replicas_leave_first_where_the_fewest_block_a_gang():
         n: lookahead.deletion_costs[cluster.pods[f"chat-{n}"]["metadata"]["uid"]] for n in "abe"
     }
     assert costs["e"] < costs["b"] < costs["a"]
-    assert [item.node for item in lookahead.pulls[:6]] == [*"bcd", *"ef", "f"]
+    assert [item.node for item in lookahead.pulls] == [*"bcd", *"ef", "f"]
 
 
 def test_an_image_that_stays_missing_is_pulled_ever_more_rarely():
     lookahead = Lookahead()
-    cluster = cluster_of("a", lookahead, pre_pulls_max=1)
+    cluster = pulling("a", lookahead)
     replica_on(cluster, "a")
     cluster.add_job("train")
     cluster.cycle()
@@ -218,55 +226,26 @@ def test_with_pulls_in_advance_a_held_gang_moves_to_nodes_with_its_image(
     assert reasons == [WaitReason.RETURN_WAIT] * waits
 
 
-def test_a_gang_also_pulls_on_a_few_nodes_that_only_single_pods_occupy():
+def test_a_gang_pulls_where_it_is_expected_and_on_free_nodes_but_not_on_other_busy_ones():
     lookahead = Lookahead()
-    cluster = cluster_of("abcdefghi", lookahead, pre_pulls_max=1)
+    cluster = pulling("abcdefghi", lookahead)
     cluster.scheduler.cache.restore("train", {0: "h", 1: "i"}, last_seen_s=0)
-    cluster.add_node("b-cpu")
-    del cluster.nodes["b-cpu"]["status"]["allocatable"]["nvidia.com/gpu"]
-    for node in "ahi":
+    cluster.add_job("running", 2)
+    cluster.cycle()
+    for node in "chi":
         replica_on(cluster, node)
-    for node in "bcdef":
+    for node in "def":
         cluster.add_pod(f"single-{node}", spec={"nodeName": node})
     cluster.add_job("train", 2)
 
     cluster.cycle()
 
-    assert [pull.node for pull in lookahead.pulls] == list("higbcde")
-
-
-def test_a_node_holds_the_images_of_at_most_three_workloads():
-    lookahead = Lookahead()
-    cluster = cluster_of("abcdefg", lookahead, pre_pulls_max=1)
-    cluster.add_pod("single", spec={"nodeName": "g"})
-    for name, nodes in {"x": "ab", "y": "cd", "z": "ef"}.items():
-        cluster.scheduler.cache.restore(name, dict(enumerate(nodes)), last_seen_s=0)
-        cluster.add_job(name, 2)
-    for node in "abcdef":
-        replica_on(cluster, node)
-
-    cluster.cycle()
-
-    assert [pull.job for pull in lookahead.pulls if pull.node == "g"] == ["default/x", "default/y"]
-
-
-def test_a_gang_pulls_on_the_nodes_of_a_running_gang_that_would_make_room():
-    lookahead = Lookahead()
-    cluster = cluster_of("abcd", lookahead, pre_pulls_max=1)
-    cluster.add_job("running", 3)
-    cluster.cycle()
-    cluster.add_job("fits", 2)
-    cluster.add_job("too-large", 5)
-
-    cluster.cycle()
-
-    pulls = {(pull.job, pull.node) for pull in lookahead.pulls if pull.node != "d"}
-    assert pulls == {("default/fits", node) for node in "abc"}
+    assert [pull.node for pull in lookahead.pulls] == list("hig")
 
 
 def test_single_pods_pull_in_advance_only_while_no_gang_waits():
     lookahead = Lookahead()
-    cluster = cluster_of("abc", lookahead, pre_pulls_max=1)
+    cluster = pulling("abc", lookahead)
     for node in "abc":
         replica_on(cluster, node)
     cluster.add_job("single")
@@ -294,30 +273,6 @@ def test_a_service_keeps_its_image_on_two_nodes_more_than_it_has_left(ranks, nod
     cluster.cycle()
 
     assert "".join(pull.node for pull in lookahead.pulls) == nodes
-
-
-@pytest.mark.parametrize(
-    ("age_s", "ranks", "first"),
-    [(600, "ad", "chat"), (7200, "add", "chat"), (7200, "ad", "train")],
-    ids=["growing", "sharing nodes", "steady"],
-)
-def test_a_steady_service_pulls_after_a_gang_on_nodes_that_it_never_had(age_s, ranks, first):
-    lookahead = Lookahead()
-    cluster = cluster_of("abcdef", lookahead, pre_pulls_max=1)
-    cluster.now_s = 10_000
-    cluster.scheduler.cache.restore("chat", dict(enumerate(ranks)), last_seen_s=cluster.now_s)
-    cluster.scheduler.cache.restore("train", {0: "e", 1: "f"}, last_seen_s=cluster.now_s)
-    replica = cluster.add_replica("chat", "a", spec={"nodeName": "a", **HIGH})
-    replica["status"]["startTime"] = format_timestamp(cluster.now_s - age_s)
-    for node in "bcdef":
-        cluster.add_pod(f"single-{node}", spec={"nodeName": node})
-    cluster.add_job("train", 2)
-
-    cluster.cycle()
-
-    for node, job in {"b": first, "c": first, "d": "chat"}.items():
-        jobs = [pull.job.removeprefix("default/") for pull in lookahead.pulls if pull.node == node]
-        assert (jobs[0], set(jobs)) == (job, {"chat", "train"})
 
 
 @pytest.mark.parametrize(

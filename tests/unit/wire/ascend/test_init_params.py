@@ -17,6 +17,7 @@ configurations:
     reserve-nodes: "0"
     return-wait: 1m
     pull-bandwidth: 1Gi
+    image-disk-size: 2Ti
     forceEnqueue: ""
     resource-level-config: |
       {"flat": {}, "default": {"level2": {"label": "b", "reservedNode": 5},
@@ -29,6 +30,7 @@ configurations:
         reserve_nodes=0,
         return_wait_s=60,
         pull_bytes_per_s=1 << 30,
+        image_disk_bytes=2 << 40,
         resource_levels={"flat": (), "default": (ResourceLevel("a", 1), ResourceLevel("b"))},
     )
 
@@ -48,6 +50,8 @@ def test_the_reserve_stays_below_the_super_pod_size(size, reserve, expected):
         ("previous-node-ttl", "1d", "a duration"),
         ("pull-bandwidth", "1Gbit", "bytes per second"),
         ("pull-bandwidth", "0", "bytes per second"),
+        ("image-disk-size", "500", "such as 2Ti"),
+        ("image-disk-size", "500GB", "such as 2Ti"),
         ("prefer-previous-node", "on", "true, false"),
         ("prefer-previous-nodes", "true", "did you mean prefer-previous-node?"),
         ("resource-level-config", "{", "correct the JSON"),
