@@ -16,6 +16,8 @@ from springtide.model.problem import InputProblem
 from springtide.model.queue import Queue
 from springtide.model.topology import TopologyBlock
 
+PULL_S_MAX: Final = 3600
+"""A pull of images that takes longer counts as failed."""
 NO_RANK: Final = -1
 DEFAULT_QUEUE: Final = "default"
 

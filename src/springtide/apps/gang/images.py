@@ -13,7 +13,7 @@ from springtide.model.pod import Pod
 GC_LOW: Final = 0.8
 _GC_HIGH: Final = 0.85
 """The kubelet's default `imageGCLowThresholdPercent` and `imageGCHighThresholdPercent`."""
-_BUILD: Final = "#"
+_BUILD: Final = "\0"
 
 _Images = tuple[str, ...]
 

@@ -220,7 +220,8 @@ def _with_disks(
     """
     workloads = {frozenset(task.pod.preferences.images) for job in jobs for task in job.tasks}
     largest = max(stored_bytes(sizes[name] for name in images) for images in workloads)
-    assumed = math.ceil(max(largest, 1) * (cached_images or _CACHED_IMAGES) / GC_LOW)
+    count = min(cached_images or _CACHED_IMAGES, _POD_HOURS_MAX)  # No run has more images.
+    assumed = math.ceil(max(largest, 1) * count / GC_LOW)
     if cached_images or not any(disk_bytes(node, config) for node in nodes):
         config = replace(config, image_disk_bytes=assumed)
     return config, {node.name: disk_bytes(node, config) or assumed for node in nodes}

@@ -13,9 +13,9 @@ from springtide.edge.cluster import PODS, ClusterError, ConflictError, NotFoundE
 from springtide.engine.gang_scheduler.likely_nodes import Pull
 from springtide.engine.gang_scheduler.lookahead import PullLimiter
 from springtide.engine.profiles.node_status import unix_s
-from springtide.model.gang_job import Job
+from springtide.model.gang_job import PULL_S_MAX, Job
 from springtide.model.pod import Pod
-from springtide.wire.k8s.pull_pods import PULL_S_MAX, is_pull_pod, pull_error, pull_pod
+from springtide.wire.k8s.pull_pods import is_pull_pod, pull_error, pull_pod
 
 UNSEEN_S_MAX: Final = 60.0
 """A pod that may have been created counts as running until it is seen, or for this long."""
@@ -37,7 +37,7 @@ class PrePuller:
         self._limiter = limiter
         self._record = record
         self._unseen_s: dict[str, float] = {}
-        self._pulled_s: dict[str, float] = {}
+        self._unlisted_until_s: dict[str, float] = {}
         self._ended: set[str] = set()
         self._told_s: dict[str, float] = {}
 
@@ -56,6 +56,9 @@ class PrePuller:
         # 1. Check the result of each pod, also of those that an earlier process created.
         for pod in pods:
             error = pull_error(pod)
+            # A kubelet goes on pulling if the pod is deleted, as it is together with its job.
+            wait_s = _UNLISTED_S_MAX if error or pod.is_finished else PULL_S_MAX
+            self._unlisted_until_s[pod.node_name] = now_s + wait_s
             if not pod.is_finished and now_s > (unix_s(pod.created) or now_s) + PULL_S_MAX:
                 error = error or f"no result after {PULL_S_MAX} s"
             if (error or pod.is_finished or not limit) and not pod.is_terminating:
@@ -64,10 +67,10 @@ class PrePuller:
                     self._report(pod, error, decisions, now_s)
                 yield pod.uid, partial(self._delete, pod)
         # 2. A node stays busy until its pod is gone, so no result is overtaken by a new attempt.
-        self._pulled_s = {
-            node: at_s for node, at_s in self._pulled_s.items() if now_s < at_s + _UNLISTED_S_MAX
+        self._unlisted_until_s = {
+            node: until_s for node, until_s in self._unlisted_until_s.items() if now_s < until_s
         }
-        wanted = (item for item in decisions.pulls if item.node not in self._pulled_s)
+        wanted = (item for item in decisions.pulls if item.node not in self._unlisted_until_s)
         for item in self._limiter.start(wanted, {*nodes, *self._unseen_s}, limit, now_s):
             self._unseen_s[item.node] = now_s
             yield item.node, partial(self._create, decisions.jobs[item.job], item)
@@ -83,7 +86,6 @@ class PrePuller:
     def _report(self, pod: Pod, error: str, decisions: Decisions, now_s: float) -> None:
         images = pod.preferences.images
         self._limiter.adopt(pod.node_name, images, now_s)
-        self._pulled_s[pod.node_name] = now_s
         self._context.metrics.pre_pulls.labels("failed" if error else "pulled").inc()
         for item in decisions.pulls if error else ():
             if item.node == pod.node_name and set(item.task.pod.preferences.images) == set(images):

@@ -4,16 +4,22 @@ By default a kubelet evicts pods once its image disk is 85% full. It does not al
 images first, so those count too. Nodes do not report their free space, so it is estimated.
 """
 
-from collections.abc import Iterable, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from functools import cache, partial
 from typing import Final
 
 import msgspec
 
 from springtide.base.resource_names import EPHEMERAL_STORAGE
+from springtide.base.timestamps import parse_timestamp
 from springtide.engine.gang_scheduler.session import Session
-from springtide.engine.scheduler.scoring.image_locality import has_largest_image, listed_bytes
-from springtide.model.columns import Bool
-from springtide.model.gang_job import GangConfig
+from springtide.engine.scheduler.scoring.image_locality import (
+    has_largest_image,
+    largest_listed_bytes,
+    listed_bytes,
+)
+from springtide.model.gang_job import PULL_S_MAX, GangConfig
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.resources import amounts
@@ -47,6 +53,13 @@ class _Disk(msgspec.Struct, kw_only=True):
     coming: set[str] = set()
     unknown: str = ""
 
+    def add(self, sizes: Mapping[str, int]) -> None:
+        self.used_bytes += stored_bytes(sizes.values())
+        self.coming.update(sizes)
+        for name, size in sizes.items():
+            if not size:
+                self.unknown = name
+
 
 class ImageDisks:
     """The disks of a cycle's nodes, with the pulls that have been chosen so far."""
@@ -54,19 +67,20 @@ class ImageDisks:
     def __init__(self, session: Session) -> None:
         self._session = session
         self._disks: dict[int, _Disk] = {}
-        self._listed: dict[str, Bool] = {}
+        self._rows_with = cache(lambda name: has_largest_image((name,), session.ledger))
+        self._listed_bytes = cache(partial(listed_bytes, ledger=session.ledger))
+        self._first_pulls: dict[str, int] = {}
+        self._placed: dict[int, list[Pod]] = defaultdict(list)
+        for job in session.jobs.values():
+            for task in job.pending:
+                if (row := session.row_of(task)) is not None:
+                    self._placed[row].append(task.pod)
 
     def missing(self, row: int, images: Iterable[str]) -> list[str]:
         """Return those of the images that a row does not list."""
-        missing = []
-        for name in dict.fromkeys(images):
-            if name not in self._listed:
-                self._listed[name] = has_largest_image((name,), self._session.ledger)
-            if not self._listed[name][row]:
-                missing.append(name)
-        return missing
+        return [name for name in images if not self._rows_with(name)[row]]
 
-    def reserve(self, row: int, images: Sequence[str]) -> str:
+    def reserve(self, row: int, images: Iterable[str]) -> str:
         """Count images on a row's disk and return '', or return why they must not be pulled."""
         if self._session.ledger.nodes[row].conditions.get("DiskPressure") == "True":
             return "the node has DiskPressure"
@@ -74,14 +88,41 @@ class ImageDisks:
             self._disks[row] = self._read(row)
         disk = self._disks[row]
         sizes = self._new_sizes(row, disk, images)
-        if refusal := _refusal(disk, sizes):
+        if not sizes:  # A pod or an earlier pull brings these images anyway.
+            return ""
+        unknown = [name for name, size in sizes.items() if not size]
+        if refusal := self._too_full(disk, sizes) or self._doubt(row, disk, unknown):
             return refusal
-        _add(disk, sizes)
+        disk.add(sizes)
+        self._first_pulls |= dict.fromkeys(unknown, row)
+        return ""
+
+    def _too_full(self, disk: _Disk, sizes: Mapping[str, int]) -> str:
+        needed_bytes = disk.used_bytes + stored_bytes(sizes.values())
+        if not all(sizes.values()):
+            needed_bytes += stored_bytes([largest_listed_bytes(self._session.ledger)])
+        if not disk.size_bytes or needed_bytes <= _FULL_MAX * disk.size_bytes:
+            return ""
+        share = needed_bytes / disk.size_bytes
+        return f"the disk could become {share:.0%} full, and the limit is {_FULL_MAX:.0%}"
+
+    def _doubt(self, row: int, disk: _Disk, unknown: Sequence[str]) -> str:
+        """Return the size that would have to be known. Only an idle node may take a chance."""
+        if disk.unknown:
+            return f"{disk.unknown} comes first, and its size is unknown"
+        if disk.has_workloads and not disk.size_bytes:
+            return "pods run there, and the size of the disk is unknown; set image-disk-size"
+        for name in unknown:
+            if disk.has_workloads:
+                return f"pods run there, and no node lists the size of {name}"
+            if self._first_pulls.get(name, row) != row:
+                return f"another node pulls {name} first, to learn its size"
         return ""
 
     def _read(self, row: int) -> _Disk:
         session, node = self._session, self._session.ledger.nodes[row]
         pods = [pod for pod in session.input.node_pods.get(node.name, ()) if not pod.is_finished]
+        pods += self._placed[row]
         disk = _Disk(
             size_bytes=disk_bytes(node, session.config),
             used_bytes=stored_bytes(image.size_bytes for image in node.images),
@@ -92,44 +133,23 @@ class ImageDisks:
             disk.used_bytes += resources.used.item(resources.index(EPHEMERAL_STORAGE), row)
         for pod in pods:
             sizes = self._new_sizes(row, disk, pod.preferences.images)
-            if pod.phase != "Pending":
-                # The pod has its images. A node lists only the largest, so an unknown one is small.
+            if not _may_be_pulling(pod, session.now_s):
+                # An image of unknown size never comes, or is too small for the node's list.
                 sizes = {name: size for name, size in sizes.items() if size}
-            _add(disk, sizes)
+            disk.add(sizes)
         return disk
 
     def _new_sizes(self, row: int, disk: _Disk, images: Iterable[str]) -> dict[str, int]:
         """Return the listed size of each image that is not counted yet, or 0 if it is unknown."""
         names = [name for name in self.missing(row, images) if name not in disk.coming]
-        return {name: listed_bytes(name, self._session.ledger) for name in names}
-
-
-def _refusal(disk: _Disk, sizes: dict[str, int]) -> str:
-    needed_bytes = disk.used_bytes + stored_bytes(sizes.values())
-    if disk.size_bytes and needed_bytes > _FULL_MAX * disk.size_bytes:
-        share = needed_bytes / disk.size_bytes
-        return f"the disk could become {share:.0%} full, and the limit is {_FULL_MAX:.0%}"
-    if not sizes:  # A pod or an earlier pull brings these images anyway.
-        return ""
-    if disk.unknown:
-        return f"{disk.unknown} comes first, and its size is unknown"
-    # Without workloads, a full disk costs no work. The first pull there tells the image's size.
-    if disk.has_workloads and not disk.size_bytes:
-        return "pods run there, and the size of the disk is unknown; set image-disk-size"
-    unknown = [name for name, size in sizes.items() if not size]
-    if disk.has_workloads and unknown:
-        return f"pods run there, and no node lists the size of {unknown[0]}"
-    return ""
-
-
-def _add(disk: _Disk, sizes: dict[str, int]) -> None:
-    disk.used_bytes += stored_bytes(sizes.values())
-    disk.coming.update(sizes)
-    for name, size in sizes.items():
-        if not size:
-            disk.unknown = name
+        return {name: self._listed_bytes(name) for name in names}
 
 
 def _is_workload(pod: Pod) -> bool:
-    """Return whether a pod is there by the scheduler's choice, unlike those that every node has."""
+    """Return whether a pod is there by a scheduler's choice, unlike those that every node has."""
     return not (pod.is_daemon or pod.is_mirror)
+
+
+def _may_be_pulling(pod: Pod, now_s: float) -> bool:
+    started_s = parse_timestamp(pod.started) or now_s
+    return pod.phase == "Pending" and now_s < started_s + PULL_S_MAX

@@ -45,7 +45,7 @@ fragment_key: Final = msgspec.json.Encoder().encode
 class DecodeCache:
     """Converted fragments keyed by their bytes, and interned pod specs.
 
-    Pod preferences and node images affect only scoring, and are converted only `with_preferences`.
+    Pod preferences and node images affect no filter, and are converted only `with_preferences`.
     """
 
     __slots__ = (

@@ -1,4 +1,4 @@
-"""Converts the pod fields that affect only scoring.
+"""Converts the pod fields that no filter reads.
 
 Few pods have preferred terms, so those are always converted. Images are converted only on request.
 For manifests, label keys are merged into affinity selectors as the API server would.

@@ -4,11 +4,11 @@ import hashlib
 from collections.abc import Mapping
 from typing import Any, Final
 
+from springtide.model.gang_job import PULL_S_MAX
 from springtide.model.pod import Pod
 
 PULL_LABEL: Final = "springtide.io/pre-pull"
 """Its value is the name of the scheduler that created the pod."""
-PULL_S_MAX: Final = 3600
 _PREFIX: Final = "springtide-pull-"
 _PULL_ERRORS: Final = frozenset(
     {

@@ -4,6 +4,7 @@ from asyncio import sleep
 
 import pytest
 
+from springtide.apps.gang_scheduler import pre_pulls
 from springtide.edge.cluster import ForbiddenError
 from springtide.model.deletion_costs import COST_ANNOTATION, MANAGED_COST_ANNOTATION
 from springtide.model.gang_job import GangConfig
@@ -124,15 +125,26 @@ async def test_a_pull_that_a_disk_forbids_is_reported_once(disk, pulls, skipped)
     assert events(live, "PrePullSkipped") == [message] * skipped
 
 
-async def test_a_node_pulls_another_image_only_once_it_can_have_listed_the_last():
+@pytest.mark.exhaustive
+@pytest.mark.parametrize(("is_finished", "wait_s"), [(True, 60), (False, 120)])
+async def test_a_node_pulls_again_only_once_it_can_have_listed_the_last_image(
+    is_finished, wait_s, monkeypatch
+):
+    monkeypatch.setattr(pre_pulls, "PULL_S_MAX", 120)
     objects = GangCluster("a", resource="nvidia.com/gpu")
     objects.add_node("cpu", 0, images=["train:1", "tune:1"])
     objects.add_job("train", 3, chips=4)
     objects.add_job("tune", 3, chips=4)
     live = LiveGangs(objects)
     async with live.running(config=PULLS):
-        update(live, pull_pods(live)["a"]["metadata"]["name"], {"status": {"phase": "Failed"}})
-        await sleep(50)
+        name = pull_pods(live)["a"]["metadata"]["name"]
+        if is_finished:
+            update(live, name, {"status": {"phase": "Failed"}})
+        else:
+            live.remove(name)
+        for rank in range(3):
+            live.remove(f"train-{rank}")
+        await sleep(wait_s - 10)
         assert not pull_pods(live)
         await sleep(20)
 

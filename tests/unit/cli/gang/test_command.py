@@ -167,9 +167,8 @@ def test_a_node_keeps_as_many_images_as_its_disk_holds(gang, disk, flags, pulls)
 
 
 @pytest.mark.exhaustive
-@pytest.mark.parametrize(("cached", "pre_pulls"), [(3, 2), (2, 1)])
+@pytest.mark.parametrize(("cached", "pre_pulls"), [(3, 2), (2, 0)])
 def test_the_simulation_pulls_in_advance_only_onto_disks_with_room(gang, cached, pre_pulls):
-    # The first pull goes to an idle node, and tells the image's size.
     flags = "--pre-pull-limit=1", f"--cached-images={cached}"
 
     assert training_totals(gang, tidal_cluster("2,0,0"), *flags)["prePulls"] == pre_pulls

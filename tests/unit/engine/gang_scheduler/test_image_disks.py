@@ -2,6 +2,7 @@
 
 import pytest
 
+from springtide.base.timestamps import format_timestamp
 from springtide.engine.gang_scheduler.cycle import GangScheduler
 from springtide.engine.gang_scheduler.fair_share import FairShare
 from springtide.engine.gang_scheduler.lookahead import Lookahead
@@ -123,6 +124,47 @@ def test_pulls_for_one_node_add_up(disk, count):
         waiting.cluster.scheduler.cache.restore(name, dict(enumerate("aabb")), last_seen_s=0)
 
     assert waiting.pulls()[0] == "a" * count + "b" * count
+
+
+@pytest.mark.parametrize(("age_s", "nodes"), [(600, "b"), (7200, "ab")])
+def test_a_pod_whose_image_never_comes_stops_pulls_only_for_an_hour(age_s, nodes):
+    waiting = Waiting()
+    waiting.cluster.now_s = 10_000
+    pod = waiting.cluster.add_pod("agent", {}, image="typo", ownerReferences=DAEMON)
+    waiting.run(pod, "a", "Pending")
+    pod["status"]["startTime"] = format_timestamp(waiting.cluster.now_s - age_s)
+
+    assert waiting.pulls()[0] == nodes
+
+
+@pytest.mark.parametrize(("size_gb", "nodes"), [(130, "ab"), (140, "a")])
+def test_the_image_of_a_pod_that_the_same_cycle_places_counts(size_gb, nodes):
+    waiting = Waiting()
+    waiting.list_images("other", code=size_gb)
+    # Cycles that place pods look ahead only once they have done so for a while.
+    for suffix in "01":
+        waiting.cluster.now_s += 60
+        waiting.cluster.pods.pop("code-0", None)
+        waiting.cluster.add_replica("code", suffix, spec={"priority": 9})
+        pulls, _ = waiting.pulls()
+
+    assert (waiting.cluster.nodes_of("code"), pulls) == (["b"], nodes)
+
+
+def test_one_idle_node_learns_an_unknown_size_for_the_others():
+    waiting = Waiting(known=())
+    waiting.cluster.add_node("c")
+    waiting.cluster.add_job("train", 3)
+
+    assert waiting.pulls()[0] == "b"
+
+
+@pytest.mark.parametrize(("size_gb", "nodes"), [(170, "b"), (180, "")])
+def test_an_image_of_unknown_size_counts_as_the_largest_of_the_cluster(size_gb, nodes):
+    waiting = Waiting(known=())
+    waiting.list_images("other", largest=size_gb)
+
+    assert waiting.pulls()[0] == nodes
 
 
 @pytest.mark.parametrize(("status", "nodes"), [("True", "a"), ("False", "ab")])

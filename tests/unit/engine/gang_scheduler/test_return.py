@@ -266,7 +266,7 @@ def test_single_pods_pull_in_advance_only_while_no_gang_waits():
 )
 def test_a_service_keeps_its_image_on_two_nodes_more_than_it_has_left(ranks, nodes):
     lookahead = Lookahead()
-    cluster = cluster_of("abcdefghi", lookahead, pre_pulls_max=1)
+    cluster = pulling("abcdefghi", lookahead)
     cluster.scheduler.cache.restore("chat", dict(enumerate(ranks)), last_seen_s=0)
     replica_on(cluster, "a")
 

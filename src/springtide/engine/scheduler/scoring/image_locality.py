@@ -79,6 +79,11 @@ def listed_bytes(image: str, ledger: Ledger) -> int:
     return max(int(index.lookup(name)[1].max(initial=0)) for name in _listed_names(image))
 
 
+def largest_listed_bytes(ledger: Ledger) -> int:
+    """Return the size of the largest image that any node lists."""
+    return _image_index(ledger.imagesets).largest_bytes()
+
+
 def missing_bytes(images: Iterable[str], ledger: Ledger) -> Int64:
     """Return what each row has to pull of those images that any node lists."""
     missing = np.zeros(ledger.count, np.int64)
@@ -95,6 +100,7 @@ class _ImageIndex:
         self._indexed_count = 0
         self._sizes: dict[str, dict[int, int]] = {}
         self._bytes_max: dict[str, int] = {}
+        self._largest_bytes = 0
         self._columns: dict[str, tuple[Int64, Int64]] = {}
 
     def lookup(self, name: str) -> tuple[Int64, Int64]:
@@ -114,12 +120,18 @@ class _ImageIndex:
         known = [name for name in names if name in self._bytes_max]
         return max(known, key=self._bytes_max.__getitem__) if known else None
 
+    def largest_bytes(self) -> int:
+        """Return the size of the largest image that a set holds."""
+        self._refresh()
+        return self._largest_bytes
+
     def _refresh(self) -> None:
         added = self._imagesets.values[self._indexed_count :]
         if not added:
             return
         for code, images in enumerate(added, self._indexed_count):
             for image in images:
+                self._largest_bytes = max(self._largest_bytes, image.size_bytes)
                 for name in image.names:
                     self._sizes.setdefault(name, {}).setdefault(code, image.size_bytes)
                     self._bytes_max[name] = max(self._bytes_max.get(name, 0), image.size_bytes)
