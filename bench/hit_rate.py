@@ -22,8 +22,8 @@ ROOT = Path(__file__).parent
 SETTINGS = (ROOT.parent / "examples/tidal/scheduler.yaml",)
 WORKLOADS = ("large-job", "many-jobs", "racks", "spikes", "mixed", "small-pods", "queues")
 SEEDS = (100, 101)
-OPTIONS = SimulationOptions(days=7, churn=0, seed=0, cached_images=3, pull_s=600, pre_pulls_max=8)
-LARGE_DISK_IMAGES = 16
+OPTIONS = SimulationOptions(days=7, churn=0, seed=0, cached_images=3, pull_s=600)
+PULLING_IN_ADVANCE = replace(OPTIONS, cached_images=16, pre_pulls_max=8)
 RUNS = ("preferred", "baseline")
 KINDS = ("training", "inference", "background")
 
@@ -41,13 +41,7 @@ def _design() -> Iterator[Figure]:
     """Yield the three cases for which return was designed: eviction, scaling and a fault."""
     churn = replace(OPTIONS, churn=0.2)
     for label, kind, name, options, settings in (
-        (
-            "eviction, default settings",
-            "training",
-            "one-gang",
-            replace(OPTIONS, pre_pulls_max=0),
-            (),
-        ),
+        ("eviction, default settings", "training", "one-gang", OPTIONS, ()),
         ("eviction", "training", "one-gang", OPTIONS, SETTINGS),
         ("eviction, churn", "training", "one-gang", churn, SETTINGS),
         ("scaling", "inference", "services", OPTIONS, SETTINGS),
@@ -69,7 +63,7 @@ def _several_gangs(name: str) -> Iterator[Figure]:
     for label, options in (
         (f"{name}, churn 0", OPTIONS),
         (f"{name}, churn 0.2", replace(OPTIONS, churn=0.2)),
-        (f"{name}, large disks", replace(OPTIONS, cached_images=LARGE_DISK_IMAGES)),
+        (f"{name}, pulls in advance", PULLING_IN_ADVANCE),
     ):
         counts = _simulate(name, options, SETTINGS)
         for kind in KINDS if options.churn else KINDS[:2]:

@@ -123,7 +123,7 @@ gang:
   enqueue: false
   # Allow writing the ConfigMap that `fault-retry-times` needs. The namespace volcano-system must exist.
   faultRetries: false
-  # Nodes that pull images in advance at a time. 8 helps where disks have room. Above 0, the scheduler may create pods in every namespace.
+  # Nodes that pull images in advance at a time. Above 0, the scheduler may create pods in every namespace.
   prePullLimit: 0
   # The text of a volcano-scheduler.conf. Keep starvation-timeout in your own, or large jobs can wait for ever.
   # Where training shares nodes with Deployments, we recommend adding steer-scale-in: "true", and no return-hold.
