@@ -306,12 +306,13 @@ class _Cycle:
 
     def _reserve(self, job: Job, plan: PreemptionPlan, search: VictimSearch) -> None:
         session, released = self._session, search.apply(job, plan)
+        # A victim may have no tasks, and later jobs must still try the room that it leaves.
+        self._displaced.update(victim.job.key for victim in plan.victims)
         for victim, task in released:
             reason, message = EvictionReason.PREEMPT, f"preempted by {job.key}"
             if victim.queue != job.queue:
                 reason = EvictionReason.RECLAIM
                 message = f"reclaimed by queue {job.queue} for {job.key}"
-            self._displaced.add(victim.key)
             if task.pod.node_name:
                 self._victims_on[task.pod.node_name].add(victim.key)
                 eviction = Eviction(

@@ -72,7 +72,7 @@ class _Pool(msgspec.Struct, frozen=True, eq=False):
 class _Usage:
     """What each queue holds of one resource on each row, including its child queues.
 
-    `bound` is what the bound pods of a queue's own jobs hold.
+    `bound` is the part that bound pods hold, on all rows.
     """
 
     def __init__(self, session: Session, shares: QueueShares, resource: str) -> None:
@@ -97,9 +97,9 @@ class _Usage:
             before, row = self._rows.get(task.pod.uid), self._session.row_of(task)
             if row != before and (amount := requested((task,), self._resource)):
                 self._rows[task.pod.uid] = row
-                if task.pod.node_name:
-                    self.bound[job.queue] += -amount if row is None else amount
                 for index in self._paths.get(job.queue, (0,)):
+                    if task.pod.node_name:
+                        self.bound[self._names[index]] += -amount if row is None else amount
                     if before is not None:
                         self._amounts[index, before] -= amount
                     if row is not None:

@@ -87,9 +87,19 @@ class Reservations:
                 withdrawn[owner.key].add(task.pod.uid)
         for key, uids in withdrawn.items():
             self.plans[key] = tuple(a for a in self.plans[key] if a.task.pod.uid not in uids)
-            if not self.plans[key]:
+            if self.plans[key]:
+                evicted |= self._hand_over(key, plan)
+            else:
                 evicted |= self._evicted_for[key]
                 self.cancel(key)
+
+    def _hand_over(self, key: str, plan: Sequence[Assignment]) -> set[_Evicted]:
+        """Return the evictions that a plan puts to use by taking a part of a job's reservation."""
+        taken, left = {item.node for item in plan}, {item.node for item in self.plans[key]}
+        used = {item for item in self._evicted_for[key] if item.node in taken}
+        # Whoever takes the rest of the reservation need not use these nodes as well.
+        self._evicted_for[key] -= {item for item in used if item.node not in left}
+        return used
 
     def evicted_for(self, victim: Victim) -> Collection[_Evicted]:
         """Return the evictions that made room for a victim, if it has reserved pods."""

@@ -204,3 +204,28 @@ def test_a_gang_above_the_guarantee_is_evicted_whole():
     cluster.add_job("train", 2, queue="b")
 
     assert evicted(cluster.cycle()) == ["gang-0", "gang-1"]
+
+
+def test_reclaimed_min_resources_serve_a_second_job_without_an_eviction():
+    cluster = cluster_of(4, a={"deserved": {NPU: 4}}, b={"deserved": {NPU: 24}})
+    cluster.add_job("staged", chips=1, queue="a", minResources={NPU: 24})
+    cluster.add_job("bystander", queue="b")
+    cluster.cycle()
+    cluster.add_job("first", queue="b", spec=HIGH)
+    cluster.add_job("second", queue="b", spec=HIGH)
+
+    assert not evicted(cluster.cycle())
+    cluster.cycle()
+    assert (running(cluster, "first"), running(cluster, "second")) == (1, 1)
+
+
+def test_the_pods_of_a_child_queue_expose_a_job_that_runs_in_its_parent():
+    cluster = cluster_of(2, team={"deserved": {NPU: 8}}, b={"deserved": {NPU: 8}})
+    cluster.add_job("old", queue="team")
+    cluster.cycle()
+    cluster.add_queue("child", parent="team", deserved={NPU: 8})
+    cluster.add_job("new", queue="child")
+    cluster.cycle()
+    cluster.add_job("train", queue="b")
+
+    assert evicted(cluster.cycle()) == ["old-0"]

@@ -111,3 +111,29 @@ def test_a_reservation_that_changed_hands_does_not_go_back_to_the_queue_of_its_v
     cluster.cycle()
 
     assert running(cluster, "rival") == 1
+
+
+def test_a_part_that_changed_hands_does_not_go_back_to_the_queue_of_its_victims():
+    cluster = reserved_for_middle(2, **ELASTIC)
+    cluster.add_job("rival", queue="b")
+    cluster.cycle()
+    cluster.others["a"]["spec"]["deserved"] = {NPU: 16}
+    del cluster.others["b"]["spec"]["deserved"]
+
+    cluster.cycle()
+    cluster.delete_pods("low")
+    cluster.cycle()
+
+    assert running(cluster, "rival") == 1
+
+
+def test_a_reservation_yields_to_two_better_claims_that_use_one_freed_node_each():
+    cluster = reserved_for_middle(2, **ELASTIC)
+    cluster.add_job("first", queue="a", spec=HIGH)
+    cluster.add_job("second", queue="a", spec=HIGH)
+
+    cluster.cycle()
+    cluster.delete_pods("low")
+    cluster.cycle()
+
+    assert [running(cluster, name) for name in ("first", "second", "middle")] == [1, 1, 0]
