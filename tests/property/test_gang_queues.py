@@ -23,9 +23,9 @@ SEEDS = [
 
 
 class Run:
-    def __init__(self, seed):
+    def __init__(self, seed, *, allows_holds=False):
         self.world = World.generate(seed)
-        self.checker = Checker(self.world)
+        self.checker = Checker(self.world, allows_holds=allows_holds)
         self.scheduler = GangScheduler(policy_for, (FairShare(),))
         self.config = GangConfig(starvation_s=STARVATION_S, min_run_s=self.world.min_run_s)
 
@@ -83,7 +83,7 @@ def test_a_busy_cluster_settles_and_then_finishes_every_feasible_job(seed):
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_an_endless_stream_of_small_jobs_does_not_starve_a_large_one(seed):
-    run = Run(seed)
+    run = Run(seed, allows_holds=True)
     world, queue = run.world, run.world.queues[0]
     large = None
     for step in range(60):

@@ -177,10 +177,14 @@ class World:
 
 
 class Checker:
-    """`check` gets a cycle's decisions, as pod names, before they are carried out."""
+    """`check` gets a cycle's decisions, as pod names, before they are carried out.
 
-    def __init__(self, world):
+    With `allows_holds`, a job within its quota may wait behind a starved job of its own queue.
+    """
+
+    def __init__(self, world, *, allows_holds=False):
         self.world = world
+        self._allows_holds = allows_holds
         self.counts = Counter()
         self._owed = []
         self._wronged = Counter()
@@ -286,10 +290,23 @@ class Checker:
                 and used[job.queue.name] + ahead + count * job.gpus <= job.queue.quota
             ):
                 staying = [pod for pod in running if not self._is_borrowed(pod.job, job, used)]
-                if self.fits(job, staying, count):
+                if self.fits(job, staying, count) and not self._is_held_back(job):
                     wronged[job] = self._wronged[job] + 1
                     assert wronged[job] <= 3, f"below its quota while it could reclaim: {job}"
         self._wronged = wronged
+
+    def _is_held_back(self, job):
+        """Return whether an earlier, starved job of the same queue may hold this job's nodes."""
+        world = self.world
+        return self._allows_holds and any(
+            other.queue is job.queue
+            and other.priority >= job.priority
+            and (world.step - other.created) * STEP_S >= STARVATION_S
+            and len(world.running(other)) < other.minimum
+            and any(_allows(other, node) and _allows(job, node) for node in world.nodes)
+            and self.fits(other, [])
+            for other in world.jobs[: world.jobs.index(job)]
+        )
 
     def _is_borrowed(self, other, job, used):
         """Count only what is beyond doubt: jobs of queues that have no quota, or one job above it."""
