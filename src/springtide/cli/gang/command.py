@@ -4,6 +4,7 @@ import math
 from typing import Any
 
 import click
+from click.core import ParameterSource
 
 from springtide.cli.exit_codes import INCOMPLETE
 from springtide.cli.gang import live_commands
@@ -95,7 +96,10 @@ def plan(ctx: click.Context, /, *, allow_incomplete: bool, **options: Any) -> No
 @click.option(
     "--cached-images",
     type=click.IntRange(min=1),
-    help="Number of workload images that fit a node's disk. Default: by the disk's size, or 3.",
+    default=3,
+    show_default=True,
+    help="Number of workload images that fit a node's disk. Unless you pass it, a node whose "
+    "disk has a known size goes by that.",
 )
 @click.option(
     "--pull-time",
@@ -131,6 +135,8 @@ def simulate(ctx: click.Context, /, **options: Any) -> None:
     """
     from springtide.cli.gang import run  # noqa: PLC0415 - keeps --help fast
 
+    if ctx.get_parameter_source("cached_images") is ParameterSource.DEFAULT:
+        options["cached_images"] = None
     flags = run.SimulateFlags.from_options(options)
     for name, fraction in (("churn", flags.churn), ("variation", flags.variation)):
         if math.isnan(fraction):
