@@ -12,7 +12,19 @@ from springtide.engine.scaleup.estimator import NodeEstimate
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.node import Node
 from springtide.model.pod import Pod
-from tests.support.builders.records import card, cards, mig_card, node, pod, replicas, term
+from springtide.model.pod_affinity import NO_INTER_POD_CONSTRAINTS
+from tests.support.builders.records import (
+    affinity_to,
+    anti_affinity_to,
+    card,
+    cards,
+    mig_card,
+    node,
+    pod,
+    replicas,
+    spread,
+    term,
+)
 from tests.support.harness.estimator import in_batches, run_estimate, template
 from tests.support.sampling import examples
 
@@ -48,6 +60,14 @@ PODS: st.SearchStrategy[Pod] = st.one_of(
             [{}, {"hami.io/gpu-scheduler-policy": "binpack"}, {"nvidia.com/numa-bind": "true"}]
         ),
     ),
+)
+APPS = st.sampled_from(["web", "db"])
+TOPOLOGY_KEYS = st.sampled_from(["zone", "kubernetes.io/hostname"])
+NEIGHBOURS = st.one_of(
+    st.just(NO_INTER_POD_CONSTRAINTS),
+    st.builds(affinity_to, TOPOLOGY_KEYS, APPS),
+    st.builds(anti_affinity_to, TOPOLOGY_KEYS, APPS),
+    st.builds(spread, TOPOLOGY_KEYS, app=APPS),
 )
 
 
@@ -109,6 +129,25 @@ def test_packing_equals_placing_one_by_one(
         existing=existing,
         settled=settled,
     )
+
+    assert names(packed) == names(stepped)
+
+
+@settings(max_examples=examples(150))
+@given(scenarios(), st.integers(0, 6), st.data())
+def test_packing_under_inter_pod_constraints_equals_placing_one_by_one(
+    scenario: tuple[NodeTemplate, list[tuple[Pod, ...]]], nodes_max: int, data: st.DataObject
+) -> None:
+    node_template, plain = scenario
+    zonal = replace(node_template, node=replace(node_template.node, labels={"zone": "a"}))
+    batches = []
+    for pods in plain:
+        spec = replace(pods[0].spec, neighbours=data.draw(NEIGHBOURS))
+        labels = {"app": data.draw(APPS)}
+        batches.append([replace(member, spec=spec, labels=labels) for member in pods])
+
+    packed = run_estimate(zonal, batches, nodes_max=nodes_max)
+    stepped = run_estimate(zonal, with_name_affinity(batches), nodes_max=nodes_max)
 
     assert names(packed) == names(stepped)
 

@@ -68,8 +68,8 @@ class PodAssignments:
 
 
 def _split_by_node(pods: Sequence[Pod], nodes: Indices) -> list[tuple[int, Sequence[Pod]]]:
-    if not len(nodes):
-        return []
+    if len(nodes) <= 1:
+        return [(node, pods) for node in nodes.tolist()]
     steps = np.diff(nodes)
     if (steps < 0).any():
         order = np.argsort(nodes, kind="stable")

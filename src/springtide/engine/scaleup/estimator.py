@@ -81,9 +81,12 @@ def estimate(
         or context.tables.claims_devices(batch.pod_class)
         for batch in batches
     )
-    packer: BatchPacker | SequentialPacker = (
-        SequentialPacker(context) if is_sequential else BatchPacker(context)
-    )
+    packer: BatchPacker | SequentialPacker
+    if is_sequential:
+        classes = (batch.pod_class for batch in batches)
+        packer = SequentialPacker(context, {c for c in classes if _is_node_local(c, context)})
+    else:
+        packer = BatchPacker(context)
     is_within_limit = True
     for batch in order:
         rest = packer.place_on_added(batch)
@@ -99,6 +102,24 @@ def estimate(
 def distinguishes_nodes(pod_class: PodClass) -> bool:
     """Return whether node names or other pods make template copies differ for the class."""
     return reads_node_names(pod_class) or pod_class.info.has_pod_constraints
+
+
+def _is_node_local(pod_class: PodClass, context: EstimationContext) -> bool:
+    """Return whether a pod on one copy of the template leaves the others as they are for its class.
+
+    The copies share every domain but the hostname, so affinity that one satisfies holds on all.
+    """
+    rules = pod_class.info.spec.neighbours
+    return not (
+        pod_class.claims
+        or pod_class.quota_namespace
+        or pod_class.info.default_selector is not None
+        or rules.hard_spread
+        or any(term.topology_key == HOSTNAME_LABEL for term in rules.affinity)
+        or any(term.topology_key != HOSTNAME_LABEL for term in rules.anti_affinity)
+        or reads_node_names(pod_class)
+        or context.tables.claims_devices(pod_class)
+    )
 
 
 def reads_node_names(pod_class: PodClass) -> bool:

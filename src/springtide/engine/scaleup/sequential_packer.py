@@ -4,10 +4,12 @@ This is the reference for `batch_packer`. It is used for pods that depend on nod
 or a namespace quota. New nodes are indexed from 0; existing nodes have negative indices.
 """
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 
 import numpy as np
+from msgspec.structs import replace
 
+from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.result import Placement, holding_of
 from springtide.engine.placement.table import FITS
 from springtide.engine.scaleup.assignments import PodAssignments
@@ -29,31 +31,39 @@ from springtide.model.rejection import Rejection
 
 
 class SequentialPacker:
-    """The new nodes of one estimate as rows of an overlay that the caller reverts."""
+    """The new nodes of one estimate as rows of an overlay that the caller reverts.
 
-    def __init__(self, context: EstimationContext) -> None:
+    A pod of a `node_local` class changes nothing for its replicas on the other new nodes.
+    """
+
+    def __init__(self, context: EstimationContext, node_local: Container[PodClass]) -> None:
         self._context = context
+        self._node_local = node_local
         self._existing = context.overlay.ledger.count
         self._rows: list[int] = []
         self._used: set[int] = set()
+        self._on_last: list[Placement] = []
         self._last_match = 0
         self.placed = PodAssignments()
         self.claimed: set[DeviceId] = set()
 
     def place_on_added(self, batch: PodBatch) -> Sequence[Pod]:
         """Place pods on the nodes added so far and return those that did not fit."""
-        for index, pod in enumerate(batch.pods):
-            if not self._place_on_any(pod, batch):
-                return batch.pods[index:]
-        return ()
+        pods, rows = batch.pods, np.array(self._rows, np.intp)
+        while pods and self._rows and (count := self._place_in_turn(rows, pods, batch)):
+            pods = pods[count:]
+        return pods
 
     def place_on_new(
         self, batch: PodBatch, pods: Sequence[Pod], limiter: EstimationLimiter
     ) -> bool:
         """Place pods on the last node, then on new ones; return False at the node limit."""
-        for pod in pods:
+        added_before = len(self._rows)
+        for index, pod in enumerate(pods):
             if self._rows and self._place_on_last(pod, batch):
                 continue
+            if len(self._rows) > added_before and batch.pod_class in self._node_local:
+                return self._repeat_last(batch, pods[index:], limiter)
             if self._rows and self._rows[-1] not in self._used:
                 return True
             if not limiter.permit():
@@ -101,9 +111,22 @@ class SequentialPacker:
 
     def _add(self) -> None:
         self._rows.append(self._context.add(self._context.name(len(self._rows))))
+        self._on_last = []
 
-    def _place_on_any(self, pod: Pod, batch: PodBatch) -> bool:
-        return bool(self._rows) and self._place_on_one_of(np.array(self._rows), pod, batch)
+    def _repeat_last(
+        self, batch: PodBatch, pods: Sequence[Pod], limiter: EstimationLimiter
+    ) -> bool:
+        """Fill new nodes like the last one, which is full with only this batch's pods."""
+        placements = self._on_last
+        for start in range(0, len(pods), len(placements)):
+            if not limiter.permit():
+                return False
+            self._add()
+            for pod, placement in zip(
+                pods[start : start + len(placements)], placements, strict=False
+            ):
+                self._hold(pod, batch, replace(placement, row=self._rows[-1]))
+        return True
 
     def _place_on_last(self, pod: Pod, batch: PodBatch) -> bool:
         """Place the pod on the last node or, if hostname spread forbids that, on any other."""
@@ -116,21 +139,28 @@ class SequentialPacker:
         ):
             return False
         others = np.delete(np.arange(self._context.overlay.ledger.count), last)
-        return self._place_on_one_of(others, pod, batch)
+        return self._place_in_turn(others, [pod], batch) > 0
 
-    def _place_on_one_of(self, rows: Rows, pod: Pod, batch: PodBatch) -> bool:
-        """Place the pod on the first feasible row after the last match."""
-        ledger = self._context.overlay.ledger
+    def _place_in_turn(self, rows: Rows, pods: Sequence[Pod], batch: PodBatch) -> int:
+        """Place one pod each on the feasible rows after the last match, and return how many.
+
+        It stops as soon as the filters must run again.
+        """
+        ledger, tables = self._context.overlay.ledger, self._context.tables
         fitting = np.zeros(ledger.count, np.bool_)
-        fitting[rows] = self._context.tables.table(batch.pod_class).code[rows] == FITS
+        fitting[rows] = tables.table(batch.pod_class).code[rows] == FITS
         # Cordoned nodes are skipped even for pods that tolerate the taint.
         open_rows = np.flatnonzero(fitting & ~ledger.unschedulable[: ledger.count])
         order = np.argsort((open_rows - self._last_match - 1) % ledger.count, kind="stable")
+        is_local = batch.pod_class in self._node_local
+        place, count = tables.allocate if is_local else tables.place, 0
         for row in open_rows[order].tolist():
-            if self._try_place(pod, batch, row):
-                self._last_match = row
-                return True
-        return False
+            if isinstance(placement := place(batch.pod_class, row), Placement):
+                self._hold(pods[count], batch, placement)
+                self._last_match, count = row, count + 1
+                if count == len(pods) or not is_local:
+                    break
+        return count
 
     def _try_place(self, pod: Pod, batch: PodBatch, row: int) -> bool:
         return not isinstance(self._place_on(pod, batch, row), Rejection)
@@ -138,16 +168,21 @@ class SequentialPacker:
     def _place_on(self, pod: Pod, batch: PodBatch, row: int) -> Placement | Rejection:
         placement = self._context.tables.place(batch.pod_class, row)
         if isinstance(placement, Placement):
-            self._context.overlay.hold(holding_of(pod.uid, batch.pod_class, placement))
-            self._used.add(row)
-            self.claimed.update(
-                (use.driver, use.pool, use.device)
-                for held in placement.device_claims
-                for use in held.allocation.devices
-                if is_accelerator_driver(use.driver)
-            )
-            self.placed.add(batch, (pod,), np.array([row - self._existing]))
+            self._hold(pod, batch, placement)
         return placement
+
+    def _hold(self, pod: Pod, batch: PodBatch, placement: Placement) -> None:
+        self._context.overlay.hold(holding_of(pod.uid, batch.pod_class, placement))
+        self._used.add(placement.row)
+        if placement.row == self._rows[-1]:
+            self._on_last.append(placement)
+        self.claimed.update(
+            (use.driver, use.pool, use.device)
+            for held in placement.device_claims
+            for use in held.allocation.devices
+            if is_accelerator_driver(use.driver)
+        )
+        self.placed.add(batch, (pod,), np.array([placement.row - self._existing]))
 
 
 def _spreads_over_hostnames(pod: Pod) -> bool:
