@@ -6,22 +6,29 @@ while pods are only added to the ledger: a row that has no room for a pod now li
 """
 
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from functools import cache, partial
 from types import MappingProxyType
 from typing import Final
 
 import msgspec
 import numpy as np
+from msgspec.structs import replace
 
 from springtide.base.selectors import MalformedSelectorError
 from springtide.base.selectors.index import LabelSetIndex
-from springtide.engine.placement.classes import PodClass, PodClassifier
+from springtide.engine.placement.classes import PodClass, PodClassifier, without_constraints
 from springtide.engine.placement.scoring_input import ScoringInput
 from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scheduler.framework.filter_results import PASSES
-from springtide.engine.scheduler.framework.pod_topology_spread import PodTopologySpread
+from springtide.engine.scheduler.framework.inter_pod_affinity import scope_of
+from springtide.engine.scheduler.framework.pod_topology_spread import (
+    PodTopologySpread,
+    spread_query,
+)
 from springtide.engine.scheduler.framework.topology import topology_domains
 from springtide.model.columns import Bool, Rows
 from springtide.model.pod import Pod
+from springtide.model.pod_label_index import PodQuery
 
 _DEFAULT_SCORING: Final = ScoringInput()
 
@@ -63,11 +70,13 @@ def split_pods(
     for kind, pod in kinds.items():
         by_class.setdefault(tables.shared_class(classifier.classify(pod)), []).append(kind)
     users: dict[Hashable, list[int]] = {}
+    usable = cache(partial(usable_rows, tables=tables))
     for pod_class, members in by_class.items():
-        rows = usable_rows(pod_class, tables) | _new_domains(pod_class, tables, list(new_nodes))
+        plain = _without_neighbours(pod_class, tables)
+        rows = usable(plain) | _new_domains(pod_class, tables, list(new_nodes))
         if rows.any():
             sets.join(np.concatenate([members, np.flatnonzero(rows)]))
-        for shared in _shared_objects(pod_class, tables):
+        for shared in _shared_objects(plain, tables):
             users.setdefault(shared, []).extend(members)
     for linked in (
         *users.values(),
@@ -95,6 +104,29 @@ def usable_rows(pod_class: PodClass, tables: ClassTables) -> Bool:
         return ~framework.is_permanent(codes)
     usable: Bool = codes == PASSES
     return usable
+
+
+def is_affected_by(new_rows: list[int], pod_class: PodClass, tables: ClassTables) -> bool:
+    """Return whether these nodes can change what the class's constraints say about other nodes."""
+    ledger, info = tables.ledger, pod_class.info
+    if not info.has_pod_constraints:
+        return False
+    plugin = PodTopologySpread(tables.framework_of(pod_class).config.default_spread)
+    terms = (*info.spec.neighbours.affinity, *info.spec.neighbours.anti_affinity)
+    try:
+        queries = [PodQuery((scope_of(term, info, ledger),)) for term in terms]
+        queries += (spread_query(selector, info) for _, selector in plugin.constraints(info))
+    except MalformedSelectorError:
+        return True
+    if any(ledger.pod_index.match_counts(query)[new_rows].any() for query in queries):
+        return True
+    return bool(_new_domains(pod_class, tables, new_rows).any())
+
+
+def _without_neighbours(pod_class: PodClass, tables: ClassTables) -> PodClass:
+    """Return a class with the same usable rows, which workloads with other labels and rules share."""
+    plain = without_constraints(pod_class)
+    return tables.shared_class(replace(plain, info=replace(plain.info, labels=())))
 
 
 class _DisjointSets:

@@ -7,6 +7,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.engine.placement.classes import PodClass, bound_holding
+from springtide.engine.placement.components import is_affected_by
 from springtide.engine.placement.quota_shortage import with_quota_detail
 from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scaleup.causes import constraint_cause
@@ -126,17 +127,30 @@ def with_rejections(
     contexts: Sequence[EstimationContext], classes: Sequence[PodClass]
 ) -> list[EstimationContext]:
     """Bring the results of these classes up to date, except those that no placement can change."""
+    contexts = list(contexts)
+    to_evaluate = {
+        index: context
+        for index, context in enumerate(contexts)
+        if not context.rejections or not all(_is_settled(context, item) for item in classes)
+    }
+    if not to_evaluate:
+        return contexts
+    # 1. The copies are added at once, which is much faster.
+    tables, known = contexts[0].tables, contexts[0].rejections
     is_shared = has_constrained_pods(context.template for context in contexts)
-    constrained = dict.fromkeys(c for c in classes if is_shared or c.info.has_pod_constraints)
-    # 1. All copies are added at once, which is much faster.
-    known = contexts[0].rejections if contexts else {}
-    contexts = _evaluate_templates(
-        contexts, [item for item in classes if item not in constrained or item not in known]
-    )
-    # 2. Under inter-pod constraints the copies affect each other, so each is added alone.
-    for index, context in enumerate(contexts):
-        if unsettled := [item for item in constrained if not _is_settled(context, item)]:
-            (contexts[index],) = _evaluate_templates([context], unsettled)
+    with contexts[0].overlay.trial():
+        rows = [context.add(context.template.node.name) for context in to_evaluate.values()]
+        affected = dict.fromkeys(c for c in classes if is_shared or is_affected_by(rows, c, tables))
+        together = [item for item in classes if item not in affected or item not in known]
+        results = _rejections(list(to_evaluate.values()), rows, together)
+    for (index, before), result in zip(to_evaluate.items(), results, strict=True):
+        context = contexts[index] = _with_guarantees(before, result)
+        # 2. Where inter-pod constraints let the copies affect each other, each is added alone.
+        if unsettled := [item for item in affected if not _is_settled(context, item)]:
+            with context.overlay.trial():
+                row = context.add(context.template.node.name)
+                (alone,) = _rejections([context], [row], unsettled)
+            contexts[index] = _with_guarantees(context, alone)
     return contexts
 
 
@@ -145,21 +159,17 @@ def _is_settled(context: EstimationContext, pod_class: PodClass) -> bool:
     return rejection is not None and rejection.rule in _TEMPLATE_RULES
 
 
-def _evaluate_templates(
-    contexts: Sequence[EstimationContext], classes: Sequence[PodClass]
-) -> list[EstimationContext]:
-    """Add one node per template and return the contexts with their filter results."""
-    if not contexts or (not classes and contexts[0].rejections):
-        return list(contexts)
+def _rejections(
+    contexts: Sequence[EstimationContext], rows: Sequence[int], classes: Sequence[PodClass]
+) -> list[dict[PodClass, Rejection | None]]:
+    """Return for each template the results on its copy, except those that are settled."""
     results: list[dict[PodClass, Rejection | None]] = [{} for _ in contexts]
-    with contexts[0].overlay.trial():
-        rows = [context.add(context.template.node.name) for context in contexts]
-        contexts[0].tables.prefetch(classes)
-        for pod_class in classes:
-            for context, row, own in zip(contexts, rows, results, strict=True):
-                if not _is_settled(context, pod_class):
-                    own[pod_class] = _rejection(context, pod_class, row)
-    return [_with_guarantees(*pair) for pair in zip(contexts, results, strict=True)]
+    contexts[0].tables.prefetch(classes)
+    for pod_class in classes:
+        for context, row, own in zip(contexts, rows, results, strict=True):
+            if not _is_settled(context, pod_class):
+                own[pod_class] = _rejection(context, pod_class, row)
+    return results
 
 
 def _with_guarantees(

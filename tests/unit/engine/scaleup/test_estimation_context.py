@@ -2,11 +2,17 @@
 
 import pytest
 
-from springtide.engine.scaleup.estimation_context import EstimationContext, prepare_estimate
+from springtide.engine.placement.classes import bound_holding
+from springtide.engine.scaleup.estimation_context import (
+    EstimationContext,
+    prepare_estimate,
+    prepare_estimates,
+)
 from springtide.model.ledger import Ledger
 from springtide.model.overlay import Overlay
 from springtide.model.pod_affinity import NO_INTER_POD_CONSTRAINTS, InterPodConstraints
-from tests.support.builders.records import node, pod, spread
+from springtide.model.pod_label_index import to_indexed_pod
+from tests.support.builders.records import affinity_to, anti_affinity_to, node, pod, spread
 from tests.support.harness.estimator import batched, tables_of, template
 
 
@@ -45,3 +51,32 @@ def test_template_pods_are_indexed_only_with_inter_pod_constraints(
     context.add("new")
 
     assert bool(context.overlay.ledger.pod_index.content()) is is_indexed
+
+
+@pytest.mark.parametrize(
+    ("rules", "expected"),
+    [
+        (anti_affinity_to("zone", "agent"), [True, False, True]),
+        (affinity_to("zone", "agent"), [False, True, False]),
+        (spread("zone", app="web"), [True, True, True]),
+    ],
+    ids=["avoids another template's pod", "needs it", "another template has a new zone"],
+)
+def test_a_template_is_evaluated_without_the_nodes_of_other_templates(
+    rules: InterPodConstraints, expected: list[bool]
+) -> None:
+    overlay, web = Overlay(Ledger()), {"app": "web"}
+    row = overlay.add_node(node("old", labels={"zone": "a"}))
+    running = pod("running", labels=web)
+    overlay.hold(bound_holding(running, row, indexed_pod=to_indexed_pod(running)))
+    (batch,) = batched([[pod("waiting", labels=web, neighbours=rules)]])
+    agent = pod("agent", labels={"app": "agent"})
+    templates = [
+        template(node("plain", labels={"zone": "a"})),
+        template(node("with-agent", labels={"zone": "a"}), pods=[agent]),
+        template(node("elsewhere", labels={"zone": "b"})),
+    ]
+
+    contexts = prepare_estimates(templates, tables_of(overlay.ledger), overlay, [batch.pod_class])
+
+    assert [context.rejections[batch.pod_class] is None for context in contexts] == expected
