@@ -62,13 +62,16 @@ def allocate_gangs(
     uids = {pod.uid for pod in unplaced}
     if unmet := [gang for gang in gangs if gang.identity in confined or not is_met(gang, uids)]:
         target.revert()
-        return _GangAllocator(pods, gangs, target).run(unmet + _partial(gangs, uids, target))
+        atomic = unmet + _partial(gangs, uids, target)
+        # A gang that got its minimum beside all other pods need not be tried alone.
+        doubtful = [gang for gang in unmet if gang.topology or not is_met(gang, uids)]
+        return _GangAllocator(pods, gangs, target).run(atomic, doubtful)
     if not (partial := _partial(gangs, uids, target)):
         target.commit()
         return GangAllocation(unplaced)
     target.revert()
     target.fork()
-    packed = _GangAllocator(pods, gangs, target).run(partial)
+    packed = _GangAllocator(pods, gangs, target).run(partial, ())
     if not packed.unmet and len(packed.unplaced) < len(unplaced):
         target.commit()
         return packed
@@ -112,8 +115,8 @@ class _GangAllocator:
         self.ordered = sorted(pods, key=lambda pod: -pod.spec.priority)
         self.gang_by_uid = {pod.uid: gang for gang in gangs for pod in gang.pods}
 
-    def run(self, unmet: Sequence[Gang]) -> GangAllocation:
-        infeasible = self._infeasible(unmet)
+    def run(self, unmet: Sequence[Gang], doubtful: Sequence[Gang]) -> GangAllocation:
+        infeasible = self._infeasible(doubtful)
         atomic = {gang.identity for gang in unmet} - infeasible
         feasible = {gang.identity for gang in self.gangs} - infeasible
         for _ in range(ATTEMPTS_MAX):
