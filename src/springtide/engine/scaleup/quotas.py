@@ -102,8 +102,17 @@ class CapacityTracker:
         self, node: Node, inventories: Iterable[tuple[str, Inventory]] = (), copies: int = 1
     ) -> None:
         """Charge some copies of a node."""
-        if any(quota.covers(node) for quota in self._quotas):
-            self._charge(node, node_counts(node, inventories), copies)
+        covered = [quota.covers(node) for quota in self._quotas]
+        if not any(covered):
+            return
+        per_node = node_counts(node, inventories)
+        # Copy on write, because forks share this tuple.
+        self._remaining = tuple(
+            {name: value - per_node.get(name, 0) * copies for name, value in remaining.items()}
+            if is_covered
+            else remaining
+            for is_covered, remaining in zip(covered, self._remaining, strict=True)
+        )
 
     def has_room(self, node: Node) -> bool:
         counts = node_counts(node)
@@ -116,13 +125,12 @@ class CapacityTracker:
 
     def allowed(self, template: NodeTemplate, requested: int) -> QuotaAllowance:
         """Return how many of the `requested` nodes the quotas allow."""
-        per_node = node_counts(template.node, template.inventories) if self._quotas else {}
         count, exceeded = requested, []
         pool = template.group.node_pool
         for quota, left in zip(self._quotas, self._remaining, strict=True):
             if not quota.covers(template.node):
                 continue
-            remaining = left
+            per_node, remaining = node_counts(template.node, template.inventories), left
             if pool and pool.reserve and quota.name == pool.name:
                 extra = {name: max(0, n - per_node.get(name, 0)) for name, n in pool.reserve}
                 remaining = {name: count - extra.get(name, 0) for name, count in left.items()}
@@ -161,15 +169,6 @@ class CapacityTracker:
     def fork(self) -> Self:
         """Return an independent copy."""
         return copy(self)
-
-    def _charge(self, node: Node, per_node: ResourceCounts, count: int) -> None:
-        # Copy on write, because forks share this tuple.
-        self._remaining = tuple(
-            {name: value - per_node.get(name, 0) * count for name, value in remaining.items()}
-            if quota.covers(node)
-            else remaining
-            for quota, remaining in zip(self._quotas, self._remaining, strict=True)
-        )
 
 
 def shared_quotas(groups: Iterable[NodeGroup]) -> list[CapacityQuota]:
