@@ -61,30 +61,34 @@ class PatternSampler:
     ) -> list[Pattern]:
         """Return patterns within `demand` whose pods have more value than their node's price."""
         rng, type_count = self._rng, len(prices)
-        picks = rng.integers(len(parents), size=SAMPLES // 2) if parents else ()
-        chosen = [parents[index] for index in picks]
-        fresh = np.arange(max(SAMPLES - len(chosen), type_count)) % type_count
-        types = np.array([*(parent.type for parent in chosen), *fresh])
+        picks = rng.integers(len(parents), size=SAMPLES // 2) if parents else np.arange(0)
+        fresh = np.arange(max(SAMPLES - len(picks), type_count)) % type_count
+        types = np.r_[np.array([parent.type for parent in parents], np.int64)[picks], fresh]
         counts = np.zeros((len(types), len(demand)))
         cards = np.zeros((len(types), self._cards.shape[1], len(demand)), np.int16)
-        for index, parent in enumerate(chosen):
-            counts[index], cards[index] = parent.counts, parent.cards
+        if parents:
+            counts[: len(picks)] = np.array([parent.counts for parent in parents])[picks]
+            cards[: len(picks)] = np.array([parent.cards for parent in parents])[picks]
         keep_mask = (rng.random(counts.shape) > _DROP_RATE) & (counts <= demand)
         counts *= keep_mask
         cards *= keep_mask[:, None, :]
         self._fill(types, counts, cards, self._orders(types, values, demand), demand)
         profits = counts @ values - prices[types]
-        best: list[dict[bytes, Pattern]] = [{} for _ in prices]
-        for index in np.argsort(-profits)[: np.count_nonzero(profits > _PROFIT_MIN)]:
-            if len(of_type := best[types[index]]) < _PER_TYPE:
-                pattern = Pattern(int(types[index]), counts[index].copy(), cards[index].copy())
-                of_type[pattern.counts.tobytes()] = pattern
-        return [pattern for of_type in best for pattern in of_type.values()]
+        best: list[dict[bytes, int]] = [{} for _ in prices]
+        ranked = np.argsort(-profits)[: np.count_nonzero(profits > _PROFIT_MIN)]
+        for index, node_type in zip(ranked.tolist(), types[ranked].tolist(), strict=True):
+            if len(best[node_type]) < _PER_TYPE:
+                best[node_type][counts[index].tobytes()] = index
+        return [
+            Pattern(node_type, counts[index].copy(), cards[index].copy())
+            for node_type, of_type in enumerate(best)
+            for index in of_type.values()
+        ]
 
     def _orders(self, types: Int64, values: Floats, demand: Floats) -> Int64:
         """Return an order of the demanded shapes for each node, as [shapes, nodes]."""
         rng, demanded = self._rng, np.flatnonzero(demand)
-        fractions = self._fractions[:, demanded][types]
+        fractions = self._fractions[:, demanded].take(types, axis=0)
         weights = rng.random((len(types), fractions.shape[2], 1)) ** 3
         sizes = (fractions @ weights)[..., 0] + _PROFIT_MIN
         # An exponent below 1 favours large pods, which are harder to add later.
@@ -107,19 +111,25 @@ class PatternSampler:
         card_free = (self._cards[types] - cards @ self._shares[types]).T.copy()
         draws = self._rng.random((len(orders), 2, len(types)))
         portions = np.vstack((np.minimum(draws / _LIMIT_RATE, 1), np.ones_like(draws)))
+        # One flat index for the type and the shape is much faster than two.
+        sizes, shares = np.concatenate(self._sizes).T.copy(), np.concatenate(self._shares).T.copy()
+        needs_cards = self._widths.any()
         for shapes, (of_node, of_card) in zip(np.vstack((orders, orders)), portions, strict=True):
-            size, share = self._sizes[types, shapes].T.copy(), self._shares[types, shapes].T.copy()
-            width, remaining = (
-                self._widths[types, shapes],
-                pods_max[types, shapes] - counts[nodes, shapes],
-            )
-            added = np.minimum(fit_count(free, size, axis=0), remaining)
-            card_fit = np.minimum(fit_count(card_free, share[:, None], axis=0), added)
-            card_fit = np.where(width > 1, card_fit > 0, np.ceil(card_fit * of_card))
-            added = np.minimum(added, np.floor(card_fit.sum(axis=0) / np.maximum(width, 1)))
-            added = np.ceil(added * of_node)
-            on_cards = np.clip(added * width - (card_fit.cumsum(axis=0) - card_fit), 0, card_fit)
+            cells, own = types * len(demand) + shapes, nodes * len(demand) + shapes
+            size, before = sizes.take(cells, axis=1), counts.take(own)
+            added = np.minimum(fit_count(free, size, axis=0), pods_max.take(cells) - before)
+            if needs_cards:
+                width, share = self._widths.take(cells), shares.take(cells, axis=1)[:, None]
+                card_fit = np.minimum(fit_count(card_free, share, axis=0), added)
+                card_fit = np.where(width > 1, card_fit > 0, np.ceil(card_fit * of_card))
+                added = np.minimum(added, np.floor(card_fit.sum(axis=0) / np.maximum(width, 1)))
+                added = np.ceil(added * of_node)
+                on_cards = np.clip(
+                    added * width - (card_fit.cumsum(axis=0) - card_fit), 0, card_fit
+                )
+                card_free -= on_cards * share
+                cards[nodes, :, shapes] += on_cards.T.astype(np.int16)
+            else:
+                added = np.ceil(np.ceil(added * of_card) * of_node)
             free -= added * size
-            card_free -= on_cards * share[:, None]
-            counts[nodes, shapes] += added
-            cards[nodes, :, shapes] += on_cards.T.astype(np.int16)
+            counts.put(own, before + added)
