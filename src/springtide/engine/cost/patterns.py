@@ -74,16 +74,12 @@ class PatternSampler:
         cards *= keep_mask[:, None, :]
         self._fill(types, counts, cards, self._orders(types, values, demand), demand)
         profits = counts @ values - prices[types]
-        best: list[dict[bytes, int]] = [{} for _ in prices]
-        ranked = np.argsort(-profits)[: np.count_nonzero(profits > _PROFIT_MIN)]
-        for index, node_type in zip(ranked.tolist(), types[ranked].tolist(), strict=True):
-            if len(best[node_type]) < _PER_TYPE:
-                best[node_type][counts[index].tobytes()] = index
-        return [
-            Pattern(node_type, counts[index].copy(), cards[index].copy())
-            for node_type, of_type in enumerate(best)
-            for index in of_type.values()
-        ]
+        best: list[dict[bytes, Pattern]] = [{} for _ in prices]
+        for index in np.argsort(-profits)[: np.count_nonzero(profits > _PROFIT_MIN)].tolist():
+            if len(of_type := best[types[index]]) < _PER_TYPE:
+                pattern = Pattern(int(types[index]), counts[index].copy(), cards[index].copy())
+                of_type[pattern.counts.tobytes()] = pattern
+        return [pattern for of_type in best for pattern in of_type.values()]
 
     def _orders(self, types: Int64, values: Floats, demand: Floats) -> Int64:
         """Return an order of the demanded shapes for each node, as [shapes, nodes]."""
@@ -113,20 +109,18 @@ class PatternSampler:
         portions = np.vstack((np.minimum(draws / _LIMIT_RATE, 1), np.ones_like(draws)))
         # One flat index for the type and the shape is much faster than two.
         sizes, shares = np.concatenate(self._sizes).T.copy(), np.concatenate(self._shares).T.copy()
-        needs_cards = self._widths.any()
         for shapes, (of_node, of_card) in zip(np.vstack((orders, orders)), portions, strict=True):
             cells, own = types * len(demand) + shapes, nodes * len(demand) + shapes
             size, before = sizes.take(cells, axis=1), counts.take(own)
             added = np.minimum(fit_count(free, size, axis=0), pods_max.take(cells) - before)
-            if needs_cards:
+            if self._widths.any():
                 width, share = self._widths.take(cells), shares.take(cells, axis=1)[:, None]
                 card_fit = np.minimum(fit_count(card_free, share, axis=0), added)
                 card_fit = np.where(width > 1, card_fit > 0, np.ceil(card_fit * of_card))
                 added = np.minimum(added, np.floor(card_fit.sum(axis=0) / np.maximum(width, 1)))
                 added = np.ceil(added * of_node)
-                on_cards = np.clip(
-                    added * width - (card_fit.cumsum(axis=0) - card_fit), 0, card_fit
-                )
+                on_earlier = card_fit.cumsum(axis=0) - card_fit
+                on_cards = np.clip(added * width - on_earlier, 0, card_fit)
                 card_free -= on_cards * share
                 cards[nodes, :, shapes] += on_cards.T.astype(np.int16)
             else:

@@ -72,7 +72,9 @@ def split_pods(
     users: dict[Hashable, list[int]] = {}
     usable = cache(partial(usable_rows, tables=tables))
     for pod_class, members in by_class.items():
-        plain = _without_neighbours(pod_class, tables)
+        # Usable rows depend on no rule or label, so many workloads have the same.
+        plain = without_constraints(pod_class)
+        plain = tables.shared_class(replace(plain, info=replace(plain.info, labels=())))
         rows = usable(plain) | _new_domains(pod_class, tables, list(new_nodes))
         if rows.any():
             sets.join(np.concatenate([members, np.flatnonzero(rows)]))
@@ -109,8 +111,6 @@ def usable_rows(pod_class: PodClass, tables: ClassTables) -> Bool:
 def is_affected_by(new_rows: list[int], pod_class: PodClass, tables: ClassTables) -> bool:
     """Return whether these nodes can change what the class's constraints say about other nodes."""
     ledger, info = tables.ledger, pod_class.info
-    if not info.has_pod_constraints:
-        return False
     plugin = PodTopologySpread(tables.framework_of(pod_class).config.default_spread)
     terms = (*info.spec.neighbours.affinity, *info.spec.neighbours.anti_affinity)
     try:
@@ -121,12 +121,6 @@ def is_affected_by(new_rows: list[int], pod_class: PodClass, tables: ClassTables
     if any(ledger.pod_index.match_counts(query)[new_rows].any() for query in queries):
         return True
     return bool(_new_domains(pod_class, tables, new_rows).any())
-
-
-def _without_neighbours(pod_class: PodClass, tables: ClassTables) -> PodClass:
-    """Return a class with the same usable rows, which workloads with other labels and rules share."""
-    plain = without_constraints(pod_class)
-    return tables.shared_class(replace(plain, info=replace(plain.info, labels=())))
 
 
 class _DisjointSets:

@@ -19,7 +19,7 @@ from springtide.engine.scaleup.batch_packer import BatchPacker
 from springtide.engine.scaleup.batches import PodBatch, sort_by_size
 from springtide.engine.scaleup.estimation_context import DeviceTotals, EstimationContext
 from springtide.engine.scaleup.limits import EstimationLimiter
-from springtide.engine.scaleup.sequential_packer import SequentialPacker
+from springtide.engine.scaleup.sequential_packer import SequentialPacker, reads_node_names
 from springtide.engine.scheduler.framework.volume_restrictions import restricted_disks
 from springtide.model.node import HOSTNAME_LABEL
 from springtide.model.pod import Pod
@@ -81,12 +81,7 @@ def estimate(
         or context.tables.claims_devices(batch.pod_class)
         for batch in batches
     )
-    packer: BatchPacker | SequentialPacker
-    if is_sequential:
-        classes = (batch.pod_class for batch in batches)
-        packer = SequentialPacker(context, {c for c in classes if _is_node_local(c, context)})
-    else:
-        packer = BatchPacker(context)
+    packer = SequentialPacker(context) if is_sequential else BatchPacker(context)
     is_within_limit = True
     for batch in order:
         rest = packer.place_on_added(batch)
@@ -102,36 +97,6 @@ def estimate(
 def distinguishes_nodes(pod_class: PodClass) -> bool:
     """Return whether node names or other pods make template copies differ for the class."""
     return reads_node_names(pod_class) or pod_class.info.has_pod_constraints
-
-
-def _is_node_local(pod_class: PodClass, context: EstimationContext) -> bool:
-    """Return whether a pod on one copy of the template leaves the others as they are for its class.
-
-    The copies share every domain but the hostname, so affinity that one satisfies holds on all.
-    """
-    rules = pod_class.info.spec.neighbours
-    return not (
-        pod_class.claims
-        or pod_class.quota_namespace
-        or pod_class.info.default_selector is not None
-        or rules.hard_spread
-        or any(term.topology_key == HOSTNAME_LABEL for term in rules.affinity)
-        or any(term.topology_key != HOSTNAME_LABEL for term in rules.anti_affinity)
-        or reads_node_names(pod_class)
-        or context.tables.claims_devices(pod_class)
-    )
-
-
-def reads_node_names(pod_class: PodClass) -> bool:
-    """Return whether the class depends on node names, which rules out extrapolation."""
-    info = pod_class.info
-    terms = info.spec.required_node_terms or ()
-    return (
-        bool(info.node_name)
-        or any(key == HOSTNAME_LABEL for key, _ in info.spec.node_selector)
-        or any(term.fields for term in terms)
-        or any(part.key == HOSTNAME_LABEL for term in terms for part in term.expressions)
-    )
 
 
 def has_exclusive_volumes(pod_class: PodClass, storage: StorageObjects | None) -> bool:

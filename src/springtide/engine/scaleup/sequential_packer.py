@@ -4,7 +4,7 @@ This is the reference for `batch_packer`. It is used for pods that depend on nod
 or a namespace quota. New nodes are indexed from 0; existing nodes have negative indices.
 """
 
-from collections.abc import Container, Sequence
+from collections.abc import Sequence
 
 import numpy as np
 from msgspec.structs import replace
@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.result import Placement, holding_of
 from springtide.engine.placement.table import FITS
+from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scaleup.assignments import PodAssignments
 from springtide.engine.scaleup.batch_packer import NOT_SIMULATED
 from springtide.engine.scaleup.batches import PodBatch
@@ -31,18 +32,13 @@ from springtide.model.rejection import Rejection
 
 
 class SequentialPacker:
-    """The new nodes of one estimate as rows of an overlay that the caller reverts.
+    """The new nodes of one estimate as rows of an overlay that the caller reverts."""
 
-    A pod of a `node_local` class changes nothing for its replicas on the other new nodes.
-    """
-
-    def __init__(self, context: EstimationContext, node_local: Container[PodClass]) -> None:
+    def __init__(self, context: EstimationContext) -> None:
         self._context = context
-        self._node_local = node_local
         self._existing = context.overlay.ledger.count
         self._rows: list[int] = []
-        self._used: set[int] = set()
-        self._on_last: list[Placement] = []
+        self._used: dict[int, list[Placement]] = {}
         self._last_match = 0
         self.placed = PodAssignments()
         self.claimed: set[DeviceId] = set()
@@ -58,11 +54,11 @@ class SequentialPacker:
         self, batch: PodBatch, pods: Sequence[Pod], limiter: EstimationLimiter
     ) -> bool:
         """Place pods on the last node, then on new ones; return False at the node limit."""
-        added_before = len(self._rows)
+        added_before, tables = len(self._rows), self._context.tables
         for index, pod in enumerate(pods):
             if self._rows and self._place_on_last(pod, batch):
                 continue
-            if len(self._rows) > added_before and batch.pod_class in self._node_local:
+            if len(self._rows) > added_before and _is_node_local(batch.pod_class, tables):
                 return self._repeat_last(batch, pods[index:], limiter)
             if self._rows and self._rows[-1] not in self._used:
                 return True
@@ -111,21 +107,18 @@ class SequentialPacker:
 
     def _add(self) -> None:
         self._rows.append(self._context.add(self._context.name(len(self._rows))))
-        self._on_last = []
 
     def _repeat_last(
         self, batch: PodBatch, pods: Sequence[Pod], limiter: EstimationLimiter
     ) -> bool:
         """Fill new nodes like the last one, which is full with only this batch's pods."""
-        placements = self._on_last
-        for start in range(0, len(pods), len(placements)):
-            if not limiter.permit():
-                return False
-            self._add()
-            for pod, placement in zip(
-                pods[start : start + len(placements)], placements, strict=False
-            ):
-                self._hold(pod, batch, replace(placement, row=self._rows[-1]))
+        placements = self._used[self._rows[-1]]
+        for index, pod in enumerate(pods):
+            if (position := index % len(placements)) == 0:
+                if not limiter.permit():
+                    return False
+                self._add()
+            self._hold(pod, batch, replace(placements[position], row=self._rows[-1]))
         return True
 
     def _place_on_last(self, pod: Pod, batch: PodBatch) -> bool:
@@ -142,17 +135,14 @@ class SequentialPacker:
         return self._place_in_turn(others, [pod], batch) > 0
 
     def _place_in_turn(self, rows: Rows, pods: Sequence[Pod], batch: PodBatch) -> int:
-        """Place one pod each on the feasible rows after the last match, and return how many.
-
-        It stops as soon as the filters must run again.
-        """
+        """Place the pods that one run of the filters allows, after the last match; count them."""
         ledger, tables = self._context.overlay.ledger, self._context.tables
         fitting = np.zeros(ledger.count, np.bool_)
         fitting[rows] = tables.table(batch.pod_class).code[rows] == FITS
         # Cordoned nodes are skipped even for pods that tolerate the taint.
         open_rows = np.flatnonzero(fitting & ~ledger.unschedulable[: ledger.count])
         order = np.argsort((open_rows - self._last_match - 1) % ledger.count, kind="stable")
-        is_local = batch.pod_class in self._node_local
+        is_local = _is_node_local(batch.pod_class, tables)
         place, count = tables.allocate if is_local else tables.place, 0
         for row in open_rows[order].tolist():
             if isinstance(placement := place(batch.pod_class, row), Placement):
@@ -173,9 +163,7 @@ class SequentialPacker:
 
     def _hold(self, pod: Pod, batch: PodBatch, placement: Placement) -> None:
         self._context.overlay.hold(holding_of(pod.uid, batch.pod_class, placement))
-        self._used.add(placement.row)
-        if placement.row == self._rows[-1]:
-            self._on_last.append(placement)
+        self._used.setdefault(placement.row, []).append(placement)
         self.claimed.update(
             (use.driver, use.pool, use.device)
             for held in placement.device_claims
@@ -183,6 +171,36 @@ class SequentialPacker:
             if is_accelerator_driver(use.driver)
         )
         self.placed.add(batch, (pod,), np.array([placement.row - self._existing]))
+
+
+def _is_node_local(pod_class: PodClass, tables: ClassTables) -> bool:
+    """Return whether a pod on one copy of the template leaves the others as they are for its class.
+
+    The copies share every domain but the hostname, so affinity that one satisfies holds on all.
+    """
+    rules = pod_class.info.spec.neighbours
+    return not (
+        pod_class.claims
+        or pod_class.quota_namespace
+        or pod_class.info.default_selector is not None
+        or rules.hard_spread
+        or any(term.topology_key == HOSTNAME_LABEL for term in rules.affinity)
+        or any(term.topology_key != HOSTNAME_LABEL for term in rules.anti_affinity)
+        or reads_node_names(pod_class)
+        or tables.claims_devices(pod_class)
+    )
+
+
+def reads_node_names(pod_class: PodClass) -> bool:
+    """Return whether the class depends on node names, which rules out extrapolation."""
+    info = pod_class.info
+    terms = info.spec.required_node_terms or ()
+    return (
+        bool(info.node_name)
+        or any(key == HOSTNAME_LABEL for key, _ in info.spec.node_selector)
+        or any(term.fields for term in terms)
+        or any(part.key == HOSTNAME_LABEL for term in terms for part in term.expressions)
+    )
 
 
 def _spreads_over_hostnames(pod: Pod) -> bool:
