@@ -125,7 +125,9 @@ def new_jobs(decoded: DecodedInput, namespace: str) -> list[SelectedJob]:
             kind, _, name = workload_name(pod).split("/", 2)
             plain[kind, pod.namespace, name].append(pod)
     queued |= plain if len(plain) <= PLAIN_JOBS_MAX else {}
-    existing = Ownership(decoded.workloads, decoded.pods).pods if by_key else {}
+    spaces = {key.namespace for key in by_key}
+    workloads = {key: entry for key, entry in decoded.workloads.items() if key.namespace in spaces}
+    existing = Ownership(workloads, (pod for pod in decoded.pods if pod.namespace in spaces)).pods
     return [
         SelectedJob(
             kind=key.kind,

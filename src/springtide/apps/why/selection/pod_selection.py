@@ -1,6 +1,6 @@
 """Selects the pods to explain and determines their scheduling state."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 
 import msgspec
 
@@ -69,29 +69,31 @@ def select_pods(
     By default, these are the pods of manifests, with those of the `unchanged` ones, or else all
     unscheduled pods.
     """
-    by_key = _index_pods(decoded, snapshot)
+    by_key = {pod.key: pod for pod in (*decoded.pods, *decoded.manifests)}
+    unscheduled = _unscheduled(decoded, snapshot)
+
+    def with_states(keys: Iterable[str]) -> list[SelectedPod]:
+        return [unscheduled.get(key) or _placed(by_key[key], snapshot) for key in keys]
+
     if selection.pods or jobs:
         named = [_find_by_name(decoded, n, selection.namespace, by_key) for n in selection.pods]
-        named += [by_key[pod.key] for job in jobs for pod in job.pods]
-        return list({selected.pod.key: selected for selected in named}.values())
+        named += [pod.key for job in jobs for pod in job.pods]
+        return with_states(dict.fromkeys(named))
     in_namespace = [
-        selected
-        for selected in by_key.values()
-        if not selection.namespace or selected.pod.namespace == selection.namespace
+        key for key, pod in by_key.items() if selection.namespace in {"", pod.namespace}
     ]
     if selection.selector:
-        return _find_by_selector(in_namespace, selection)
+        return _find_by_selector(with_states(in_namespace), selection)
     manifests = {pod.key for pod in new_pods(decoded)}
-    new = [selected for selected in in_namespace if selected.pod.key in manifests]
+    new = [key for key in in_namespace if key in manifests]
     if (new or unchanged) and not selection.with_pending:
-        return new + [by_key[pod.key] for job in unchanged for pod in job.pods]
-    return [
-        item for item in in_namespace if item.state not in _SETTLED or item.pod.key in manifests
-    ]
+        return with_states(new + [pod.key for job in unchanged for pod in job.pods])
+    pods = with_states(in_namespace)
+    return [item for item in pods if item.state not in _SETTLED or item.pod.key in manifests]
 
 
-def _index_pods(decoded: DecodedInput, snapshot: ClusterSnapshot) -> Mapping[str, SelectedPod]:
-    """Return all pods by `namespace/name`, in the order of the input."""
+def _unscheduled(decoded: DecodedInput, snapshot: ClusterSnapshot) -> Mapping[str, SelectedPod]:
+    """Return by `namespace/name` the pods that no scheduler has placed."""
     pending = {pod.key: SelectedPod(pod=pod, state=State.WAITING) for pod in snapshot.pending}
     deferred = {pod.key: _deferred(pod, reason) for pod, reason in snapshot.blocked}
     denied = {
@@ -104,11 +106,7 @@ def _index_pods(decoded: DecodedInput, snapshot: ClusterSnapshot) -> Mapping[str
         for pod in decoded.manifests
         if pod.node_name and f"Pod/{pod.key}" in applied
     }
-    unscheduled = {**named, **pending, **deferred, **denied}
-    return {
-        pod.key: unscheduled.get(pod.key) or _placed(pod, snapshot)
-        for pod in (*decoded.pods, *decoded.manifests)
-    }
+    return {**named, **pending, **deferred, **denied}
 
 
 def _deferred(pod: Pod, reason: str) -> SelectedPod:
@@ -131,13 +129,11 @@ def _placed(pod: Pod, snapshot: ClusterSnapshot) -> SelectedPod:
     return SelectedPod(pod=pod, state=state if pod.node_name else State.RESERVED, node=node)
 
 
-def _find_by_name(
-    decoded: DecodedInput, name: str, namespace: str, by_key: Mapping[str, SelectedPod]
-) -> SelectedPod:
+def _find_by_name(decoded: DecodedInput, name: str, namespace: str, known: Container[str]) -> str:
     keys = list(candidate_keys(name, namespace))
-    key = next((candidate for candidate in keys if candidate in by_key), None)
+    key = next((candidate for candidate in keys if candidate in known), None)
     if key is not None:
-        return by_key[key]
+        return key
     prefix, message = keys[-1].partition("/")[0], _not_found_message(decoded, keys[-1])
     # No namespace has a capital. The reports also print nodes and pools as `Kind/name`.
     if prefix[:1].isupper():
