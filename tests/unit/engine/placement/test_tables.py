@@ -17,7 +17,7 @@ from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.pod import Pod
 from springtide.model.pod_affinity import AffinityTerm, InterPodConstraints
 from springtide.model.rejection import Rejection
-from tests.support.builders.records import card, cards, mig_card, node, pod
+from tests.support.builders.records import card, cards, mig_card, node, pod, spread
 from tests.support.harness.estimator import FAMILIES, tables_of
 
 
@@ -454,6 +454,33 @@ def test_replaced_node_is_reevaluated() -> None:
 
     assert (none, larger) == ([], [0])
     assert tables.candidates(pod_class).tolist() == []
+
+
+def test_resource_that_only_a_later_node_has_is_found() -> None:
+    ledger = ledger_of((node("a"), ()))
+    tables, pod_class = tables_of(ledger), class_of(pod(others={"example.com/new": 1}))
+    assert rejection_on(tables, pod_class, 0).reasons == ("Insufficient example.com/new",)
+
+    ledger.add_node(node("b", others={"example.com/new": 1}))
+
+    assert tables.candidates(pod_class).tolist() == [1]
+
+
+def test_spread_follows_nodes_that_are_replaced_added_or_dropped() -> None:
+    ledger = ledger_of(*[(node(name, labels={"zone": "x"}), ()) for name in "ab"])
+    tables, classifier = tables_of(ledger), PodClassifier(FAMILIES, keys=frozenset({"app"}))
+    pod_class = classifier.class_of(pod(neighbours=spread("zone"), labels={"app": "a"}))
+    ledger.hold(holding_of("first", pod_class, Placement(row=0)))
+    seen = [tables.candidates(pod_class).tolist()]
+
+    ledger.replace_node(1, node("b"))
+    seen.append(tables.candidates(pod_class).tolist())
+    ledger.add_node(node("c", labels={"zone": "y"}))
+    seen.append(tables.candidates(pod_class).tolist())
+    ledger.drop_last_node()
+    seen.append(tables.candidates(pod_class).tolist())
+
+    assert seen == [[0, 1], [0], [2], [0]]
 
 
 def test_workloads_share_a_table_until_a_pod_avoids_one_of_them() -> None:

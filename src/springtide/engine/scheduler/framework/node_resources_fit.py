@@ -4,10 +4,10 @@ A shortage is unresolvable if the request exceeds allocatable. Each pod also req
 whose shortage is always resolvable.
 """
 
+from itertools import count
 from typing import Final
 
 import numpy as np
-import numpy.typing as npt
 
 from springtide.base.resource_names import (
     CPU,
@@ -26,7 +26,7 @@ from springtide.engine.scheduler.framework.interface import (
 )
 from springtide.engine.scheduler.framework.pod_info import PodInfo
 from springtide.engine.scheduler.framework.requests import is_counted, pod_requests
-from springtide.model.columns import Bool, Int64, ResourceColumns
+from springtide.model.columns import Int64, ResourceColumns
 from springtide.model.ledger import Ledger
 from springtide.model.rejection import shortage_reason
 
@@ -82,110 +82,68 @@ class NodeResourcesFit:
 
 
 class _ResourcesCheck:
+    """Compares all resources at once. Those that the ledger does not know follow as rows of zeros."""
+
     def __init__(
         self, amounts: list[tuple[str, int]], delegated: frozenset[str], families: dict[str, str]
     ) -> None:
         self._families = families
         self._amounts = amounts
-        self._delegated = delegated & {name for name, _ in amounts}
-        self._requested: Int64 | None = None
-        self._unresolvable_below: Int64 = np.zeros((0, 1), np.int64)
+        self._delegated = delegated
+        self._known = 0
+        self._height = 0
+        self._requested: Int64 = np.zeros((0, 1), np.int64)
+        self._unresolvable_below = self._requested
         self._bits: Bits = np.zeros((0, 1), np.uint64)
+        # The resources that a node may have without advertising them, with their indices.
+        self._optional: list[tuple[str, int]] = []
 
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
         resources = ledger.resources
-        if self._requested is None:
-            self._requested = self._aligned_requests(resources)
-        if self._requested is None:
-            return self._evaluate_per_resource(ledger, selected)
-        height = len(self._requested)
-        allocatable = selected.gather(resources.allocatable[:height])
-        insufficient = allocatable - selected.gather(resources.used[:height]) < self._requested
+        if self._known != len(resources.names.values):
+            self._align(resources)
+        allocatable = selected.gather(resources.allocatable[: self._height])
+        free = allocatable - selected.gather(resources.used[: self._height])
+        if unknown := len(self._requested) - self._height:
+            zeros = np.zeros((unknown, len(selected.rows)), np.int64)
+            allocatable, free = np.concatenate((allocatable, zeros)), np.concatenate((free, zeros))
+        insufficient = free < self._requested
+        for name, index in self._optional:
+            is_checked = allocatable[index] > 0
+            if name not in self._delegated:
+                # A template with a device profile need not list the resource.
+                is_checked |= ~ledger.is_registered(self._families[name], selected.rows)
+            insufficient[index] &= is_checked
         if not np.count_nonzero(insufficient):
             return None
-        # A request that exceeds allocatable also exceeds the free amount.
         exceeds_allocatable = allocatable < self._unresolvable_below
-        detail = np.add.reduce(insufficient * self._bits, axis=0)
+        if self._optional:
+            exceeds_allocatable &= insufficient
+        detail = np.bitwise_or.reduce(insufficient * self._bits, axis=0)
         return PluginResult(
             rejected=detail != 0,
             unresolvable=np.logical_or.reduce(exceeds_allocatable, axis=0),
             detail=detail,
         )
 
-    def _aligned_requests(self, resources: ResourceColumns) -> Int64 | None:
-        """Return the requests aligned with the ledger's resources, or None to use the slow path.
-
-        Unrequested resources get a value that always fits.
-        """
+    def _align(self, resources: ResourceColumns) -> None:
+        """Align the requests with the ledger's resources. Unrequested ones always fit."""
+        self._known = len(resources.names.values)
         lookups = [resources.find(name) for name, _ in self._amounts]
-        indices = [index for index in lookups if index is not None]
-        if len(indices) < len(lookups) or len(lookups) > BITS or self._delegated or self._families:
-            return None
-        height = max(indices) + 1
-        requested = np.full((height, 1), _ALWAYS_FITS, np.int64)
-        self._bits = np.zeros((height, 1), np.uint64)
-        for bit, (index, (_, amount)) in enumerate(zip(indices, self._amounts, strict=True)):
-            requested[index], self._bits[index] = amount, 1 << bit
-        self._unresolvable_below = requested.copy()
+        self._height = max(index for index in lookups if index is not None) + 1
+        unknown = count(self._height)
+        indices = [next(unknown) if index is None else index for index in lookups]
+        self._requested = np.full((max(indices) + 1, 1), _ALWAYS_FITS, np.int64)
+        self._bits = np.zeros(self._requested.shape, np.uint64)
+        self._optional = []
+        for bit, (index, (name, amount)) in enumerate(zip(indices, self._amounts, strict=True)):
+            # Resources beyond the last bit are reported under that bit's name.
+            self._requested[index], self._bits[index] = amount, 1 << min(bit, BITS - 1)
+            if name in self._delegated or name in self._families:
+                self._optional.append((name, index))
+        self._unresolvable_below = self._requested.copy()
         self._unresolvable_below[_PODS_ROW] = _ALWAYS_FITS
-        return requested
-
-    def _evaluate_per_resource(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
-        shortages = _Shortages(len(selected.rows))
-        resources, cells = ledger.resources, selected.cells
-        for bit, (name, requested) in enumerate(self._amounts):
-            index = resources.find(name)
-            if index is None:
-                allocatable = used = np.zeros(len(selected.rows), np.int64)
-            else:
-                allocatable, used = (
-                    resources.allocatable[index][cells],
-                    resources.used[index][cells],
-                )
-            insufficient: Bool = allocatable - used < requested
-            if name in self._delegated:
-                insufficient &= allocatable > 0
-            elif name in self._families:
-                # A template with a device profile need not list the resource.
-                insufficient &= (allocatable > 0) | ~ledger.is_registered(
-                    self._families[name], selected.rows
-                )
-            if np.count_nonzero(insufficient):
-                shortages.add(
-                    bit,
-                    insufficient,
-                    insufficient & (allocatable < requested) if name != PODS else None,
-                )
-        return shortages.outcome
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         indexed = zip(range(BITS), self._amounts, strict=False)
         return tuple(shortage_reason(name) for bit, (name, _) in indexed if detail >> bit & 1)
-
-
-class _Shortages:
-    """Accumulates shortages as one bit per resource and row."""
-
-    def __init__(self, rows: int) -> None:
-        self._octets: dict[int, npt.NDArray[np.uint8]] = {}
-        self._unresolvable: Bool = np.zeros(rows, np.bool_)
-
-    def add(self, bit: int, insufficient: Bool, unresolvable: Bool | None) -> None:
-        """Record where a resource is insufficient, and where that is unresolvable."""
-        # Resources beyond the last bit are reported under that bit's name.
-        octet, weight = divmod(min(bit, BITS - 1), 8)
-        weighted = insufficient.view(np.uint8) * np.uint8(1 << weight)
-        previous = self._octets.get(octet)
-        self._octets[octet] = weighted if previous is None else previous | weighted
-        if unresolvable is not None:
-            self._unresolvable |= unresolvable
-
-    @property
-    def outcome(self) -> PluginResult | None:
-        """Return the result, or None without shortages."""
-        if not self._octets:
-            return None
-        detail = np.zeros(len(self._unresolvable), np.uint64)
-        for octet, weighted in self._octets.items():
-            detail |= weighted.astype(np.uint64) << np.uint64(8 * octet)
-        return PluginResult(rejected=detail != 0, unresolvable=self._unresolvable, detail=detail)

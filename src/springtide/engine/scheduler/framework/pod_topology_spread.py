@@ -4,7 +4,7 @@ Pods are counted on nodes that have every constraint's topology key and pass its
 Other nodes are still filtered by their domain's count.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -28,6 +28,7 @@ from springtide.engine.scheduler.framework.interface import (
     RowSelection,
     select_rows,
 )
+from springtide.engine.scheduler.framework.ledger_cache import LedgerCache
 from springtide.engine.scheduler.framework.node_affinity import NodeAffinity
 from springtide.engine.scheduler.framework.pod_info import PodInfo
 from springtide.engine.scheduler.framework.taint_toleration import TaintToleration
@@ -52,6 +53,7 @@ class PodTopologySpread:
         self._defaults = tuple(constraint for constraint in defaults if constraint.is_hard)
         self._affinity = NodeAffinity()
         self._taints = TaintToleration()
+        self._counted: LedgerCache[Hashable, list[Bool]] = LedgerCache()
 
     def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterResult:
         """Count matching pods by domain and find the full domains."""
@@ -71,7 +73,14 @@ class PodTopologySpread:
     def counted(
         self, constraints: Sequence[SpreadConstraint], info: PodInfo, ledger: Ledger
     ) -> list[Bool]:
-        """Return for each of a pod's constraints the rows that count in its domains."""
+        """Return for each of a pod's constraints the rows that count in its domains. Do not modify."""
+        # Only a change of nodes changes the result, and each moves one of the last two values.
+        key = (tuple(constraints), info.spec, ledger.last_added_at, ledger.count)
+        return self._counted.get(ledger, key, lambda: self._find_counted(constraints, info, ledger))
+
+    def _find_counted(
+        self, constraints: Sequence[SpreadConstraint], info: PodInfo, ledger: Ledger
+    ) -> list[Bool]:
         labelled: Bool = np.ones(ledger.count, np.bool_)
         for constraint in constraints:
             labelled &= topology_domains(ledger, constraint.topology_key)[0] != 0
