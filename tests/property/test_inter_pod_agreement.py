@@ -172,6 +172,29 @@ def test_vectorized_filters_match_the_reference(
     ledger.check()
 
 
+CONFIGS = [
+    FrameworkConfig(),
+    FrameworkConfig(disabled=frozenset({"PodTopologySpread"})),
+    FrameworkConfig(disabled=frozenset({"InterPodAffinity"})),
+    FrameworkConfig(pre_filters=frozenset({"NodeResourcesFit"})),
+]
+
+
+@settings(max_examples=examples(150))
+@given(clusters(), PODS, st.sampled_from(CONFIGS))
+def test_candidates_from_a_shared_table_equal_those_of_the_own_table(
+    cluster: tuple[list[Node], list[Pod]], pending: Pod, config: FrameworkConfig
+) -> None:
+    ledger = ledger_of(*cluster)
+    tables = ClassTables(ledger, Framework(config), {})
+    pod_class = PodClassifier({}, keys=frozenset({"app", "tier"})).classify(pending)
+    allowed = np.arange(ledger.count) != 1
+
+    _, rows = tables.candidates_among(pod_class, allowed)
+
+    assert rows.tolist() == [row for row in tables.candidates(pod_class) if allowed[row]]
+
+
 @pytest.mark.exhaustive
 @settings(max_examples=examples(150))
 @given(clusters(), st.lists(PODS, min_size=1, max_size=3), st.data())

@@ -362,6 +362,22 @@ def test_scheduler_scores_settle_what_the_bounds_cannot():
     )
 
 
+def test_spread_pod_does_not_count_itself_when_it_goes_first():
+    constraint = {
+        "maxSkew": 1,
+        "topologyKey": "zone",
+        "whenUnsatisfiable": "DoNotSchedule",
+        "labelSelector": {"matchLabels": {"app": "wide"}},
+    }
+    wide = web("wide", 3, meta={"labels": {"app": "wide"}}, topologySpreadConstraints=[constraint])
+    others = [web("small"), gpu_node("a-3", {"zone": "y"}), busy("a-3", 7)]
+    objects = two_nodes(wide, *others, source={"zone": "x"}, target={"zone": "x"})
+
+    (removed,) = report_of("consolidate", objects)["removable"]
+
+    assert (removed["name"], removed["needsOrder"]) == ("a-1", True)
+
+
 def test_cordoned_nodes_remain_topology_domains():
     spread = {
         "maxSkew": 1,

@@ -25,27 +25,41 @@ class SharedClasses:
         self._terms = context.ledger.pod_index.anti_affinity_terms.values
         self._term_count = 0
         self._shared: dict[PodClass, PodClass] = {}
+        self._local: dict[PodClass, PodClass] = {}
 
     def of(self, pod_class: PodClass) -> PodClass:
         """Return the shared class. It is valid until a pod with a new anti-affinity term is held."""
         if self._term_count != len(self._terms) or len(self._shared) >= CLASSES_MAX:
             self._term_count = len(self._terms)
             self._shared.clear()
+            self._local.clear()
         shared = self._shared.get(pod_class)
         if shared is None:
             shared = self._shared[pod_class] = self._find(pod_class)
         return shared
 
+    def local(self, pod_class: PodClass) -> PodClass:
+        """Like `of`, but without inter-pod rules, unless the class cannot do without its identity."""
+        shared = self.of(pod_class)
+        if shared is not pod_class:
+            return shared
+        local = self._local.get(pod_class)
+        if local is None:
+            local = self._local[pod_class] = self._anonymous(pod_class)
+        return local
+
     def _find(self, pod_class: PodClass) -> PodClass:
+        info = pod_class.info
+        has_rules = info.has_pod_constraints or affinity_errors(info.spec.neighbours)
+        return pod_class if has_rules or self._is_avoided(pod_class) else self._anonymous(pod_class)
+
+    def _anonymous(self, pod_class: PodClass) -> PodClass:
         info, spec = pod_class.info, pod_class.info.spec
         if (
-            info.has_pod_constraints
-            or affinity_errors(spec.neighbours)
-            or spec.volumes
+            spec.volumes
             or spec.device_claims
             or pod_class.extender_key
             or self._context.framework_of(pod_class).dra_plugin.needs_allocation(info)
-            or self._is_avoided(pod_class)
         ):
             return pod_class
         spec = replace(
@@ -54,7 +68,7 @@ class SharedClasses:
             init_containers=_unnamed(spec.init_containers),
             neighbours=NO_INTER_POD_CONSTRAINTS,
         )
-        info = replace(info, spec=spec, namespace="", labels=())
+        info = replace(info, spec=spec, namespace="", labels=(), default_selector=None)
         shared = replace(pod_class, info=info, indexed_pod=None)
         # Equal classes that are one object compare faster.
         return pod_class if self._is_avoided(shared) else self._shared.setdefault(shared, shared)

@@ -91,6 +91,10 @@ class ClassTables:
         """Return a key that classes share if they have the same requests and results."""
         return self._shared.of(pod_class)
 
+    def local_class(self, pod_class: PodClass) -> PodClass:
+        """Like `shared_class`, but leave out inter-pod rules where that lets classes share."""
+        return self._shared.local(pod_class)
+
     def capped_requests(self, pod_class: PodClass) -> tuple[PodDeviceRequest, ...]:
         """Return the class's device requests, constrained by the remaining quota."""
         return self._context.capped_requests(pod_class)
@@ -175,7 +179,20 @@ class ClassTables:
         Leaving out the reasons for the others is faster, unless they are needed next.
         """
         table = self.table(pod_class) if with_reasons else self._feasible(pod_class)
-        return np.flatnonzero(table.code[: self.ledger.count] == FITS)
+        fits: Bool = table.code[: self.ledger.count] == FITS
+        return fits.nonzero()[0]
+
+    def candidates_among(self, pod_class: PodClass, allowed: Bool) -> tuple[PodClass, Rows]:
+        """Return the allowed candidates, and a class with the same scores and placements on them.
+
+        Inter-pod rules are applied to a shared table, which is faster for a class that is seldom read.
+        """
+        local = self._shared.local(pod_class)
+        rows = self.candidates(local, with_reasons=False)
+        rows = rows[allowed[rows]]
+        if local is not self._shared.of(pod_class):
+            rows = self.framework_of(pod_class).passing_cluster(pod_class.info, self.ledger, rows)
+        return local, rows
 
     def first_fit(self, pod_class: PodClass, rows: Iterable[int]) -> Placement | None:
         """Return the placement on the first feasible of these rows, or None."""

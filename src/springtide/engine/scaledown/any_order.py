@@ -15,7 +15,6 @@ import numpy as np
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.guarantee import packing_key
 from springtide.engine.placement.prediction import Prediction, SchedulerPredictor
-from springtide.engine.placement.result import Placement
 from springtide.engine.scaledown.cordons import Cordons
 from springtide.engine.scaledown.device_memory import DeviceMemory, smaller_device
 from springtide.engine.scaledown.drainability import tolerates_drain
@@ -127,6 +126,7 @@ class _OrderCheck:
             for pod_class, run in classify_replacements(pods, cluster.classifier):
                 self._pods[name].setdefault(classes.code(pod_class), []).extend(run)
         self._classes = classes.values
+        self._index_of = {pod_class: index for index, pod_class in enumerate(self._classes)}
         self._cordons = Cordons(cluster, overlay)
         self._bounds = RoomBounds(self._classes, self._tables, self._cordons)
         self._accepted: list[str] = []
@@ -178,7 +178,7 @@ class _OrderCheck:
         self._cordons.apply()
         runs = [(self._classes[index], pods) for index, pods in self._pods[name].items()]
         steps = [
-            (self._classes.index(pod_class), pod)
+            (self._index_of[pod_class], pod)
             for pod_class, pods in hardest_first(runs, self._tables, self._allowed)
             for pod in pods
         ]
@@ -266,9 +266,8 @@ class _OrderCheck:
         room = {}
         for index in at_risk:
             self._bounds.apply_cordons_for(index)
-            room[index] = remaining[
-                self._tables.candidates(self._bounds.unconstrained[index])
-            ].sum()
+            _, rows = self._tables.candidates_among(self._bounds.unconstrained[index], remaining)
+            room[index] = len(rows)
 
         def difficulty(name: str) -> tuple[bool, float, int]:
             own = self._pods[name].keys() & room.keys()
@@ -291,7 +290,8 @@ class _OrderCheck:
             if not rows.any():
                 continue
             self._bounds.apply_cordons_for(index)
-            if placement := self._first_fit(self._bounds.unconstrained[index], rows):
+            local, fitting = self._tables.candidates_among(self._bounds.unconstrained[index], rows)
+            if placement := self._tables.first_fit(local, fitting):
                 return smaller_device(pod, self._tables.ledger.names[placement.row])
         return None
 
@@ -324,12 +324,8 @@ class _OrderCheck:
     def _reason(self, stranded: Pod) -> BlockingReason | None:
         """Blame the order if the pod fits a remaining node when it comes first."""
         ((pod_class, _),) = classify_replacements([stranded], self._cluster.classifier)
-        self._bounds.apply_cordons_for(self._classes.index(pod_class))
-        if pod_class.info.has_pod_constraints:
-            self._cordons.apply()
-        return (
-            BlockingReason.SCHEDULING_ORDER if self._first_fit(pod_class, self._allowed) else None
-        )
+        fits = self._bounds.fits_first(self._index_of[pod_class])
+        return BlockingReason.SCHEDULING_ORDER if fits else None
 
     def _competing_pods(self, indices: Rows) -> Int64:
         """Return for each class how many evicted pods are in it or compete with it."""
@@ -388,10 +384,6 @@ class _OrderCheck:
         for name in self._accepted:
             for index in indices:
                 yield from self._pods[name].get(index, ())
-
-    def _first_fit(self, pod_class: PodClass, allowed: Bool) -> Placement | None:
-        rows = self._tables.candidates(pod_class)
-        return self._tables.first_fit(pod_class, rows[allowed[rows]])
 
     @cached_property
     def _predictor(self) -> SchedulerPredictor:

@@ -125,12 +125,12 @@ class _RemovalSearch:
         self._accepted = list(reused) if among is None else []
         self._cluster = cluster
         self._options = options
-        self._now_s = now_s
         self._extra_check = extra_check
         self._progress = progress
         self._failures: Failures = {}
         ledger, checker = cluster.tables.ledger, EligibilityChecker(cluster, options, now_s)
         self._overlay = Overlay(ledger)
+        self._start = RemovalSimulator(cluster, self._overlay, options, now_s, is_simultaneous=True)
         names = ledger.rows if among is None else among
         self._utilization = {name: checker.utilization(name) for name in names}
         self._units = {name: unit for name in names if (unit := atomic_unit(cluster, name))}
@@ -225,9 +225,7 @@ class _RemovalSearch:
             removed=(), destinations={}, unremovable=self._staying, utilization=self._utilization
         )
         with self._overlay.trial():
-            simulator = RemovalSimulator(
-                self._cluster, self._overlay, self._options, self._now_s, is_simultaneous=True
-            )
+            simulator = self._start.fork(self._cluster)
             return self._remove(names, simulator, empty), simulator
 
     def _remove(

@@ -130,6 +130,7 @@ class DrainRules:
         self._denials = cluster.denials if cluster else {}
         self._pod_groups = {(group.api, group.namespace, group.name): group for group in pod_groups}
         self.budgets = EvictionBudgets(budgets)
+        self._required: dict[str, tuple[Pod, list[str]]] = {}
         self.allowed: Counter[str] = Counter({budget.key: budget.allowed for budget in budgets})
         for key, policy in self._replacements.items():
             if policy.retries is not None:
@@ -198,7 +199,7 @@ class DrainRules:
         """Return the first pod that a budget or Job cannot spare, if all are evicted at once."""
         used: dict[str, int] = {}
         for pod in pods if self.allowed else ():
-            budgets = [budget.key for budget in self.budgets.required_budgets(pod)]
+            budgets = self._required_budgets(pod)
             if len(budgets) > 1 and BlockingReason.SEVERAL_BUDGETS not in self._lifted:
                 return _blocked_by(pod, BlockingReason.SEVERAL_BUDGETS, ", ".join(budgets))
             for key in (*budgets, *self._retried_job(pod)):
@@ -217,7 +218,7 @@ class DrainRules:
         """Charge evictions to their budgets and Jobs, and return whether all may happen at once."""
         charged: list[str] = []
         for pod in pods if self.allowed else ():
-            charged += (budget.key for budget in self.budgets.required_budgets(pod))
+            charged += self._required_budgets(pod)
             charged += self._retried_job(pod)
         for key in charged:
             self.allowed[key] -= 1
@@ -233,6 +234,14 @@ class DrainRules:
         if REPLICA in pod.annotations and not pod.is_finished:
             return BlockingReason.REPLICA
         return None
+
+    def _required_budgets(self, pod: Pod) -> list[str]:
+        """Return the keys of the budgets that an eviction needs, cached by UID."""
+        cached = self._required.get(pod.uid)
+        if cached is None or cached[0] is not pod:
+            keys = [budget.key for budget in self.budgets.required_budgets(pod)]
+            cached = self._required[pod.uid] = pod, keys
+        return cached[1]
 
     def _depends_on_identity(self, pod: Pod) -> bool:
         """Return whether a rule reads more than `_RULE_INPUTS`: the pod's UID, name or age."""

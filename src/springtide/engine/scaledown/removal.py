@@ -175,8 +175,7 @@ class RemovalSimulator:
             if pod_class not in self._unconstrained:
                 self._unconstrained[pod_class] = without_constraints(pod_class)
             shape = self._unconstrained[pod_class]
-            rows = tables.candidates(shape)
-            rows = rows[allowed[rows]]
+            _, rows = tables.candidates_among(shape, allowed)
             is_short = not len(rows)
             for resource, amount in () if is_short else pod_class.amounts:
                 index = resources.index(resource)
@@ -276,8 +275,7 @@ class RemovalSimulator:
         tables, ((pod_class, _),) = self.cluster.tables, self.classify([pod])
         placement = None
         if (smaller := allowed & ~is_safe).any():
-            rows = tables.candidates(pod_class)
-            placement = tables.first_fit(pod_class, rows[smaller[rows]])
+            placement = tables.first_fit(*tables.candidates_among(pod_class, smaller))
         if placement is None:
             return Unremovable(UnremovableReason.NO_PLACE, pod, detail=causes)
         return smaller_device(pod, self._ledger.names[placement.row])

@@ -197,7 +197,9 @@ class Rescheduler:
                 unplaced.append(pod)
             elif is_local:
                 batch[row] = pod
-            elif not self._first_fit(pod, pod_class, [row]):
+            elif placement := self._tables.fit(pod_class, row):
+                self._hold(pod, pod_class, placement)
+            else:
                 unplaced.append(pod)
         self._hold_batch(pod_class, batch)
         return unplaced
@@ -206,19 +208,20 @@ class Rescheduler:
         """Return the pods that do not fit."""
         tables, memory = self._tables, self._memory
         while pods:
-            rows = tables.candidates(pod_class, with_reasons=False)
-            rows = rows[allowed[rows]]
+            local, rows = tables.candidates_among(pod_class, allowed)
             cut = len(rows) and rows.searchsorted(ring[(memory.last_index + 1) % len(ring)])
             rows = np.concatenate((rows[cut:], rows[:cut]))
             if len(rows) and self._is_node_local(pod_class):
                 batch = dict(zip(rows[: len(pods)].tolist(), pods, strict=False))
                 self._hold_batch(pod_class, batch)
                 pods = pods[len(batch) :]
-            elif self._first_fit(
-                pods[0], pod_class, by_score(rows, tables.scores(pod_class)[rows])
-            ):
+            elif placement := tables.first_fit(local, by_score(rows, tables.scores(local)[rows])):
+                self._hold(pods[0], pod_class, placement)
                 pods = pods[1:]
             else:
+                if len(rows):
+                    # The class's own table explains the failure, so it needs the exact rejections.
+                    tables.confirm(pod_class, rows)
                 break
             memory.last_index = int(ring.searchsorted(self._placed[-1].holding.row))
         return pods
@@ -232,19 +235,17 @@ class Rescheduler:
             or self._tables.claims_devices(pod_class)
         )
 
-    def _first_fit(self, pod: Pod, pod_class: PodClass, rows: Iterable[int]) -> bool:
-        placement = self._tables.first_fit(pod_class, rows)
-        if placement is None:
-            return False
+    def _hold(self, pod: Pod, pod_class: PodClass, placement: Placement) -> None:
         holding = holding_of(next(self._uids), pod_class, placement)
         self._overlay.hold(holding)
         self._placed.append(Move(pod, pod_class, holding))
         self._memory.hints[pod.uid] = self._tables.ledger.names[holding.row]
-        return True
 
     def _hold_batch(self, pod_class: PodClass, batch: dict[int, Pod]) -> None:
         """Place one pod on each of these rows."""
-        if not batch:
+        if len(batch) <= 1:
+            for row, pod in batch.items():
+                self._hold(pod, pod_class, Placement(row=row))
             return
         template, names = holding_of("", pod_class, Placement(row=0)), self._tables.ledger.names
         holdings = [replace(template, uid=next(self._uids), row=row) for row in batch]

@@ -105,7 +105,7 @@ class RoomBounds:
         )
         scopes_by_class = [self._read_constraints(index) for index in range(len(classes))]
         shapes: Interner[PodClass] = Interner()
-        shape_of = [shapes.code(tables.shared_class(item)) for item in self.unconstrained]
+        shape_of = [shapes.code(tables.local_class(item)) for item in self.unconstrained]
         reach = np.array(
             [~tables.table(shape).unresolvable_mask(ledger.count) for shape in shapes.values],
             np.float32,
@@ -134,6 +134,19 @@ class RoomBounds:
     def affected_by(self, rows: Sequence[int]) -> Bool:
         """Return the classes whose room can change when these rows are cordoned."""
         return np.asarray(self._reads[:, rows].any(axis=1), np.bool_)
+
+    def fits_first(self, index: int) -> bool:
+        """Return whether a pod fits an allowed row if no other evicted pod comes before it."""
+        self.apply_cordons_for(index)
+        pod_class, allowed = self._classes[index], self._cordons.allowed
+        is_spread = self._tables.framework_of(pod_class).is_filter_enabled(PodTopologySpread.name)
+        # Unlike the filter, the limits know of the cordons that are not in the ledger.
+        if is_spread and not self._reads_all[index]:
+            pod_class = self._unspread[index]
+            for limit in self._spread_limits(index, np.zeros(len(self._classes), np.int64)):
+                allowed = allowed & (limit.slots[limit.codes] > 0)
+        local, rows = self._tables.candidates_among(pod_class, allowed)
+        return self._tables.first_fit(local, rows) is not None
 
     def always_fits(self, index: int, others: Int64) -> bool:
         """Return whether a pod is sure to find an allowed row after `others` pods of each class."""
@@ -247,7 +260,8 @@ class RoomBounds:
         closed = sum(limit.closed_rows(rows) for limit in limits if limit.competitors)
         has_port, has_disk, _, has_claim = self._exclusive[index]
         conflicts = has_port, has_disk, self._allocates_shares(index, rows), has_claim
-        closed += int(others @ self._exclusive[:, np.array(conflicts)].any(axis=1))
+        if any(conflicts):
+            closed += int(others @ self._exclusive[:, np.array(conflicts)].any(axis=1))
         if self._volumes[index]:
             closed += int(
                 others @ self._volumes // max(1, self._free_volume_slots - self._volumes[index] + 1)

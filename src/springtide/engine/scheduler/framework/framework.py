@@ -300,6 +300,21 @@ class Framework:
                 rows = rows[~result.rejected]
         return rows
 
+    def passing_cluster(self, info: PodInfo, ledger: Ledger, rows: Rows) -> Rows:
+        """Return the rows that the plugins which depend on other nodes accept, PreFilter included."""
+        for _, plugin in self._cluster_plugins:
+            if not len(rows) or plugin.name in self._unprepared:
+                continue
+            match plugin.prepare(info, ledger):
+                case PreFilterSuccess(check=check) if plugin.name not in self._disabled:
+                    if result := check.evaluate(ledger, RowSelection(rows, rows)):
+                        rows = rows[~result.rejected]
+                case PreFilterReject() | PluginFailure():
+                    return rows[:0]
+                case PreFilterSkip() | PreFilterSuccess():
+                    pass
+        return rows
+
     def evaluate_cluster(
         self, prepared: PreFilterState, ledger: Ledger, rows: Rows
     ) -> FilterResults:
