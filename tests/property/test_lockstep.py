@@ -1,12 +1,17 @@
 """Every choice of the lockstep replay is one that the scheduler's plugins could have made."""
 
+from collections.abc import Container
+from functools import partial
+from itertools import compress
+
 import numpy as np
 import pytest
 
 from springtide.engine.placement.lockstep.counters import NotModelledError
-from springtide.engine.placement.lockstep.orders import draw_orders
+from springtide.engine.placement.lockstep.orders import LIKELY, draw_orders
 from springtide.engine.placement.lockstep.problem import Problem
 from springtide.engine.placement.lockstep.replay import PENDING, Outcomes, replay_orders
+from springtide.engine.placement.prediction import SchedulerPredictor
 from springtide.engine.placement.result import Placement, holding_of
 from springtide.engine.placement.scorer import PodScorer
 from springtide.engine.scaleup.estimation_context import prepare_estimates
@@ -38,6 +43,10 @@ class Cluster:
         self.tables, self.overlay = state.tables, Overlay(state.snapshot.ledger)
         self.scorer = PodScorer(state.tables, scoring_input(objects, state))
         classes = [(pod, state.classifier.classify(pod)) for pod in state.snapshot.pending]
+        self.pods = state.snapshot.pending
+        self.predictor = SchedulerPredictor(
+            self.tables, state.classifier, self.overlay, scoring_input(objects, state)
+        )
         self.workloads = self.scorer.workloads(classes)
         groups = state.snapshot.groups
         templates = [sized.template for sized in groups if isinstance(sized.template, NodeTemplate)]
@@ -46,19 +55,20 @@ class Cluster:
         )
         self.new_nodes = list(enumerate(contexts * per_group))
 
-    def compile(self) -> Problem:
+    def compile(self, without: Container[int] = ()) -> Problem:
         ledger, existing = self.overlay.ledger, self.overlay.ledger.count
         with self.overlay.trial():
             for number, context in self.new_nodes:
-                context.add(f"new-{number}")
+                if number not in without:
+                    context.add(f"new-{number}")
             allowed = np.ones(ledger.count, np.bool_)
             return Problem(
                 self.workloads, self.tables, self.scorer, allowed=allowed, existing=existing
             )
 
-    def follow(self, problem: Problem, outcomes: Outcomes, order: int) -> None:
+    def follow(self, problem: Problem, outcomes: Outcomes, order: int, planned) -> None:
         """Assert that each pod got a best node at its time, and that no pending pod fits."""
-        ledger, joining = self.overlay.ledger, dict(self.new_nodes)
+        ledger, joining = self.overlay.ledger, dict(compress(self.new_nodes, planned))
         index = self.scorer.index(self.workloads, ledger.count + len(joining))
         nodes, placed_at = outcomes.nodes[order], outcomes.placed_at[order]
         for pod in np.argsort(np.where(nodes == PENDING, outcomes.steps + 1, placed_at)):
@@ -79,10 +89,18 @@ class Cluster:
             index.count(row, workload.indexed_pod)
 
 
-def replay(problem: Problem, workloads: int, seed: int) -> Outcomes:
-    rng, sizes = np.random.RandomState(seed), np.arange(workloads)
-    orders = draw_orders(problem, np.arange(ORDERS) + 4, sizes=sizes, ranks=sizes % 2, rng=rng)
-    return replay_orders(problem, orders, rng)
+def replay(problem: Problem, workloads: int, seed: int, planned=None) -> Outcomes:
+    """Replay the same orders for each row of `planned`, by default with all new nodes."""
+    planned = np.ones((1, problem.new_nodes), np.bool_) if planned is None else planned
+    numbers, sizes = np.tile(np.arange(ORDERS) + 4 * seed, len(planned)), np.arange(workloads)
+    planned = planned.repeat(ORDERS, axis=0)
+    return replay_orders(
+        problem, draw_orders(problem, numbers, planned, sizes=sizes, ranks=sizes % 2)
+    )
+
+
+def placements(problem: Problem, nodes) -> list[list[str | None]]:
+    return [[None if node == PENDING else problem.names[node] for node in row] for row in nodes]
 
 
 @pytest.mark.exhaustive
@@ -91,12 +109,45 @@ def test_each_pod_gets_a_best_node_and_stays_pending_only_without_one(seed: int)
     documents = pool_cluster(seed, pools=1 + seed % 2, apps=6)
     cluster = Cluster(*documents, per_group=(0, 1, 1, 3)[seed % 4])
     problem = cluster.compile()
+    planned = np.random.RandomState(seed).rand(problem.new_nodes) < (1, 1, 0.6)[seed % 3]
 
-    outcomes = replay(problem, len(cluster.workloads), seed)
+    outcomes = replay(problem, len(cluster.workloads), seed, planned[None])
 
     for order in range(ORDERS):
         with cluster.overlay.trial():
-            cluster.follow(problem, outcomes, order)
+            cluster.follow(problem, outcomes, order, planned)
+
+
+@pytest.mark.parametrize("seed", sampled(range(60), 4))
+def test_candidates_that_are_checked_together_go_as_each_does_alone(seed: int) -> None:
+    documents = pool_cluster(seed, pools=1 + seed % 2, apps=6)
+    cluster = Cluster(*documents, per_group=(1, 3, 7)[seed % 3])
+    shared, workloads = cluster.compile(), len(cluster.workloads)
+    shares = np.array([[1], [0.8], [0.4], [0]])
+    candidates = np.random.RandomState(seed).rand(len(shares), shared.new_nodes) < shares
+
+    together = replay(shared, workloads, seed, candidates).nodes
+
+    for planned, nodes in zip(candidates, np.split(together, len(candidates)), strict=True):
+        try:
+            own = cluster.compile(without=np.flatnonzero(~planned).tolist())
+        except NotModelledError:
+            assert not planned.any()
+            assert (nodes == PENDING).all()
+        else:
+            assert placements(shared, nodes) == placements(own, replay(own, workloads, seed).nodes)
+
+
+@pytest.mark.parametrize("seed", sampled(range(40), 3))
+def test_the_likely_order_is_the_one_that_the_plugins_give(seed: int) -> None:
+    cluster = Cluster(*pool_cluster(seed, pools=1 + seed % 2, apps=6), per_group=2)
+    nodes = [partial(context.add, f"new-{number}") for number, context in cluster.new_nodes]
+
+    ((batch,),) = cluster.predictor.replayer(cluster.pods, new_nodes=nodes).together(
+        [(nodes, [LIKELY])]
+    )
+
+    assert batch.outcome(0) == cluster.predictor.place(cluster.pods, new_nodes=nodes)
 
 
 def test_in_a_large_cluster_the_search_may_miss_the_best_node() -> None:

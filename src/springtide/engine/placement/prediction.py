@@ -11,20 +11,26 @@ themselves, one order at a time.
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from functools import partial
-from itertools import islice
+from itertools import compress
 from typing import Final
 
 import msgspec
 import numpy as np
+from msgspec.structs import replace
 
 from springtide.engine.placement.best_fit import by_score
 from springtide.engine.placement.classes import PodClass, PodClassifier
 from springtide.engine.placement.guarantee import always_fit, is_resource_only, never_fit
 from springtide.engine.placement.lockstep.counters import NotModelledError
-from springtide.engine.placement.lockstep.orders import FIXED_ORDERS, JoinTiming, draw_orders
+from springtide.engine.placement.lockstep.orders import (
+    FIXED_ORDERS,
+    LIKELY,
+    SAMPLE_ORDERS,
+    JoinTiming,
+    draw_orders,
+)
 from springtide.engine.placement.lockstep.problem import JOINS_MAX, Problem
-from springtide.engine.placement.lockstep.replay import PENDING, Outcomes, replay_orders
+from springtide.engine.placement.lockstep.replay import PENDING, replay_orders
 from springtide.engine.placement.result import Placement, holding_of
 from springtide.engine.placement.scorer import PodScorer, Workload
 from springtide.engine.placement.scoring_input import ScoringInput
@@ -51,6 +57,9 @@ BATCHES_MAX: Final = 128
 CELLS_PER_CYCLE: Final = 50_000
 """In lockstep, this many pairs of an order and a node cost as much as a cycle."""
 _CELLS_PER_POD: Final = 100
+_CELLS_PER_STEP: Final = 25_000
+"""A step in lockstep costs as much as this many pairs, before it has any."""
+_FEW_PODS: Final = 150
 LOCKSTEP_CYCLES: Final = 12_000
 """A check in lockstep that would cost more has fewer orders, down to `QUICK_REPLAYS`."""
 
@@ -75,35 +84,55 @@ class Prediction(msgspec.Struct, frozen=True, kw_only=True):
         return self.is_complete and not self.pending
 
 
-class Replays(msgspec.Struct, frozen=True, kw_only=True):
-    """How many orders were replayed and how many failed, with the `worst` outcome of those.
-
-    No order is replayed if all are known to hold. If the cycles ran out, `worst` is incomplete.
-    Their cost may keep the orders below those that were `wanted`. `left_out` has the UIDs of the pods
-    that stayed pending in any order that was tolerated.
-    """
-
-    orders: int = 0
-    wanted: int = 0
-    left_out: frozenset[str] = frozenset()
-    failed: int = 0
-    worst: Prediction | None = None
-    cycles: int = 0
-
-    @property
-    def share_held(self) -> float:
-        return 1 - self.failed / self.orders if self.orders else 1.0
-
-
-class _Batched(msgspec.Struct, frozen=True):
+class Batch(msgspec.Struct, frozen=True):
     """Some orders: how many pods each leaves pending, and the outcome of one by its position.
 
     `left_out` has the pods that any of them leaves pending.
     """
 
+    numbers: Sequence[int]
     pending: Sequence[int]
     outcome: Callable[[int], Prediction]
     left_out: Sequence[Pod]
+
+
+class Replays(msgspec.Struct, frozen=True, kw_only=True):
+    """How many orders were replayed and the numbers of those that failed, with the `worst` outcome.
+
+    No order is replayed if all are known to hold. If the cycles ran out, `worst` is incomplete.
+    Their cost may keep the orders below those that were `wanted`. `left_out` has the UIDs of the pods
+    that stayed pending in any order.
+    """
+
+    orders: int = 0
+    wanted: int = 0
+    left_out: frozenset[str] = frozenset()
+    failures: tuple[int, ...] = ()
+    worst: Prediction | None = None
+
+    @property
+    def failed(self) -> int:
+        return len(self.failures)
+
+    @property
+    def share_held(self) -> float:
+        return 1 - self.failed / self.orders if self.orders else 1.0
+
+    def holds(self, tolerance: float) -> bool:
+        """Return whether the check is complete, and at most this share of its orders has failed."""
+        return not self.worst or (self.worst.is_complete and self.failed <= tolerance * self.orders)
+
+    def plus(self, batch: Batch) -> "Replays":
+        worst, most = self.worst, max(batch.pending, default=0)
+        if most > (len(worst.pending) if worst else 0):
+            worst = batch.outcome(batch.pending.index(most))
+        return replace(
+            self,
+            orders=self.orders + len(batch.numbers),
+            left_out=self.left_out.union(pod.uid for pod in batch.left_out),
+            failures=(*self.failures, *compress(batch.numbers, batch.pending)),
+            worst=worst,
+        )
 
 
 class SchedulerPredictor:
@@ -142,9 +171,7 @@ class SchedulerPredictor:
         self, pods: Sequence[Pod], *, allowed: Bool | None = None, new_nodes: Sequence[AddNode] = ()
     ) -> Prediction:
         """Return the likely outcome: workloads go in order, and the first of tied nodes wins."""
-        workloads = self._workloads(pods)
-        replay = _Replay(self, workloads, allowed, new_nodes)
-        return replay.run(_batches(workloads, len(pods)), JoinTiming.AFTER, None)
+        return _Replay(self, self._workloads(pods), allowed, new_nodes).likely()
 
     def find_failure(
         self, pods: Sequence[Pod], *, allowed: Bool | None = None, new_nodes: Sequence[AddNode] = ()
@@ -160,30 +187,21 @@ class SchedulerPredictor:
         new_nodes: Sequence[AddNode] = (),
         tolerance: float = 0.0,
     ) -> Replays:
-        """Replay orders until more than this share of the most that are replayed has failed."""
-        if not pods or self._holds(always_fit, pods, allowed, new_nodes):
+        """Replay orders until more than this share of them has failed."""
+        if self.always_fit(pods, allowed=allowed, new_nodes=new_nodes):
             return Replays()
-        orders, failed, worst, cycles = 0, 0, None, self.cycles_left
-        workloads, left_out = self._workloads(pods), set[str]()
-        wanted = min(_random_orders(workloads), self._replays_max)
-        for batch in self._batched(workloads, allowed, new_nodes, self._replays_max):
-            if batch is None:
-                return Replays(orders=orders, failed=failed, worst=Prediction(is_complete=False))
-            orders += len(batch.pending)
-            failed += sum(count > 0 for count in batch.pending)
-            if (most := max(batch.pending)) > (len(worst.pending) if worst else 0):
-                worst = batch.outcome(batch.pending.index(most))
-            if failed > tolerance * self._replays_max:
-                break
-            left_out.update(pod.uid for pod in batch.left_out)
-        return Replays(
-            orders=orders,
-            wanted=wanted,
-            left_out=frozenset(left_out),
-            failed=failed,
-            worst=worst,
-            cycles=cycles - self.cycles_left,
-        )
+        return self.replayer(pods, allowed=allowed, new_nodes=new_nodes).check(new_nodes, tolerance)
+
+    def always_fit(
+        self, pods: Sequence[Pod], *, allowed: Bool | None = None, new_nodes: Sequence[AddNode] = ()
+    ) -> bool:
+        """Return true only if the pods are known to fit in any order, without a replay."""
+        return not pods or self._holds(always_fit, pods, allowed, new_nodes)
+
+    def replayer(
+        self, pods: Sequence[Pod], *, allowed: Bool | None = None, new_nodes: Sequence[AddNode] = ()
+    ) -> "Replayer":
+        return Replayer(self, self._workloads(pods), allowed, new_nodes, self._replays_max)
 
     def find_success(
         self, pods: Sequence[Pod], *, allowed: Bool | None = None, new_nodes: Sequence[AddNode] = ()
@@ -191,7 +209,9 @@ class SchedulerPredictor:
         """Return an outcome in which every pod gets a node, or None if a short search finds none."""
         if self._holds(never_fit, pods, allowed, new_nodes):
             return None
-        for batch in self._batched(self._workloads(pods), allowed, new_nodes, QUICK_REPLAYS):
+        replayer = self.replayer(pods, allowed=allowed, new_nodes=new_nodes)
+        (batches,) = replayer.together([(new_nodes, range(min(replayer.orders, QUICK_REPLAYS)))])
+        for batch in batches:
             if batch is not None and 0 in batch.pending:
                 return batch.outcome(batch.pending.index(0))
         return None
@@ -209,84 +229,6 @@ class SchedulerPredictor:
                 return False
         return True
 
-    def _batched(
-        self,
-        workloads: Sequence[Workload],
-        allowed: Bool | None,
-        new_nodes: Sequence[AddNode],
-        limit: int,
-    ) -> Iterator[_Batched | None]:
-        """Replay at most `limit` orders. A None at the end means that the cycles ran out."""
-        count = _random_orders(workloads)
-        if problem := self._compile(workloads, allowed, new_nodes):
-            yield from self._in_lockstep(problem, workloads, min(FIXED_ORDERS + count, limit))
-            return
-        for outcome in islice(self._one_by_one(workloads, allowed, new_nodes, count), limit):
-            if not outcome.is_complete:
-                yield None
-                return
-            yield _Batched([len(outcome.pending)], (outcome,).__getitem__, outcome.pending)
-
-    def _compile(
-        self, workloads: Sequence[Workload], allowed: Bool | None, new_nodes: Sequence[AddNode]
-    ) -> Problem | None:
-        existing, mask = self.overlay.ledger.count, _row_mask(self.overlay, allowed, len(new_nodes))
-        with self.overlay.trial():
-            _join([new_nodes])
-            try:
-                return Problem(workloads, self.tables, self.scorer, allowed=mask, existing=existing)
-            except NotModelledError:
-                return None
-
-    def _in_lockstep(
-        self, problem: Problem, workloads: Sequence[Workload], count: int
-    ) -> Iterator[_Batched | None]:
-        rng, pods = np.random.RandomState(0), len(problem.pods)
-        position = {workload: number for number, workload in enumerate(_small_first(workloads))}
-        sizes = np.array([position[workload] for workload in workloads])
-        ranks = np.array(list(_queue_ranks(workloads).values()))
-        cycles_per_order = pods * (len(problem.names) + _CELLS_PER_POD) / CELLS_PER_CYCLE
-        count = min(count, max(QUICK_REPLAYS, int(LOCKSTEP_CYCLES / cycles_per_order)))
-        self.cycles_left -= 4 * len(workloads) + problem.new_nodes
-        # Most checks that fail do so in the first orders, so those come alone.
-        numbers, size = np.arange(count), QUICK_REPLAYS if count > 2 * QUICK_REPLAYS else count
-        while len(numbers):
-            batch, numbers = np.split(numbers, [min(size, problem.orders_max)])
-            self.cycles_left -= int(len(batch) * cycles_per_order)
-            if self.cycles_left < pods:
-                self.cycles_left = 0
-                yield None
-                return
-            orders = draw_orders(problem, batch, sizes=sizes, ranks=ranks, rng=rng)
-            outcomes, size = replay_orders(problem, orders, rng), count
-            self.cycles_left -= outcomes.steps
-            is_pending = outcomes.nodes == PENDING
-            left_out = [problem.pods[at] for at in np.flatnonzero(is_pending.any(axis=0)).tolist()]
-            pending = is_pending.sum(axis=1).tolist()
-            yield _Batched(pending, partial(_prediction, problem, outcomes), left_out)
-
-    def _one_by_one(
-        self,
-        workloads: Sequence[Workload],
-        allowed: Bool | None,
-        new_nodes: Sequence[AddNode],
-        random_orders: int,
-    ) -> Iterator[Prediction]:
-        total, cycles_before = sum(len(workload.pods) for workload in workloads), self.cycles_left
-        replay = _Replay(self, workloads, allowed, new_nodes)
-        rng = np.random.RandomState(0)
-        timings = list(JoinTiming) if new_nodes else [JoinTiming.BEFORE]
-        small_first = _small_first(workloads)
-        for order in (small_first, small_first[::-1])[: len(workloads)]:
-            for timing in timings:
-                if timing is not JoinTiming.MEANWHILE:
-                    yield replay.run(_batches(order, total), timing, rng)
-        for number in range(random_orders):
-            if cycles_before - self.cycles_left > CHECK_CYCLES:
-                return
-            batches = _random_order(small_first, total, number, rng)
-            yield replay.run(batches, timings[number % len(timings)], rng)
-
     def _workloads(self, pods: Sequence[Pod]) -> list[Workload]:
         return self.scorer.workloads((pod, self._classifier.classify(pod)) for pod in pods)
 
@@ -302,6 +244,153 @@ class SchedulerPredictor:
         with self.overlay.trial():
             _join([new_nodes])
             return condition(Counter(map(self._classifier.classify, pods)), self.tables, mask)
+
+
+class Replayer:
+    """Replays numbered orders of some pods, each order with any of the `new_nodes`.
+
+    A check has so many `orders`, of which about `affordable` are within its cycles. Up to
+    `orders_per_run` cost at most twice as much as one.
+    """
+
+    def __init__(
+        self,
+        predictor: SchedulerPredictor,
+        workloads: Sequence[Workload],
+        allowed: Bool | None,
+        new_nodes: Sequence[AddNode],
+        orders_max: int,
+    ) -> None:
+        self._predictor, self._workloads, self._allowed = predictor, workloads, allowed
+        self._small_first = _small_first(workloads)
+        self._columns = {add_node: column for column, add_node in enumerate(new_nodes)}
+        self._pods = sum(len(workload.pods) for workload in workloads)
+        self._wanted = min(_random_orders(workloads), orders_max)
+        self.orders = min(FIXED_ORDERS + self._wanted, orders_max)
+        self._problem = self._compile(new_nodes)
+        if self._problem is None:
+            self.orders_per_run = 1
+            self.affordable = min(self.orders, CHECK_CYCLES // min(self._pods, BATCHES_MAX))
+            return
+        cells = len(self._problem.names) + _CELLS_PER_POD
+        self._cycles_per_order = self._pods * cells / CELLS_PER_CYCLE
+        self.orders_per_run = max(1, _CELLS_PER_STEP // cells)
+        affordable = max(QUICK_REPLAYS, int(LOCKSTEP_CYCLES / self._cycles_per_order))
+        self.orders = self.affordable = min(self.orders, affordable)
+
+    def check(
+        self,
+        new_nodes: Sequence[AddNode],
+        tolerance: float,
+        *,
+        sample: int = 0,
+        is_doubtful: bool = True,
+    ) -> Replays:
+        """Replay the orders of a sample, until more than this share of them has failed."""
+        numbers = range(sample * SAMPLE_ORDERS, sample * SAMPLE_ORDERS + self.orders)
+        # Most checks that fail do so in the first orders, so those come alone where that saves much.
+        is_costly = self._pods > _FEW_PODS or self.orders > 2 * self.orders_per_run
+        is_split = is_doubtful and is_costly and self.orders > 2 * QUICK_REPLAYS
+        parts = (numbers[:QUICK_REPLAYS], numbers[QUICK_REPLAYS:]) if is_split else (numbers,)
+        replays, cycles_min = (
+            Replays(wanted=self._wanted),
+            self._predictor.cycles_left - CHECK_CYCLES,
+        )
+        for batch in (b for part in parts for b in self.together([(new_nodes, part)])[0]):
+            if batch is None:
+                return replace(replays, worst=Prediction(is_complete=False))
+            replays = replays.plus(batch)
+            is_spent = self._problem is None and self._predictor.cycles_left < cycles_min
+            if replays.failed > tolerance * self.orders or (
+                is_spent and batch.numbers[-1] >= numbers[0] + FIXED_ORDERS - 1
+            ):
+                break
+        return replays
+
+    def together(
+        self, requests: Sequence[tuple[Sequence[AddNode], Sequence[int]]]
+    ) -> list[Iterable[Batch | None]]:
+        """Replay the orders with these numbers for each set of nodes.
+
+        A None means that the cycles ran out. What is not iterated over may not be replayed.
+        """
+        if (problem := self._problem) is None:
+            return [self._one_by_one(*request) for request in requests]
+        counts = [len(numbers) for _, numbers in requests]
+        if not sum(counts):
+            return [() for _ in requests]
+        planned = np.zeros((len(requests), problem.new_nodes), np.bool_)
+        for row, (new_nodes, _) in zip(planned, requests, strict=True):
+            row[[self._columns[add_node] for add_node in new_nodes]] = True
+        numbers = np.array([number for _, own in requests for number in own])
+        if (
+            replayed := self._in_lockstep(problem, numbers, planned.repeat(counts, axis=0))
+        ) is None:
+            return [(None,) for _ in requests]
+        parts = (
+            np.split(array, np.cumsum(counts[:-1], dtype=int)) for array in (numbers, *replayed)
+        )
+        return [(_batch(problem, *own),) for own in zip(*parts, strict=True)]
+
+    def _compile(self, new_nodes: Sequence[AddNode]) -> Problem | None:
+        predictor, overlay = self._predictor, self._predictor.overlay
+        existing, mask = overlay.ledger.count, _row_mask(overlay, self._allowed, len(new_nodes))
+        with overlay.trial():
+            _join([new_nodes])
+            try:
+                problem = Problem(
+                    self._workloads,
+                    predictor.tables,
+                    predictor.scorer,
+                    allowed=mask,
+                    existing=existing,
+                )
+            except NotModelledError:
+                return None
+        predictor.cycles_left -= 4 * len(self._workloads) + len(new_nodes)
+        return problem
+
+    def _in_lockstep(
+        self, problem: Problem, numbers: Rows, planned: Bool
+    ) -> tuple[Rows, Rows] | None:
+        """Return the node of each pod in each order, and when it got there."""
+        predictor, position = self._predictor, {w: at for at, w in enumerate(self._small_first)}
+        sizes = np.array([position[workload] for workload in self._workloads])
+        ranks = np.array(list(_queue_ranks(self._workloads).values()))
+        nodes, placed_at = [], []
+        for first in range(0, len(numbers), problem.orders_max):
+            some = slice(first, first + problem.orders_max)
+            predictor.cycles_left -= int(len(numbers[some]) * self._cycles_per_order)
+            if predictor.cycles_left < self._pods:
+                predictor.cycles_left = 0
+                return None
+            orders = draw_orders(problem, numbers[some], planned[some], sizes=sizes, ranks=ranks)
+            outcomes = replay_orders(problem, orders)
+            predictor.cycles_left -= outcomes.steps
+            nodes.append(outcomes.nodes)
+            placed_at.append(outcomes.placed_at)
+        return np.concatenate(nodes), np.concatenate(placed_at)
+
+    def _one_by_one(
+        self, new_nodes: Sequence[AddNode], numbers: Sequence[int]
+    ) -> Iterator[Batch | None]:
+        replay = _Replay(self._predictor, self._workloads, self._allowed, new_nodes)
+        rng = np.random.RandomState(0)
+        for number in numbers:
+            timing = JoinTiming(number % len(JoinTiming) if new_nodes else 0)
+            rng.seed(abs(number))
+            if number == LIKELY:
+                outcome = replay.likely()
+            elif (position := number % SAMPLE_ORDERS) < FIXED_ORDERS:
+                order = self._small_first[:: 1 if position < len(JoinTiming) else -1]
+                outcome = replay.run(_batches(order, self._pods), timing, rng)
+            else:
+                batches = _random_order(self._small_first, self._pods, number, rng)
+                outcome = replay.run(batches, timing, rng)
+            if not outcome.is_complete:
+                yield None
+                return
+            yield Batch([number], [len(outcome.pending)], (outcome,).__getitem__, outcome.pending)
 
 
 class _Replay:
@@ -323,6 +412,10 @@ class _Replay:
         self._index: PodLabelIndex | None = None
         self._placed: list[tuple[Workload, Pod, int]] = []
         self._indexed = 0
+
+    def likely(self) -> Prediction:
+        total = sum(len(workload.pods) for workload in self._workloads)
+        return self.run(_batches(self._workloads, total), JoinTiming.AFTER, None)
 
     def run(
         self, batches: Sequence[_Batch], timing: JoinTiming, rng: "np.random.RandomState | None"
@@ -452,9 +545,18 @@ def _random_orders(workloads: Sequence[Workload]) -> int:
     return count if len(workloads) > 1 else min(count, QUICK_REPLAYS)
 
 
-def _prediction(problem: Problem, outcomes: Outcomes, order: int) -> Prediction:
-    nodes, pods = outcomes.nodes[order].tolist(), problem.pods
-    in_turn = np.argsort(outcomes.placed_at[order], kind="stable").tolist()
+def _batch(problem: Problem, numbers: Rows, nodes: Rows, placed_at: Rows) -> Batch:
+    is_pending = nodes == PENDING
+    return Batch(
+        numbers.tolist(),
+        is_pending.sum(axis=1).tolist(),
+        lambda order: _prediction(problem, nodes[order].tolist(), placed_at[order]),
+        list(compress(problem.pods, is_pending.any(axis=0))),
+    )
+
+
+def _prediction(problem: Problem, nodes: Sequence[int], placed_at: Rows) -> Prediction:
+    pods, in_turn = problem.pods, np.argsort(placed_at, kind="stable").tolist()
     return Prediction(
         placed=tuple(
             (pods[at], problem.names[nodes[at]]) for at in in_turn if nodes[at] != PENDING

@@ -1,7 +1,7 @@
 """Takes new nodes out of a plan, as far as the groups' sizes and the planned pods allow."""
 
 from collections import Counter
-from collections.abc import Callable, Collection, Container
+from collections.abc import Collection, Container, Iterator
 from itertools import takewhile
 
 from msgspec.structs import replace
@@ -12,37 +12,30 @@ from springtide.engine.scaleup.plan_types import PlanStep, ScaleUpPlan
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.model.node_group import NodeGroup
 
-Check = Callable[[ScaleUpPlan], ScaleUpPlan | None]
-"""Returns a plan with a node for each pod, or None unless all of them are known to get one."""
 
+def smaller_plans(
+    current: ScaleUpPlan, movable: Container[str], options: ScaleUpOptions, *, is_balanced: bool
+) -> Iterator[tuple[ScaleUpPlan, bool]]:
+    """Yield the plan without some nodes, the most expensive first, and whether that is a long shot.
 
-def trim(
-    current: ScaleUpPlan,
-    movable: Container[str],
-    options: ScaleUpOptions,
-    check: Check,
-    *,
-    at_once: int | None = None,
-) -> ScaleUpPlan:
-    """Remove the nodes that the plan holds without, the most expensive first.
-
-    Only pods with a UID in `movable` may lose their nodes. `at_once` limits the nodes of one try.
+    Only pods with a UID in `movable` may lose their nodes. A balanced plan loses at most one node
+    of each group, because the last one that was smaller has failed.
     """
-    groups = {step.group.name: step.group.price or 0.0 for step in current.steps}
-    # A node can also do harm, by drawing a pod to it, so each removal reopens the other groups.
-    settled: set[str] = set()
-    while open_groups := [name for name in groups if name not in settled]:
-        group = max(open_groups, key=groups.__getitem__)
-        count = len(removable_nodes(current, group, movable)[:at_once])
-        while count:
-            names = removable_nodes(current, group, movable)[:count]
-            smaller = without_nodes(current, names, options) if names else None
-            if smaller and (checked := check(smaller)):
-                current, settled = checked, set()
-            else:
-                count //= 2
-        settled.add(group)
-    return current
+    prices = {step.group.name: step.group.price or 0.0 for step in current.steps}
+    groups = sorted(prices, key=prices.__getitem__, reverse=True)
+    removable = [names for group in groups if (names := removable_nodes(current, group, movable))]
+    if is_balanced:
+        lasts = [names[0] for names in removable]
+        removals = [lasts] * (len(lasts) > 1) + [[name] for name in lasts]
+    else:
+        removals = [
+            names[: len(names) >> halvings]
+            for names in removable
+            for halvings in range(len(names).bit_length())
+        ]
+    for names in removals:
+        if smaller := without_nodes(current, names, options):
+            yield smaller, len(names) > 1 and not is_balanced
 
 
 def removable_nodes(current: ScaleUpPlan, group: str, movable: Container[str]) -> list[str]:

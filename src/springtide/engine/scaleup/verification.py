@@ -25,6 +25,7 @@ from springtide.engine.placement.prediction import (
 )
 from springtide.engine.placement.result import Placement, holding_of
 from springtide.engine.placement.scoring_input import ScoringInput
+from springtide.engine.placement.trials import Candidate, NewNodes, Trials
 from springtide.engine.scaleup.balanced_mix import balanced_mixes, expense
 from springtide.engine.scaleup.components import part_of, split_input, with_parts
 from springtide.engine.scaleup.estimation_context import prepare_estimates
@@ -38,7 +39,12 @@ from springtide.engine.scaleup.plan_types import (
     VerifiedPlan,
 )
 from springtide.engine.scaleup.planner import plan
-from springtide.engine.scaleup.trimming import node_names, removable_nodes, trim, without_nodes
+from springtide.engine.scaleup.trimming import (
+    node_names,
+    removable_nodes,
+    smaller_plans,
+    without_nodes,
+)
 from springtide.engine.scheduler.scoring.config import ScoringConfig, with_bin_packing
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.overlay import Overlay
@@ -49,10 +55,12 @@ TOLERANCE: Final = 0.01
 """The share of orders that may fail. Many pods always have some order that defeats a fair plan."""
 TOLERANCE_PODS_MIN: Final = 16
 """A component with fewer pods, or without a new node, must hold in every order that is replayed."""
-TRIM_CYCLES: Final = 2_500
+TRIM_CYCLES: Final = 1_000
 """Proving a smaller plan costs as much as the first proof, so large plans get few tries or none."""
 PODS_PER_BUDGET: Final = 2_000
 """A component gets the predictor's cycles once more for this many pods."""
+MIXES_AT_ONCE: Final = 2
+"""The first mix often fails, and the second seldom."""
 ROUNDS_MAX: Final = 64
 SPARE_NODES_MIN: Final = 4
 """A plan may get this many spare nodes, or as many as it has. More is a reason to pack instead."""
@@ -147,8 +155,7 @@ class _ComponentVerifier:
         self._plain = plain
         self._overlay = predictor.overlay
         self._verified: list[tuple[ScaleUpPlan, VerifiedPlan]] = []
-        self._passed: dict[Hashable, Replays] = {}
-        """By group sizes, the last check that a plan passed."""
+        self._additions: dict[Hashable, AddNode] = {}
         templates = [
             sized.template for sized in inputs.groups if isinstance(sized.template, NodeTemplate)
         ]
@@ -163,51 +170,60 @@ class _ComponentVerifier:
         result = next((result for known, result in self._verified if known == packed), None)
         if result is None:
             self._predictor.cycles_left = self._cycles_max
-            result = self._with_share(self._verify(self._with_unschedulable(packed)))
+            self._additions.clear()
+            with self._overlay.trial():
+                self._hold_others(packed)
+                result = self._verify(self._with_unschedulable(packed))
             self._verified.append((packed, result))
         return result
 
     def fits(self, packed: ScaleUpPlan, predictor: SchedulerPredictor) -> bool:
         pods = self._plain_pods(packed)
+        self._additions.clear()
         with self._overlay.trial():
-            return not predictor.find_failure(pods, new_nodes=self._prepare(packed))
+            self._hold_others(packed)
+            return not predictor.find_failure(pods, new_nodes=[*self._nodes(packed).values()])
 
     def _verify(self, packed: ScaleUpPlan) -> VerifiedPlan:
         pods = self._plain_pods(packed)
+        trials = Trials(self._predictor, pods, TOLERANCE if len(pods) >= TOLERANCE_PODS_MIN else 0)
         result = VerifiedPlan(plan=packed, packed=packed, pods=pods)
-        outcome = self._predict(packed, pods)
+        outcome, replays = self._check(packed, trials)
         if outcome.fits:
-            return replace(result, plan=self._with_placements(packed, outcome))
+            return _with_share(
+                replace(result, plan=self._with_placements(packed, outcome)), replays
+            )
         result = replace(result, at_risk=outcome.pending)
-        balanced = self._balanced(packed, pods) if outcome.is_complete else None
-        found = self._with_spare_nodes(packed, outcome, pods, rival=balanced)
-        best = found if isinstance(found, ScaleUpPlan) else balanced
-        if best is None:
-            return replace(result, is_reliable=False, is_cut_off=found is _Failure.CUT_OFF)
-        best = _with_dropped_groups(best, packed)
-        return replace(result, plan=best, at_risk=result.at_risk if best.spare_nodes else ())
+        while isinstance(best := self._search(packed, outcome, trials), ScaleUpPlan):
+            likely, replays = self._check(best, trials)
+            if not likely.fits:
+                continue
+            if replays.failed > 1:
+                # The search ends on the first plan that is lucky enough, which flatters its share.
+                again = self._measure(best, trials)
+                replays = again if again.failed and again.holds(1) else replays
+            best = _with_dropped_groups(self._with_placements(best, likely), packed)
+            at_risk = result.at_risk if best.spare_nodes else ()
+            return _with_share(replace(result, plan=best, at_risk=at_risk), replays)
+        result = replace(result, is_reliable=False, is_cut_off=best is _Failure.CUT_OFF)
+        if not result.at_risk:
+            return replace(result, share_held=0.0, unsure=frozenset(pod.uid for pod in pods))
+        replays = self._measure(packed, trials)
+        return _with_share(replace(result, unsure=self._unsure(result, replays)), replays)
 
-    def _with_share(self, result: VerifiedPlan) -> VerifiedPlan:
-        """Add how often the plan held. The check of one that fails has stopped early."""
-        if result.is_reliable:
-            replays = self._passed[result.plan.sizes]
-        elif not result.at_risk:
-            return replace(result, share_held=0.0, unsure=frozenset(pod.uid for pod in result.pods))
-        else:
-            self._predictor.cycles_left = self._cycles_max
-            with self._overlay.trial():
-                new_nodes = self._prepare(result.plan)
-                replays = self._predictor.check(result.pods, new_nodes=new_nodes, tolerance=1)
-            result = replace(result, unsure=self._unsure(result, replays))
-        pending_max = len(replays.worst.pending) if replays.worst else 0
-        return replace(
-            result,
-            orders=replays.orders,
-            share_held=replays.share_held,
-            pending_max=pending_max,
-            left_out=replays.left_out if result.is_reliable else frozenset(),
-            has_few_orders=replays.orders < min(replays.wanted, 1 / TOLERANCE),
-        )
+    def _search(
+        self, packed: ScaleUpPlan, outcome: Prediction, trials: Trials
+    ) -> ScaleUpPlan | _Failure:
+        """Return the cheapest plan that passes its screen. Earlier searches' screens still count."""
+        if not outcome.is_complete or self._predictor.cycles_left <= 0:
+            return _Failure.CUT_OFF
+        balanced = self._balanced(packed, trials)
+        found = self._with_spare_nodes(packed, outcome, trials, rival=balanced)
+        return found if isinstance(found, ScaleUpPlan) else balanced or found
+
+    def _measure(self, current: ScaleUpPlan, trials: Trials) -> Replays:
+        self._predictor.cycles_left = self._cycles_max
+        return trials.measure(self._nodes(current))
 
     def _unsure(self, result: VerifiedPlan, replays: Replays) -> frozenset[str]:
         """Return the UIDs of the pods that were left pending, and of all that are like them."""
@@ -223,14 +239,14 @@ class _ComponentVerifier:
         self,
         packed: ScaleUpPlan,
         outcome: Prediction,
-        pods: Sequence[Pod],
+        trials: Trials,
         *,
         rival: ScaleUpPlan | None,
     ) -> ScaleUpPlan | _Failure:
-        """Add nodes until the plan holds, as long as it costs no more than the `rival`."""
+        """Add nodes until the plan passes its screen, as long as it costs no more than the `rival`."""
         current, copies, stalled = packed, 0, set[object]()
         spare_max = max(SPARE_NODES_MIN, sum(after - size for _, size, after in packed.sizes))
-        cycles_min = self._cycles_to_improve(rival) if rival else 0
+        cycles_min = self._cycles_to_improve(trials) if rival else 0
         for _ in range(ROUNDS_MAX):
             if not outcome.is_complete or self._predictor.cycles_left < cycles_min:
                 break
@@ -247,19 +263,19 @@ class _ComponentVerifier:
             is_dearer = rival and expense(current, self.inputs) > expense(rival, self.inputs)
             if is_dearer or current.spare_nodes > spare_max:
                 break
-            outcome = self._predict(current, pods)
-            if outcome.fits:
-                return self._trim(self._with_placements(current, outcome), outcome, pods)
+            if (failure := trials.failure(self._nodes(current))) is None:
+                return self._trim(current, trials, is_balanced=False)
+            outcome = failure
         return _Failure.CUT_OFF
 
-    def _balanced(self, packed: ScaleUpPlan, pods: Sequence[Pod]) -> ScaleUpPlan | None:
-        """Return a plan that holds with equal nodes in the zones that the pods spread over."""
-        for candidate in balanced_mixes(packed, self.inputs, self._plain):
-            if (outcome := self._predict(candidate, pods)).fits:
-                # The last mix was too small, so few nodes can go.
-                return self._trim(
-                    self._with_placements(candidate, outcome), outcome, pods, at_once=1
-                )
+    def _balanced(self, packed: ScaleUpPlan, trials: Trials) -> ScaleUpPlan | None:
+        """Return a plan with equal nodes in the zones that the pods spread over."""
+        mixes = list(balanced_mixes(packed, self.inputs, self._plain))
+        for start in range(0, len(mixes), MIXES_AT_ONCE):
+            some = mixes[start : start + MIXES_AT_ONCE]
+            first = trials.first_to_pass([Candidate(self._nodes(mix)) for mix in some])
+            if first is not None:
+                return self._trim(some[first], trials, is_balanced=True)
         return None
 
     def _with_unschedulable(self, packed: ScaleUpPlan) -> ScaleUpPlan:
@@ -267,82 +283,76 @@ class _ComponentVerifier:
         unplaced = [pod for entry in packed.unschedulable for pod in entry.pods]
         if not unplaced or packed.gangs or any(pod.uid not in self._plain for pod in unplaced):
             return packed
-        with self._overlay.trial():
-            success = self._predictor.find_success(
-                [*self._plain_pods(packed), *unplaced], new_nodes=self._prepare(packed)
-            )
+        success = self._predictor.find_success(
+            [*self._plain_pods(packed), *unplaced], new_nodes=[*self._nodes(packed).values()]
+        )
         if success is None:
             return packed
         return replace(self._with_placements(packed, success), unschedulable=())
 
-    def _trim(
-        self,
-        current: ScaleUpPlan,
-        likely: Prediction,
-        pods: Sequence[Pod],
-        *,
-        at_once: int | None = None,
-    ) -> ScaleUpPlan:
+    def _trim(self, current: ScaleUpPlan, trials: Trials, *, is_balanced: bool) -> ScaleUpPlan:
         """Remove the idle nodes at once, and then others while the cycles last."""
+        # A smaller plan may fail its check, so the last cycles are kept for a plan with room.
+        if self._predictor.cycles_left < self._cycles_max // 2:
+            return current
+        used, _ = self._without_idle(current, trials.likely(self._nodes(current)))
+        if not trials.failure(self._nodes(used)):
+            current = used
+        cycles_min = self._cycles_to_improve(trials)
+        # A node can also do harm, by drawing a pod to it, so each removal reopens the other groups.
+        while True:
+            smaller = list(
+                smaller_plans(current, self._plain, self.inputs.options, is_balanced=is_balanced)
+            )
+            candidates = [Candidate(self._nodes(item), is_bold) for item, is_bold in smaller]
+            if (first := trials.first_to_pass(candidates, cycles_min)) is None:
+                return current
+            current, _ = smaller[first]
 
-        def check(smaller: ScaleUpPlan) -> ScaleUpPlan | None:
-            outcome = self._predict(smaller, pods)
-            return self._with_placements(smaller, outcome) if outcome.fits else None
-
-        used, _ = self._without_idle(current, likely)
-        if used.sizes != current.sizes:
-            current = check(used) or current
-        cycles_min = self._cycles_to_improve(current)
-
-        def check_in_budget(smaller: ScaleUpPlan) -> ScaleUpPlan | None:
-            return check(smaller) if self._predictor.cycles_left >= cycles_min else None
-
-        return trim(current, self._plain, self.inputs.options, check_in_budget, at_once=at_once)
-
-    def _cycles_to_improve(self, passed: ScaleUpPlan) -> int:
+    def _cycles_to_improve(self, trials: Trials) -> int:
         """Return the predictor's cycles below which no further try at a cheaper plan starts."""
-        return self._predictor.cycles_left - TRIM_CYCLES + self._passed[passed.sizes].cycles
+        return self._predictor.cycles_left - TRIM_CYCLES + trials.run_cycles
 
     def _plain_pods(self, packed: ScaleUpPlan) -> list[Pod]:
         planned = self._plain.intersection(pod.uid for pod, _ in packed.placements)
         return [pod for pod in self.inputs.pending if pod.uid in planned]
 
-    def _predict(self, current: ScaleUpPlan, pods: Sequence[Pod]) -> Prediction:
+    def _check(self, current: ScaleUpPlan, trials: Trials) -> tuple[Prediction, Replays]:
         """Return a failure, or else the likely placements if the plan does not tell them."""
-        is_tolerant = current.steps and len(pods) >= TOLERANCE_PODS_MIN
-        predictor, tolerance = self._predictor, TOLERANCE if is_tolerant else 0
-        with self._overlay.trial():
-            new_nodes = self._prepare(current)
-            replays = predictor.check(pods, new_nodes=new_nodes, tolerance=tolerance)
-            if (worst := replays.worst) and (
-                not worst.is_complete or replays.failed > tolerance * replays.orders
-            ):
-                return worst
-            self._passed[current.sizes] = replays
-            planned = sum(pod.uid in self._plain for pod, _ in current.placements)
-            uses_existing = any(pod.uid in self._plain for pod, _ in current.on_existing)
-            if current.spare_nodes or uses_existing or planned < len(pods):
-                likely = predictor.place(pods, new_nodes=new_nodes)
-                if likely.is_complete or planned < len(pods):
-                    return likely
-        return Prediction()
+        nodes, pods = self._nodes(current), trials.pods
+        replays = trials.check(nodes)
+        if failure := trials.known_failure(nodes):
+            return failure, replays
+        planned = sum(pod.uid in self._plain for pod, _ in current.placements)
+        uses_existing = any(pod.uid in self._plain for pod, _ in current.on_existing)
+        if current.spare_nodes or uses_existing or planned < len(pods):
+            likely = trials.likely(nodes)
+            if likely.is_complete or planned < len(pods):
+                if not likely.fits:
+                    trials.reject(nodes, likely)
+                return likely, replays
+        return Prediction(), replays
 
-    def _prepare(self, current: ScaleUpPlan) -> list[AddNode]:
-        """Place the other pods on the existing nodes, and return the new nodes with theirs."""
-        self._hold(
-            (pair for pair in current.on_existing if pair[0].uid not in self._plain), current
-        )
+    def _hold_others(self, packed: ScaleUpPlan) -> None:
+        """Place the pods on the existing nodes that are not kube-scheduler's to place."""
+        self._hold((pair for pair in packed.on_existing if pair[0].uid not in self._plain), packed)
+
+    def _nodes(self, current: ScaleUpPlan) -> NewNodes:
+        """Return the new nodes, which come with the pods that are not kube-scheduler's to place."""
         others = _by_node(pair for pair in current.placements if pair[0].uid not in self._plain)
 
         def add_node(group: str, name: str) -> None:
             self._templates[group].add(name)
             self._hold(((pod, name) for pod in others.get(name, ())), current)
 
-        return [
-            partial(add_node, step.group.name, name)
+        return {
+            name: self._additions.setdefault(
+                (name, *(pod.uid for pod in others.get(name, ()))),
+                partial(add_node, step.group.name, name),
+            )
             for step in current.steps
             for name in node_names(step)
-        ]
+        }
 
     def _hold(self, placements: Iterable[tuple[Pod, str]], current: ScaleUpPlan) -> None:
         tables = self.inputs.tables
@@ -374,7 +384,7 @@ class _ComponentVerifier:
             options=replace(self.inputs.options, raises_to_minimum=False),
         )
         with self._overlay.trial():
-            for add_node in self._prepare(current):
+            for add_node in self._nodes(current).values():
                 add_node()
             self._hold(failure.placed, current)
             steps = plan(inputs, self._chain).steps
@@ -431,6 +441,17 @@ class _ComponentVerifier:
                 for pod_class in set(map(inputs.classifier.classify, inputs.pending))
             )
         )
+
+
+def _with_share(result: VerifiedPlan, replays: Replays) -> VerifiedPlan:
+    return replace(
+        result,
+        orders=replays.orders,
+        share_held=replays.share_held,
+        pending_max=len(replays.worst.pending) if replays.worst else 0,
+        left_out=replays.left_out if result.is_reliable else frozenset(),
+        has_few_orders=replays.orders < min(replays.wanted, 1 / TOLERANCE),
+    )
 
 
 def _as_spare(step: PlanStep) -> PlanStep:

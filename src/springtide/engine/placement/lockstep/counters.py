@@ -8,7 +8,7 @@ import numpy as np
 import numpy.typing as npt
 
 from springtide.engine.scheduler.framework.topology import topology_domains
-from springtide.model.columns import Bool, Float32, Int32, Int64, Rows
+from springtide.model.columns import Bool, Float32, Int64, Rows
 from springtide.model.ledger import Ledger
 
 _FEW_DOMAINS: Final = 8
@@ -24,6 +24,20 @@ def true_cells(mask: Bool) -> tuple[Rows, Rows]:
     cells = mask.ravel().nonzero()[0]
     rows = cells // mask.shape[1]
     return rows, cells - rows * mask.shape[1]
+
+
+def pick(table: npt.NDArray[_ScalarT], first: Rows, second: Rows) -> npt.NDArray[_ScalarT]:
+    """Return `table[first, second]` of three dimensions, twice as fast."""
+    _, height, width = table.shape
+    rows: npt.NDArray[_ScalarT] = table.reshape(-1, width).take(first * height + second, axis=0)
+    return rows
+
+
+def highest(values: Float32) -> Float32:
+    """Return the maximum of each row as a column. For short rows, `max` takes twice as long."""
+    cells = np.arange(0, values.size, values.shape[1]) + values.argmax(axis=1)
+    column: Float32 = values.take(cells)[:, None]
+    return column
 
 
 class Domains:
@@ -49,6 +63,7 @@ class Domains:
         """[D, N]. With few domains, a product with this matrix is the fastest way to map them."""
         if self.size <= _FEW_DOMAINS and not self._is_per_row:
             self._members = (np.arange(self.size)[:, None] == self.codes).astype(np.float32)
+        self._ones = np.ones(len(rows) + 1, np.float32)
         self._by_domain = np.argsort(self.codes, kind="stable")
         self._starts = np.flatnonzero(np.diff(self.codes[self._by_domain], prepend=-1))
 
@@ -63,15 +78,13 @@ class Domains:
             return cast("npt.NDArray[_ScalarT]", np.dot(values, self._members))
         return values[:, 1:] if self._is_per_row else values.take(self.codes, axis=1)
 
-    def count(self, nodes: Bool) -> Int64:
-        """Return in how many domains each order has some of the `nodes` [O, N]."""
+    def count(self, nodes: Float32) -> Float32:
+        """Return in how many domains each order has some of the `nodes` [O, N], which are 0 or 1."""
         if self._members is not None:
-            nodes = np.dot(nodes, self._members.T) > 0
+            nodes = np.sign(nodes.dot(self._members.T))
         elif not self._is_per_row:
-            nodes = np.logical_or.reduceat(
-                nodes.take(self._by_domain, axis=1), self._starts, axis=1
-            )
-        counts: Int64 = nodes.sum(axis=1, dtype=np.int32)
+            nodes = np.maximum.reduceat(nodes.take(self._by_domain, axis=1), self._starts, axis=1)
+        counts: Float32 = nodes.dot(self._ones[: nodes.shape[1]])
         return counts
 
 
@@ -90,28 +103,36 @@ class Counter:
     def __init__(self, domains: Domains, terms: Mapping[int, Term]) -> None:
         self.domains = domains
         self.users = list(terms)
-        self.gains: Int32 = np.array([term.gains for term in terms.values()], np.int32).T.copy()
+        self.gains: Int64 = np.array([term.gains for term in terms.values()], np.int64).T.copy()
         self.counted: Bool = np.array([term.counted for term in terms.values()]).T.copy()
-        self._slots = np.full(len(self.gains), -1)
+        self._slots = np.full(len(self.gains), len(terms))
         self._slots[self.users] = np.arange(len(terms))
         zeros = np.zeros(domains.size)
         starts = [zeros if term.start is None else term.start for term in terms.values()]
         # The last row stays 0. It is that of the workloads that are no users.
-        self.start: Int32 = np.array([*starts, zeros], np.int32)
-        self.counts: Int32 = self.start[None][:0]
+        self.start: Float32 = np.array([*starts, zeros], np.float32)
+        self.counts: Float32 = self.start[None][:0]
         """[O, users + 1, D], a view of the `Counters`."""
 
-    def read(self, orders: Rows, workloads: Rows) -> tuple[Rows, Rows, Int32]:
+    def term_of(self, workload: int) -> tuple[bytes, ...]:
+        if (slot := self._slots[workload]) == len(self.users):
+            return ()
+        return (
+            self.gains[:, slot].tobytes(),
+            self.counted[:, slot].tobytes(),
+            bytes(self.start[slot]),
+        )
+
+    def read(self, orders: Rows, workloads: Rows) -> tuple[Rows, Rows, Float32]:
         """Return the positions of the workloads that are users, their numbers as users, and counts."""
         slots = self._slots[workloads]
-        positions = (slots >= 0).nonzero()[0]
+        positions = (slots < len(self.users)).nonzero()[0]
         slots = slots[positions]
-        return positions, slots, self.counts[orders[positions], slots]
+        return positions, slots, pick(self.counts, orders[positions], slots)
 
-    def read_all(self, orders: Rows, workloads: Rows) -> Int32:
+    def read_all(self, orders: Rows, workloads: Rows) -> Float32:
         """Return the counts [O, D], which are 0 for a workload that is no user."""
-        counts: Int32 = self.counts[orders, self._slots[workloads]]
-        return counts
+        return pick(self.counts, orders, self._slots[workloads])
 
 
 class Counters:
@@ -119,32 +140,37 @@ class Counters:
 
     def __init__(self, counters: Sequence[Counter], workloads: int, nodes: int) -> None:
         self._counters = counters
-        # Cell 0 takes what a term does not count.
-        cells, gains = [np.zeros((1, nodes), np.intp)], [np.zeros((workloads, 1), np.int32)]
-        self._size = 1
+        # For each term: its counter, whether it counts a node, and the node's cell in one order.
+        cells, counted = [np.zeros((0, nodes), np.intp)], [np.zeros((0, nodes), np.bool_)]
+        gains = [np.zeros((workloads, 0), np.int64)]
         for counter in counters:
-            firsts = self._size + counter.domains.size * np.arange(len(counter.users))
-            cells.append((firsts[:, None] + counter.domains.codes) * counter.counted.T)
+            firsts = counter.domains.size * np.arange(len(counter.users))
+            cells.append(firsts[:, None] + counter.domains.codes)
+            counted.append(counter.counted.T)
             gains.append(counter.gains)
-            self._size += counter.start.size
-        self._cells, all_gains = np.concatenate(cells), np.concatenate(gains, axis=1)
+        counter_of = np.repeat(np.arange(len(counters)), [len(item.users) for item in counters])
+        self._cells, self._counted = np.concatenate(cells), np.concatenate(counted)
+        all_gains = np.concatenate(gains, axis=1).astype(np.float32)
         # For each workload, the terms that count its pods, filled up with others.
         most = np.count_nonzero(all_gains, axis=1).max()
-        self._terms = np.argsort(all_gains == 0, axis=1, kind="stable")[:, :most].copy()
-        self._gains = np.take_along_axis(all_gains, self._terms, axis=1)
-        self._counts: Int32 = np.zeros(0, np.int32)
-        self.bytes_per_order = self._size * self._counts.itemsize
+        terms = np.argsort(all_gains == 0, axis=1, kind="stable")[:, :most]
+        self._rows, self._counter_of = terms * nodes, counter_of[terms]
+        self._gains = np.take_along_axis(all_gains, terms, axis=1)
+        self._sizes = np.array([counter.start.size for counter in counters], np.intp)
+        self._strides = self._sizes[self._counter_of]
+        self.reset(0)
+        self.bytes_per_order = int(self._sizes.sum()) * self._counts.itemsize
 
     def reset(self, orders: int) -> None:
-        counts, first = np.zeros((orders, self._size), np.int32), 1
-        for counter in self._counters:
-            own = counts[:, first : first + counter.start.size]
+        firsts = np.append(0, self._sizes.cumsum() * orders)
+        self._counts, self._firsts = np.empty(firsts[-1], np.float32), firsts[self._counter_of]
+        for counter, own in zip(self._counters, np.split(self._counts, firsts[1:]), strict=False):
             counter.counts = own.reshape(orders, *counter.start.shape)
             counter.counts[:] = counter.start
-            first += counter.start.size
-        self._counts = counts.ravel()
 
     def add(self, orders: Rows, workloads: Rows, nodes: Rows) -> None:
         """Count one placed pod in each of the orders."""
-        cells = self._cells[self._terms.take(workloads, axis=0), nodes[:, None]]
-        self._counts[cells + (orders * self._size)[:, None]] += self._gains.take(workloads, axis=0)
+        at = self._rows.take(workloads, axis=0) + nodes[:, None]
+        cells = self._strides.take(workloads, axis=0) * orders[:, None]
+        cells += self._firsts.take(workloads, axis=0) + self._cells.take(at)
+        self._counts[cells] += self._gains.take(workloads, axis=0) * self._counted.take(at)

@@ -1,7 +1,7 @@
 """The filters between pods: NodePorts, InterPodAffinity and PodTopologySpread."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Hashable, Iterator, Mapping
 from typing import Final
 
 import numpy as np
@@ -10,6 +10,7 @@ from springtide.engine.placement.lockstep.counters import (
     Counter,
     NotModelledError,
     Term,
+    pick,
     true_cells,
 )
 from springtide.engine.placement.lockstep.scope import Scope
@@ -41,6 +42,14 @@ class Filters:
         for counter in enabling:
             self.unblocks[:, counter.users] |= counter.gains > 0
 
+    def rules_of(self, workload: int) -> Hashable:
+        """Return a value that is the same only for workloads that these filters treat alike."""
+        return (
+            *(counter.term_of(workload) for counter in self.counters),
+            *(spread.limits.get(workload) for spread in self._spreads),
+            self._affinity.may_be_first[workload],
+        )
+
     def reset(self, orders: int) -> None:
         for spread in self._spreads:
             spread.reset(orders)
@@ -53,8 +62,7 @@ class Filters:
     def apply(self, orders: Rows, workloads: Rows, feasible: Bool) -> None:
         """Remove from `feasible` [O, N] the nodes that reject each order's workload."""
         for counter in self._conflicts:
-            users, _, counts = counter.read(orders, workloads)
-            feasible[users] &= counter.domains.by_node(counts == 0)
+            feasible &= counter.domains.by_node(counter.read_all(orders, workloads)) == 0
         if self._affinity.counters:
             self._affinity.apply(orders, workloads, feasible)
         for spread in self._spreads:
@@ -106,7 +114,7 @@ class _Affinity:
 
     def __init__(self, scope: Scope, index: PodLabelIndex) -> None:
         terms: dict[str, dict[int, Term]] = defaultdict(dict)
-        self._may_be_first = np.zeros(len(scope.workloads), np.bool_)
+        self.may_be_first = np.zeros(len(scope.workloads), np.bool_)
         for number, workload in enumerate(scope.workloads):
             info = workload.pod_class.info
             if not (required := info.spec.neighbours.affinity):
@@ -121,12 +129,12 @@ class _Affinity:
                 may_be_first &= not others.any()
                 gains = index.match_counts(PodQuery(scopes))
                 terms[key][number] = Term(gains=gains, counted=domains.codes > 0, start=start)
-            self._may_be_first[number] = may_be_first
+            self.may_be_first[number] = may_be_first
         self.counters = [Counter(scope.domains(key), own) for key, own in terms.items()]
 
     def apply(self, orders: Rows, workloads: Rows, feasible: Bool) -> None:
         readings = [counter.read(orders, workloads) for counter in self.counters]
-        is_first = self._may_be_first[workloads]
+        is_first = self.may_be_first[workloads]
         for users, _, counts in readings:
             is_first[users] &= ~counts.any(axis=1)
         for counter, (users, _, counts) in zip(self.counters, readings, strict=True):
@@ -159,8 +167,10 @@ class _Spread:
             lowest_elsewhere.append(elsewhere[nodes_elsewhere > 0].min(initial=_MANY))
             domains_min.append(max(constraint.domains_min, 1) - np.count_nonzero(nodes_elsewhere))
         self.counter = Counter(domains, terms)
-        self._slack, self._domains_min = np.array(slack), np.array(domains_min)
-        self._lowest_elsewhere = np.array(lowest_elsewhere)
+        limits = zip(slack, lowest_elsewhere, domains_min, map(bytes, is_domain), strict=True)
+        self.limits = dict(zip(terms, limits, strict=True))
+        self._slack, self._domains_min = np.array(slack, np.float32), np.array(domains_min)
+        self._lowest_elsewhere = np.array(lowest_elsewhere, np.float32)
         self._was_domain: Bool = np.array(is_domain)
         self._adds_domain = self.counter.counted & ~self._was_domain.T[domains.codes]
         self.reset(0)
@@ -176,10 +186,10 @@ class _Spread:
         users, slots, counts = self.counter.read(orders, workloads)
         if not len(users):
             return
-        is_domain = self._is_domain[orders[users], slots]
+        is_domain = pick(self._is_domain, orders[users], slots)
         lowest = np.where(is_domain, counts, _MANY).min(axis=1)
         lowest = np.minimum(lowest, self._lowest_elsewhere[slots])
-        lowest[is_domain.sum(axis=1) < self._domains_min[slots]] = 0
+        lowest *= is_domain.sum(axis=1) >= self._domains_min[slots]
         is_open = counts <= (lowest + self._slack[slots])[:, None]
         is_open[:, 0] = False
         feasible[users] &= self.counter.domains.by_node(is_open)

@@ -1,13 +1,15 @@
 """Compiles pods and the nodes that they may use to arrays, or declines."""
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from typing import Final
+from zlib import crc32
 
 import numpy as np
 from msgspec.structs import replace
 
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.lockstep.counters import Counters, NotModelledError
+from springtide.engine.placement.lockstep.draws import Draw, uniform
 from springtide.engine.placement.lockstep.filters import Filters
 from springtide.engine.placement.lockstep.resources import Resources
 from springtide.engine.placement.lockstep.scope import Scope
@@ -22,10 +24,11 @@ JOINS_MAX: Final = 16
 """With more new nodes than this, several join at a time."""
 CELLS_MAX: Final = 1_000_000
 """Workloads times nodes. A larger problem would leave no memory for a useful number of orders."""
-BYTES_MAX: Final = 64 * 2**20
+BYTES_MAX: Final = 96 * 2**20
 """The memory for the orders that are replayed at once."""
 _BYTES_PER_ITEM: Final = 64
 """About what an order needs for each node and pod, besides its scores and counters."""
+RANDOM_TIES: Final = 256
 _MODELLED: Final = frozenset(
     {
         "DynamicResources",
@@ -50,8 +53,8 @@ _MODELLED: Final = frozenset(
 class Problem:
     """Pods, and the nodes among those `allowed` that some of them fit, followed by all new nodes.
 
-    The ledger must have the new nodes, from row `existing` on, and is not needed afterwards. They
-    come in `joins` groups of `join_size`. Raises `NotModelledError`.
+    The ledger must have the new nodes, from row `existing` on, and is not needed afterwards. Each
+    order may plan any of them. Raises `NotModelledError`.
     """
 
     def __init__(
@@ -75,18 +78,27 @@ class Problem:
         self.pods = [pod for workload in workloads for pod in workload.pods]
         counts = [len(workload.pods) for workload in workloads]
         self.workload_of: Rows = np.repeat(np.arange(len(workloads)), counts)
+        self.is_created: Bool = np.array([bool(pod.created) for pod in self.pods])
         self.names = [ledger.names[row] for row in rows.tolist()]
+        self.node_keys: Rows = np.array([crc32(name.encode()) for name in self.names])
         self.new_nodes = ledger.count - existing
-        self.join_size = max(1, -(-self.new_nodes // JOINS_MAX))
-        sizes = [*range(existing, ledger.count, self.join_size), ledger.count]
-        self.joins = len(sizes) - 1
-        percentage = configs.pop().percentage
+        self.first_new = len(rows) - self.new_nodes
+        sizes, percentage = range(existing, ledger.count + 1), configs.pop().percentage
         self.samples = np.array([nodes_to_find(n, percentage=percentage) for n in sizes])
-        """How many feasible nodes the scheduler looks for, after each join."""
+        """How many feasible nodes the scheduler looks for, by the number of those that have joined."""
+        ties = uniform(Draw.TIES, np.arange(RANDOM_TIES), self.node_keys)
+        self.ties = (np.vstack((ties, np.linspace(1, 0, len(rows)))) / 2).astype(np.float32)
+        """Each cycle breaks its ties by one of these rows. The last one prefers the first node."""
         scope = Scope(tables, workloads, rows, existing)
         self.resources = Resources(scope, usable[:, rows])
         self.filters = Filters(scope)
-        self.scores = Scores(scope, scorer, sizes)
+        kinds: dict[Hashable, int] = {}
+        self.kind_of: Rows = np.array([
+            kinds.setdefault((shape, self.filters.rules_of(number)), len(kinds))
+            for number, shape in enumerate(self.resources.shape_of.tolist())
+        ])  # fmt: skip
+        """Workloads of one kind fit the same nodes at any time."""
+        self.scores = Scores(scope, scorer)
         self.counters = Counters(
             (*self.filters.counters, *self.scores.counters), len(workloads), len(rows)
         )

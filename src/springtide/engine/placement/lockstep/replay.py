@@ -1,4 +1,4 @@
-"""Runs many orders in lockstep: each step is one scheduling cycle or one join in every order.
+"""Runs many orders in lockstep: each step is one scheduling cycle in every order.
 
 An order goes through its queue again and again. It skips the workloads that have no room, or that
 found no node and that nothing has unblocked since. It ends when no pod and no join is left to try.
@@ -9,15 +9,15 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from springtide.engine.placement.lockstep.orders import JoinTiming, Orders
-from springtide.engine.placement.lockstep.problem import Problem
+from springtide.engine.placement.lockstep.counters import pick, true_cells
+from springtide.engine.placement.lockstep.draws import Draw, uniform
+from springtide.engine.placement.lockstep.orders import LIKELY, JoinTiming, Orders
+from springtide.engine.placement.lockstep.problem import RANDOM_TIES, Problem
 from springtide.engine.placement.lockstep.resources import NO_FIT
 from springtide.engine.scheduler.scoring.sampling import NODES_MIN
-from springtide.model.columns import Bool, Rows
+from springtide.model.columns import Bool, Float64, Rows
 
 PENDING: Final = -1
-_TIE_SHIFTS: Final = 128
-"""Each step breaks its ties with another window of one random table."""
 _EARLY: Final = (JoinTiming.BEFORE, JoinTiming.MEANWHILE)
 
 
@@ -30,33 +30,37 @@ class Outcomes(msgspec.Struct, frozen=True, kw_only=True):
     steps: int
 
 
-def replay_orders(problem: Problem, orders: Orders, rng: "np.random.RandomState") -> Outcomes:
-    return _Lockstep(problem, orders, rng).run()
+def replay_orders(problem: Problem, orders: Orders) -> Outcomes:
+    return _Lockstep(problem, orders).run()
 
 
 class _Lockstep:
-    def __init__(self, problem: Problem, orders: Orders, rng: "np.random.RandomState") -> None:
-        self._problem, self._orders, self._rng = problem, orders, rng
+    def __init__(self, problem: Problem, orders: Orders) -> None:
+        self._problem, self._orders = problem, orders
         resources, (count, self._end) = problem.resources, orders.pods.shape
         nodes, self._nobody = len(problem.names), len(resources.shape_of)
-        self._first_new = nodes - problem.new_nodes
         problem.filters.reset(count)
         problem.counters.reset(count)
-        self._empty = resources.evaluate(np.arange(nodes), resources.used, shapes_left=True)
-        start = self._empty.T.copy()
-        start[:, self._first_new :] = NO_FIT
+        start = resources.empty.T.copy()
+        start[:, problem.first_new :] = NO_FIT
         self._scores = np.tile(start, (count, 1, 1))
         self._room = np.tile((start != NO_FIT).sum(axis=1), (count, 1))
-        self._used = np.tile(resources.used.T, (count, 1, 1))
-        self._left = np.tile(np.bincount(resources.shape_of[problem.workload_of]), (count, 1))
+        self._used = np.tile(resources.used.T, (count, 1))
         # The queue has the workload of each pod that still waits, and then one that never does.
         self._pods = orders.pods.copy()
         self._queue = np.full((count, self._end + 1), self._nobody)
-        self._is_open = np.zeros((count, self._nobody + 1), np.bool_)
-        self._is_open[:, :-1] = self._room[:, resources.shape_of] > 0
-        self._cursor = np.zeros(count, np.intp)
-        self._joins = np.zeros(count, np.intp)
-        self._ties = (rng.rand(count + _TIE_SHIFTS, nodes + _TIE_SHIFTS) / 2).astype(np.float32)
+        self._has_room = np.zeros((count, self._nobody + 1), np.bool_)
+        self._update_room(np.arange(count))
+        self._is_open = self._has_room.copy()
+        self._unblocks = np.pad(problem.filters.unblocks, ((0, 0), (0, 1)))
+        self._cursor, self._joins, self._joined, self._passes = np.zeros((4, count), np.intp)
+        # A node takes minutes to join, so the pods that already exist are tried first.
+        self._is_early = np.isin(orders.timings, _EARLY) & (orders.joins > 0)
+        self._is_done = np.zeros(count, np.bool_)
+        self._stops = np.full(count, self._end)
+        """The queue position at which each order has something to do other than a cycle."""
+        self._draws = uniform(Draw.CYCLES, orders.numbers, np.arange(self._end)) * RANDOM_TIES
+        self._draws[orders.numbers == LIKELY] = RANDOM_TIES
         self._nodes = np.full((count, self._end), PENDING)
         self._placed_at = np.zeros((count, self._end), np.intp)
         self._joined_at = np.full((count, problem.new_nodes), np.iinfo(np.intp).max)
@@ -64,19 +68,8 @@ class _Lockstep:
         self._step = 0
 
     def run(self) -> Outcomes:
-        problem = self._problem
-        # 1. A node takes minutes to join, so the pods that already exist are tried first.
-        is_created = np.array([bool(pod.created) for pod in problem.pods])
-        if problem.new_nodes and is_created.any():
-            active = np.flatnonzero(np.isin(self._orders.timings, _EARLY))
-            self._fill_queues(active, is_created)
-            while len(active):
-                positions = self._next_positions(active)
-                active, positions = active[positions < self._end], positions[positions < self._end]
-                self._schedule(active, positions)
-        # 2. All pods are tried, and tried again, while the nodes join.
         active = np.arange(len(self._pods))
-        self._fill_queues(active, np.ones_like(is_created))
+        self._fill_queues(active)
         while len(active):
             active = self._advance(active)
         return Outcomes(
@@ -86,37 +79,50 @@ class _Lockstep:
             steps=self._step,
         )
 
-    def _fill_queues(self, orders: Rows, is_included: Bool) -> None:
-        pods = self._pods[orders]
-        waits = is_included[pods] & (self._nodes[orders[:, None], pods] == PENDING)
-        self._queue[orders, :-1] = np.where(waits, self._problem.workload_of[pods], self._nobody)
+    def _fill_queues(self, orders: Rows) -> None:
+        problem, pods = self._problem, self._pods[orders]
+        waits = self._nodes[orders[:, None], pods] == PENDING
+        waits &= problem.is_created[pods] | ~self._is_early[orders, None]
+        self._queue[orders, :-1] = np.where(waits, problem.workload_of[pods], self._nobody)
         self._cursor[orders] = 0
 
     def _advance(self, orders: Rows) -> Rows:
         """Take one step, and return the orders that go on."""
         positions = self._next_positions(orders)
-        due = self._orders.due[orders, self._joins[orders]]
-        is_due, is_through = due <= positions, positions == self._end
-        if not (is_special := is_due | is_through).any():
+        stopped = (positions >= self._stops[orders]).nonzero()[0]
+        if not len(stopped):
             self._schedule(orders, positions)
             return orders
-        is_idle = is_through & ~is_due & ~self._is_waiting(orders, is_through)
-        has_join = self._joins[orders] < self._problem.joins
-        self._cursor[orders[is_due]] = np.maximum(self._cursor[orders[is_due]], due[is_due])
-        self._start_over(orders[is_through & ~is_due])
-        self._join(orders[is_due | (is_idle & has_join)])
-        self._schedule(orders[~is_special], positions[~is_special])
-        going_on: Rows = orders[~is_idle | has_join]
+        self._resume(orders[stopped], positions[stopped])
+        positions[stopped] = self._next_positions(orders[stopped])
+        is_ready = positions < self._stops[orders]
+        self._schedule(orders[is_ready], positions[is_ready])
+        going_on: Rows = orders[~self._is_done[orders]]
         return going_on
 
-    def _is_waiting(self, orders: Rows, among: Bool) -> Bool:
-        """Return which of some orders have a pod to try, anywhere in their queue."""
-        is_waiting = np.zeros_like(among)
-        is_waiting[among] = self._open_positions(orders[among]).any(axis=1)
-        return is_waiting
+    def _resume(self, orders: Rows, positions: Rows) -> None:
+        """Let the nodes join that are due. At the end of a queue, retry its pods, or else add nodes."""
+        if (is_early := self._is_early[orders]).any():
+            self._is_early[orders] = False
+            self._fill_queues(orders[is_early])
+            positions = np.where(is_early, 0, positions)
+        joins = self._joins[orders]
+        due = self._orders.due[orders, joins]
+        is_joining = due <= positions
+        self._cursor[orders] = np.maximum(self._cursor[orders], due) * is_joining
+        if len(through := (~(is_joining | is_early)).nonzero()[0]):
+            some = orders[through]
+            is_waiting = self._open_positions(some).any(axis=1)
+            has_join = joins[through] < self._orders.joins[some]
+            is_joining[through] = has_join & ~is_waiting
+            self._is_done[some] = ~(has_join | is_waiting)
+            self._reorder(some[is_waiting & (self._orders.timings[some] == JoinTiming.MEANWHILE)])
+        self._join(orders[is_joining])
+        self._stops[orders] = np.minimum(self._orders.due[orders, joins + is_joining], self._end)
 
     def _open_positions(self, orders: Rows) -> Bool:
-        cells = self._queue[orders] + (orders * (self._nobody + 1))[:, None]
+        cells = self._queue.take(orders, axis=0)
+        cells += (orders * (self._nobody + 1))[:, None]
         is_open: Bool = self._is_open.take(cells)
         return is_open
 
@@ -131,73 +137,86 @@ class _Lockstep:
             positions[skipping] = is_open.argmax(axis=1)
         return positions
 
-    def _start_over(self, orders: Rows) -> None:
-        self._cursor[orders] = 0
-        # Backoff changes the order of the retries.
-        if len(some := orders[self._orders.timings[orders] == JoinTiming.MEANWHILE]):
-            keys = self._rng.rand(len(some), self._end) - self._orders.ranks
-            self._pods[some] = keys.argsort(axis=1)
-            self._fill_queues(some, np.ones(self._end, np.bool_))
+    def _reorder(self, orders: Rows) -> None:
+        """Backoff changes the order of the retries."""
+        if len(orders):
+            self._passes[orders] += 1
+            passes = self._orders.numbers[orders] + (self._passes[orders] << 20)
+            keys = uniform(Draw.RETRIES, passes, np.arange(self._end)) - self._orders.ranks
+            self._pods[orders] = keys.argsort(axis=1)
+            self._fill_queues(orders)
 
     def _join(self, orders: Rows) -> None:
         if not len(orders):
             return
-        problem, before = self._problem, self._joins[orders]
-        is_at_once = self._orders.timings[orders] <= JoinTiming.AFTER
-        self._joins[orders] = after = np.where(is_at_once, problem.joins, before + 1)
-        turns = self._orders.turns[orders]
-        at, new = ((turns >= before[:, None]) & (turns < after[:, None])).nonzero()
-        joining, nodes = orders[at], self._first_new + new
+        problem = self._problem
+        is_joining = self._orders.turns.take(orders, axis=0) == self._joins[orders][:, None]
+        at, new = true_cells(is_joining)
+        joining, nodes = orders[at], problem.first_new + new
+        self._joins[orders] += 1
+        self._joined[orders] += np.bincount(at)
         self._joined_at[joining, new] = self._step
-        self._scores[joining, :, nodes] = self._empty[nodes]
-        new_room = (self._empty[nodes] != NO_FIT).astype(np.int64)
-        self._room[orders] += np.add.reduceat(new_room, np.searchsorted(at, np.arange(len(orders))))
-        self._is_open[orders, :-1] = self._room[orders][:, problem.resources.shape_of] > 0
+        self._scores[joining, :, nodes] = scores = problem.resources.empty.take(nodes, axis=0)
+        firsts = at.searchsorted(np.arange(len(orders)))
+        self._room[orders] += np.add.reduceat(scores != NO_FIT, firsts, dtype=np.intp)
+        self._is_open[orders] = self._update_room(orders)
         problem.filters.join(joining, nodes)
+
+    def _update_room(self, orders: Rows) -> Bool:
+        """Return for which workloads some node has the resources in each order."""
+        has_room = self._room.take(orders, axis=0) > 0
+        self._has_room[orders, :-1] = has_room.take(self._problem.resources.shape_of, axis=1)
+        return self._has_room.take(orders, axis=0)
 
     def _schedule(self, orders: Rows, positions: Rows) -> None:
         """Run one scheduling cycle in each order, for the pod at its position."""
         problem, self._step = self._problem, self._step + 1
         if not len(orders):
             return
-        workloads = self._queue[orders, positions]
+        workloads, pods = self._queue[orders, positions], self._pods[orders, positions]
         self._cursor[orders] = positions + 1
-        scores = self._scores[orders, problem.resources.shape_of[workloads]]
-        feasible = scores != NO_FIT
+        scores = pick(self._scores, orders, problem.resources.shape_of[workloads])
+        feasible, draws = scores != NO_FIT, self._draws[orders, pods]
         problem.filters.apply(orders, workloads, feasible)
-        if not (fits := feasible.any(axis=1)).all():
-            self._is_open[orders[~fits], workloads[~fits]] = False
-            orders, positions, workloads = orders[fits], positions[fits], workloads[fits]
-            scores, feasible = scores[fits], feasible[fits]
         if self._is_sampled:
-            self._sample(orders, feasible)
-        down, right = self._rng.randint(_TIE_SHIFTS, size=2)
-        totals = scores + self._ties[down : down + len(orders), right : right + scores.shape[1]]
-        problem.scores.add(totals, orders, workloads, self._joins[orders], feasible)
-        self._place(orders, positions, workloads, totals.argmax(axis=1))
+            self._sample(orders, feasible, draws % 1)
+        totals = problem.ties.take(draws.astype(np.intp), axis=0)
+        totals += scores
+        problem.scores.add(totals, orders, workloads, self._joined[orders], feasible)
+        nodes = totals.argmax(axis=1)
+        if not (fits := feasible[np.arange(len(nodes)), nodes]).all():
+            kinds = problem.kind_of[workloads[~fits]]
+            self._is_open[orders[~fits], :-1] &= kinds[:, None] != problem.kind_of
+            orders, positions, pods = orders[fits], positions[fits], pods[fits]
+            workloads, nodes = workloads[fits], nodes[fits]
+        self._nodes[orders, pods], self._placed_at[orders, pods] = nodes, self._step
+        self._queue[orders, positions] = self._nobody
+        self._place(orders, workloads, nodes)
 
-    def _sample(self, orders: Rows, feasible: Bool) -> None:
-        """In a large cluster, keep only the nodes that one search finds from a random start."""
-        samples = self._problem.samples[self._joins[orders]]
-        counts = feasible.sum(axis=1)
-        some = (counts > samples).nonzero()[0]
-        starts = (self._rng.rand(len(some)) * counts[some]).astype(np.int32)[:, None]
-        found = feasible[some].cumsum(axis=1, dtype=np.int32) - starts - 1
+    def _sample(self, orders: Rows, feasible: Bool, starts: Float64) -> None:
+        """In a large cluster, keep only the nodes that one search finds from a start in [0, 1)."""
+        samples = self._problem.samples[self._joined[orders]]
+        counts = feasible.sum(axis=1, dtype=np.int32)
+        is_sampled = (counts > samples) & (self._orders.numbers[orders] != LIKELY)
+        if not len(some := is_sampled.nonzero()[0]):
+            return
+        skipped = (starts * counts).astype(np.int32)[some, None]
+        found = feasible[some].cumsum(axis=1, dtype=np.int32) - skipped - 1
         wrapped = (samples - counts)[some, None]
         feasible[some] &= (found < wrapped) | ((found >= 0) & (found < samples[some, None]))
 
-    def _place(self, orders: Rows, positions: Rows, workloads: Rows, nodes: Rows) -> None:
-        resources, pods = self._problem.resources, self._pods[orders, positions]
-        self._nodes[orders, pods], self._placed_at[orders, pods] = nodes, self._step
-        self._queue[orders, positions] = self._nobody
+    def _place(self, orders: Rows, workloads: Rows, nodes: Rows) -> None:
+        resources = self._problem.resources
         self._problem.counters.add(orders, workloads, nodes)
-        shapes = resources.shape_of[workloads]
-        self._left[orders, shapes] -= 1
-        used = self._used[orders, nodes] + resources.added.T[shapes]
-        self._used[orders, nodes] = used
-        scores = resources.evaluate(nodes, used.T.copy(), shapes_left=self._left[orders] > 0)
-        is_filled = (self._scores[orders, :, nodes] != NO_FIT) & (scores == NO_FIT)
-        room = self._room[orders] - is_filled
-        self._scores[orders, :, nodes], self._room[orders] = scores, room
-        is_open = self._is_open[orders, :-1] | self._problem.filters.unblocks[workloads]
-        self._is_open[orders, :-1] = is_open & (room > 0)[:, resources.shape_of]
+        cells = orders * len(self._problem.names) + nodes
+        used = self._used.take(cells, axis=0) + resources.added.take(workloads, axis=0)
+        self._used[cells] = used
+        scores = resources.evaluate(nodes, used.T.copy())
+        at, shapes = true_cells((self._scores[orders, :, nodes] != NO_FIT) & (scores == NO_FIT))
+        self._scores[orders, :, nodes] = scores
+        if len(filled := orders[at]):
+            self._room[filled, shapes] = room = self._room[filled, shapes] - 1
+            if len(full := filled[room == 0]):
+                self._update_room(full)
+        is_open = self._is_open.take(orders, axis=0) | self._unblocks.take(workloads, axis=0)
+        self._is_open[orders] = is_open & self._has_room.take(orders, axis=0)

@@ -6,13 +6,13 @@ one node, which is then evaluated for all shapes. Volume attachments count as re
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
 
 from springtide.base.resource_names import CPU, MEMORY, is_scalar_resource
-from springtide.engine.placement.lockstep.counters import NotModelledError, true_cells
+from springtide.engine.placement.lockstep.counters import NotModelledError
 from springtide.engine.placement.lockstep.scope import Scope
 from springtide.engine.scheduler.framework.node_volume_limits import AttachmentCache
 from springtide.engine.scheduler.framework.nonzero_requests import nonzero_requests
@@ -25,7 +25,7 @@ from springtide.engine.scheduler.scoring.node_resources_fit import (
     NodeResourcesFitScore,
     resource_scorer,
 )
-from springtide.model.columns import Bool, Int64, Rows
+from springtide.model.columns import Bool, Float64, Int64, Rows
 from springtide.model.plugin_arguments import ResourceSpec
 
 Scores = npt.NDArray[np.int16]
@@ -36,12 +36,21 @@ _DEFAULTED: Final = (CPU, MEMORY)
 """The first resources. The two after all others are their default requests in scoring."""
 
 
+class _Scored(NamedTuple):
+    """A resource that a plugin scores: its number, and the requests [S, 1] that the plugin sees."""
+
+    number: int
+    requested: Float64
+    weight: int
+    is_scalar: bool
+
+
 class Resources:
-    """`used` [K, N] is the usage at the start, and `added` [K, S] what a pod adds to it."""
+    """`used` [K, N] is the usage at the start, `empty` its scores, and `added` [W, K] a pod's."""
 
     def __init__(self, scope: Scope, usable: Bool) -> None:
         ledger, rows, workloads = scope.ledger, scope.rows, scope.workloads
-        self._config = config = workloads[0].config
+        config = workloads[0].config
         scored = (resource.name for resource in (*config.strategy.resources, *config.balanced))
         requested = (name for workload in workloads for name, _ in workload.pod_class.amounts)
         self._names = list(dict.fromkeys((*_DEFAULTED, *scored, *requested)))
@@ -76,50 +85,54 @@ class Resources:
             )
             shape_of.append(shapes.setdefault(key, len(shapes)))
         self.shape_of: Rows = np.array(shape_of)
-        self.added: Int64 = np.array([key[0] for key in shapes], np.int64).T.copy()
-        self._needed = np.array([key[1] for key in shapes], np.int64).T.copy()
-        self._nonzero = np.array([key[2] for key in shapes], np.int64).T.copy()
-        self._checked = np.flatnonzero((self._needed > 0).any(axis=1)).tolist()
-        self._usable = np.array([np.frombuffer(key[3], np.bool_) for key in shapes]).T.copy()
+        adds, needs, nonzero = (
+            np.array([key[at] for key in shapes], np.int64).T[:, :, None] for at in range(3)
+        )
+        self.added: Int64 = adds[:, self.shape_of, 0].T.copy()
+        self._needed = [(at, own.copy()) for at, own in enumerate(needs) if (own > 0).any()]
+        self._usable = np.array([np.frombuffer(key[3], np.bool_) for key in shapes])
+        self._for_fit = self._scored(config.strategy.resources, nonzero)
+        self._for_balance = self._scored(config.balanced, adds)
         self._fit_scores = resource_scorer(config.strategy)
         self._weights = dict(config.weights)
+        self.empty = self.evaluate(np.arange(len(rows)), self.used)
 
-    def evaluate(self, nodes: Rows, used: Int64, *, shapes_left: Bool | bool) -> Scores:
-        """Return the score [nodes, S] on nodes with this usage, or `NO_FIT`, also if none is left."""
-        allocatable, fits = (
-            self._allocatable.take(nodes, axis=1),
-            self._usable.take(nodes, axis=0) & shapes_left,
+    def evaluate(self, nodes: Rows, used: Int64) -> Scores:
+        """Return the score [nodes, S] on nodes with this usage [K, nodes], or `NO_FIT`."""
+        allocatable, fits = self._allocatable.take(nodes, axis=1), self._usable.take(nodes, axis=1)
+        for resource, needed in self._needed:
+            fits &= allocatable[resource] - used[resource] >= needed
+        totals, usage = allocatable.astype(np.float64), used.astype(np.float64)
+        balance = balance_scores(_amounts(self._for_balance, totals, usage), len(nodes))
+        usage[: len(_DEFAULTED)] += usage[-len(_DEFAULTED) :]
+        fit = self._fit_scores(_amounts(self._for_fit, totals, usage), len(nodes))
+        scores = (
+            self._weights.get(NodeResourcesFitScore.name, 0) * fit
+            + self._weights.get(BalancedAllocation.name, 0) * balance
+        ).astype(np.int16)
+        result: Scores = ((scores - NO_FIT) * fits + NO_FIT).T
+        return result
+
+    def _scored(self, specs: Sequence[ResourceSpec], requests: Int64) -> list[_Scored]:
+        numbers = [self._names.index(spec.name) for spec in specs]
+        return [
+            _Scored(at, requests[at].astype(np.float64), spec.weight, is_scalar_resource(spec.name))
+            for at, spec in zip(numbers, specs, strict=True)
+        ]
+
+
+def _amounts(
+    scored: Sequence[_Scored], allocatable: Float64, used: Float64
+) -> list[ScoredResource]:
+    return [
+        ScoredResource(
+            allocatable=allocatable[at] * (requested != 0) if is_scalar else allocatable[at],
+            used=used[at],
+            requested=requested,
+            weight=weight,
         )
-        for resource in self._checked:
-            fits &= (allocatable[resource] - used[resource])[:, None] >= self._needed[resource]
-        at, shapes = true_cells(fits)
-
-        def amounts(specs: Sequence[ResourceSpec], *, is_nonzero: bool) -> list[ScoredResource]:
-            result = []
-            for spec in specs:
-                resource = self._names.index(spec.name)
-                requested = (self._nonzero if is_nonzero else self.added)[resource][shapes]
-                usage, total = used[resource], allocatable[resource][at]
-                if is_nonzero and spec.name in _DEFAULTED:
-                    usage = usage + used[resource - len(_DEFAULTED)]
-                if spec.name not in _DEFAULTED and is_scalar_resource(spec.name):
-                    total = total * (requested != 0)
-                result.append(
-                    ScoredResource(
-                        allocatable=total, used=usage[at], requested=requested, weight=spec.weight
-                    )
-                )
-            return result
-
-        config, weights = self._config, self._weights
-        fit = self._fit_scores(amounts(config.strategy.resources, is_nonzero=True), len(at))
-        balance = balance_scores(amounts(config.balanced, is_nonzero=False), len(at))
-        scores = np.full(fits.shape, NO_FIT, np.int16)
-        scores[fits] = (
-            weights.get(NodeResourcesFitScore.name, 0) * fit
-            + weights.get(BalancedAllocation.name, 0) * balance
-        )
-        return scores
+        for at, requested, weight, is_scalar in scored
+    ]
 
 
 def _attachments(scope: Scope) -> Iterator[tuple[Int64, list[int]]]:

@@ -2,17 +2,16 @@
 
 Most scale their scores by the best feasible node, so they are computed in every step. Nodes are
 left out of a maximum or minimum by adding `excluded` [O, N], which is 0 for the feasible ones.
+`included` is 1 for those, and 0 for the others.
 """
 
 from collections import defaultdict
-from collections.abc import Sequence
 from typing import Final
 
 import numpy as np
-import numpy.typing as npt
 
 from springtide.base.selectors import MalformedSelectorError
-from springtide.engine.placement.lockstep.counters import Counter, NotModelledError, Term
+from springtide.engine.placement.lockstep.counters import Counter, NotModelledError, Term, highest
 from springtide.engine.placement.lockstep.scope import Scope
 from springtide.engine.placement.scorer import PodScorer
 from springtide.engine.scheduler.framework.inter_pod_affinity import scope_of
@@ -40,12 +39,11 @@ _MODELLED: Final = _RECOMPUTED.union(
 )
 _WEIGHTS_MAX: Final = 300
 """The weighted scores of resources must fit 16 bits."""
+_IMAGE_CELLS_MAX: Final = 20_000_000
 
 
 class Scores:
-    """`sizes` are the numbers of nodes that the cluster has after each join."""
-
-    def __init__(self, scope: Scope, scorer: PodScorer, sizes: Sequence[int]) -> None:
+    def __init__(self, scope: Scope, scorer: PodScorer) -> None:
         workloads, rows = scope.workloads, scope.rows
         weights = defaultdict(int, workloads[0].config.weights)
         if not weights.keys() <= _MODELLED or sum(weights.values()) > _WEIGHTS_MAX:
@@ -61,8 +59,8 @@ class Scores:
             for plugin in scores.plugins:
                 raw[plugin.name][number] = plugin.raw
         fixed = weights["VolumeBinding"] * raw["VolumeBinding"].astype(np.int16)
-        fixed = fixed + weights["ImageLocality"] * _image_scores(scope, sizes)
         self._fixed = fixed if fixed.any() else None
+        self._images = _Images(scope, weights["ImageLocality"])
         self._preferences = [
             (sign * weights[name], raw[name], np.count_nonzero(raw[name], axis=1) > 0)
             for name, sign in (("NodeAffinity", 1), ("TaintToleration", -1))
@@ -76,35 +74,50 @@ class Scores:
         self.counters = (*self._spread.counters, *self._affinity.counters)
 
     def add(
-        self, totals: Float32, orders: Rows, workloads: Rows, joins: Rows, feasible: Bool
+        self, totals: Float32, orders: Rows, workloads: Rows, joined: Rows, feasible: Bool
     ) -> None:
-        """Add to `totals` [O, N], and put the nodes that are not feasible far below all others."""
-        excluded = ~feasible * _FAR
+        """Add to `totals` [O, N], and put the nodes that are not feasible far below all others.
+
+        `joined` is the number of new nodes that each order has so far.
+        """
+        included = feasible.astype(np.float32)
+        excluded = _FAR - included * _FAR
         if self._fixed is not None:
-            totals += self._fixed[joins, workloads]
+            totals += self._fixed[workloads]
+        self._images.add(totals, workloads, joined)
         for weight, raw, has_any in self._preferences:
-            users = has_any[workloads].nonzero()[0]
-            own = raw[workloads[users]]
-            highest = (own - excluded[users]).max(axis=1, keepdims=True, initial=1)
-            totals[users] += weight * np.floor(SCORE_MAX * own / highest)
-        self._spread.add(totals, orders, workloads, feasible, excluded)
+            if len(users := has_any[workloads].nonzero()[0]):
+                own = raw.take(workloads[users], axis=0)
+                best = np.maximum(highest(own - excluded.take(users, axis=0)), 1)
+                totals[users] += weight * np.floor(SCORE_MAX * own / best)
+        self._spread.add(totals, orders, workloads, included, excluded)
         self._affinity.add(totals, orders, workloads, excluded)
         totals -= excluded * _FAR
 
 
-def _image_scores(scope: Scope, sizes: Sequence[int]) -> npt.NDArray[np.int16]:
-    """Return [joins, W, N]. An image counts for less as nodes without it join."""
-    ledger = scope.ledger
-    scores = np.zeros((len(sizes), len(scope.workloads), len(scope.rows)), np.int16)
-    if any(node.images for node in ledger.nodes[scope.existing :]):
-        raise NotModelledError
-    for number, workload in enumerate(scope.workloads):
-        for joins, size in enumerate(sizes):
-            by_set = image_scores(workload.info.preferences.images, ledger, max(size, 1))
-            if not by_set.any():
-                break
-            scores[joins, number] = by_set[ledger.imageset[scope.rows]]
-    return scores
+class _Images:
+    """ImageLocality. An image counts for less as nodes without it join."""
+
+    def __init__(self, scope: Scope, weight: int) -> None:
+        ledger, lists = scope.ledger, [w.info.preferences.images for w in scope.workloads]
+        if any(node.images for node in ledger.nodes[scope.existing :]):
+            raise NotModelledError
+        sets, self._set_of = np.unique(ledger.imageset[scope.rows], return_inverse=True)
+        sizes = np.arange(scope.existing, ledger.count + 1).clip(min=1)
+        # The images that score nowhere share the first table.
+        tables, numbers = [np.zeros((len(sizes), len(sets)), np.int16)], dict.fromkeys(lists, 0)
+        for images in numbers:
+            if image_scores(images, ledger, sizes[0])[sets].any():
+                if len(tables) * tables[0].size > _IMAGE_CELLS_MAX:
+                    raise NotModelledError
+                numbers[images] = len(tables)
+                scores = image_scores(images, ledger, sizes[:, None])[:, sets]
+                tables.append((weight * scores).astype(np.int16))
+        self._tables, self._table_of = np.array(tables), np.array([numbers[i] for i in lists])
+
+    def add(self, totals: Float32, workloads: Rows, joined: Rows) -> None:
+        if len(self._tables) > 1:
+            totals += self._tables[self._table_of[workloads], joined].take(self._set_of, axis=1)
 
 
 class _Spread:
@@ -145,32 +158,33 @@ class _Spread:
                 offsets[number] += has_label[rows] * (constraint.max_skew - 1)
         self.counters = [Counter(scope.domains(_spread_key(key)), terms[key]) for key in terms]
         self._weight = np.float32(weight)
+        self._logs = np.log(np.arange(len(rows) + 1) + 2.0).astype(np.float32)
         # The half makes the sum round to the nearest integer.
         self._offsets = offsets + np.float32(0.5)
         self._is_scored = None if is_scored.all() else is_scored
 
     def add(
-        self, totals: Float32, orders: Rows, workloads: Rows, feasible: Bool, excluded: Float32
+        self, totals: Float32, orders: Rows, workloads: Rows, included: Float32, excluded: Float32
     ) -> None:
         if not self.counters:
             return
         if self._is_scored is not None:
-            feasible = feasible & self._is_scored[workloads]
-            excluded = ~feasible * _FAR
-        raw = self._offsets[workloads]
+            included = included * self._is_scored[workloads]
+            excluded = _FAR - included * _FAR
+        raw = self._offsets.take(workloads, axis=0)
         for counter in self.counters:
-            counts = counter.read_all(orders, workloads).astype(np.float32)
-            counts *= np.log(counter.domains.count(feasible) + 2.0).astype(np.float32)[:, None]
+            counts = counter.read_all(orders, workloads)
+            counts *= self._logs[counter.domains.count(included).astype(np.intp)][:, None]
             raw += counter.domains.by_node(counts)
         np.floor(raw, out=raw)
-        highest = (raw - excluded).max(axis=1, keepdims=True, initial=1)
-        lowest = (raw + excluded).min(axis=1, keepdims=True)
-        scores = np.subtract(highest + lowest, raw, out=raw)
+        most = np.maximum(highest(raw * included), 1)
+        least = -highest(-raw - excluded)
+        scores = np.subtract(most + least, raw, out=raw)
         scores *= SCORE_MAX
-        scores /= highest
+        scores /= most
         np.floor(scores, out=scores)
         scores *= self._weight
-        totals += scores if self._is_scored is None else scores * feasible
+        totals += scores if self._is_scored is None else scores * included
 
 
 def _spread_key(key: str) -> str | None:
@@ -211,12 +225,12 @@ class _Affinity:
     def add(self, totals: Float32, orders: Rows, workloads: Rows, excluded: Float32) -> None:
         if not len(some := self._has_terms[workloads].nonzero()[0]):
             return
-        raw, excluded = self._start[workloads[some]], excluded[some]
+        orders, workloads = orders[some], workloads[some]
+        raw, excluded = self._start.take(workloads, axis=0), excluded.take(some, axis=0)
         for counter in self.counters:
-            users, _, counts = counter.read(orders[some], workloads[some])
-            raw[users] += counter.domains.by_node(counts).astype(np.float32)
-        lowest = (raw + excluded).min(axis=1, keepdims=True)
-        span = ((raw - excluded).max(axis=1, keepdims=True) - lowest).clip(min=1)
+            raw += counter.domains.by_node(counter.read_all(orders, workloads))
+        lowest = -highest(-raw - excluded)
+        span = np.maximum(highest(raw - excluded) - lowest, 1)
         # Double precision, in which the scheduler's rounding errors are reproduced.
         scores = np.floor(SCORE_MAX * ((raw - lowest) / span.astype(np.float64)))
         totals[some] += self._weight * scores.astype(np.float32)

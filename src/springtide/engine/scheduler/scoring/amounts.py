@@ -11,18 +11,23 @@ import numpy as np
 
 from springtide.base.resource_names import CPU, MEMORY, is_scalar_resource
 from springtide.engine.scheduler.framework.interface import RowSelection
-from springtide.model.columns import Int64
+from springtide.model.columns import Float64, Int64
 from springtide.model.ledger import Ledger
 from springtide.model.plugin_arguments import ResourceSpec
 from springtide.model.resources import Amounts
 
+Quantities = Int64 | Float64
+
 
 class ScoredResource(msgspec.Struct, frozen=True, kw_only=True):
-    """One resource's allocatable and used amounts, and the pod's request."""
+    """One resource's allocatable and used amounts by row, and the pod's request.
 
-    allocatable: Int64
-    used: Int64
-    requested: int | Int64
+    With a column of requests, the scores have a row for each of these.
+    """
+
+    allocatable: Quantities
+    used: Quantities
+    requested: int | Float64
     weight: int
 
 
@@ -61,6 +66,12 @@ def nonzero_amounts(
 _DEFAULT_REQUEST_INDEX = {CPU: 0, MEMORY: 1}
 
 
-def or_one(amounts: Int64) -> Int64:
+def or_one(amounts: Quantities) -> Quantities:
     """Return a safe divisor. Callers ignore the rows where the amount is 0."""
     return np.maximum(amounts, 1)
+
+
+def quotient(dividend: Quantities, divisor: Quantities) -> Float64:
+    """Return what `//` does for dividends below 2**53, several times as fast."""
+    result: Float64 = np.floor(dividend / or_one(divisor))
+    return result

@@ -18,7 +18,7 @@ from springtide.engine.scheduler.scoring.interface import (
     unnormalized,
 )
 from springtide.engine.scheduler.scoring.pod_info import ScoringPodInfo
-from springtide.model.columns import Bool, Float64, Int64
+from springtide.model.columns import Bool, Float64
 from springtide.model.ledger import Ledger
 from springtide.model.plugin_arguments import ResourceSpec
 
@@ -39,29 +39,36 @@ class BalancedAllocation:
         if not any(requested.get(resource.name) for resource in self._resources):
             return UNSCORED
         amounts = list(actual_amounts(self._resources, requested, ledger, selected))
-        return unnormalized(balance_scores(amounts, len(selected.rows)))
+        return unnormalized(balance_scores(amounts, len(selected.rows)).astype(np.int64))
 
 
-def balance_scores(amounts: Sequence[ScoredResource], rows: int) -> Int64:
+def balance_scores(amounts: Sequence[ScoredResource], rows: int) -> Float64:
     if len(amounts) < PAIR:
-        return np.full(rows, HALF + HALF // 2, np.int64)
-    allocatable = np.array([amount.allocatable for amount in amounts])[:, None]
-    used = np.array([(amount.used + amount.requested, amount.used) for amount in amounts])
-    counted = allocatable != 0
-    fractions = np.minimum(used / or_one(allocatable), 1.0) * counted
-    after, before = ((1 - _deviation(fractions, counted)) * SCORE_MAX).astype(np.int64)
-    scores: Int64 = HALF + (HALF + after - before) // 2
+        return np.full(rows, float(HALF + HALF // 2))
+    counted = [amount.allocatable != 0 for amount in amounts]
+    totals = [(amount, or_one(amount.allocatable)) for amount in amounts]
+    before = _balance([np.minimum(item.used / total, 1.0) for item, total in totals], counted)
+    after = [np.minimum((item.used + item.requested) / total, 1.0) for item, total in totals]
+    scores: Float64 = np.floor((_balance(after, counted) + (3 * HALF - before)) * 0.5)
     return scores
 
 
-def _deviation(fractions: Float64, counted: Bool) -> Float64:
-    """Return the standard deviation of the utilizations of the resources, the first axis."""
+def _balance(fractions: Sequence[Float64], counted: Sequence[Bool]) -> Float64:
+    balance: Float64 = np.floor((1 - _deviation(fractions, counted)) * SCORE_MAX)
+    return balance
+
+
+def _deviation(utilizations: Sequence[Float64], included: Sequence[Bool]) -> Float64:
+    """Return the standard deviation of the utilizations of the included resources."""
     # For two values it is half their difference, which has less rounding error.
-    if len(fractions) == PAIR:
-        of_two: Float64 = np.abs(fractions[0] - fractions[1]) * (counted[0] & counted[1]) / PAIR
+    if len(utilizations) == PAIR:
+        half = (included[0] & included[1]) / PAIR
+        of_two: Float64 = np.abs(utilizations[0] - utilizations[1]) * half
         return of_two
-    count = counted.sum(axis=0)
+    values, flags = np.split(np.array(np.broadcast_arrays(*utilizations, *included)), 2)
+    fractions, counted, count = values * flags, flags != 0, flags.sum(axis=0)
     span = fractions.max(axis=0) - np.where(counted, fractions, 1.0).min(axis=0)
     distances = (fractions - sum(fractions) / or_one(count)) * counted
     general = np.sqrt(sum(distances * distances) / or_one(count))
-    return np.where(count == PAIR, span / PAIR, general)
+    deviation: Float64 = np.where(count == PAIR, span / PAIR, general)
+    return deviation

@@ -39,16 +39,16 @@ class ImageLocality:
         return unnormalized(scores.take(ledger.imageset[selected.cells]))
 
 
-def image_scores(images: Sequence[str], ledger: Ledger, node_count: int) -> Int64:
-    """Return the score of each distinct image set in a cluster of this size."""
-    totals: Int64 = np.zeros(len(ledger.imagesets), np.int64)
+def image_scores(images: Sequence[str], ledger: Ledger, node_count: int | Int64) -> Int64:
+    """Return the score of each distinct image set in a cluster of this size, or of a column of sizes."""
+    totals: Int64 = np.zeros((*np.shape(node_count)[:1], len(ledger.imagesets)), np.int64)
     index = _image_index(ledger.imagesets)
     nodes = np.bincount(ledger.imageset[: ledger.count], minlength=len(ledger.imagesets))
     for name in images:
         sets, sizes = index.lookup(_full_name(name))
         if len(sets):
             spread = int(nodes[sets].sum()) / node_count
-            totals[sets] += (sizes * spread).astype(np.int64)
+            totals[..., sets] += (sizes * spread).astype(np.int64)
     highest = BYTES_MAX * max(len(images), 1)
     scores: Int64 = SCORE_MAX * (np.clip(totals, BYTES_MIN, highest) - BYTES_MIN)
     return scores // (highest - BYTES_MIN)

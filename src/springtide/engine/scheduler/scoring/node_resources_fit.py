@@ -11,11 +11,17 @@ import numpy as np
 
 from springtide.engine.scheduler.framework.interface import RowSelection
 from springtide.engine.scheduler.framework.nonzero_requests import nonzero_requests
-from springtide.engine.scheduler.scoring.amounts import ScoredResource, nonzero_amounts, or_one
+from springtide.engine.scheduler.scoring.amounts import (
+    Quantities,
+    ScoredResource,
+    nonzero_amounts,
+    or_one,
+    quotient,
+)
 from springtide.engine.scheduler.scoring.interface import SCORE_MAX, ScoreResult, unnormalized
 from springtide.engine.scheduler.scoring.piecewise_linear import PiecewiseLinear, round_half_up
 from springtide.engine.scheduler.scoring.pod_info import ScoringPodInfo
-from springtide.model.columns import Int64
+from springtide.model.columns import Float64, Int64
 from springtide.model.ledger import Ledger
 from springtide.model.plugin_arguments import CapacityRatio, ScoringStrategy
 
@@ -23,7 +29,7 @@ LEAST_ALLOCATED: Final = "LeastAllocated"
 MOST_ALLOCATED: Final = "MostAllocated"
 RATIO: Final = "RequestedToCapacityRatio"
 
-ResourceScorer: TypeAlias = Callable[[Sequence[ScoredResource], int], Int64]
+ResourceScorer: TypeAlias = Callable[[Sequence[ScoredResource], int], Quantities]
 """Maps resources and a row count to one score per row."""
 
 
@@ -37,7 +43,7 @@ class NodeResourcesFitScore:
     def score(self, info: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
         requested = nonzero_requests(info.base.spec)
         amounts = list(nonzero_amounts(self._resources, requested, ledger, selected))
-        return unnormalized(self._score_function(amounts, len(selected.rows)))
+        return unnormalized(self._score_function(amounts, len(selected.rows)).astype(np.int64))
 
 
 def resource_scorer(strategy: ScoringStrategy) -> ResourceScorer:
@@ -48,41 +54,41 @@ def resource_scorer(strategy: ScoringStrategy) -> ResourceScorer:
     return lambda amounts, rows: _average(score_one, amounts, rows)
 
 
-def _least_allocated(needed: Int64, allocatable: Int64) -> Int64:
-    free: Int64 = np.maximum(allocatable - needed, 0)
-    return free * SCORE_MAX // or_one(allocatable)
+def _least_allocated(amount: ScoredResource) -> Float64:
+    free = np.maximum(amount.allocatable - amount.used - amount.requested, 0)
+    return quotient(free * SCORE_MAX, amount.allocatable)
 
 
-def _most_allocated(needed: Int64, allocatable: Int64) -> Int64:
-    return np.minimum(needed, allocatable) * SCORE_MAX // or_one(allocatable)
+def _most_allocated(amount: ScoredResource) -> Float64:
+    needed = np.minimum(amount.used + amount.requested, amount.allocatable)
+    return quotient(needed * SCORE_MAX, amount.allocatable)
 
 
-_BY_TYPE: Final[Mapping[str, Callable[[Int64, Int64], Int64]]] = {
+_BY_TYPE: Final[Mapping[str, Callable[[ScoredResource], Float64]]] = {
     LEAST_ALLOCATED: _least_allocated,
     MOST_ALLOCATED: _most_allocated,
 }
 
 
 def _average(
-    score_one: Callable[[Int64, Int64], Int64], amounts: Sequence[ScoredResource], rows: int
-) -> Int64:
-    """Return the weighted mean over the resources that a row has."""
-    sums: Int64 = np.zeros(rows, np.int64)
-    weights: Int64 = np.zeros(rows, np.int64)
+    score_one: Callable[[ScoredResource], Float64], amounts: Sequence[ScoredResource], rows: int
+) -> Float64:
+    """Return the weighted mean over the resources that a row has. The others score 0."""
+    sums: Float64 = np.zeros(rows)
+    weights: Float64 = np.zeros(rows)
     for amount in amounts:
-        weight = (amount.allocatable != 0) * amount.weight
-        sums += weight * score_one(amount.used + amount.requested, amount.allocatable)
-        weights += weight
-    return sums // or_one(weights)
+        sums = sums + amount.weight * score_one(amount)
+        weights = weights + amount.weight * np.sign(amount.allocatable)
+    return quotient(sums, weights)
 
 
 def _by_curve(curve: PiecewiseLinear, amounts: Sequence[ScoredResource], rows: int) -> Int64:
     """Return the weighted mean over the resources with a non-zero score."""
-    sums: Int64 = np.zeros(rows, np.int64)
-    weights: Int64 = np.zeros(rows, np.int64)
+    sums: Quantities = np.zeros(rows)
+    weights: Quantities = np.zeros(rows)
     for amount in amounts:
-        scores = curve.at(amount.used + amount.requested, amount.allocatable)
-        weight = np.where((amount.allocatable == 0) | (scores == 0), 0, amount.weight)
-        sums += weight * scores
-        weights += weight
+        needed, allocatable = amount.used + amount.requested, amount.allocatable
+        scores = curve.at(needed.astype(np.int64), allocatable.astype(np.int64))
+        weight = np.where((allocatable == 0) | (scores == 0), 0, amount.weight)
+        sums, weights = sums + weight * scores, weights + weight
     return round_half_up(sums / or_one(weights))
