@@ -108,6 +108,13 @@ class FleetProgram:
         """Give the integer search a solution to start from."""
         self._highs.setSolution(len(columns), columns, np.asarray(values, float))
 
+    def branch_plainly(self) -> None:
+        """Leave out the parts of the integer search whose work the limit on branches does not bound."""
+        for heuristic in ("rins", "rens", "root_reduced_cost"):
+            self._highs.setOptionValue(f"mip_heuristic_run_{heuristic}", False)  # noqa: FBT003
+        self._highs.setOptionValue("mip_allow_restart", False)  # noqa: FBT003
+        self._highs.setOptionValue("mip_pscost_minreliable", 0)
+
     def solve(self, timeout_s: float) -> Solution:
         """Return the best that HiGHS finds in this time."""
         highs = self._highs

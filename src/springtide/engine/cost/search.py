@@ -140,6 +140,7 @@ class _Search:
         promising = self._by_waste(list(self._pool.values()))[:_COLUMNS_MAX]
         patterns = list(dict.fromkeys([*start_counts, *promising]))
         program = FleetProgram(self._problem, is_integer=True)
+        program.branch_plainly()
         columns = _add_patterns(program, patterns, self._problem.demand)
         if start:
             program.suggest(columns, [start_counts[pattern] for pattern in patterns])
