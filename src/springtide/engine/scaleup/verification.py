@@ -59,8 +59,6 @@ TRIM_CYCLES: Final = 1_000
 """Proving a smaller plan costs as much as the first proof, so large plans get few tries or none."""
 PODS_PER_BUDGET: Final = 2_000
 """A component gets the predictor's cycles once more for this many pods."""
-MIXES_AT_ONCE: Final = 2
-"""The first mix often fails, and the second seldom."""
 ROUNDS_MAX: Final = 64
 SPARE_NODES_MIN: Final = 4
 """A plan may get this many spare nodes, or as many as it has. More is a reason to pack instead."""
@@ -271,8 +269,8 @@ class _ComponentVerifier:
     def _balanced(self, packed: ScaleUpPlan, trials: Trials) -> ScaleUpPlan | None:
         """Return a plan with equal nodes in the zones that the pods spread over."""
         mixes = list(balanced_mixes(packed, self.inputs, self._plain))
-        for start in range(0, len(mixes), MIXES_AT_ONCE):
-            some = mixes[start : start + MIXES_AT_ONCE]
+        # The first mix often fails, so the second shares its run.
+        for some in (mixes[:2], *([mix] for mix in mixes[2:])):
             first = trials.first_to_pass([Candidate(self._nodes(mix)) for mix in some])
             if first is not None:
                 return self._trim(some[first], trials, is_balanced=True)

@@ -110,7 +110,7 @@ class Resources:
             self._weights.get(NodeResourcesFitScore.name, 0) * fit
             + self._weights.get(BalancedAllocation.name, 0) * balance
         ).astype(np.int16)
-        result: Scores = ((scores - NO_FIT) * fits + NO_FIT).T
+        result: Scores = ((scores - NO_FIT) * fits + NO_FIT).T.copy()
         return result
 
     def _scored(self, specs: Sequence[ResourceSpec], requests: Int64) -> list[_Scored]:
