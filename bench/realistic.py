@@ -1,9 +1,10 @@
-"""CPU of the reports and of the autoscaler on a production-like cluster, against only loading it.
+"""CPU of the reports and of the autoscaler on production-like clusters, against only loading them.
 
-    python -m bench.realistic [--nodes N] [--seed N] [--repeat N]
+    python -m bench.realistic [--nodes N] [--seed N ...] [--repeat N]
 
-`realistic_cluster.py` describes the cluster. `consolidate` gets it at night, and all others at the
-daily peak. The budgets are for the default number of nodes, and for any seed.
+`realistic_cluster.py` describes the clusters. `consolidate` gets them at night, and all others at the
+daily peak. A figure is the median of the seeds; `why`, `ui` and the autoscaler get only the last one.
+The budgets are for the default number of nodes.
 """
 
 import argparse
@@ -19,106 +20,122 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from pathlib import Path
+from statistics import median
 from typing import NamedTuple, TypeVar
 
 from bench import realistic_cluster
-from bench.baseline import CURRENT
+from bench.baseline import executables
 from bench.figure import Figure
 from bench.large_cluster import LOAD
 from bench.realistic_cluster import ZONE, Json, Work
 from bench.run import print_figures
 from bench.subprocesses import run_command
 
-NODES, SMALL_NODES, SEED, REPEAT = 1000, 100, 11, 3
+NODES, SMALL_NODES, SEEDS, REPEAT = 1000, 100, (1, 2, 3, 7, 11), 2
 GROUP = "eks.amazonaws.com/nodegroup"
 ResultT = TypeVar("ResultT")
 
 
 class Run(NamedTuple):
-    """The least CPU time of a command, that of loading its input, and what it printed."""
+    """The least CPU time of a command, that of loading its input, and the figures of its report."""
 
     cpu_s: float
     load_s: float
     peak_mib: float
-    output: bytes = b""
-
-    def figure(self, name: str, note: str = "") -> Figure:
-        times = f"{self.cpu_s:.1f} s / {self.load_s:.1f} s of CPU"
-        memory = f"{self.peak_mib:.0f} MiB" if self.peak_mib else ""
-        state = "incomplete" if self.is_incomplete else ""
-        note = "; ".join(filter(None, (times, memory, note, state)))
-        return Figure(f"{name} vs load", self.cpu_s / self.load_s, "times", note)
-
-    @property
-    def report(self) -> Json:
-        return json.loads(self.output or "{}")
-
-    @property
-    def is_incomplete(self) -> bool:
-        report = self.report
-        is_blocked = any(problem.get("isBlocking") for problem in report.get("problems", ()))
-        return is_blocked or report.get("optimization", {}).get("isTimedOut", False)
+    summary: dict[str, float]
 
 
 def measure() -> Iterator[Figure]:
-    return figures(NODES, SEED, REPEAT)
+    return figures(NODES, SEEDS, REPEAT)
 
 
-def figures(nodes: int, seed: int, repeat: int) -> Iterator[Figure]:
-    with tempfile.TemporaryDirectory() as name:
-        folder, runs = Path(name), []
-        peak, night, small = (folder / f"{name}.json" for name in ("peak", "night", "small"))
-        # This process must stay small, because commands inherit its peak memory.
-        _in_new_process(_write_dump, peak, nodes, seed)
-        _in_new_process(partial(_write_dump, is_night=True), night, nodes, seed)
-        _in_new_process(_write_dump, small, SMALL_NODES, seed)
-        job = folder / "job.json"
+def figures(nodes: int, seeds: Sequence[int], repeat: int) -> Iterator[Figure]:
+    runs: dict[str, dict[str, list[Run]]] = defaultdict(lambda: defaultdict(list))
+    with tempfile.TemporaryDirectory() as temporary:
+        folder = Path(temporary)
+        peak, night, small, job = (folder / f"{n}.json" for n in ("peak", "night", "small", "job"))
         job.write_text(json.dumps(_job()))
-
-        def run(command: str, dump: Path, *flags: str) -> Run:
-            runs.append(_run([CURRENT, command, "-f", str(dump), *flags], dump, repeat))
-            return runs[-1]
-
-        result = run("why", peak, "-f", str(job), "-o", "json")
-        yield result.figure("why -f job", f"{nodes:,} nodes, seed {seed}")
-        yield run("why", peak, "-o", "json").figure("why")
-        result = run("plan", peak, "-o", "json")
-        yield result.figure("plan", _describe_plan(result.report))
-        result = run("plan", small, "-o", "json")
-        yield result.figure("plan on 100 nodes", _describe_plan(result.report))
-        result = run("plan", peak, "--optimize", "cost", "-o", "json")
-        yield result.figure("plan --optimize", _describe_plan(result.report))
-        search = result.report["optimization"]
-        note = f"bound {search['lowerBound']:,.2f}; greedy {search['greedyPrice']:,.2f}"
-        yield Figure("plan --optimize, gap", 100 * search["gap"], "%", note)
-        result = run("consolidate", night, "-o", "json")
-        yield result.figure("consolidate", f"{len(result.report['removable'])} nodes removable")
-        yield run("ui", peak, "--export", str(folder / "report.html")).figure("ui --export")
-        yield Figure("memory", max(run.peak_mib for run in runs), "MiB", "peak RSS of any command")
-        incomplete = sum(run.is_incomplete for run in runs)
-        yield Figure("incomplete", incomplete, "reports", "or timed out; skipped work is no speed")
-
+        cases = {
+            "why -f job": (peak, "why", "-f", str(job), "-o", "json"),
+            "plan": (peak, "plan", "-o", "json"),
+            "plan on 100 nodes": (small, "plan", "-o", "json"),
+            "plan --optimize": (peak, "plan", "--optimize", "cost", "-o", "json"),
+            "consolidate": (night, "consolidate", "-o", "json"),
+        }
+        last_cases = {
+            "why": (peak, "why", "-o", "json"),
+            "ui --export": (peak, "ui", "--export", str(folder / "report.html")),
+        }
+        for seed in seeds:
+            # This process must stay small, because commands inherit its peak memory.
+            _in_new_process(_write_dump, peak, nodes, seed)
+            _in_new_process(partial(_write_dump, is_night=True), night, nodes, seed)
+            _in_new_process(_write_dump, small, SMALL_NODES, seed)
+            for name, (dump, *arguments) in (
+                cases | last_cases if seed == seeds[-1] else cases
+            ).items():
+                for label, run in _run(arguments, dump, repeat).items():
+                    runs[label][name].append(run)
         loops = [(_load_s(peak), *_in_new_process(_loop, peak)) for _ in range(repeat)]
-        load_s, cpu_s, added = map(min, zip(*loops, strict=True))
-        yield Run(cpu_s, load_s, 0).figure("autoscaler loop", f"{added} nodes requested")
+    for name in runs["current"]:
+        for label, own in runs.items():
+            yield _ratio(name if label == "current" else f"{name}, {label},", own[name])
+    gaps = [100 * run.summary["gap"] for run in runs["current"]["plan --optimize"]]
+    yield Figure("plan --optimize, gap", median(gaps), "%", _by_seed(gaps))
+    current = [run for own in runs["current"].values() for run in own]
+    yield Figure("memory", max(run.peak_mib for run in current), "MiB", "peak RSS of any command")
+    incomplete = sum(run.summary["incomplete"] for run in current)
+    yield Figure("incomplete", incomplete, "reports", "or timed out; skipped work is no speed")
+    load_s, cpu_s, added = map(min, zip(*loops, strict=True))
+    note = f"{cpu_s:.1f} s / {load_s:.1f} s of CPU; {added} nodes requested"
+    yield Figure("autoscaler loop vs load", cpu_s / load_s, "times", note)
 
 
-def _run(command: Sequence[str], dump: Path, repeat: int) -> Run:
-    """Alternate between loading and the command, so that both see the same machine."""
-    loads, costs, output = [], [], dump.with_name("output")
+def _ratio(name: str, runs: Sequence[Run]) -> Figure:
+    ratios = [run.cpu_s / run.load_s for run in runs]
+    notes = [_by_seed(ratios), f"load {median(run.load_s for run in runs):.1f} s"]
+    notes += (
+        " ".join((key, *(f"{run.summary[key]:g}" for run in runs)))
+        for key in ("price", "orders", "held", "removable")
+        if any(run.summary[key] for run in runs)
+    )
+    return Figure(f"{name} vs load", median(ratios), "times", "; ".join(notes))
+
+
+def _by_seed(values: Sequence[float]) -> str:
+    return "by seed " + " ".join(f"{value:.2f}" for value in values)
+
+
+def _run(arguments: Sequence[str], dump: Path, repeat: int) -> dict[str, Run]:
+    """Alternate between loading and the executables, so that all see the same machine."""
+    loads, costs, output, summaries = [], defaultdict(list), dump.with_name("output"), {}
     for _ in range(repeat):
         loads.append(_load_s(dump))
-        with output.open("wb") as file:
-            costs.append(run_command(command, file))
-    return Run(min(costs).cpu_s, min(loads), min(costs).peak_mib, output.read_bytes())
+        for label, program in executables().items():
+            with output.open("wb") as file:
+                costs[label].append(run_command([program, *arguments, "-f", str(dump)], file))
+            summaries[label] = _summary(json.loads(output.read_bytes() or "{}"))
+    return {
+        label: Run(min(own).cpu_s, min(loads), min(own).peak_mib, summaries[label])
+        for label, own in costs.items()
+    }
+
+
+def _summary(report: Json) -> dict[str, float]:
+    scheduling, search = report.get("scheduling", {}), report.get("optimization", {})
+    is_blocked = any(problem.get("isBlocking") for problem in report.get("problems", ()))
+    return {
+        "price": report.get("price", 0),
+        "orders": scheduling.get("orders", 0),
+        "held": scheduling.get("shareHeld", 0),
+        "removable": len(report.get("removable", ())),
+        "gap": search.get("gap", 0),
+        "incomplete": is_blocked or search.get("isTimedOut", False),
+    }
 
 
 def _load_s(dump: Path) -> float:
     return run_command([sys.executable, "-c", LOAD, str(dump), ""]).cpu_s
-
-
-def _describe_plan(report: Json) -> str:
-    return f"{report['pending']} pods pending; {report.get('price', 0):,.2f} per hour"
 
 
 def _in_new_process(call: Callable[..., ResultT], *arguments: object) -> ResultT:
@@ -173,7 +190,7 @@ def _loop(dump: Path) -> tuple[float, int]:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--nodes", type=int, default=NODES, help="default: %(default)s")
-    parser.add_argument("--seed", type=int, default=SEED, help="default: %(default)s")
+    parser.add_argument("--seed", type=int, nargs="+", default=SEEDS, help="default: %(default)s")
     parser.add_argument("--repeat", type=int, default=REPEAT, help="default: %(default)s")
     options = parser.parse_args()
     if options.nodes < SMALL_NODES or options.repeat < 1:

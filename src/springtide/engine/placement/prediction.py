@@ -3,7 +3,8 @@
 The scheduler takes one pod at a time and never revises a choice, so pods that could be packed may
 still stay pending. The outcome depends on the order in which pods and new nodes arrive, and on ties,
 which it breaks at random. Unless `always_fit` settles the question, scheduling is replayed: first in
-the orders that tend to fail, then in random ones. The seed is fixed, so results are repeatable.
+the orders that tend to fail, then in random ones. An order's number fixes it, so results are
+repeatable.
 
 `lockstep` replays many orders at once. For what it does not model, `_Replay` runs the plugins
 themselves, one order at a time.
@@ -118,9 +119,9 @@ class Replays(msgspec.Struct, frozen=True, kw_only=True):
     def share_held(self) -> float:
         return 1 - self.failed / self.orders if self.orders else 1.0
 
-    def holds(self, tolerance: float) -> bool:
-        """Return whether the check is complete, and at most this share of its orders has failed."""
-        return not self.worst or (self.worst.is_complete and self.failed <= tolerance * self.orders)
+    @property
+    def is_complete(self) -> bool:
+        return self.worst is None or self.worst.is_complete
 
     def plus(self, batch: Batch) -> "Replays":
         worst, most = self.worst, max(batch.pending, default=0)

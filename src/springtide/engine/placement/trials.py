@@ -34,7 +34,10 @@ _Key = frozenset[tuple[str, AddNode]]
 
 
 class Candidate(NamedTuple):
-    """A long shot gets a few orders before it gets a screen."""
+    """A long shot gets a glance before its screen: a few orders, of which two reject it.
+
+    So does a candidate whose nodes are among those of one that has failed.
+    """
 
     nodes: NewNodes
     is_long_shot: bool = False
@@ -105,7 +108,7 @@ class Trials:
             return Replays()
         tolerance = self._tolerance if nodes else 0
         replays = self._in_new_orders(nodes, tolerance, is_doubtful=not trial.is_screened)
-        if not replays.holds(tolerance):
+        if not replays.is_complete or replays.failed > tolerance * replays.orders:
             trial.replays, trial.failure = replays, replays.worst
             self._learn(replays)
             # Its neighbours passed their screens without these orders, and would be checked next.
@@ -119,9 +122,6 @@ class Trials:
 
     def known_failure(self, nodes: NewNodes) -> Prediction | None:
         return self._trial(nodes).failure
-
-    def reject(self, nodes: NewNodes, failure: Prediction) -> None:
-        self._trial(nodes).failure = failure
 
     def measure(self, nodes: NewNodes) -> Replays:
         """Replay a whole check in new orders, which decide nothing."""
@@ -198,7 +198,8 @@ class Trials:
                 trial.replays = trial.replays.plus(batch)
                 if LIKELY in batch.numbers:
                     trial.likely = batch.outcome(batch.numbers.index(LIKELY))
-                if trial.replays.failed > (allowed if trial.nodes else 0):
+                fails_likely = trial.likely is not None and not trial.likely.fits
+                if fails_likely or trial.replays.failed > (allowed if trial.nodes else 0):
                     trial.failure = trial.replays.worst
                     break
             trial.numbers.update(numbers)

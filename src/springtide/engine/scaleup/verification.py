@@ -2,7 +2,8 @@
 
 The planner packs pods, but nothing makes the scheduler follow it. Whenever a replay leaves pods
 pending, the planner runs again from that state, as an autoscaler would, and the larger plan is
-checked anew. Spare nodes can draw pods away from other new nodes, so the plan that holds is trimmed.
+screened. Spare nodes can draw pods away from other new nodes, so the plan that passes is trimmed.
+Only the result gets a whole check; if that fails, the search resumes.
 Pods that something else places keep their planned nodes. Each component is checked alone.
 """
 
@@ -56,7 +57,7 @@ TOLERANCE: Final = 0.01
 TOLERANCE_PODS_MIN: Final = 16
 """A component with fewer pods, or without a new node, must hold in every order that is replayed."""
 TRIM_CYCLES: Final = 1_000
-"""Proving a smaller plan costs as much as the first proof, so large plans get few tries or none."""
+"""For one search for a cheaper plan. A run takes a cycle for each pod, so large plans get none."""
 PODS_PER_BUDGET: Final = 2_000
 """A component gets the predictor's cycles once more for this many pods."""
 ROUNDS_MAX: Final = 64
@@ -154,6 +155,7 @@ class _ComponentVerifier:
         self._overlay = predictor.overlay
         self._verified: list[tuple[ScaleUpPlan, VerifiedPlan]] = []
         self._additions: dict[Hashable, AddNode] = {}
+        """One function for each new node with its pods, by which plans are seen to share it."""
         templates = [
             sized.template for sized in inputs.groups if isinstance(sized.template, NodeTemplate)
         ]
@@ -168,7 +170,6 @@ class _ComponentVerifier:
         result = next((result for known, result in self._verified if known == packed), None)
         if result is None:
             self._predictor.cycles_left = self._cycles_max
-            self._additions.clear()
             with self._overlay.trial():
                 self._hold_others(packed)
                 result = self._verify(self._with_unschedulable(packed))
@@ -177,7 +178,6 @@ class _ComponentVerifier:
 
     def fits(self, packed: ScaleUpPlan, predictor: SchedulerPredictor) -> bool:
         pods = self._plain_pods(packed)
-        self._additions.clear()
         with self._overlay.trial():
             self._hold_others(packed)
             return not predictor.find_failure(pods, new_nodes=[*self._nodes(packed).values()])
@@ -188,26 +188,31 @@ class _ComponentVerifier:
         result = VerifiedPlan(plan=packed, packed=packed, pods=pods)
         outcome, replays = self._check(packed, trials)
         if outcome.fits:
-            return _with_share(
-                replace(result, plan=self._with_placements(packed, outcome)), replays
-            )
+            placed = self._with_placements(packed, outcome)
+            return _with_share(replace(result, plan=placed), replays)
         result = replace(result, at_risk=outcome.pending)
         while isinstance(best := self._search(packed, outcome, trials), ScaleUpPlan):
-            likely, replays = self._check(best, trials)
-            if not likely.fits:
-                continue
-            if replays.failed > 1:
-                # The search ends on the first plan that is lucky enough, which flatters its share.
-                again = self._measure(best, trials)
-                replays = again if again.failed and again.holds(1) else replays
-            best = _with_dropped_groups(self._with_placements(best, likely), packed)
-            at_risk = result.at_risk if best.spare_nodes else ()
-            return _with_share(replace(result, plan=best, at_risk=at_risk), replays)
+            likely, passed = self._check(best, trials)
+            if likely.fits:
+                best = _with_dropped_groups(self._with_placements(best, likely), packed)
+                result = replace(
+                    result, plan=best, at_risk=result.at_risk if best.spare_nodes else ()
+                )
+                return _with_share(result, self._without_luck(best, passed, trials))
         result = replace(result, is_reliable=False, is_cut_off=best is _Failure.CUT_OFF)
         if not result.at_risk:
             return replace(result, share_held=0.0, unsure=frozenset(pod.uid for pod in pods))
-        replays = self._measure(packed, trials)
+        if not (replays.failed and replays.orders >= replays.wanted):
+            replays = self._measure(packed, trials)
         return _with_share(replace(result, unsure=self._unsure(result, replays)), replays)
+
+    def _without_luck(self, chosen: ScaleUpPlan, passed: Replays, trials: Trials) -> Replays:
+        """Measure a plan again that passed narrowly, because the search ends on a lucky check."""
+        if passed.failed <= 1:
+            return passed
+        again = self._measure(chosen, trials)
+        # Orders that are known to fail stay in the report.
+        return again if again.failed and again.is_complete else passed
 
     def _search(
         self, packed: ScaleUpPlan, outcome: Prediction, trials: Trials
@@ -225,7 +230,7 @@ class _ComponentVerifier:
 
     def _unsure(self, result: VerifiedPlan, replays: Replays) -> frozenset[str]:
         """Return the UIDs of the pods that were left pending, and of all that are like them."""
-        if replays.worst and not replays.worst.is_complete:
+        if not replays.is_complete:
             return frozenset(pod.uid for pod in result.pods)
         tables, classify = self.inputs.tables, self.inputs.classifier.classify
         shapes = {p.uid: (tables.shared_class(classify(p)), p.spec.priority) for p in result.pods}
@@ -326,8 +331,6 @@ class _ComponentVerifier:
         if current.spare_nodes or uses_existing or planned < len(pods):
             likely = trials.likely(nodes)
             if likely.is_complete or planned < len(pods):
-                if not likely.fits:
-                    trials.reject(nodes, likely)
                 return likely, replays
         return Prediction(), replays
 
@@ -345,7 +348,7 @@ class _ComponentVerifier:
 
         return {
             name: self._additions.setdefault(
-                (name, *(pod.uid for pod in others.get(name, ()))),
+                (name, *((p.uid, current.assigned.get(p.uid)) for p in others.get(name, ()))),
                 partial(add_node, step.group.name, name),
             )
             for step in current.steps
