@@ -58,7 +58,7 @@ BATCHES_MAX: Final = 128
 CELLS_PER_CYCLE: Final = 50_000
 """In lockstep, this many pairs of an order and a node cost as much as a cycle."""
 _CELLS_PER_POD: Final = 100
-_CELLS_PER_STEP: Final = 25_000
+_CELLS_PER_STEP: Final = 30_000
 """A step in lockstep costs as much as this many pairs, before it has any."""
 _FEW_PODS: Final = 150
 LOCKSTEP_CYCLES: Final = 12_000
@@ -178,20 +178,9 @@ class SchedulerPredictor:
         self, pods: Sequence[Pod], *, allowed: Bool | None = None, new_nodes: Sequence[AddNode] = ()
     ) -> Prediction | None:
         """Return an outcome that leaves pods pending or is incomplete, or None if all pods fit."""
-        return self.check(pods, allowed=allowed, new_nodes=new_nodes).worst
-
-    def check(
-        self,
-        pods: Sequence[Pod],
-        *,
-        allowed: Bool | None = None,
-        new_nodes: Sequence[AddNode] = (),
-        tolerance: float = 0.0,
-    ) -> Replays:
-        """Replay orders until more than this share of them has failed."""
         if self.always_fit(pods, allowed=allowed, new_nodes=new_nodes):
-            return Replays()
-        return self.replayer(pods, allowed=allowed, new_nodes=new_nodes).check(new_nodes, tolerance)
+            return None
+        return self.replayer(pods, allowed=allowed, new_nodes=new_nodes).check(new_nodes, 0).worst
 
     def always_fit(
         self, pods: Sequence[Pod], *, allowed: Bool | None = None, new_nodes: Sequence[AddNode] = ()
@@ -211,7 +200,7 @@ class SchedulerPredictor:
         if self._holds(never_fit, pods, allowed, new_nodes):
             return None
         replayer = self.replayer(pods, allowed=allowed, new_nodes=new_nodes)
-        (batches,) = replayer.together([(new_nodes, range(min(replayer.orders, QUICK_REPLAYS)))])
+        (batches,) = replayer.together([(new_nodes, replayer.sample(0)[:QUICK_REPLAYS])])
         for batch in batches:
             if batch is not None and 0 in batch.pending:
                 return batch.outcome(batch.pending.index(0))
@@ -288,25 +277,29 @@ class Replayer:
         is_doubtful: bool = True,
     ) -> Replays:
         """Replay the orders of a sample, until more than this share of them has failed."""
-        numbers = range(sample * SAMPLE_ORDERS, sample * SAMPLE_ORDERS + self.orders)
+        numbers, replays = self.sample(sample), Replays(wanted=self._wanted)
         # Most checks that fail do so in the first orders, so those come alone where that saves much.
         is_costly = self._pods > _FEW_PODS or self.orders > 2 * self.orders_per_run
-        is_split = is_doubtful and is_costly and self.orders > 2 * QUICK_REPLAYS
+        is_split = self._problem and is_doubtful and is_costly and self.orders > 2 * QUICK_REPLAYS
         parts = (numbers[:QUICK_REPLAYS], numbers[QUICK_REPLAYS:]) if is_split else (numbers,)
-        replays, cycles_min = (
-            Replays(wanted=self._wanted),
-            self._predictor.cycles_left - CHECK_CYCLES,
-        )
         for batch in (b for part in parts for b in self.together([(new_nodes, part)])[0]):
             if batch is None:
                 return replace(replays, worst=Prediction(is_complete=False))
             replays = replays.plus(batch)
-            is_spent = self._problem is None and self._predictor.cycles_left < cycles_min
-            if replays.failed > tolerance * self.orders or (
-                is_spent and batch.numbers[-1] >= numbers[0] + FIXED_ORDERS - 1
-            ):
+            if replays.failed > tolerance * self.orders:
                 break
         return replays
+
+    def sample(self, number: int) -> list[int]:
+        """Return the orders of a check. Those of two samples have no draws in common."""
+        fixed = list(range(FIXED_ORDERS))
+        if self._problem is None:
+            # The cycles last for few orders, so none is spent on a near repeat.
+            timings = range(JoinTiming.MEANWHILE if self._columns else 1)
+            fixed = [*timings, *(len(JoinTiming) + timing for timing in timings)]
+            fixed = fixed[: len(timings) * len(self._workloads)]
+        positions = [*fixed, *range(FIXED_ORDERS, FIXED_ORDERS + self.orders)][: self.orders]
+        return [number * SAMPLE_ORDERS + position for position in positions]
 
     def together(
         self, requests: Sequence[tuple[Sequence[AddNode], Sequence[int]]]
@@ -376,7 +369,7 @@ class Replayer:
         self, new_nodes: Sequence[AddNode], numbers: Sequence[int]
     ) -> Iterator[Batch | None]:
         replay = _Replay(self._predictor, self._workloads, self._allowed, new_nodes)
-        rng = np.random.RandomState(0)
+        rng, cycles_min = np.random.RandomState(0), self._predictor.cycles_left - CHECK_CYCLES
         for number in numbers:
             timing = JoinTiming(number % len(JoinTiming) if new_nodes else 0)
             rng.seed(abs(number))
@@ -385,6 +378,8 @@ class Replayer:
             elif (position := number % SAMPLE_ORDERS) < FIXED_ORDERS:
                 order = self._small_first[:: 1 if position < len(JoinTiming) else -1]
                 outcome = replay.run(_batches(order, self._pods), timing, rng)
+            elif self._predictor.cycles_left < cycles_min:
+                continue
             else:
                 batches = _random_order(self._small_first, self._pods, number, rng)
                 outcome = replay.run(batches, timing, rng)

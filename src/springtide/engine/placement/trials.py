@@ -5,14 +5,18 @@ candidates are first screened, several at a time, in the orders that are likelie
 A screen can only reject. A candidate holds only after a whole check in orders that are new.
 """
 
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from heapq import nlargest
 from itertools import chain
 from typing import Final, NamedTuple
+
+from msgspec.structs import replace
 
 from springtide.engine.placement.lockstep.orders import FIXED_ORDERS, LIKELY, JoinTiming
 from springtide.engine.placement.prediction import (
     AddNode,
+    Batch,
     Prediction,
     Replayer,
     Replays,
@@ -20,11 +24,15 @@ from springtide.engine.placement.prediction import (
 )
 from springtide.model.pod import Pod
 
-SCREEN_ORDERS: Final = 64
+SCREEN_ORDERS: Final = 96
 _SCREEN_ORDERS_MIN: Final = 2 * (FIXED_ORDERS + 1)
-_SCREENS_PER_CHECK: Final = 5
+_SCREENS_PER_CHECK: Final = 3
+_HARD_SHARE: Final = 0.4
+"""Of a screen, for orders that have failed."""
+_MIXED_ORDERS: Final = range(24)
+"""They have every kind of order. A plan that holds in 99% of all seldom fails in two of these."""
 _COMMON: Final = 0.25
-"""If a larger share of its orders defeats a candidate, it says nothing about which ones are hard."""
+"""If a larger share of its orders defeats a candidate, a few of those stand for all."""
 _SURPLUS_NODES: Final = 24
 """Each compiled node slows every replay. So candidates share at most this many that they do not need."""
 
@@ -44,7 +52,7 @@ class Candidate(NamedTuple):
 
 
 class _Trial:
-    """What is known about one set of nodes."""
+    """What is known about one set of nodes. `replays` has the orders with these `numbers`."""
 
     def __init__(self, nodes: NewNodes, *, always_fits: bool) -> None:
         self.nodes = nodes
@@ -53,7 +61,21 @@ class _Trial:
         self.failure: Prediction | None = None
         self.replays = Replays()
         self.numbers: set[int] = set()
+        self.telling = set(_MIXED_ORDERS)
+        """Two failures in these orders reject it."""
         self.likely: Prediction | None = None
+
+    def add(self, batch: Batch, failures_max: int) -> None:
+        self.replays = replays = self.replays.plus(batch)
+        self.numbers.update(batch.numbers)
+        if LIKELY in batch.numbers:
+            self.likely = batch.outcome(batch.numbers.index(LIKELY))
+        if (
+            replays.failed > failures_max
+            or LIKELY in replays.failures
+            or len(self.telling.intersection(replays.failures)) > 1
+        ):
+            self.failure = replays.worst
 
 
 class Trials:
@@ -68,8 +90,8 @@ class Trials:
         self._trials: dict[_Key, _Trial] = {}
         self._compiled: NewNodes = {}
         self._replayer: Replayer | None = None
-        self._hard: Counter[int] = Counter()
-        """How many candidates each order has defeated."""
+        self._hardness: dict[int, float] = defaultdict(float)
+        """By order. Those that defeat a candidate share one point."""
         self._samples = 0
         self.run_cycles = 0
         """What the last screen cost."""
@@ -94,7 +116,7 @@ class Trials:
         for position, candidate in enumerate(candidates):
             trial = self._trial(candidate.nodes)
             while not (trial.failure or trial.is_screened):
-                if self._predictor.cycles_left <= cycles_min:
+                if self._predictor.cycles_left <= max(cycles_min, 0):
                     break
                 self._screen(candidates[position:])
             if trial.is_screened and not trial.failure:
@@ -111,9 +133,12 @@ class Trials:
         if not replays.is_complete or replays.failed > tolerance * replays.orders:
             trial.replays, trial.failure = replays, replays.worst
             self._learn(replays)
-            # Its neighbours passed their screens without these orders, and would be checked next.
+            # The screens have missed these orders, also those of the candidates that come next.
+            missed = replays.failures[-FIXED_ORDERS:]
+            for number in missed:
+                self._hardness[number] += 1
             self._replay([
-                (other, [n for n in replays.failures[:FIXED_ORDERS] if n not in other.numbers])
+                (other, missed)
                 for other in self._trials.values()
                 if other.numbers and not other.failure
                 if len(other.nodes) <= len(nodes) + 1 and self._is_compiled(other.nodes)
@@ -126,6 +151,20 @@ class Trials:
     def measure(self, nodes: NewNodes) -> Replays:
         """Replay a whole check in new orders, which decide nothing."""
         return self._in_new_orders(nodes, 1, is_doubtful=False)
+
+    def without_luck(self, nodes: NewNodes, passed: Replays) -> Replays:
+        """Return how often the candidate holds on which a search has ended.
+
+        A search goes on until a check passes, so a narrow pass may be luck, and is measured again.
+        """
+        latest = self.measure(nodes) if passed.failed > 1 else passed
+        if not latest.is_complete:
+            return passed
+        known = passed if passed.failed else self._trial(nodes).replays
+        if latest.failed or not known.failed:
+            return latest
+        # No order that is known to fail goes unreported.
+        return replace(known, orders=known.orders + latest.orders, wanted=latest.wanted)
 
     def _in_new_orders(self, nodes: NewNodes, tolerance: float, *, is_doubtful: bool) -> Replays:
         sample, self._samples = self._samples, self._samples + 1
@@ -146,7 +185,7 @@ class Trials:
         replayer = self._compile([candidate.nodes for candidate in candidates])
         cycles = self._predictor.cycles_left
         screen, requests = self._screen_orders(replayer), dict[_Trial, Sequence[int]]()
-        room, glanced = replayer.orders_per_run, []
+        room, screened = replayer.orders_per_run, []
         for nodes, is_long_shot in candidates:
             if room <= 0 or not self._is_compiled(nodes):
                 break
@@ -155,28 +194,26 @@ class Trials:
                 continue
             if trial.is_screened:
                 break
-            numbers = [number for number in screen if number not in trial.numbers]
             defeats = [*self._defeats_of_larger(nodes)]
             if not trial.numbers and (is_long_shot or defeats):
-                numbers = [*dict.fromkeys(chain(defeats, range(FIXED_ORDERS)))][:FIXED_ORDERS]
-                glanced.append(trial)
+                numbers = [*dict.fromkeys(chain(defeats, _MIXED_ORDERS))][:FIXED_ORDERS]
+                trial.telling.update(numbers)
+            else:
+                numbers = [number for number in screen if number not in trial.numbers]
+                screened.append(trial)
             requests[trial], room = numbers, room - len(numbers)
         if self._replay([*requests.items()]):
-            for trial in requests:
-                if trial not in glanced:
-                    trial.is_screened = True
-                elif trial.replays.failed > 1:
-                    trial.failure = trial.replays.worst
+            for trial in screened:
+                trial.is_screened = True
         self.run_cycles = cycles - self._predictor.cycles_left
 
     def _screen_orders(self, replayer: Replayer) -> list[int]:
-        """Return orders that have failed, the fixed ones, and those whose nodes join gradually."""
-        size = min(
-            max(replayer.affordable // _SCREENS_PER_CHECK, _SCREEN_ORDERS_MIN), SCREEN_ORDERS
-        )
-        hard = (number for number, _ in self._hard.most_common(size // 2))
+        """Return orders that have failed, some of each kind, and then the kind that fails most."""
+        size = replayer.affordable // _SCREENS_PER_CHECK
+        size = min(max(size, _SCREEN_ORDERS_MIN), SCREEN_ORDERS)
+        hard = nlargest(int(size * _HARD_SHARE), self._hardness, key=self._hardness.__getitem__)
         gradual = range(JoinTiming.GRADUALLY, replayer.orders, len(JoinTiming))
-        return [*dict.fromkeys(chain(hard, (LIKELY, *range(FIXED_ORDERS)), gradual))][:size]
+        return [*dict.fromkeys(chain(hard, (LIKELY,), _MIXED_ORDERS, gradual))][:size]
 
     def _defeats_of_larger(self, nodes: NewNodes) -> Iterator[int]:
         """Yield the orders that have defeated these nodes and more, the latest candidate first."""
@@ -187,28 +224,24 @@ class Trials:
     def _replay(self, requests: Sequence[tuple[_Trial, Sequence[int]]]) -> bool:
         """Replay some orders of each candidate, and return whether the cycles lasted."""
         assert self._replayer is not None
-        allowed = int(self._tolerance * self._replayer.orders)
+        allowed = int(self._tolerance * self._replayer.affordable)
         batches = self._replayer.together(
             [([*trial.nodes.values()], numbers) for trial, numbers in requests]
         )
-        for (trial, numbers), own in zip(requests, batches, strict=True):
+        for (trial, _), own in zip(requests, batches, strict=True):
             for batch in own:
                 if batch is None:
                     return False
-                trial.replays = trial.replays.plus(batch)
-                if LIKELY in batch.numbers:
-                    trial.likely = batch.outcome(batch.numbers.index(LIKELY))
-                fails_likely = trial.likely is not None and not trial.likely.fits
-                if fails_likely or trial.replays.failed > (allowed if trial.nodes else 0):
-                    trial.failure = trial.replays.worst
+                trial.add(batch, allowed if trial.nodes else 0)
+                if trial.failure:
                     break
-            trial.numbers.update(numbers)
             self._learn(trial.replays)
         return True
 
     def _learn(self, replays: Replays) -> None:
-        if replays.failed <= max(_COMMON * replays.orders, 1):
-            self._hard.update(replays.failures)
+        is_common = replays.failed > _COMMON * replays.orders
+        for number in replays.failures[-FIXED_ORDERS if is_common else 0 :]:
+            self._hardness[number] += 1 / replays.failed
 
     def _is_compiled(self, nodes: NewNodes) -> bool:
         return nodes.items() <= self._compiled.items()

@@ -182,6 +182,7 @@ def _is_node_local(pod_class: PodClass, tables: ClassTables) -> bool:
     return not (
         pod_class.claims
         or pod_class.quota_namespace
+        or pod_class.extender_key
         or pod_class.info.default_selector is not None
         or rules.hard_spread
         or any(term.topology_key == HOSTNAME_LABEL for term in rules.affinity)

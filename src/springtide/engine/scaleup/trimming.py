@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Collection, Container, Iterator
 from itertools import takewhile
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -12,21 +13,26 @@ from springtide.engine.scaleup.plan_types import PlanStep, ScaleUpPlan
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.model.node_group import NodeGroup
 
+_BALANCED_STEPS: Final = 12
+"""The balanced plan that was a sixth smaller has failed, so the next try is halfway to it."""
+
 
 def smaller_plans(
     current: ScaleUpPlan, movable: Container[str], options: ScaleUpOptions, *, is_balanced: bool
 ) -> Iterator[tuple[ScaleUpPlan, bool]]:
     """Yield the plan without some nodes, the most expensive first, and whether that is a long shot.
 
-    Only pods with a UID in `movable` may lose their nodes. A balanced plan loses at most one node
-    of each group, because the last one that was smaller has failed.
+    Only pods with a UID in `movable` may lose their nodes. A balanced plan stays as even as it can.
     """
     prices = {step.group.name: step.group.price or 0.0 for step in current.steps}
-    groups = sorted(prices, key=prices.__getitem__, reverse=True)
-    removable = [names for group in groups if (names := removable_nodes(current, group, movable))]
+    by_group = {group: removable_nodes(current, group, movable) for group in prices}
+    groups = sorted(prices, key=lambda name: (-prices[name], -len(by_group[name]) * is_balanced))
+    removable = [by_group[group] for group in groups if by_group[group]]
     if is_balanced:
-        lasts = [names[0] for names in removable]
-        removals = [lasts] * (len(lasts) > 1) + [[name] for name in lasts]
+        most = max(1, min(map(len, removable), default=0) // _BALANCED_STEPS)
+        counts = dict.fromkeys((most, 1) if len(removable) > 1 else ())
+        removals = [[name for names in removable for name in names[:count]] for count in counts]
+        removals += (names[:1] for names in removable)
     else:
         removals = [
             names[: len(names) >> halvings]

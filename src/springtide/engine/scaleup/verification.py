@@ -191,28 +191,28 @@ class _ComponentVerifier:
             placed = self._with_placements(packed, outcome)
             return _with_share(replace(result, plan=placed), replays)
         result = replace(result, at_risk=outcome.pending)
-        while isinstance(best := self._search(packed, outcome, trials), ScaleUpPlan):
-            likely, passed = self._check(best, trials)
-            if likely.fits:
-                best = _with_dropped_groups(self._with_placements(best, likely), packed)
-                result = replace(
-                    result, plan=best, at_risk=result.at_risk if best.spare_nodes else ()
-                )
-                return _with_share(result, self._without_luck(best, passed, trials))
+        best, passed = self._first_to_hold(packed, outcome, trials)
+        self._predictor.cycles_left = self._cycles_max
+        if isinstance(best, ScaleUpPlan):
+            result = replace(result, plan=best, at_risk=result.at_risk if best.spare_nodes else ())
+            return _with_share(result, trials.without_luck(self._nodes(best), passed))
         result = replace(result, is_reliable=False, is_cut_off=best is _Failure.CUT_OFF)
         if not result.at_risk:
             return replace(result, share_held=0.0, unsure=frozenset(pod.uid for pod in pods))
+        # A check that fails may have stopped early.
         if not (replays.failed and replays.orders >= replays.wanted):
-            replays = self._measure(packed, trials)
+            replays = trials.measure(self._nodes(packed))
         return _with_share(replace(result, unsure=self._unsure(result, replays)), replays)
 
-    def _without_luck(self, chosen: ScaleUpPlan, passed: Replays, trials: Trials) -> Replays:
-        """Measure a plan again that passed narrowly, because the search ends on a lucky check."""
-        if passed.failed <= 1:
-            return passed
-        again = self._measure(chosen, trials)
-        # Orders that are known to fail stay in the report.
-        return again if again.failed and again.is_complete else passed
+    def _first_to_hold(
+        self, packed: ScaleUpPlan, outcome: Prediction, trials: Trials
+    ) -> tuple[ScaleUpPlan | _Failure, Replays]:
+        """Search until a plan passes its check, and return both."""
+        while isinstance(best := self._search(packed, outcome, trials), ScaleUpPlan):
+            likely, replays = self._check(best, trials)
+            if likely.fits:
+                return _with_dropped_groups(self._with_placements(best, likely), packed), replays
+        return best, Replays()
 
     def _search(
         self, packed: ScaleUpPlan, outcome: Prediction, trials: Trials
@@ -223,10 +223,6 @@ class _ComponentVerifier:
         balanced = self._balanced(packed, trials)
         found = self._with_spare_nodes(packed, outcome, trials, rival=balanced)
         return found if isinstance(found, ScaleUpPlan) else balanced or found
-
-    def _measure(self, current: ScaleUpPlan, trials: Trials) -> Replays:
-        self._predictor.cycles_left = self._cycles_max
-        return trials.measure(self._nodes(current))
 
     def _unsure(self, result: VerifiedPlan, replays: Replays) -> frozenset[str]:
         """Return the UIDs of the pods that were left pending, and of all that are like them."""

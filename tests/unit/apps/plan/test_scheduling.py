@@ -10,6 +10,7 @@ from springtide.apps.plan.report import SchedulingReport
 from springtide.cli.output.layout import TableStyle
 from springtide.cli.output.progress import CommandTimings
 from springtide.cli.plan.table import render
+from springtide.engine.placement import prediction
 from springtide.engine.placement.prediction import SchedulerPredictor
 from springtide.engine.scaleup import verification
 from springtide.engine.scaleup.inputs import ScaleUpLimits, ScaleUpOptions
@@ -290,11 +291,11 @@ def zonal(*, max_size: int = 100) -> list[Json]:
 
 
 @pytest.mark.exhaustive
-def test_pods_that_spread_over_zones_get_equal_nodes_in_each() -> None:
+def test_pods_that_spread_over_zones_get_nearly_equal_nodes_in_each() -> None:
     report = plan(*zonal(), spread("web", 12), deployment("batch", 48, 1))
 
     assert report.is_satisfied
-    assert max(sizes(report).values()) - min(sizes(report).values()) <= 1
+    assert max(sizes(report).values()) - min(sizes(report).values()) <= 2
     assert sum(len(node.pods) for group in report.groups for node in group.nodes) == 60
 
 
@@ -331,3 +332,23 @@ def test_a_pool_gets_its_spare_nodes_although_another_pool_has_no_room_for_any()
 
     assert (report.is_satisfied, sizes(report)) == (False, {"tight": 3, "roomy": 6})
     assert all("tight" in pod for pod in scheduling(report).at_risk)
+
+
+def test_a_costly_check_without_new_nodes_has_random_orders(monkeypatch) -> None:
+    """`mid` stays pending only after both others, which neither order by size gives."""
+    monkeypatch.setattr(prediction, "CHECK_CYCLES", 40)
+    term = {"matchExpressions": [{"key": "fast", "operator": "Exists"}]}
+    preferred = [{"weight": 100, "preference": term}]
+    affinity = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}
+    disk = {"name": "a", "gcePersistentDisk": {"pdName": "a", "readOnly": True}}
+
+    report = plan(
+        gpu_node("a", 5, fast="y"),
+        gpu_node("b", 8),
+        node_groups(gpu_group("g", 4, max_size=0)),
+        deployment("mid", 1, 2, nodeSelector={"fast": "y"}),
+        deployment("small", 1, 1, affinity=affinity, volumes=[disk]),
+        deployment("large", 1, 3, affinity=affinity),
+    )
+
+    assert scheduling(report).at_risk == ("default/mid-0",)

@@ -4,7 +4,7 @@ from functools import partial
 
 import pytest
 
-from springtide.engine.placement.prediction import Replayer, SchedulerPredictor
+from springtide.engine.placement.prediction import Replayer, Replays, SchedulerPredictor
 from springtide.engine.placement.trials import Candidate, Trials
 from springtide.engine.scaleup.estimation_context import prepare_estimates
 from springtide.model.overlay import Overlay
@@ -101,3 +101,25 @@ def test_a_candidate_that_was_not_screened_does_not_pass(monkeypatch):
     assert search.first_to_pass(5, cycles_min=10) is None
     assert not search.runs
     assert not search.trials.failure(search.nodes(5)).is_complete
+    assert search.first_to_pass(4, cycles_min=-1) is None
+
+
+def test_a_narrow_pass_is_measured_again_and_a_clear_one_is_not(monkeypatch):
+    search = Search(monkeypatch)
+    clear, narrow = Replays(orders=ORDERS), Replays(orders=ORDERS, failures=(1, 2, 3))
+
+    assert search.trials.without_luck(search.nodes(5), clear) == clear
+    assert not search.runs
+    assert search.trials.without_luck(search.nodes(5), narrow).share_held < 0.9
+
+
+def test_orders_that_are_known_to_fail_are_reported_although_new_ones_hold(monkeypatch):
+    search = Search(monkeypatch)
+    search.first_to_pass(5)
+
+    screened = search.trials.without_luck(search.nodes(5), Replays(orders=ORDERS))
+    checked = search.trials.without_luck(search.nodes(6), Replays(orders=ORDERS, failures=(1, 2)))
+
+    assert screened.share_held < 1
+    assert screened.left_out >= {pod.uid for pod in screened.worst.pending}
+    assert (checked.failed, checked.orders) == (2, 2 * ORDERS)

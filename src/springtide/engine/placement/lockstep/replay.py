@@ -18,6 +18,7 @@ from springtide.engine.scheduler.scoring.sampling import NODES_MIN
 from springtide.model.columns import Bool, Float64, Rows
 
 PENDING: Final = -1
+_FEW_SHAPES: Final = 32
 _EARLY: Final = (JoinTiming.BEFORE, JoinTiming.MEANWHILE)
 
 
@@ -44,8 +45,10 @@ class _Lockstep:
         start = resources.empty.T.copy()
         start[:, problem.first_new :] = NO_FIT
         self._scores = np.tile(start, (count, 1, 1))
-        self._room = np.tile((start != NO_FIT).sum(axis=1), (count, 1))
+        self._room = np.tile((start != NO_FIT).sum(axis=1, dtype=np.int32), (count, 1))
         self._used = np.tile(resources.used.T, (count, 1))
+        by_shape = np.bincount(resources.shape_of[problem.workload_of]).astype(np.int32)
+        self._left = np.tile(by_shape, (count, 1)) if len(by_shape) > _FEW_SHAPES else None
         # The queue has the workload of each pod that still waits, and then one that never does.
         self._pods = orders.pods.copy()
         self._queue = np.full((count, self._end + 1), self._nobody)
@@ -158,7 +161,7 @@ class _Lockstep:
         self._joined_at[joining, new] = self._step
         self._scores[joining, :, nodes] = scores = problem.resources.empty.take(nodes, axis=0)
         firsts = at.searchsorted(np.arange(len(orders)))
-        self._room[orders] += np.add.reduceat(scores != NO_FIT, firsts, dtype=np.intp)
+        self._room[orders] += np.add.reduceat(scores != NO_FIT, firsts, dtype=np.int32)
         self._is_open[orders] = self._update_room(orders)
         problem.filters.join(joining, nodes)
 
@@ -211,12 +214,15 @@ class _Lockstep:
         cells = orders * len(self._problem.names) + nodes
         used = self._used.take(cells, axis=0) + resources.added.take(workloads, axis=0)
         self._used[cells] = used
-        scores = resources.evaluate(nodes, used.T.copy())
-        at, shapes = true_cells((self._scores[orders, :, nodes] != NO_FIT) & (scores == NO_FIT))
+        shapes_left = None
+        if self._left is not None:
+            self._left[orders, resources.shape_of[workloads]] -= 1
+            shapes_left = self._left.take(orders, axis=0) > 0
+        scores = resources.evaluate(nodes, used.T.copy(), shapes_left)
+        is_filled = (self._scores[orders, :, nodes] != NO_FIT) & (scores == NO_FIT)
         self._scores[orders, :, nodes] = scores
-        if len(filled := orders[at]):
-            self._room[filled, shapes] = room = self._room[filled, shapes] - 1
-            if len(full := filled[room == 0]):
-                self._update_room(full)
+        self._room[orders] = room = self._room.take(orders, axis=0) - is_filled
+        if len(full := orders[(is_filled & (room == 0)).any(axis=1)]):
+            self._update_room(full)
         is_open = self._is_open.take(orders, axis=0) | self._unblocks.take(workloads, axis=0)
         self._is_open[orders] = is_open & self._has_room.take(orders, axis=0)

@@ -12,7 +12,7 @@ import numpy as np
 import numpy.typing as npt
 
 from springtide.base.resource_names import CPU, MEMORY, is_scalar_resource
-from springtide.engine.placement.lockstep.counters import NotModelledError
+from springtide.engine.placement.lockstep.counters import NotModelledError, true_cells
 from springtide.engine.placement.lockstep.scope import Scope
 from springtide.engine.scheduler.framework.node_volume_limits import AttachmentCache
 from springtide.engine.scheduler.framework.nonzero_requests import nonzero_requests
@@ -30,14 +30,18 @@ from springtide.model.plugin_arguments import ResourceSpec
 
 Scores = npt.NDArray[np.int16]
 
+_Index = Rows | tuple[slice, None]
+
 NO_FIT: Final = -1
+_EACH: Final = (slice(None), None)
+"""Turns values by shape into a column, so that each shape meets each node."""
 _UNLIMITED: Final = 2**62
 _DEFAULTED: Final = (CPU, MEMORY)
 """The first resources. The two after all others are their default requests in scoring."""
 
 
 class _Scored(NamedTuple):
-    """A resource that a plugin scores: its number, and the requests [S, 1] that the plugin sees."""
+    """A resource that a plugin scores: its number, and the requests [S] that the plugin sees."""
 
     number: int
     requested: Float64
@@ -86,10 +90,10 @@ class Resources:
             shape_of.append(shapes.setdefault(key, len(shapes)))
         self.shape_of: Rows = np.array(shape_of)
         adds, needs, nonzero = (
-            np.array([key[at] for key in shapes], np.int64).T[:, :, None] for at in range(3)
+            np.array([key[at] for key in shapes], np.int64).T for at in range(3)
         )
-        self.added: Int64 = adds[:, self.shape_of, 0].T.copy()
-        self._needed = [(at, own.copy()) for at, own in enumerate(needs) if (own > 0).any()]
+        self.added: Int64 = adds[:, self.shape_of].T.copy()
+        self._needed = [(at, own[_EACH].copy()) for at, own in enumerate(needs) if (own > 0).any()]
         self._usable = np.array([np.frombuffer(key[3], np.bool_) for key in shapes])
         self._for_fit = self._scored(config.strategy.resources, nonzero)
         self._for_balance = self._scored(config.balanced, adds)
@@ -97,21 +101,51 @@ class Resources:
         self._weights = dict(config.weights)
         self.empty = self.evaluate(np.arange(len(rows)), self.used)
 
-    def evaluate(self, nodes: Rows, used: Int64) -> Scores:
-        """Return the score [nodes, S] on nodes with this usage [K, nodes], or `NO_FIT`."""
+    def evaluate(self, nodes: Rows, used: Int64, shapes_left: Bool | None = None) -> Scores:
+        """Return the score [nodes, S] on nodes with this usage [K, nodes], or `NO_FIT`.
+
+        With `shapes_left` [nodes, S], only those are scored that are left and fit. That pays if
+        there are many shapes, of which most are then left out.
+        """
         allocatable, fits = self._allocatable.take(nodes, axis=1), self._usable.take(nodes, axis=1)
         for resource, needed in self._needed:
             fits &= allocatable[resource] - used[resource] >= needed
+        if shapes_left is None:
+            dense: Scores = (self._score(allocatable, used, _EACH) - NO_FIT) * fits + NO_FIT
+            return dense.T.copy()
+        at, shapes = true_cells(fits.T & shapes_left)
+        scores = np.full(shapes_left.shape, NO_FIT, np.int16)
+        scores[at, shapes] = self._score(allocatable, used, shapes, at)
+        return scores
+
+    def _score(
+        self, allocatable: Int64, used: Int64, shapes: _Index, at: Rows | slice = slice(None)
+    ) -> Scores:
         totals, usage = allocatable.astype(np.float64), used.astype(np.float64)
-        balance = balance_scores(_amounts(self._for_balance, totals, usage), len(nodes))
+
+        def amounts(scored: Sequence[_Scored]) -> list[ScoredResource]:
+            result = []
+            for resource, requests, weight, is_scalar in scored:
+                requested, total = requests[shapes], totals[resource][at]
+                result.append(
+                    ScoredResource(
+                        allocatable=total * (requested != 0) if is_scalar else total,
+                        used=usage[resource][at],
+                        requested=requested,
+                        weight=weight,
+                    )
+                )
+            return result
+
+        count = len(usage[0][at])
+        balance = balance_scores(amounts(self._for_balance), count)
         usage[: len(_DEFAULTED)] += usage[-len(_DEFAULTED) :]
-        fit = self._fit_scores(_amounts(self._for_fit, totals, usage), len(nodes))
-        scores = (
+        fit = self._fit_scores(amounts(self._for_fit), count)
+        scores: Scores = (
             self._weights.get(NodeResourcesFitScore.name, 0) * fit
             + self._weights.get(BalancedAllocation.name, 0) * balance
         ).astype(np.int16)
-        result: Scores = ((scores - NO_FIT) * fits + NO_FIT).T.copy()
-        return result
+        return scores
 
     def _scored(self, specs: Sequence[ResourceSpec], requests: Int64) -> list[_Scored]:
         numbers = [self._names.index(spec.name) for spec in specs]
@@ -119,20 +153,6 @@ class Resources:
             _Scored(at, requests[at].astype(np.float64), spec.weight, is_scalar_resource(spec.name))
             for at, spec in zip(numbers, specs, strict=True)
         ]
-
-
-def _amounts(
-    scored: Sequence[_Scored], allocatable: Float64, used: Float64
-) -> list[ScoredResource]:
-    return [
-        ScoredResource(
-            allocatable=allocatable[at] * (requested != 0) if is_scalar else allocatable[at],
-            used=used[at],
-            requested=requested,
-            weight=weight,
-        )
-        for at, requested, weight, is_scalar in scored
-    ]
 
 
 def _attachments(scope: Scope) -> Iterator[tuple[Int64, list[int]]]:
