@@ -5,7 +5,7 @@ ledger may write to them.
 """
 
 from collections.abc import Hashable, Sequence
-from typing import Generic, TypeVar
+from typing import Final, Generic, TypeVar
 
 import numpy as np
 import numpy.typing as npt
@@ -22,6 +22,19 @@ Rows = npt.NDArray[np.intp]
 
 KeyT = TypeVar("KeyT", bound=Hashable)
 AMOUNT_LISTS_MAX = 65_536
+
+ignore_invalid: Final = np.errstate(invalid="ignore")
+
+
+@ignore_invalid
+def dot(left: Float32, right: Float32) -> Float32:
+    """Return the product of finite arrays. Use it for every product of float32.
+
+    With AVX-512, OpenBLAS also computes on unused lanes that it takes from the stack. They do not
+    reach the result, but one that looks like a NaN makes NumPy warn of an "invalid value".
+    """
+    product: Float32 = left.dot(right)
+    return product
 
 
 class Interner(Generic[KeyT]):

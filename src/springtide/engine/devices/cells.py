@@ -14,7 +14,7 @@ from springtide.engine.devices import checks
 from springtide.engine.devices.family import ABSENT, DeviceResults
 from springtide.engine.devices.filters import Names, uuid_ok
 from springtide.engine.devices.trial import PERCENT
-from springtide.model.columns import Bool, Float32, Int32, Int64, Rows, sorted_unique
+from springtide.model.columns import Bool, Float32, Int32, Int64, Rows, dot, sorted_unique
 from springtide.model.device import Device, Inventory
 from springtide.model.device_columns import DeviceColumns
 
@@ -23,12 +23,6 @@ RequestedMemory = Int32 | Int64 | int
 
 _UINT8: Final = tuple(np.arange(256, dtype=np.uint8))
 """Preallocated scalars; creating one costs as much as an operation on a few rows."""
-
-ignore_invalid: Final = np.errstate(invalid="ignore")
-"""Suppresses a spurious "invalid value" warning from numpy's dot product of small arrays.
-
-Apply it once around many products, which is cheapest.
-"""
 
 
 class DeviceCells:
@@ -133,8 +127,7 @@ def look_up(flags: Bool, cells: Int32) -> Bool:
 
 def count_per_row(cells: Bool) -> Float32:
     """Count the true cells of each row. A dot product is much faster than a sum here."""
-    counts: Float32 = np.dot(cells.astype(np.float32), _ones(cells.shape[1]))
-    return counts
+    return dot(cells.astype(np.float32), _ones(cells.shape[1]))
 
 
 @lru_cache(maxsize=64)

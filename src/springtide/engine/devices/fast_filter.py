@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from springtide.model.columns import Bool, Float32, Int32, Rows
+from springtide.model.columns import Bool, Float32, Int32, Rows, dot
 from springtide.model.device import Inventory
 from springtide.model.device_columns import DeviceColumns
 
@@ -95,7 +95,5 @@ class _CeilingTable:
         counted = below.astype(np.float32)
         if self._weights is not None:
             counted *= self._weights.take(kinds, axis=0)
-        # The operands are small integers, but BLAS sometimes leaves this flag set.
-        with np.errstate(invalid="ignore"):
-            mask: Bool = counted.dot(self._ones) >= self._count
+        mask: Bool = dot(counted, self._ones) >= self._count
         return mask

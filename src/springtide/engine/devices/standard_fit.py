@@ -18,7 +18,6 @@ from springtide.engine.devices.cells import (
     DeviceCells,
     count_per_row,
     finalize_results,
-    ignore_invalid,
     lookup_table,
     merge_results,
 )
@@ -186,7 +185,6 @@ class StandardFit:
 
     # Many nodes
 
-    @ignore_invalid
     def evaluate(self, columns: DeviceColumns, rows: Rows) -> DeviceResults:
         """Return each row's result, which is an upper bound if requests depend on earlier ones."""
         pod = self.pod

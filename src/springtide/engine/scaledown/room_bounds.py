@@ -25,7 +25,7 @@ from springtide.engine.scheduler.framework.pod_topology_spread import (
     spread_selector,
 )
 from springtide.engine.scheduler.framework.topology import Codes, topology_domains
-from springtide.model.columns import Bool, Int64, Interner, Rows, sorted_unique
+from springtide.model.columns import Bool, Int64, Interner, Rows, dot, sorted_unique
 from springtide.model.node import HOSTNAME_LABEL
 from springtide.model.pod_label_index import PodQuery, PodScope
 
@@ -110,7 +110,7 @@ class RoomBounds:
             [~tables.table(shape).unresolvable_mask(ledger.count) for shape in shapes.values],
             np.float32,
         )
-        self.competes: Bool = (reach @ reach.T > 0).take(shape_of, axis=1)[shape_of]
+        self.competes: Bool = (dot(reach, reach.T) > 0).take(shape_of, axis=1)[shape_of]
         self.competes |= np.outer(self._shares_pool, self._shares_pool)
         # [K, N]: the rows that a class can use, or whose pods or taints its rules count.
         self._reads: Bool = (reach > 0)[shape_of]

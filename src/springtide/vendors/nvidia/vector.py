@@ -18,7 +18,6 @@ from springtide.engine.devices.cells import (
     RequestedMemory,
     count_per_row,
     finalize_results,
-    ignore_invalid,
     look_up,
     lookup_table,
     merge_results,
@@ -41,7 +40,6 @@ from springtide.vendors.nvidia.request import GpuAllowance, GpuRequest, NvidiaPo
 _TABLES_MAX: Final = 4096
 
 
-@ignore_invalid
 def evaluate(pod_request: NvidiaPodRequest, columns: DeviceColumns, rows: Rows) -> DeviceResults:
     """Filter the rows; the first failing request determines the reason."""
     cells = NvidiaCells(pod_request, columns, rows)

@@ -8,7 +8,7 @@ import numpy as np
 import numpy.typing as npt
 
 from springtide.engine.scheduler.framework.topology import topology_domains
-from springtide.model.columns import Bool, Float32, Int64, Rows
+from springtide.model.columns import Bool, Float32, Int64, Rows, dot
 from springtide.model.ledger import Ledger
 
 _FEW_DOMAINS: Final = 8
@@ -75,17 +75,16 @@ class Domains:
     def by_node(self, values: npt.NDArray[_ScalarT]) -> npt.NDArray[_ScalarT]:
         """Turn [O, D] into [O, N]."""
         if self._members is not None and values.dtype == np.float32:
-            return cast("npt.NDArray[_ScalarT]", np.dot(values, self._members))
+            return cast("npt.NDArray[_ScalarT]", dot(cast("Float32", values), self._members))
         return values[:, 1:] if self._is_per_row else values.take(self.codes, axis=1)
 
     def count(self, nodes: Float32) -> Float32:
         """Return in how many domains each order has some of the `nodes` [O, N], which are 0 or 1."""
         if self._members is not None:
-            nodes = np.sign(nodes.dot(self._members.T))
+            nodes = np.sign(dot(nodes, self._members.T))
         elif not self._is_per_row:
             nodes = np.maximum.reduceat(nodes.take(self._by_domain, axis=1), self._starts, axis=1)
-        counts: Float32 = nodes.dot(self._ones[: nodes.shape[1]])
-        return counts
+        return dot(nodes, self._ones[: nodes.shape[1]])
 
 
 class Term(msgspec.Struct, frozen=True, kw_only=True):
