@@ -28,6 +28,7 @@ nav:
       - concepts/device-model.md
       - concepts/dra.md
       - concepts/kueue.md
+      - concepts/volcano.md
       - concepts/topology.md
       - reference/workloads.md
       - reference/admission.md
