@@ -46,7 +46,6 @@ from springtide.wire.k8s.kinds import (
     DECODERS,
     KINDS_BY_SCHEMA,
     Object,
-    ObjectList,
     group_of,
     is_supported_kind,
     name_of,
@@ -178,10 +177,6 @@ class ObjectCollector:
         self._suffixes: dict[str, str] = {}
         self._daemon_specs: dict[str, schema.PodSpec] = {}
 
-    def add_list(self, listed: ObjectList, source: str, data: bytes = b"") -> None:
-        """Add the items of a list that was decoded in one pass from `data`."""
-        self.drain_items(deque(listed.items), source, data)
-
     def drain_items(
         self,
         items: deque[Object],
@@ -190,7 +185,7 @@ class ObjectCollector:
         first: int = 0,
         add_manifest: Callable[[msgspec.Raw, int], None] | None = None,
     ) -> None:
-        """Like `add_list`, but release each item, so that later records reuse its memory.
+        """Add the items of a list, and release each, so that later records reuse its memory.
 
         `first` is the index of the first item, if these are only a part of the list. An item
         that may be a manifest goes to `add_manifest` instead, with its position among these.

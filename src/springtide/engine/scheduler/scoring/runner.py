@@ -68,10 +68,6 @@ class NodeScores(msgspec.Struct, frozen=True, kw_only=True):
         best = np.flatnonzero(self.totals == self.totals.max())
         return int(self.rows[best[0 if rng is None else rng.choice_index(len(best))]])
 
-    def with_extender(self, scores: Int64, *, weight: int) -> "NodeScores":
-        """Add an extender's scores, which range from 0 to 10."""
-        return msgspec.structs.replace(self, totals=self.totals + scores * weight * EXTENDER_SCALE)
-
 
 class ScoreRunner:
     """The score plugins of one scheduler profile, reusable across ledgers.

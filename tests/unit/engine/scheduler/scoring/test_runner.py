@@ -44,16 +44,14 @@ def weighted(**weights: int) -> ScoringConfig:
     return ScoringConfig(weights=tuple(weights.items()))
 
 
-def test_totals_add_up_scores_by_weight_and_those_of_extenders_tenfold() -> None:
+def test_totals_add_up_scores_by_weight() -> None:
     config = weighted(TaintToleration=3, NodeAffinity=2, NodeResourcesFit=1)
 
     result = scored(
         config, TaintToleration=uniform(100), NodeAffinity=uniform(50), NodeResourcesFit=uniform(37)
     )
-    extended = result.with_extender(np.array([7, 0, 10]), weight=2)
 
     assert values(result.totals) == [437, 437, 437]
-    assert values(extended.totals) == [577, 437, 637]
 
 
 def test_every_default_plugin_scores_or_is_skipped() -> None:
