@@ -22,5 +22,5 @@ class PriceFlags(Flags, frozen=True):
         if self.prices is not None:
             from springtide.wire.config.price_file import read_price_file  # noqa: PLC0415 - rarely needed
 
-            settings = read_price_file(read_file(self.prices, sys.stdin.buffer))
+            settings = read_price_file(read_file(self.prices, sys.stdin.buffer, is_lazy=True))
         return replace(settings, discount=self.discount, spot_discount=self.spot_discount)

@@ -1,11 +1,16 @@
 """Input sources, and detection of their encoding and format."""
 
 import codecs
+import io
 import re
 from collections.abc import Iterator
-from typing import Final
+from itertools import chain
+from typing import TYPE_CHECKING, Final
 
 import msgspec
+
+if TYPE_CHECKING:
+    from _typeshed import WriteableBuffer
 
 _UTF16: Final = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 _JSON: Final = re.compile(rb"[ \t\r\n]*[{\[]")
@@ -20,7 +25,7 @@ class InputSource(msgspec.Struct, frozen=True, gc=False):
 
     `is_discovered` marks a file that was found in a directory, so it may be unrelated to Kubernetes.
     `unread_reason` is set for a directory entry that was not read although it may hold objects.
-    With `rest`, which can be read once, `data` is only the start of a long `kubectl` List.
+    With `rest`, which can be read once, `data` is only the start of a long file.
     """
 
     name: str
@@ -28,6 +33,30 @@ class InputSource(msgspec.Struct, frozen=True, gc=False):
     is_discovered: bool = False
     unread_reason: str = ""
     rest: Iterator[bytes] | None = None
+
+
+class ChunkStream(io.RawIOBase):
+    """Chunks of bytes as a file that can be read once."""
+
+    def __init__(self, chunks: Iterator[bytes]) -> None:
+        self._chunks = filter(None, chunks)
+        self._current = io.BytesIO()
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: "WriteableBuffer", /) -> int:
+        if count := self._current.readinto(buffer):
+            return count
+        self._current = io.BytesIO(next(self._chunks, b""))
+        return self._current.readinto(buffer)
+
+
+def open_text(source: InputSource) -> io.TextIOWrapper:
+    """Decode a source and its rest as `to_utf8` does. All line ends become a line feed."""
+    stream = io.BufferedReader(ChunkStream(chain([source.data], source.rest or ())))
+    encoding = "utf-16" if source.data.startswith(_UTF16) else "utf-8-sig"
+    return io.TextIOWrapper(stream, encoding, errors="replace")
 
 
 def to_utf8(data: bytes) -> bytes:

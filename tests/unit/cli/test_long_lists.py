@@ -4,9 +4,11 @@ import gzip
 import io
 import json
 import tracemalloc
+from functools import partial
 
 import pytest
 
+from springtide.cli.prices import PriceFlags
 from springtide.edge import files
 from springtide.wire.documents import decode
 from springtide.wire.errors import DocumentError
@@ -101,6 +103,17 @@ def test_damage_at_the_end_of_a_compressed_list_is_reported():
 
     with pytest.raises(files.FileUnreadableError, match="invalid gzip data"):
         decode(sources)
+
+
+@pytest.mark.parametrize("encode", [bytes, partial(gzip.compress, compresslevel=0)])
+def test_a_long_file_that_is_no_price_list_is_not_read_to_its_end(encode, monkeypatch):
+    data = encode(b"instance_type,price\n" + b"g5.xlarge,free\n" * 100_000)
+    stdin = io.TextIOWrapper(io.BytesIO(data))
+    monkeypatch.setattr("sys.stdin", stdin)
+
+    with pytest.raises(DocumentError, match='line 2: price: "free" is not a price'):
+        PriceFlags(prices="-").to_settings()
+    assert stdin.buffer.tell() < len(data) / 2
 
 
 def test_a_broken_long_list_in_a_directory_is_not_skipped(tmp_path):

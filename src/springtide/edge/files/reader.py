@@ -29,7 +29,7 @@ from springtide.edge.files.errors import (
 )
 from springtide.wire import yaml
 from springtide.wire.origin import Origin
-from springtide.wire.source import InputSource, list_layout, to_utf8
+from springtide.wire.source import ChunkStream, InputSource, list_layout, to_utf8
 
 SOURCE_BYTES_MAX: Final = 2 << 30
 """The limit on one regular file, whose size is known before it is read."""
@@ -61,14 +61,17 @@ def read_lazily(
 
     `on_read` gets the number of bytes that have been read so far.
     """
-    return _FileReader(paths, stdin, is_lazy=True, on_read=on_read).read_all()
+    return _FileReader(paths, stdin, is_lazy=_is_list, on_read=on_read).read_all()
 
 
-def read_file(path: str, stdin: BinaryIO) -> InputSource:
-    """Read one file, or standard input. Raises `FileError`."""
+def read_file(path: str, stdin: BinaryIO, *, is_lazy: bool = False) -> InputSource:
+    """Read one file, or standard input. Raises `FileError`.
+
+    With `is_lazy`, most of a long file is left in the source's `rest`, which may raise too.
+    """
     if path != STDIN and os.path.isdir(path):
         raise FileUnreadableError(path, "this is a directory; pass a file.")
-    (source,) = read((path,), stdin)
+    (source,) = _FileReader((path,), stdin, is_lazy=lambda _: is_lazy).read_all()
     return source
 
 
@@ -91,21 +94,23 @@ def read_one_document(path: str, stdin: BinaryIO) -> tuple[Origin, object]:
 
 
 class _FileReader:
-    """Reads the paths of one command within one budget of streamed bytes."""
+    """Reads the paths of one command within one budget of streamed bytes.
+
+    `is_lazy` says by the start of a long source whether the rest is left for the caller to read.
+    """
 
     def __init__(
         self,
         paths: Sequence[str],
         stdin: BinaryIO,
         *,
-        is_lazy: bool = False,
+        is_lazy: Callable[[bytes], bool] = lambda _: False,
         on_read: Callable[[int], None] = lambda _: None,
     ) -> None:
         self._paths = paths
         self._explicit_paths = {os.path.realpath(path) for path in paths}
         self._stdin = stdin
-        # A second reader of standard input would get the rest of the first.
-        self._is_lazy = is_lazy and paths.count(STDIN) <= 1
+        self._is_lazy = is_lazy
         self._on_read = on_read
         self._bytes_read = 0
         self._bytes_left = STREAM_BYTES_MAX
@@ -158,17 +163,16 @@ class _FileReader:
         # A buffer grows in place, where joining the chunks would need twice the memory.
         with _reading(name), io.BytesIO() as buffer:
             buffer.writelines(islice(chunks, _EAGER_CHUNKS))
-            is_long = buffer.tell() >= _EAGER_CHUNKS * _CHUNK_BYTES
-            if self._is_lazy and is_long and list_layout(start := buffer.getvalue()):
+            start = buffer.getvalue()
+            if re.match(_ARCHIVE, start):
+                message = "archives and workbooks are not supported. Extract the file, or save it as text."
+                raise FileUnreadableError(name, message)
+            is_long = len(start) >= _EAGER_CHUNKS * _CHUNK_BYTES
+            # A second reader of standard input would get the rest of the first.
+            if is_long and self._paths.count(STDIN) <= 1 and self._is_lazy(start):
                 return InputSource(name, start, is_discovered=is_discovered, rest=chunks)
             buffer.writelines(chunks)
-            data = buffer.getvalue()
-        if re.match(_ARCHIVE, data):
-            message = (
-                "archives and workbooks are not supported. Extract the file, or save it as text."
-            )
-            raise FileUnreadableError(name, message)
-        return InputSource(name, data, is_discovered=is_discovered)
+            return InputSource(name, buffer.getvalue(), is_discovered=is_discovered)
 
     def _chunks(self, path: str, name: str) -> Iterator[bytes]:
         """Yield the decompressed content."""
@@ -176,7 +180,7 @@ class _FileReader:
             chunks = self._drain(self._stdin, name) if path == STDIN else self._file(path)
             first = next(chunks, b"")
             if first.startswith(_GZIP_MARK):
-                chunks, first = self._decompress(b"".join((first, *chunks)), name), b""
+                chunks, first = self._decompress(chain([first], chunks), name), b""
             for chunk in filter(None, chain([first], chunks)):
                 self._bytes_read += len(chunk)
                 self._on_read(self._bytes_read)
@@ -195,14 +199,14 @@ class _FileReader:
                     path, f"the file is larger than {limit}; split it into several files."
                 )
 
-    def _decompress(self, data: bytes, name: str) -> Iterator[bytes]:
+    def _decompress(self, chunks: Iterator[bytes], name: str) -> Iterator[bytes]:
         # Imported late to keep start-up fast.
         import gzip  # noqa: PLC0415
 
         try:
-            with gzip.open(io.BytesIO(data)) as file:
+            with gzip.open(io.BufferedReader(ChunkStream(chunks))) as file:
                 yield from self._drain(file, name)
-        except (OSError, EOFError, zlib.error) as error:
+        except (gzip.BadGzipFile, EOFError, zlib.error) as error:
             message = f"invalid gzip data: {error}. Compress the file again."
             raise FileUnreadableError(name, message) from error
 
@@ -248,6 +252,10 @@ def _unread_reason(path: str, root: str) -> str:
     if re.search(_MANIFEST, to_utf8(head)):
         return f"it looks like a manifest, but its name does not end in .json or .yaml. {remedy}"
     return ""
+
+
+def _is_list(start: bytes) -> bool:
+    return list_layout(start) is not None
 
 
 def _is_blank(source: InputSource) -> bool:

@@ -1,16 +1,15 @@
 """Reads a price file: a table of hourly prices, as typed or as a spreadsheet saves it."""
 
 import csv
-import io
 import re
 import unicodedata
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import Final, TextIO
 
 from springtide.base.suggestions import closest_match
 from springtide.model.prices import ON_DEMAND, RESERVED, SPOT, PriceSettings
 from springtide.wire.errors import InvalidDocumentError
-from springtide.wire.source import InputSource, to_utf8
+from springtide.wire.source import InputSource, open_text
 
 _COLUMNS: Final = ("instance_type", "group", "price", "capacity_type", "region", "note")
 _HEADER: Final = "start the table with the header instance_type,price or group,price."
@@ -22,8 +21,9 @@ _NUMBER: Final = (
     r"(?:\$|USD)? ?\+?((?:[0-9]{1,9}(?:[.,][0-9]*)?|\.[0-9]+)(?:[eE][+-]?0?[0-6])?) ?(?:\$|USD)?"
 )
 _THOUSANDS: Final = r"[1-9][0-9]{0,2},[0-9]{3}"
-
-_Row = tuple[int, list[str]]
+_START_BYTES: Final = 1 << 20
+"""The header is looked for in this much of the file."""
+_ROW_CHARS_MAX: Final = 1 << 20
 
 
 def read_price_file(source: InputSource) -> PriceSettings:
@@ -32,29 +32,25 @@ def read_price_file(source: InputSource) -> PriceSettings:
 
 
 class _PriceFileReader:
-    """Reads one file; `_line` is the line that errors refer to."""
+    """Reads one file row by row; `_line` is the line that errors refer to."""
 
     def __init__(self, source: InputSource) -> None:
+        self._source = source
         self._name = source.name
-        text = to_utf8(source.data).decode(errors="replace")
-        self._text = text.replace("\r\n", "\n").replace("\r", "\n")
         self._line = 1
+        self._row_chars = 0
         self._has_decimal_comma = False
+        self._ambiguous: InvalidDocumentError | None = None
+        """The first price such as 1,006. It is an error unless another row has a decimal comma."""
 
     def read(self) -> PriceSettings:
-        (self._line, header), *rows = self._table()
-        columns = self._columns(header)
-        if not rows:
-            raise self._error("", "the table has no prices; add a row below the header.")
-        prices = (cell for _, cells in rows for cell in cells[columns.index("price") :][:1])
-        self._has_decimal_comma = any(
-            re.fullmatch(r"[0-9]+,[0-9]+", cell) and not re.fullmatch(_THOUSANDS, cell)
-            for cell in prices
-        )
+        rows = self._rows(open_text(self._source), self._delimiter())
+        header = next(filter(_is_header, rows))
+        header_line, columns = self._line, self._columns(header)
         by_group: dict[str, float] = {}
         by_type: dict[tuple[str, str, str], float] = {}
         seen: dict[object, tuple[int, float]] = {}
-        for self._line, cells in rows:
+        for cells in rows:
             if cells == header:
                 continue
             row = self._record(columns, cells)
@@ -67,25 +63,28 @@ class _PriceFileReader:
                 by_group[key] = price
             else:
                 by_type[key] = price
+        if not seen:
+            self._line = header_line
+            raise self._error("", "the table has no prices; add a row below the header.")
+        if self._ambiguous is not None and not self._has_decimal_comma:
+            raise self._ambiguous
         return PriceSettings(source=self._name, by_type=by_type, by_group=by_group)
 
-    def _table(self) -> list[_Row]:
-        """Return the rows from the header on, with the delimiter under which there is a header."""
-        for delimiter in filter(self._text.__contains__, _DELIMITERS):
-            rows = self._rows(delimiter)
-            for line, cells in rows:
-                if sum(map(bool, cells)) == 1:
-                    continue  # a title
-                if any(_column(cell) in _COLUMNS for cell in cells):
-                    return [(line, cells), *rows]
+    def _delimiter(self) -> str:
+        """Return the delimiter under which the start of the file has a header."""
+        start = InputSource(self._name, self._source.data[:_START_BYTES])
+        for delimiter in _DELIMITERS:
+            if ord(delimiter) not in start.data:
+                continue
+            if any(map(_is_header, self._rows(open_text(start), delimiter))):
+                return delimiter
         self._line = 1
         raise self._error("", f"the file is not a CSV table of prices; {_HEADER}")
 
-    def _rows(self, delimiter: str) -> Iterator[_Row]:
-        lines = io.StringIO(self._text)
-        reader = csv.reader(lines, delimiter=delimiter, skipinitialspace=True)
+    def _rows(self, text: TextIO, delimiter: str) -> Iterator[list[str]]:
+        reader = csv.reader(self._lines(text), delimiter=delimiter, skipinitialspace=True)
         swallowed_row = re.compile(rf"\n[^\n]*{re.escape(delimiter)}")
-        self._line = 1
+        self._line, self._row_chars = 1, 0
         try:
             for row in reader:
                 cells = [_clean(cell) for cell in row]
@@ -93,10 +92,19 @@ class _PriceFileReader:
                 if any(map(swallowed_row.search, row)):
                     raise self._error("", "a quote is not closed on its line; close or remove it.")
                 if any(cells) and not cells[0].startswith("#"):
-                    yield self._line, cells
-                self._line = reader.line_num + 1
+                    yield cells
+                self._line, self._row_chars = reader.line_num + 1, 0
         except csv.Error as error:
             raise self._error("", f"{error}; save the table as CSV again.") from error
+
+    def _lines(self, text: TextIO) -> Iterator[str]:
+        # `csv` holds a whole row in memory, and quotes let a row span lines.
+        while line := text.readline(_ROW_CHARS_MAX + 1):
+            self._row_chars += len(line)
+            if self._row_chars > _ROW_CHARS_MAX:
+                reason = f"the row is longer than {_ROW_CHARS_MAX:,} characters; put each price on a line."
+                raise self._error("", reason)
+            yield line
 
     def _columns(self, header: Sequence[str]) -> list[str]:
         columns = [_column(cell) for cell in header]
@@ -153,13 +161,21 @@ class _PriceFileReader:
         if match is None:
             reason = f'"{text}" is not a price; use the hourly price of a node, such as 1.25, or remove the row.'
             raise self._error("price", reason)
-        if re.fullmatch(_THOUSANDS, number := match[1]) and not self._has_decimal_comma:
+        number = match[1]
+        if re.fullmatch(_THOUSANDS, number):
             reason = f'"{text}" is ambiguous; write {number.replace(",", ".")} or {number.replace(",", "")}.'
-            raise self._error("price", reason)
+            self._ambiguous = self._ambiguous or self._error("price", reason)
+        elif re.fullmatch(r"[0-9]+,[0-9]+", number):
+            self._has_decimal_comma = True
         return float(number.replace(",", "."))
 
     def _error(self, field: str, reason: str) -> InvalidDocumentError:
         return InvalidDocumentError(self._name, line=self._line, field=field, reason=reason)
+
+
+def _is_header(cells: Sequence[str]) -> bool:
+    is_title = sum(map(bool, cells)) == 1
+    return not is_title and any(_column(cell) in _COLUMNS for cell in cells)
 
 
 def _clean(cell: str) -> str:

@@ -1,5 +1,7 @@
 """Price files as people and spreadsheets write them."""
 
+from itertools import repeat
+
 import pytest
 
 from springtide.wire.config.price_file import read_price_file
@@ -73,6 +75,36 @@ def test_malformed_file_is_rejected_with_its_line(text, message):
     with pytest.raises(InvalidDocumentError, match=r"^prices\.csv, line") as raised:
         read(text)
     assert message in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("start", "part", "message"),
+    [
+        ("account,usage,cost\n", "1,2,3\n", "line 1: the file is not a CSV table"),
+        ("account,region,cost\n", "1,2,3\n", 'line 1: unknown column "account"'),
+        (HEADER + "a,1\n", "b,free\n", 'line 3: price: "free" is not a price'),
+        (HEADER, "a,", "line 2: the row is longer than 1,048,576 characters"),
+        (HEADER, '"a\n",', "line 2: the row is longer than 1,048,576 characters"),
+    ],
+)
+def test_long_file_is_not_read_beyond_its_first_bad_row(start, part, message):
+    rest = repeat(part.encode() * 100_000, 1000)
+
+    with pytest.raises(InvalidDocumentError, match=message):
+        read_price_file(InputSource("prices.csv", start.encode(), rest=rest))
+    assert len(list(rest)) > 990
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_parts_may_end_inside_a_character_or_a_line_end(encoding):
+    start = "group,price\r\n"
+    data = (start + "größe,1\r\nb,2\r\n").encode(encoding)
+    size = len(start.encode(encoding))
+    rest = (bytes([byte]) for byte in data[size:])
+
+    settings = read_price_file(InputSource("prices.csv", data[:size], rest=rest))
+
+    assert settings.by_group == {"größe": 1, "b": 2}
 
 
 @pytest.mark.exhaustive
