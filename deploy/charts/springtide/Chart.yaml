@@ -1,6 +1,6 @@
 apiVersion: v2
 name: springtide
-description: Elastic scheduling for GPU and NPU clusters on Kubernetes
+description: Device sharing, gang scheduling and autoscaling for GPU and NPU clusters on Kubernetes
 type: application
 version: 0.3.0
 appVersion: 0.3.0
