@@ -79,6 +79,9 @@ class _PriceFileReader:
             if any(map(_is_header, self._rows(open_text(start), delimiter))):
                 return delimiter
         self._line = 1
+        if len(start.data) == _START_BYTES:
+            reason = f"the first {_START_BYTES >> 20} MiB has no CSV table of prices; {_HEADER}"
+            raise self._error("", reason)
         raise self._error("", f"the file is not a CSV table of prices; {_HEADER}")
 
     def _rows(self, text: TextIO, delimiter: str) -> Iterator[list[str]]:

@@ -81,6 +81,7 @@ def test_malformed_file_is_rejected_with_its_line(text, message):
     ("start", "part", "message"),
     [
         ("account,usage,cost\n", "1,2,3\n", "line 1: the file is not a CSV table"),
+        pytest.param("x" * (1 << 20), HEADER, "the first 1 MiB has no CSV table", id="late"),
         ("account,region,cost\n", "1,2,3\n", 'line 1: unknown column "account"'),
         (HEADER + "a,1\n", "b,free\n", 'line 3: price: "free" is not a price'),
         (HEADER, "a,", "line 2: the row is longer than 1,048,576 characters"),
