@@ -21,7 +21,10 @@ _LENGTH: Final = re.compile(rb"\r\ncontent-length: (\d+)", re.IGNORECASE)
 
 
 class RequestMatcher(msgspec.Struct, frozen=True, kw_only=True):
-    """Matches by method, path substring and body substring."""
+    """Matches by method, path substring and body substring.
+
+    With `holds_response`, a request that ends in a conflict is passed over, because it wrote nothing.
+    """
 
     method: str
     path: str
@@ -108,7 +111,7 @@ class InterceptingProxy:
             "127.0.0.1", self._upstream_port, ssl=trust
         )
         held: list[HeldRequest] = []
-        response_task = asyncio.create_task(_forward_responses(upstream_reader, writer, held))
+        response_task = asyncio.create_task(self._forward_responses(upstream_reader, writer, held))
         try:
             while True:
                 head = await reader.readuntil(b"\r\n\r\n")
@@ -132,17 +135,18 @@ class InterceptingProxy:
                 return hold
         return None
 
-
-async def _forward_responses(
-    upstream_reader: asyncio.StreamReader, writer: asyncio.StreamWriter, held: list[HeldRequest]
-) -> None:
-    with suppress(OSError):
-        while data := await upstream_reader.read(CHUNK_BYTES):
-            if held and await _is_dropped(held.pop()):
-                break
-            writer.write(data)
-            await writer.drain()
-    writer.close()
+    async def _forward_responses(
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, held: list[HeldRequest]
+    ) -> None:
+        with suppress(OSError):
+            while data := await reader.read(CHUNK_BYTES):
+                if held and data.startswith(b"HTTP/1.1 409"):
+                    self._holds.append(held.pop())
+                elif held and await _is_dropped(held.pop()):
+                    break
+                writer.write(data)
+                await writer.drain()
+        writer.close()
 
 
 async def _is_dropped(hold: HeldRequest) -> bool:
