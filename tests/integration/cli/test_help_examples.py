@@ -24,7 +24,7 @@ EXAMPLES = sorted(
 
 
 @pytest.fixture
-def cluster(tmp_path, monkeypatch):
+def cluster(line, tmp_path, monkeypatch):
     """A current cluster, and the files that the examples name."""
     pod = stored_pod("train-0", owner="train")
     pod["metadata"]["namespace"] = "team-a"
@@ -36,7 +36,11 @@ def cluster(tmp_path, monkeypatch):
         (tmp_path / name).write_text(json.dumps({"kind": "List", "items": objects}))
     (tmp_path / "job.yaml").write_text(json.dumps(batch_job("new", 1)))
     monkeypatch.chdir(tmp_path)
-    with api_server(objects) as server:
+    # `--wait` ends at once for a job that is complete.
+    done = batch_job("train", 1)
+    done["metadata"].update(namespace="team-a", uid="uid-train")
+    done["status"] = {"succeeded": 1, "conditions": [{"type": "Complete", "status": "True"}]}
+    with api_server([*objects, done] if "--wait" in line else objects) as server:
         config = tmp_path / "config"
         monkeypatch.setenv("KUBECONFIG", kubeconfig(config, server.url))
         config.write_text(config.read_text().replace('"test"', '"prod"'))

@@ -12,6 +12,8 @@ from springtide.apps.why.answer import job_report
 from springtide.apps.why.causes.base import Diagnosis
 from springtide.apps.why.causes.job_status import JobStatuses
 from springtide.apps.why.causes.job_steps import JobSteps
+from springtide.apps.why.causes.starting import Finished
+from springtide.apps.why.causes.workload import Failed
 from springtide.apps.why.report import (
     CauseReport,
     JobWhy,
@@ -116,7 +118,8 @@ class _Explainer:
 
     def job(self, job: SelectedJob) -> JobWhy:
         pending = [pod for pod in job.pods if not pod.node_name]
-        if not pending:
+        # A job that has ended waits for no pod, even if it has left one behind.
+        if not pending or isinstance(self._statuses.cause(job), Finished | Failed):
             return self._scheduled(job)
         findings = ((pod, self._finding(pod)) for pod in pending)
         pod, finding = next(((p, f) for p, f in findings if f != _NOTHING), (pending[0], _NOTHING))

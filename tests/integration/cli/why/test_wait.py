@@ -306,6 +306,16 @@ def test_failed_job_ends_the_wait_at_once(wait):
     assert wait.clock.now_s < 11
 
 
+@pytest.mark.parametrize(
+    ("condition", "code", "line"), [("Complete", 0, "has succeeded"), ("Failed", 1, "has failed")]
+)
+def test_job_that_has_ended_is_not_waited_for_because_of_a_pending_pod(wait, condition, code, line):
+    wait.put(ended(JOB, condition), PENDING, HOLDER)
+    assert wait.run("job/w", timeout="20s") == code
+    assert wait.lines[-1].startswith(f"Job ml/w {line}")
+    assert wait.clock.now_s < 1
+
+
 @pytest.mark.parametrize(("code", "exit_code"), [(0, 0), (3, 1)])
 def test_pod_that_has_ended_decides_by_its_phase(wait, code, exit_code):
     wait.put(life.pod("w", None, status=life.finished(NOON, NOON, code)))
