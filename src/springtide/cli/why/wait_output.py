@@ -52,13 +52,14 @@ class ChangeLog:
         # A full line would wrap the cursor.
         line = escape_controls(text)[: terminal.width - 1]
         if line != self._live_line:
-            click.echo(ERASE + line, nl=False, color=True)
+            # Remembered first, so that it is erased even if Ctrl-C comes during the write.
             self._live_line = line
+            click.echo(ERASE + line, nl=False, color=True)
 
     def erase(self) -> None:
         if self._live_line:
-            self._live_line = ""
             click.echo(ERASE, nl=False, color=True)
+            self._live_line = ""
 
     def _lines(self, change: JobChange, width: int | None) -> list[str]:
         text, details = without_subject(change.answer), change.details

@@ -6,8 +6,8 @@ Each connection runs the kubeconfig's credential plugin, which can take longer t
 import asyncio
 import signal
 import threading
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import AsyncExitStack, closing, contextmanager
+from collections.abc import Awaitable, Callable
+from contextlib import AsyncExitStack, closing, suppress
 from types import FrameType
 from typing import TypeVar
 
@@ -28,18 +28,14 @@ class ClusterSession:
 
     def run(self, work: Callable[[KubeConnection], Awaitable[T]]) -> T:
         """Return the result of `work`. Raises `ClusterError`."""
-        results: list[T] = []
 
-        async def main() -> None:
-            with _second_interrupt_kills():
-                if self._connection is None:
-                    connection = await connect(self._options)
-                    self._connection = await self._resources.enter_async_context(connection)
-                # Not returned: before Python 3.11.8 and 3.12.2, the runner takes the result's repr.
-                results.append(await work(self._connection))
+        async def main() -> T:
+            if self._connection is None:
+                connection = await connect(self._options)
+                self._connection = await self._resources.enter_async_context(connection)
+            return await work(self._connection)
 
-        self._runner.run(main())
-        return results.pop()
+        return _run_until_interrupt(self._runner.get_loop(), main)
 
     def now_s(self) -> float:
         """Return the API server's time, or this machine's before the first response."""
@@ -47,27 +43,37 @@ class ClusterSession:
 
     def close(self) -> None:
         with self._runner:
-            self._runner.run(self._resources.aclose())
+            _run_until_interrupt(self._runner.get_loop(), self._resources.aclose)
 
 
-@contextmanager
-def _second_interrupt_kills() -> Iterator[None]:
-    """Leave a second Ctrl-C to the system. asyncio would raise it in the middle of its clean-up."""
-    cancel = signal.getsignal(signal.SIGINT)
-    if not callable(cancel) or threading.current_thread() is not threading.main_thread():
-        yield
-        return
+def _run_until_interrupt(loop: asyncio.AbstractEventLoop, main: Callable[[], Awaitable[T]]) -> T:
+    """Run `main`. The first Ctrl-C cancels it and raises KeyboardInterrupt, and a second one kills.
 
-    def on_interrupt(number: int, frame: FrameType | None) -> None:
+    `asyncio.Runner.run` handles Ctrl-C only once its task exists, so an early one leaves a coroutine
+    that was never awaited. It also raises a second one in the middle of the clean-up.
+    """
+    is_main_thread = threading.current_thread() is threading.main_thread()
+    if not is_main_thread or signal.getsignal(signal.SIGINT) is not signal.default_int_handler:
+        return loop.run_until_complete(main())
+    interrupts: list[int] = []
+
+    def on_interrupt(number: int, _frame: FrameType | None) -> None:
         signal.signal(number, signal.SIG_DFL)
-        cancel(number, frame)
+        interrupts.append(number)
+        # The task may not exist yet, but it does once the loop runs.
+        loop.call_soon_threadsafe(lambda: task.cancel())  # noqa: PLW0108
 
     signal.signal(signal.SIGINT, on_interrupt)
     try:
-        yield
+        task = asyncio.ensure_future(main(), loop=loop)
+        with suppress(asyncio.CancelledError):
+            loop.run_until_complete(task)
     finally:
-        if signal.getsignal(signal.SIGINT) is on_interrupt:
-            signal.signal(signal.SIGINT, cancel)
+        if not interrupts:
+            signal.signal(signal.SIGINT, signal.default_int_handler)
+    if interrupts:
+        raise KeyboardInterrupt
+    return task.result()
 
 
 def run_connected(
