@@ -65,7 +65,6 @@ def operators(programs):
         addon(name)
 
 
-@pytest.mark.soak
 @pytest.mark.timeout(1200)
 @pytest.mark.usefixtures("operators")
 def test_manifests_agree_with_the_appliers_controllers_and_operators(tmp_path, capsys):

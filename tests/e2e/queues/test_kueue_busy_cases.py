@@ -22,7 +22,7 @@ from tests.support.harness import busy_answers as answers
 from tests.support.harness.polling import eventually
 from tests.support.reference.busy_queues import GPU, BusyCluster, shared_objects
 
-pytestmark = [pytest.mark.soak, pytest.mark.timeout(1500)]
+pytestmark = pytest.mark.timeout(1500)
 
 ROUNDS = 8
 FULL = 0.8
@@ -137,7 +137,7 @@ def judge(cases, name, capsys):
     assert score.passes
 
 
-@pytest.mark.parametrize("first", [0, 25, 50])
+@pytest.mark.parametrize("first", [0, *(pytest.param(n, marks=pytest.mark.soak) for n in (25, 50))])
 def test_why_agrees_with_kueue_on_busy_clusters(programs, tmp_path, first, capsys):
     clusters = [BusyCluster(seed) for seed in range(first, first + 25)]
     cases = []

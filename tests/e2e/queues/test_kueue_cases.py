@@ -23,12 +23,15 @@ from tests.support.harness import kueue_answers as answers
 from tests.support.harness.polling import eventually
 from tests.support.reference.kueue_cases import ROUNDS, SETTINGS, generate, priority_classes
 
-pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 
 CASES, CASES_WITH_NODES, BATCH = 500, 50, 150
 BATCHES = [
-    (range(CASES_WITH_NODES), True),
-    *((range(first, first + BATCH), False) for first in range(CASES_WITH_NODES, CASES, BATCH)),
+    pytest.param(range(CASES_WITH_NODES), True, id="0"),
+    *(
+        pytest.param(range(first, first + BATCH), False, id=str(first), marks=pytest.mark.soak)
+        for first in range(CASES_WITH_NODES, CASES, BATCH)
+    ),
 ]
 """Only the first batch has nodes, a Job controller and a scheduler, which cost the most."""
 SETTLE_S = 180
@@ -141,7 +144,7 @@ def predict(plane, manifests, has_nodes, capsys):
     return answers.predicted_outcomes(data), starting
 
 
-@pytest.mark.parametrize(("seeds", "has_nodes"), BATCHES, ids=[str(s[0]) for s, _ in BATCHES])
+@pytest.mark.parametrize(("seeds", "has_nodes"), BATCHES)
 def test_plan_agrees_with_kueue_and_the_scheduler(plane, seeds, has_nodes, capsys):
     cases = [generate(seed) for seed in seeds]
     objects = [obj for case in cases for obj in case.objects if has_nodes or obj["kind"] != "Node"]
