@@ -131,9 +131,8 @@ class WorkloadSteps:
         if pause := self._own_pods.becoming_available(pods, _min_ready_s(entry)):
             return pause
         for member in (entry, *self._timelines.children(entry)):
-            if name := self._unstarted_job(member):
-                text = f"has yet to start its replicated job {name}"
-                return Delay(kind=DelayKind.OWN_POD, text=text)
+            if part := self._unstarted_job(member):
+                return Delay(kind=DelayKind.OWN_POD, text=f"has yet to start its {part}")
             is_updating = _is_unseen(member) or _has_condition(member, _UPDATING)
             if is_updating or _has_outdated_pods(member, _live(self._timelines.pods(member))):
                 return _on_time(member, Step.ROLL_OUT)
@@ -178,26 +177,34 @@ class WorkloadSteps:
         return awaited, is_complete and all(pod.node_name for pod in awaited)
 
     def _unstarted_job(self, entry: WorkloadEntry) -> str:
-        """Return a replicated job of a JobSet that is a later step, or that a restart has deleted."""
-        if entry.key.kind != JOB_SET.kind:
+        """Name a Job of a JobSet or a RayJob that is a later step, or that a restart has deleted.
+
+        No status shows this, because the watch of a workload may be ahead of that of its pods.
+        """
+        if entry.key.kind not in {JOB_SET.kind, "RayJob"}:
             return ""
-        owned = (child.workload.metadata for child in self._timelines.children(entry))
-        label = JOB_SET.role_labels[0]
-        jobs = Counter(job.labels.get(label) for job in owned if not job.deletion_timestamp)
         roles = stored_state(entry).roles
         pods = self._timelines.pods(entry)
         kept = [pod for pod in pods if not pod.is_terminating and pod.phase != "Failed"]
-        # Either is enough: a pod that has completed may be deleted, and the input may lack the Jobs.
-        staffed = {
+        unstaffed = {
             role.name
             for role, own in zip(roles, pods_by_role(entry, roles, kept), strict=True)
-            if len(own) >= role.count
+            if len(own) < role.count
         }
+        if entry.key.kind == "RayJob":
+            return "submitter" if "submitter" in unstaffed else ""
+        # Pods or Jobs are enough: a completed pod may be deleted, and the input may lack the Jobs.
+        jobs = Counter(
+            job.metadata.labels.get(JOB_SET.role_labels[0])
+            for child in self._timelines.children(entry)
+            if isinstance(job := child.workload, schema.Job) and not job.metadata.deletion_timestamp
+            if has_ended(job) or self._timelines.pods(child)
+        )
         with suppress(MalformedObjectError):
             for item in _root(entry)["spec.replicatedJobs"].entries():
                 name = item["name"].text()
-                if name not in staffed and jobs[name] < item["replicas"].count(1):
-                    return name
+                if name in unstaffed and jobs[name] < item["replicas"].count(1):
+                    return f"replicated job {name}"
         return ""
 
     def _subject(self, entry: WorkloadEntry) -> str:

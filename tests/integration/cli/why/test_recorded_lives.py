@@ -1,7 +1,9 @@
 """`why` on the recorded lives of workloads under real controllers."""
 
+from dataclasses import replace
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from tools.verification.lives import checker, recording
@@ -55,6 +57,31 @@ def test_job_does_not_run_right_after_its_update_is_stored():
             assert "is outdated" in first.progress.obstacle(first.now_s)
             states.append(look(recorded.life, first)[0])
     assert set(states) == {"Waiting"}
+
+
+@pytest.mark.parametrize(
+    ("unseen", "mode", "state"),
+    [
+        ((), "K8sJobMode", "Running"),
+        (("Job",), "K8sJobMode", "Running"),
+        (("Pod",), "K8sJobMode", "Waiting"),
+        (("Job", "Pod"), "K8sJobMode", "Waiting"),
+        (("Job", "Pod"), "HTTPMode", "Running"),
+    ],
+)
+def test_ray_job_runs_only_with_its_submitter_whichever_watch_is_ahead(unseen, mode, state):
+    recorded = recording.load(LIVES[0].with_name(f"life-7{recording.SUFFIX}"))
+    moment = next(
+        m for m in checker.moments(recorded) if m.is_settled and m.progress.runs_completely
+    )
+    items = msgspec.json.decode(moment.dump)["items"]
+    next(item for item in items if item["kind"] == "RayJob")["spec"]["submissionMode"] = mode
+    seen = [
+        item
+        for item in items
+        if item["kind"] not in unseen or "ray.io/cluster" in item["metadata"].get("labels", ())
+    ]
+    assert look(recorded.life, replace(moment, dump=recording.as_list(seen)))[0] == state
 
 
 @pytest.mark.exhaustive

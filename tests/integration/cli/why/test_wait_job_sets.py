@@ -39,6 +39,14 @@ def test_job_set_runs_only_in_its_last_step(wait):
     assert "has yet to start its replicated job train" in wait.out
 
 
+def test_step_does_not_run_while_only_its_job_reports_a_pod(wait):
+    owner = job_set(dependsOn=[{"name": "load", "status": "Ready"}])
+    early = life.job(name="w-train-0", owner=owner, labels={ROLE: "train"}, status={"active": 1})
+    wait.put(owner, *running(owner, "load"), early)
+    assert wait.run("jobset/w", timeout="0") == 1
+    assert "has yet to start its replicated job train" in wait.out
+
+
 def test_step_that_has_completed_needs_no_pod(wait):
     done = life.job(name="w-load-0", owner=STEPS, labels={ROLE: "load"}, status=COMPLETE)
     wait.put(STEPS, done, *running(STEPS, "train"))
