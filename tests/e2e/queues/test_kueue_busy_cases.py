@@ -151,6 +151,8 @@ def test_why_agrees_with_kueue_on_busy_clusters(programs, tmp_path, first, capsy
     judge(cases, f"busy-{first:02}", capsys)
 
 
+# It times the controllers, so it needs the machine to itself. `make exhaustive` judges its recording.
+@pytest.mark.soak
 def test_job_starts_by_its_stated_latest_start(programs, tmp_path, capsys):
     clusters = [BusyCluster(seed, has_limits=True) for seed in range(1000, 1012)]
     with filled(programs, tmp_path, clusters, has_job_controller=True) as jobs:
