@@ -116,12 +116,12 @@ def cli(tmp_path, capsys):
 SEEDS = [
     range(5),
     exhaustive(range(30)),
-    pytest.param(range(30, 600), marks=pytest.mark.soak),
+    *(pytest.param(range(n, n + 30), marks=pytest.mark.soak) for n in range(30, 600, 30)),
 ]
 
 
 @pytest.mark.exhaustive
-@pytest.mark.parametrize("seeds", SEEDS, ids=["sample", "all", "long"])
+@pytest.mark.parametrize("seeds", SEEDS, ids=lambda seeds: f"{seeds[0]}-{seeds[-1]}")
 def test_results_ignore_the_order_of_the_input(seeds, cli):
     for seed in seeds:
         rng = random.Random(seed)
@@ -134,7 +134,7 @@ def test_results_ignore_the_order_of_the_input(seeds, cli):
             assert cli(command, items, "-o", "wide")[0] == result[0], seed
 
 
-@pytest.mark.parametrize("seeds", SEEDS, ids=["sample", "all", "long"])
+@pytest.mark.parametrize("seeds", SEEDS, ids=lambda seeds: f"{seeds[0]}-{seeds[-1]}")
 def test_the_commands_agree_on_whether_a_pod_fits(seeds, cli):
     outcomes = set()
     for seed in seeds:
