@@ -89,6 +89,11 @@ def other_team_keeps_working(plane):
         while not done.wait(0.5):
             reasons.update(condition(plane, name)["reason"] for name in OTHER_TEAM)
 
+    # An HPA scales up to its `minReplicas` before it has read a metric.
+    eventually(
+        lambda: {condition(plane, name).get("reason") for name in OTHER_TEAM},
+        {"ValidMetricFound"}.__eq__,
+    )
     watcher = threading.Thread(target=watch)
     watcher.start()
     try:
