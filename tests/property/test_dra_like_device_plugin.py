@@ -168,8 +168,9 @@ def test_plan_headroom_and_removals_are_the_same(tmp_path, capsys, pools, pendin
             marks=pytest.mark.exhaustive,
         ),
         pytest.param(
-            [Pool("A100", 8, 5, []), Pool("A100", 2, 7, [[(0, 6), (0, 12), (1, 1)]])],
-            [(4, 6), (2, 12), (2, 1), (1, 12), (1, 12), (1, 1)],
+            # Many orders must fail: each form draws its own, and may miss a rare one.
+            [Pool("A100", 4, 5, [])],
+            [(4, 6), (1, 6), (1, 6)],
             id="small pods first need a spare node",
             marks=pytest.mark.soak,
         ),
