@@ -5,6 +5,7 @@ import gc
 import inspect
 import os
 import signal
+import sys
 from collections import defaultdict
 from itertools import count
 from pathlib import Path
@@ -67,11 +68,22 @@ def pytest_addoption(parser):
     )
 
 
+def pytest_configure(config):
+    config.addinivalue_line(
+        "markers", "linux: needs Linux, for example its /proc or namespaces; skipped elsewhere"
+    )
+
+
 def pytest_itemcollected(item):
-    """Mark the tests in tests/e2e and tests/soak with their tier."""
+    """Mark the tests in tests/e2e and tests/soak with their tier, and apply the `linux` marker."""
     folder = item.path.relative_to(HERE).parts[0]
     if folder in TIERS and item.get_closest_marker("soak") is None:
         item.add_marker(folder)
+    if item.get_closest_marker("linux") and sys.platform != "linux":
+        # The first `skipif` gives the reason. One about a missing program would fail the test
+        # under --fail-on-skip, although installing the program cannot help.
+        reason = f"{NOT_APPLICABLE} needs Linux, and this is {sys.platform}"
+        item.add_marker(pytest.mark.skipif(condition=True, reason=reason), append=False)
 
 
 @pytest.hookimpl(tryfirst=True)
