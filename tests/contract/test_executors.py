@@ -81,6 +81,7 @@ def states(executor: IndexExecutor | CountExecutor) -> dict[int, InstanceState]:
     return {member.index: member.state for member in observation.members}
 
 
+@pytest.mark.linux
 @pytest.mark.exhaustive
 def test_start_is_idempotent_and_visible_to_another_executor(
     make_executor: Callable[..., IndexExecutor], fleet: MemberProcesses
@@ -98,6 +99,7 @@ def test_start_is_idempotent_and_visible_to_another_executor(
     assert sorted(fleet.started()) == [1, 2]
 
 
+@pytest.mark.linux
 @pytest.mark.exhaustive
 def test_stopped_member_disappears_after_it_exits(
     make_executor: Callable[..., IndexExecutor], fleet: MemberProcesses
@@ -114,6 +116,7 @@ def test_stopped_member_disappears_after_it_exits(
     asyncio.run(executor.kill(1))
 
 
+@pytest.mark.linux
 @pytest.mark.exhaustive
 def test_member_that_ignores_stop_is_stopping_until_killed(
     make_executor: Callable[..., IndexExecutor], fleet: MemberProcesses
@@ -131,6 +134,7 @@ def test_member_that_ignores_stop_is_stopping_until_killed(
     eventually(lambda: states(executor), lambda actual: actual == {})
 
 
+@pytest.mark.linux
 @pytest.mark.exhaustive
 def test_stopped_member_can_be_restarted(
     make_executor: Callable[..., IndexExecutor], fleet: MemberProcesses
@@ -147,6 +151,7 @@ def test_stopped_member_can_be_restarted(
     assert states(executor) == {1: InstanceState.RUNNING}
 
 
+@pytest.mark.linux
 def test_start_fails_when_the_command_or_unit_is_missing(fleet: MemberProcesses) -> None:
     config = ProcessExecutorConfig(command=("nothing-of-this-name",), folder=fleet.folder / "state")
     broken = SystemdExecutor(
@@ -169,6 +174,7 @@ def test_observe_fails_without_systemctl() -> None:
         asyncio.run(executor.observe())
 
 
+@pytest.mark.linux
 @pytest.mark.exhaustive
 def test_member_output_is_appended_to_its_log_file(tmp_path: Path) -> None:
     config = ProcessExecutorConfig(
@@ -480,6 +486,7 @@ def test_pods_are_listed_again_only_after_a_change_or_a_failure(code, lists) -> 
     assert harness.api.lists == lists
 
 
+@pytest.mark.linux
 def test_member_starts_with_default_signal_dispositions(tmp_path: Path) -> None:
     config = ProcessExecutorConfig(
         command=("grep", "-E", "Sig(Ign|Blk)", "/proc/self/status"),

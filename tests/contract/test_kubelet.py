@@ -128,7 +128,11 @@ def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
         yield running
 
 
-@pytest.fixture(scope="module", params=[fake_kubelet, real_kubelet], ids=["fake", "real"])
+@pytest.fixture(
+    scope="module",
+    params=[fake_kubelet, pytest.param(real_kubelet, marks=pytest.mark.linux)],
+    ids=["fake", "real"],
+)
 def shared_kubelet(request: pytest.FixtureRequest, plane: ControlPlane) -> Iterator[Kubelet]:
     with request.param(plane) as running:
         yield running

@@ -193,7 +193,8 @@ def driver(request):
 
 
 def providers(*names):
-    cases = [pytest.param(name, marks=() if name == "externalgrpc" else e2e) for name in names]
+    marks = {"externalgrpc": (), "karpenter": (e2e, pytest.mark.linux)}
+    cases = [pytest.param(name, marks=marks.get(name, e2e)) for name in names]
     return pytest.mark.parametrize("driver", cases, indirect=True)
 
 
@@ -617,6 +618,7 @@ def test_cluster_api_scales_no_group_of_a_paused_cluster(machine_deployment, pla
     eventually(machine_deployment.group, lambda current: current.group.max_size == MAX)
 
 
+@pytest.mark.linux
 @e2e
 def test_karpenter_launches_the_template_with_the_requests_of_the_pods(
     connect, karpenter_plane, name
@@ -642,6 +644,7 @@ def test_karpenter_launches_the_template_with_the_requests_of_the_pods(
     assert claim["spec"]["resources"]["requests"] in ({"cpu": "2"}, {"cpu": "2000m"})
 
 
+@pytest.mark.linux
 @e2e
 def test_karpenter_pool_limits_apply_to_our_claims(karpenter, plane, name):
     stale = karpenter.group()
@@ -652,6 +655,7 @@ def test_karpenter_pool_limits_apply_to_our_claims(karpenter, plane, name):
         karpenter.run(karpenter.provider.increase_size(stale, 2))
 
 
+@pytest.mark.linux
 @e2e
 def test_karpenter_reports_a_stock_out(connect, karpenter_plane, name):
     # Its kwok provider reports insufficient capacity for a missing node class.
@@ -666,6 +670,7 @@ def test_karpenter_reports_a_stock_out(connect, karpenter_plane, name):
     assert driver.group().target == 0
 
 
+@pytest.mark.linux
 @e2e
 def test_karpenter_keeps_claims_that_it_did_not_create(karpenter, plane, name):
     ids = karpenter.launch(1)

@@ -25,7 +25,7 @@ GROWTH_MIB_MAX = 4
 BATCH = 50
 """Connections opened at once. One of them uses TLS, if the server does."""
 
-pytestmark = pytest.mark.timeout(3600)
+pytestmark = [pytest.mark.linux, pytest.mark.timeout(3600)]
 
 
 @pytest.fixture(scope="module")

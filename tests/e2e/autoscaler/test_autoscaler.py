@@ -186,8 +186,15 @@ def assert_back_to_zero(sandbox, provider, *, created):
     assert len(sandbox.created) == created
 
 
+def case(provider, *values, marks=()):
+    # Karpenter runs in a network namespace.
+    if provider == "karpenter":
+        marks = (*marks, pytest.mark.linux)
+    return pytest.param(provider, *values, marks=marks)
+
+
 def soak(*values):
-    return pytest.param(*values, marks=pytest.mark.soak)
+    return case(*values, marks=(pytest.mark.soak,))
 
 
 ONE, MANY = (1, 20_000, 1), (4, 10_000, 2)
@@ -197,7 +204,7 @@ ONE, MANY = (1, 20_000, 1), (4, 10_000, 2)
     ("provider", "pods", "memory_mib", "nodes"),
     [
         pytest.param("kwok", *ONE, marks=pytest.mark.smoke),
-        *((name, *MANY) for name in ("kwok", "clusterapi", "karpenter", "placeholder")),
+        *(case(name, *MANY) for name in ("kwok", "clusterapi", "karpenter", "placeholder")),
         *(soak(name, *ONE) for name in ("clusterapi", "karpenter", "placeholder")),
         *(soak(name, *MANY) for name in ("cluster_autoscaler", "externalgrpc")),
     ],
@@ -260,7 +267,9 @@ def test_a_kill_around_each_write_leaves_no_duplicate_or_orphan(sandbox, plane, 
 
 
 @pytest.mark.parametrize(
-    "provider", ["karpenter", *map(soak, ("cluster_autoscaler", "externalgrpc"))], indirect=True
+    "provider",
+    [case("karpenter"), *map(soak, ("cluster_autoscaler", "externalgrpc"))],
+    indirect=True,
 )
 def test_two_half_empty_shared_nodes_become_one(sandbox, plane, provider):
     drains = ["--scale-down-in-companion-mode=true"] if provider.protection else []
@@ -324,7 +333,9 @@ def requests(plane):
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("provider", ["clusterapi", "karpenter", "placeholder"], indirect=True)
+@pytest.mark.parametrize(
+    "provider", ["clusterapi", case("karpenter"), "placeholder"], indirect=True
+)
 def test_a_provisioning_request_keeps_its_nodes_until_it_is_deleted(
     sandbox, plane, provider, requests
 ):
@@ -415,6 +426,7 @@ def test_a_faulty_group_is_reported_and_the_next_one_used(
     assert "faulty" in eventually(lambda: sandbox.events(reason), bool)[0]
 
 
+@pytest.mark.linux
 @pytest.mark.soak
 def test_karpenter_leaves_busy_nodes_that_it_would_consolidate(sandbox, karpenter):
     """Each pod takes a whole card, which Karpenter counts as one of ten shares."""

@@ -120,6 +120,7 @@ def test_buffer_of_a_deployment_survives_a_crash_and_shows_in_the_reports(sandbo
     assert len(sandbox.created) == 3
 
 
+@pytest.mark.linux
 @pytest.mark.soak
 @pytest.mark.parametrize("gate", ["false", "true"])
 def test_beside_karpenter_a_buffer_is_ours_only_if_karpenter_leaves_it(sandbox, gate):

@@ -167,6 +167,7 @@ def test_8_concurrent_binds_to_one_node_are_serialized(
     assert all(earlier <= later + RESOLUTION_S for earlier, later in pairwise(starts_s))
 
 
+@pytest.mark.linux
 def test_pod_churn_leaks_nothing(programs: Path, tmp_path: Path) -> None:
     result = soak(programs, tmp_path, pods=SOAK_PODS, log=print)
 

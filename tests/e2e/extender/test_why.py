@@ -23,7 +23,7 @@ NAME: Final = "extender"
 NOTE: Final = "running extender"
 Captured = pytest.CaptureFixture[str]
 
-pytestmark = pytest.mark.timeout(180)
+pytestmark = [pytest.mark.linux, pytest.mark.timeout(180)]
 
 
 def run_why(plane: ControlPlane, capsys: Captured, *arguments: str) -> Any:

@@ -35,6 +35,7 @@ VALUES = {
 }
 
 pytestmark = [
+    pytest.mark.linux,
     pytest.mark.soak,
     pytest.mark.timeout(900),
     pytest.mark.skipif(not ARCHIVE, reason="not applicable: SPRINGTIDE_IMAGE_ARCHIVE is not set"),

@@ -23,7 +23,7 @@ from tests.e2e.support.objects import PODS, a_pod
 from tests.support.harness.polling import consistently, eventually
 from tests.support.harness.ports import free_port
 
-pytestmark = pytest.mark.timeout(400)
+pytestmark = [pytest.mark.linux, pytest.mark.timeout(400)]
 
 GPU = "nvidia.com/gpu"
 MERGE = "application/merge-patch+json"

@@ -31,7 +31,7 @@ from tests.e2e.support.objects import PODS, a_pod, phases
 from tests.e2e.support.rbac import ACCOUNT, grant
 from tests.support.harness.polling import consistently, eventually
 
-pytestmark = pytest.mark.timeout(400)
+pytestmark = [pytest.mark.linux, pytest.mark.timeout(400)]
 
 CORE = "/api/v1/namespaces/default"
 STATEFUL_SETS = "/apis/apps/v1/namespaces/default/statefulsets"

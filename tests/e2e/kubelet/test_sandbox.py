@@ -13,6 +13,8 @@ from tests.e2e.support.kubelet.sandbox import sandbox
 from tests.support.harness.polling import eventually
 from tests.support.harness.processes import Processes
 
+pytestmark = pytest.mark.linux
+
 OWNER = """
 import signal, sys
 from pathlib import Path

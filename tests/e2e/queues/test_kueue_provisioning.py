@@ -117,6 +117,7 @@ def create_topology_queue(plane):
         plane.create(collection(obj), obj)
 
 
+@pytest.mark.linux
 def test_a_job_gets_its_nodes_from_karpenter(sandbox):
     start_karpenter(sandbox.plane)
     labels = {"pool": "l4", "simulated-plugin": "l4"}

@@ -33,7 +33,7 @@ from tests.support.fakes.prometheus_api import prometheus
 from tests.support.harness.polling import consistently, eventually
 from tools.chart import CHART
 
-pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.linux, pytest.mark.soak, pytest.mark.timeout(900)]
 
 EXECUTOR = "springtide-replicas-executor-llm"
 OTHER_TEAM = ("queue", "chat")

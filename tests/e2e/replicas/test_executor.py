@@ -50,6 +50,7 @@ def wait_until_running(workers: MemberProcesses, indexes: list[int]) -> None:
     eventually(workers.running, lambda running: running == indexes, timeout_s=LIMIT_S)
 
 
+@pytest.mark.linux
 def test_scales_up_and_down_without_stopping_serving_members(
     tmp_path: Path, api: FakePrometheus, workers: MemberProcesses
 ) -> None:
@@ -80,6 +81,7 @@ def test_scales_up_and_down_without_stopping_serving_members(
         assert executor.metric("hpa_executor_forced_kills_total") == 0
 
 
+@pytest.mark.linux
 def test_cold_start_and_host_restart_need_no_metrics_and_spare_a_member_started_by_hand(
     tmp_path: Path, api: FakePrometheus, workers: MemberProcesses
 ) -> None:
@@ -103,6 +105,7 @@ def test_cold_start_and_host_restart_need_no_metrics_and_spare_a_member_started_
         wait_until_running(workers, [1, 2, 3, 4])
 
 
+@pytest.mark.linux
 def test_repeated_executor_kills_neither_duplicate_nor_stop_members(
     tmp_path: Path, api: FakePrometheus, workers: MemberProcesses
 ) -> None:
@@ -122,6 +125,7 @@ def test_repeated_executor_kills_neither_duplicate_nor_stop_members(
         assert executor.events("stopped")
 
 
+@pytest.mark.linux
 def test_applied_generation_survives_a_kill_and_an_older_one_is_rejected(
     tmp_path: Path, api: FakePrometheus, workers: MemberProcesses
 ) -> None:
@@ -143,6 +147,7 @@ def test_applied_generation_survives_a_kill_and_an_older_one_is_rejected(
         assert executor.metric("hpa_executor_refused_total") >= 1
 
 
+@pytest.mark.linux
 def test_a_second_executor_of_the_same_state_does_not_run(
     tmp_path: Path, api: FakePrometheus, workers: MemberProcesses
 ) -> None:
@@ -161,6 +166,7 @@ def test_a_second_executor_of_the_same_state_does_not_run(
         assert sorted(workers.started()) == [1, 2]
 
 
+@pytest.mark.linux
 def test_no_member_is_started_or_stopped_while_prometheus_is_down(
     tmp_path: Path, api: FakePrometheus, workers: MemberProcesses
 ) -> None:
@@ -179,6 +185,7 @@ def test_no_member_is_started_or_stopped_while_prometheus_is_down(
         executor.wait_for_status(phase="Steady", observed=1)
 
 
+@pytest.mark.linux
 def test_member_that_ignores_stop_is_killed_only_with_force_after(
     tmp_path: Path, api: FakePrometheus, workers: MemberProcesses
 ) -> None:
@@ -199,6 +206,7 @@ def test_member_that_ignores_stop_is_killed_only_with_force_after(
         assert [entry["number"] for entry in forcing.events("forced_kill")] == [2]
 
 
+@pytest.mark.linux
 def test_systemd_units_scale_up_and_drain(
     tmp_path: Path, api: FakePrometheus, workers: MemberProcesses
 ) -> None:

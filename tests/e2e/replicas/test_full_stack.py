@@ -28,7 +28,7 @@ MANUALLY_DELETED: Final = "chat-1"
 """The only pod that is deleted manually while serving."""
 
 # The limit includes the start of the stack and of a workload.
-pytestmark = pytest.mark.timeout(400)
+pytestmark = [pytest.mark.linux, pytest.mark.timeout(400)]
 
 
 @pytest.fixture(scope="module")

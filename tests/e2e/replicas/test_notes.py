@@ -23,6 +23,7 @@ EXAMPLE = Path(__file__).parents[3] / "examples" / "notes"
 KEYS = [f"key{number}" for number in range(25)]
 
 pytestmark = [
+    pytest.mark.linux,
     pytest.mark.soak,
     pytest.mark.skipif(not program(), reason=MISSING),
     pytest.mark.skipif(not shutil.which("prometheus"), reason="there is no prometheus on the path"),

@@ -207,7 +207,7 @@ def test_an_oversized_file_is_rejected_by_its_size(tmp_path):
 
 
 @pytest.mark.exhaustive
-@pytest.mark.skipif(sys.platform != "linux", reason="not applicable: no address space limit")
+@pytest.mark.linux
 @pytest.mark.parametrize(
     ("case", "code", "text"),
     [("address-space-limit", 0, "ml/train"), ("alias-of-long-text", 2, "more than 32 MiB")],

@@ -1,10 +1,10 @@
 """Peak memory measurement."""
 
-from pathlib import Path
-
 import pytest
 
 from springtide.edge.peak_memory import peak_mib, reset_peak
+
+pytestmark = pytest.mark.linux
 
 MIB = 1 << 20
 
@@ -20,7 +20,6 @@ def test_peak_rises_with_an_allocation() -> None:
 
 
 @pytest.mark.exhaustive
-@pytest.mark.skipif(not Path("/proc/self/clear_refs").exists(), reason="Only Linux forgets it.")
 def test_reset_clears_a_past_peak() -> None:
     buffer = bytearray(64 * MIB)
     peak = peak_mib()

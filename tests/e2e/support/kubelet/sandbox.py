@@ -84,9 +84,9 @@ class Sandbox:
 
 def unavailable() -> str:
     """Return why this machine cannot create a sandbox, or an empty string."""
-    if sys.platform == "linux" and os.geteuid() == 0 and shutil.which("nsenter"):
+    if os.geteuid() == 0 and shutil.which("nsenter"):
         return ""
-    return "A kubelet's namespaces need Linux, nsenter, and root to map their user IDs."
+    return "A kubelet's namespaces need nsenter, and root to map their user IDs."
 
 
 @contextmanager

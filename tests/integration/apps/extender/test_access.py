@@ -16,6 +16,8 @@ from tests.support.harness.extender import FakeCluster, run, running_extender
 from tests.support.harness.loopback import call
 from tests.support.harness.simulation_server import SimulationPki
 
+pytestmark = pytest.mark.linux
+
 OPEN = {"/healthz", "/livez", "/readyz", "/version", "/openapi.json", "/webhook"}
 ALL = {endpoint.path for endpoint in ENDPOINTS}
 WHY = {"/v1/why"}

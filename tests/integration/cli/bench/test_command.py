@@ -279,7 +279,7 @@ def worker_of(pid: int) -> int:
 
 
 @pytest.mark.exhaustive
-@pytest.mark.skipif(not Path("/proc").is_dir(), reason="Only Linux tells whose process is whose.")
+@pytest.mark.linux
 def test_dead_worker_is_reported_with_its_run() -> None:
     with start_long_benchmark() as process:
         os.kill(worker_of(process.pid), signal.SIGKILL)

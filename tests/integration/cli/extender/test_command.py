@@ -277,6 +277,7 @@ def test_missing_kubeconfig_exits_with_2(tmp_path: Path, capsys: Captured) -> No
     assert code == 2
 
 
+@pytest.mark.linux
 @pytest.mark.exhaustive
 def test_options_for_access_ascend_and_legacy_metrics_take_effect(tmp_path: Path) -> None:
     cluster = FakeCluster()

@@ -169,6 +169,7 @@ def test_simulation_only_uses_profile_files_and_needs_no_cluster(tmp_path: Path)
     asyncio.run(asyncio.wait_for(work(), 50))
 
 
+@pytest.mark.linux
 @pytest.mark.e2e
 def test_simulation_subprocess_is_restarted_and_exits_with_the_extender(
     tmp_path: Path,

@@ -19,6 +19,7 @@ def own_identity(path: Path) -> ProcessIdentity:
     return identity
 
 
+@pytest.mark.linux
 def test_process_identity_includes_start_time_and_boot_id(tmp_path: Path) -> None:
     identity = own_identity(tmp_path / "1.born")
 
@@ -29,6 +30,7 @@ def test_process_identity_includes_start_time_and_boot_id(tmp_path: Path) -> Non
     assert not pid_files.is_running(replace(identity, pid=2**22 + 1))
 
 
+@pytest.mark.linux
 def test_zombie_process_is_not_running(tmp_path: Path) -> None:
     child = subprocess.Popen(["true"])
     os.waitid(os.P_PID, child.pid, os.WEXITED | os.WNOWAIT)

@@ -233,6 +233,7 @@ def test_running_tasks_stay_in_the_recent_maximum() -> None:
     assert tasks.recent_max() == 6
 
 
+@pytest.mark.linux
 def test_machine_usage_reports_cpu_time_and_memory() -> None:
     usage, clock = MachineUsage(), MachineClock()
     before_s = (usage.processor_s(), usage.loop_s())
