@@ -58,7 +58,9 @@ def _files(tmp_path, monkeypatch):
         ("-f node", "read from the cluster"),
         ("--scheduler-config-file=node", "KubeSchedulerConfiguration"),
         pytest.param(
-            "--scheduler-config-file=scheduler --extender-strict-tls", "extenders[0]", id="o20"
+            "--scheduler-config-file=scheduler --extender-strict-tls",
+            "extenders[0]",
+            id="strict extender TLS",
         ),
         ("status", "Put the flags after"),
     ],

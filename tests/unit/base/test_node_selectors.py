@@ -21,32 +21,38 @@ FOO = {"foo": "bar"}
 GRID = {"GPU": "NVIDIA-GRID-K1"}
 
 MATCHING = {
-    "A5": (FOO, [term(expr("foo", "In", "bar", "value2"))]),
-    "A6": ({"kernel": "0206"}, [term(expr("kernel", "Gt", "0204"))]),
-    "A7": (
+    "In with a listed value": (FOO, [term(expr("foo", "In", "bar", "value2"))]),
+    "Gt with leading zeros": ({"kernel": "0206"}, [term(expr("kernel", "Gt", "0204"))]),
+    "NotIn with an unlisted value": (
         {"mem": "large"},
         [term(expr("mem", "NotIn", "small"), expr("absent", "NotIn", "x"))],
     ),
-    "A8": (GRID, [term(expr("GPU", "Exists"))]),
-    "A13": (
+    "Exists": (GRID, [term(expr("GPU", "Exists"))]),
+    "both expressions match": (
         GRID,
         [term(expr("GPU", "Exists"), expr("GPU", "NotIn", "AMD", "INTER"))],
     ),
-    "A15": (FOO, [term(expr("foo", "In", "bar")), term(expr("diffkey", "In", "x"))]),
-    "A19": ({}, [term(name_in=("node1",))]),
-    "A21": (FOO, [term(name_in=("node9",)), term(expr("foo", "In", "bar"))]),
+    "one of two terms matches": (
+        FOO,
+        [term(expr("foo", "In", "bar")), term(expr("diffkey", "In", "x"))],
+    ),
+    "named node": ({}, [term(name_in=("node1",))]),
+    "by label but not by name": (FOO, [term(name_in=("node9",)), term(expr("foo", "In", "bar"))]),
     "Lt": ({"n": "-4"}, [term(expr("n", "Lt", "0"))]),
     "DoesNotExist": (FOO, [term(expr("absent", "DoesNotExist"))]),
 }
 
 NOT_MATCHING = {
-    "A9": (FOO, [term(expr("foo", "In", "value1"))]),
-    "A10": (FOO, []),
-    "A11": (FOO, [term()]),
-    "A14": (GRID, [term(expr("GPU", "Exists"), expr("GPU", "In", "AMD", "INTER"))]),
-    "A18": (FOO, [term(expr("foo", "NotIn", "invalid value: ___@#$%^"))]),
-    "A20": ({}, [term(name_in=("node2",))]),
-    "A24": ({"rank": "abc"}, [term(expr("rank", "Gt", "3"))]),
+    "In with an unlisted value": (FOO, [term(expr("foo", "In", "value1"))]),
+    "no terms": (FOO, []),
+    "empty term": (FOO, [term()]),
+    "one of two expressions matches": (
+        GRID,
+        [term(expr("GPU", "Exists"), expr("GPU", "In", "AMD", "INTER"))],
+    ),
+    "invalid label value": (FOO, [term(expr("foo", "NotIn", "invalid value: ___@#$%^"))]),
+    "another node is named": ({}, [term(name_in=("node2",))]),
+    "Gt on a non-numeric label": ({"rank": "abc"}, [term(expr("rank", "Gt", "3"))]),
     "two names": ({}, [term(name_in=("node1", "node2"))]),
     "unknown operator": (FOO, [term(expr("foo", "in", "bar"))]),
 }

@@ -21,25 +21,35 @@ TOLERATES_USER2 = tolerating("dedicated", "Equal", "user2")
 TOLERATES_FOO = tolerating("foo", "Exists")
 
 VECTORS = {
-    "T1": ([USER1], [], None, 0),
-    "T2": ([USER1], [TOLERATES_USER1], None, None),
-    "T3": ([USER2], [TOLERATES_USER1], None, 0),
-    "T4": ([FOO], [TOLERATES_FOO], None, None),
-    "T5": ([USER2, FOO], [TOLERATES_USER2, TOLERATES_FOO], None, None),
-    "T6": ([FOO], [tolerating("foo", "Equal", "bar", "PreferNoSchedule")], None, 0),
-    "T7": ([FOO], [tolerating("foo", "Equal", "bar", "")], None, None),
-    "T8": ([Taint(key="dedicated", value="user1", effect="PreferNoSchedule")], [], None, None),
-    "T9": (
+    "no toleration": ([USER1], [], None, 0),
+    "equal value": ([USER1], [TOLERATES_USER1], None, None),
+    "different value": ([USER2], [TOLERATES_USER1], None, 0),
+    "Exists with the key": ([FOO], [TOLERATES_FOO], None, None),
+    "both taints tolerated": ([USER2, FOO], [TOLERATES_USER2, TOLERATES_FOO], None, None),
+    "different effect": ([FOO], [tolerating("foo", "Equal", "bar", "PreferNoSchedule")], None, 0),
+    "toleration without an effect": ([FOO], [tolerating("foo", "Equal", "bar", "")], None, None),
+    "PreferNoSchedule taint": (
+        [Taint(key="dedicated", value="user1", effect="PreferNoSchedule")],
+        [],
+        None,
+        None,
+    ),
+    "Exists without a key": (
         [Taint(key="x", value="1", effect="NoExecute")],
         [Toleration(operator="Exists")],
         None,
         None,
     ),
-    "T10": ([SLA], [tolerating("sla", "Gt", "900")], True, None),
-    "T11": ([SLA], [tolerating("sla", "Lt", "900")], True, 0),
-    "T12": ([SLA], [tolerating("sla", "Gt", "900")], False, 0),
-    "T13": ([Taint(key="sla", value="0950")], [tolerating("sla", "Gt", "900")], True, 0),
-    "T14": ([USER1, FOO], [TOLERATES_USER1], None, 1),
+    "Gt with a greater taint value": ([SLA], [tolerating("sla", "Gt", "900")], True, None),
+    "Lt with a greater taint value": ([SLA], [tolerating("sla", "Lt", "900")], True, 0),
+    "Gt without the feature gate": ([SLA], [tolerating("sla", "Gt", "900")], False, 0),
+    "Gt with a leading zero": (
+        [Taint(key="sla", value="0950")],
+        [tolerating("sla", "Gt", "900")],
+        True,
+        0,
+    ),
+    "second taint not tolerated": ([USER1, FOO], [TOLERATES_USER1], None, 1),
 }
 
 

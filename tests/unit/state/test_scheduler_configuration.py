@@ -81,24 +81,24 @@ def test_an_empty_configuration_is_the_default_scheduler() -> None:
         pytest.param(
             {"foo": 1},
             "foo: kube-scheduler would reject this: strict decoding error: unknown",
-            id="K2",
+            id="unknown field",
         ),
         pytest.param(
             {"profiles": [{"schedulerName": "a"}, {}]},
             "profiles[1].schedulerName: kube-scheduler would reject this: Required value",
-            id="K3",
+            id="second profile without a name",
         ),
         pytest.param(
             {"extenders": [BINDING, BINDING]},
             "extenders: kube-scheduler would reject this: Invalid value: "
             '"found 2 extenders implementing bind"',
-            id="K6",
+            id="two binding extenders",
         ),
         pytest.param(
             {"extenders": [MANAGED, MANAGED]},
             "extenders[1].managedResources[0].name: kube-scheduler would reject this: "
             f'Invalid value: "{GPU}": duplicate extender managed resource name',
-            id="K7",
+            id="resource managed twice",
         ),
     ],
 )
@@ -148,8 +148,8 @@ def test_a_filter_may_be_left_out() -> None:
 @pytest.mark.parametrize(
     ("fields", "timeout"),
     [
-        pytest.param({}, "5s", id="K10 absent"),
-        pytest.param({"httpTimeout": "0s"}, "5s", id="K10"),
+        pytest.param({}, "5s", id="absent"),
+        pytest.param({"httpTimeout": "0s"}, "5s", id="zero"),
         pytest.param({"httpTimeout": "1m30s"}, "1m30s", id="given"),
     ],
 )

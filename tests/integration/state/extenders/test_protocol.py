@@ -62,7 +62,7 @@ MANAGED = {"managedResources": [{"name": LICENCE}], **BY_NAME}
 IN_LIMITS_OF_INIT = pod(part="initContainers", amounts={"limits": {LICENCE: "0"}})
 
 ROWS = {
-    "E1": Row(
+    "second extender gets the remaining nodes": Row(
         extenders={"a": BY_NAME, "b": BY_NAME},
         responses={
             "a": {"NodeNames": ["n1", "n2"], "FailedNodes": {"n3": "first"}},
@@ -71,13 +71,13 @@ ROWS = {
         calls=[("a", ALL), ("b", ["n1", "n2"])],
         outcome=["second", "", "first"],
     ),
-    "E2": Row(
+    "first extender rejects every node": Row(
         extenders={"a": BY_NAME, "b": BY_NAME},
         responses={"a": {"NodeNames": [], "FailedNodes": dict.fromkeys(ALL, "no")}},
         calls=[("a", ALL)],
         outcome=["no", "no", "no"],
     ),
-    "E3": Row(
+    "rejection of a node that was not sent": Row(
         extenders={"a": BY_NAME, "b": BY_NAME},
         responses={
             "a": {"NodeNames": ["n2"], "FailedNodes": {"n1": "no"}},
@@ -86,7 +86,7 @@ ROWS = {
         calls=[("a", ALL), ("b", ["n2"])],
         outcome=["no", "", "node(s) filtered out by extender {a}"],
     ),
-    "E4": Row(
+    "node both failed and unresolvable": Row(
         extenders={"a": BY_NAME},
         responses={
             "a": {
@@ -98,13 +98,13 @@ ROWS = {
         calls=[("a", ALL)],
         outcome=["wrong rack (unresolvable)", "", ""],
     ),
-    "E5": Row(
+    "code 500": Row(
         extenders={"a": BY_NAME, "b": BY_NAME},
         responses={"a": ERROR},
         calls=[("a", ALL)],
         outcome="failed filter with extender at URL {a}/filter, code 500",
     ),
-    "E6": Row(
+    "code 500 from an ignorable extender": Row(
         extenders={"a": IGNORABLE, "b": IGNORABLE},
         responses={"a": ERROR, "b": {"NodeNames": ["n1"]}},
         calls=[("a", ALL), ("b", ALL)],
@@ -114,56 +114,56 @@ ROWS = {
             "node(s) filtered out by extender {b}",
         ],
     ),
-    "not ignorable": Row(
+    "error from a required extender": Row(
         extenders={"a": BY_NAME},
         responses={"a": {"NodeNames": ALL, "Error": "boom"}},
         calls=[("a", ALL)],
         outcome="boom",
     ),
-    "E7 ignorable": Row(
+    "error from an ignorable extender": Row(
         extenders={"a": IGNORABLE},
         responses={"a": {"NodeNames": [], "Error": "boom"}},
         calls=[("a", ALL)],
         outcome=["", "", ""],
     ),
-    "E8": Row(
+    "ignorable extender is called last": Row(
         extenders={"a": IGNORABLE, "b": BY_NAME},
         responses={},
         calls=[("b", ALL), ("a", ALL)],
         outcome=["", "", ""],
     ),
-    "E9": Row(
+    "managed resource in an init container's limits": Row(
         extenders={"a": MANAGED},
         responses={},
         calls=[("a", ALL)],
         outcome=["", "", ""],
         pending=IN_LIMITS_OF_INIT,
     ),
-    "E10": Row(
+    "no managed resource requested": Row(
         extenders={"a": MANAGED, "b": BY_NAME},
         responses={},
         calls=[("b", ALL)],
         outcome=["", "", ""],
     ),
-    "E11": Row(
+    "unknown node name": Row(
         extenders={"a": BY_NAME},
         responses={"a": {"NodeNames": ["n1", "n9"]}},
         calls=[("a", ALL)],
         outcome='extender "{a}" claims a filtered node "n9" which is not found in the input node list',
     ),
-    "with whole nodes": Row(
+    "unknown node object": Row(
         extenders={"a": {}},
         responses={"a": {"Nodes": {"items": [{"metadata": {"name": "n9"}}]}}},
         calls=[("a", ALL)],
         outcome='extender "{a}" claims a filtered node "n9" which is not found in the input node list',
     ),
-    "E14": Row(
+    "lowercase field names": Row(
         extenders={"a": BY_NAME},
         responses={"a": {"nodenames": ["n1"], "failednodes": {"n2": "x", "n3": "y"}}},
         calls=[("a", ALL)],
         outcome=["", "x", "y"],
     ),
-    "E15": Row(
+    "empty object": Row(
         extenders={"a": BY_NAME},
         responses={"a": {}},
         calls=[("a", ALL)],

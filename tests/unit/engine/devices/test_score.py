@@ -24,14 +24,14 @@ def load(slots: tuple[int, int], cores: tuple[int, int], memory: tuple[int, int]
         (load((2, 10), (95, 100), (7000, 8000)), 20.25),
         (load((2, 10), (60, 100), (20000, 40960)), 12.8828125),
         (load((1, 10), (30, 100), (30000, 40960)), 11.32421875),
-        pytest.param(load((2, 10), (1, 4), (2048, 8192)), 7.0, id="T41"),
-        pytest.param(load((3, 10), (2, 4), (3072, 8192)), 11.75, id="T42"),
-        pytest.param(load((1, 10), (2, 10), (5000, 10000)), 8.0, id="T43"),
+        pytest.param(load((2, 10), (1, 4), (2048, 8192)), 7.0, id="a quarter of cores and memory"),
+        pytest.param(load((3, 10), (2, 4), (3072, 8192)), 11.75, id="half of the cores"),
+        pytest.param(load((1, 10), (2, 10), (5000, 10000)), 8.0, id="half of the memory"),
         # Two requests, of 10 % and 1 core and of 20 % and 2 cores: one slot each.
-        pytest.param(load((2, 10), (3, 10), (3000, 10000)), 8.0, id="T44"),
-        pytest.param(load((0, 0), (0, 100), (0, 100)), 0.0, id="T45 slots"),
-        pytest.param(load((0, 10), (0, 0), (0, 100)), 0.0, id="T45 cores"),
-        pytest.param(load((0, 10), (0, 100), (0, 0)), 0.0, id="T45 memory"),
+        pytest.param(load((2, 10), (3, 10), (3000, 10000)), 8.0, id="two requests"),
+        pytest.param(load((0, 0), (0, 100), (0, 100)), 0.0, id="card without slots"),
+        pytest.param(load((0, 10), (0, 0), (0, 100)), 0.0, id="card without cores"),
+        pytest.param(load((0, 10), (0, 100), (0, 0)), 0.0, id="card without memory"),
     ],
 )
 def test_a_score_is_ten_times_the_used_parts(state: DeviceLoad, score: float) -> None:
@@ -41,9 +41,9 @@ def test_a_score_is_ten_times_the_used_parts(state: DeviceLoad, score: float) ->
 @pytest.mark.parametrize(
     ("weights", "scores"),
     [
-        pytest.param(ScoreWeights(), (16, 15), id="T46 even"),
-        pytest.param(ScoreWeights(memory=3), (26, 27), id="T46 memory"),
-        pytest.param(ScoreWeights(core=3), (34, 17), id="T46 cores"),
+        pytest.param(ScoreWeights(), (16, 15), id="equal weights"),
+        pytest.param(ScoreWeights(memory=3), (26, 27), id="triple memory weight"),
+        pytest.param(ScoreWeights(core=3), (34, 17), id="triple core weight"),
     ],
 )
 def test_weights_change_which_card_is_fuller(

@@ -46,22 +46,26 @@ def test_decisions_match_the_recordings(sample):
 
 
 UTILIZATION = {
-    "U1": (0.2, NODE, running_pod()),
-    "U2": (None, plain_node("a-1", {"memory": 0})),
-    "U3": (0.25, NODE, running_pod(resources={"memory": 400_000}, owner="DaemonSet")),
-    "U4": (
+    "ordinary-pods": (0.2, NODE, running_pod()),
+    "node-without-memory": (None, plain_node("a-1", {"memory": 0})),
+    "ignored-daemon-pod": (
+        0.25,
+        NODE,
+        running_pod(resources={"memory": 400_000}, owner="DaemonSet"),
+    ),
+    "ignored-mirror-pod": (
         2 / 9,
         NODE,
         running_pod(resources=SMALL, meta={"annotations": {"kubernetes.io/config.mirror": ""}}),
     ),
-    "U5": (
+    "long-deleted-pod": (
         0.2,
         NODE,
         running_pod(resources=SMALL, meta={"deletionTimestamp": "1970-01-01T00:00:00Z"}),
     ),
-    "U6": (1.0, plain_node("a-1", {GPU: 1}), running_pod(resources={GPU: 1})),
-    "U7": (0.0, plain_node("a-1", labels={"nvidia.com/gpu.present": "true"})),
-    "U8": (50.2, NODE, running_pod(resources=SMALL, initContainers=HUGE_INIT)),
+    "requested-gpu": (1.0, plain_node("a-1", {GPU: 1}), running_pod(resources={GPU: 1})),
+    "gpu-label-without-gpus": (0.0, plain_node("a-1", labels={"nvidia.com/gpu.present": "true"})),
+    "huge-init-container": (50.2, NODE, running_pod(resources=SMALL, initContainers=HUGE_INIT)),
     "device-memory": (0.5, hami_node("a-1", 2), pod_on_card("web", "a-1", 24576)),
     "device-cores": (0.8, hami_node("a-1", 1), pod_on_card("web", "a-1", 1000, cores=80)),
     "unclaimed-dra-devices": (0.0, *dra_node("a-1", 2)),
@@ -95,13 +99,24 @@ def test_only_devices_keep_an_accelerator_node(pods, removed):
 @pytest.mark.parametrize(
     ("candidates", "in_progress", "expected"),
     [
-        pytest.param({"empty": 11}, {}, {"empty": 10}, id="Q1"),
-        pytest.param({"x": 11}, {}, {"x": 11}, id="Q2"),
-        pytest.param({"empty": 8, "x": 3}, {}, {"x": 3, "empty": 7}, id="Q3"),
-        pytest.param({"empty": 3, "x": 8, "y": 3}, {}, {"x": 8, "empty": 2}, id="Q4"),
-        pytest.param({"empty": 3, "x": 1}, {"empty": 5, "drain": 5}, {}, id="Q5"),
-        pytest.param({"drain": 8, "empty": 8}, {}, {"empty": 8, "drain": 2}, id="Q6"),
-        pytest.param({"drain": 4}, {"empty": 7, "drain": 1}, {"drain": 2}, id="Q7"),
+        pytest.param({"empty": 11}, {}, {"empty": 10}, id="total-limit"),
+        pytest.param({"x": 11}, {}, {"x": 11}, id="atomic-group-above-the-limit"),
+        pytest.param({"empty": 8, "x": 3}, {}, {"x": 3, "empty": 7}, id="atomic-group-goes-first"),
+        pytest.param(
+            {"empty": 3, "x": 8, "y": 3},
+            {},
+            {"x": 8, "empty": 2},
+            id="second-atomic-group-does-not-fit",
+        ),
+        pytest.param(
+            {"empty": 3, "x": 1}, {"empty": 5, "drain": 5}, {}, id="limit-already-reached"
+        ),
+        pytest.param(
+            {"drain": 8, "empty": 8}, {}, {"empty": 8, "drain": 2}, id="empty-nodes-before-drains"
+        ),
+        pytest.param(
+            {"drain": 4}, {"empty": 7, "drain": 1}, {"drain": 2}, id="removals-in-progress-count"
+        ),
         pytest.param({"drain": 8}, {"drain": 1}, {"drain": 4}, id="drain-limit"),
     ],
 )

@@ -30,10 +30,10 @@ THREE = group_sizes((1, 3), (3, 10), (5, 7))
         pytest.param(FOUR, 10, [6, 6, 6, 6], id="ten nodes"),
         pytest.param(group_sizes((1, 1)), 1, [1], id="the only group is full"),
         pytest.param(group_sizes((1, 1), (1, 3)), 1, [1, 2], id="the other one grows"),
-        pytest.param(group_sizes((1, 1), (1, 3)), 5, [1, 3], id="G3 up to its maximum"),
-        pytest.param(CAPPED, 4, [3, 5], id="G4"),
-        pytest.param(THREE, 9, [3, 8, 7], id="G5"),
-        pytest.param(THREE, 900, [3, 10, 7], id="G6"),
+        pytest.param(group_sizes((1, 1), (1, 3)), 5, [1, 3], id="up to its maximum"),
+        pytest.param(CAPPED, 4, [3, 5], id="one of two reaches its maximum"),
+        pytest.param(THREE, 9, [3, 8, 7], id="two of three reach their maximum"),
+        pytest.param(THREE, 900, [3, 10, 7], id="all reach their maximum"),
         pytest.param(
             group_sizes((1, 3), (6, 3)), 1, [2, 6], id="one above its maximum is left alone"
         ),
@@ -70,17 +70,25 @@ def differing(label: str) -> tuple[NodeTemplate, NodeTemplate]:
 @pytest.mark.parametrize(
     ("pair", "expected"),
     [
-        pytest.param((template_with(), template_with(capacity={"cpu": "1001m"})), False, id="S1"),
+        pytest.param(
+            (template_with(), template_with(capacity={"cpu": "1001m"})),
+            False,
+            id="different CPU capacity",
+        ),
         pytest.param(
             (template_with(), template_with(allocatable={"cpu": "999m"})),
             True,
             id="a little less",
         ),
         pytest.param(
-            (template_with(), template_with(allocatable={"cpu": "500m"})), False, id="S2 half"
+            (template_with(), template_with(allocatable={"cpu": "500m"})),
+            False,
+            id="half the allocatable CPU",
         ),
         pytest.param(
-            (template_with(), template_with(capacity={"nvidia.com/gpu": 1})), False, id="S3"
+            (template_with(), template_with(capacity={"nvidia.com/gpu": 1})),
+            False,
+            id="only one has a GPU",
         ),
         pytest.param(
             (template_with(), template_with(capacity={"memory": 986})),
@@ -88,7 +96,9 @@ def differing(label: str) -> tuple[NodeTemplate, NodeTemplate]:
             id="within 1.5 percent",
         ),
         pytest.param(
-            (template_with(), template_with(capacity={"memory": 984})), False, id="S4 beyond"
+            (template_with(), template_with(capacity={"memory": 984})),
+            False,
+            id="beyond 1.5 percent",
         ),
         pytest.param(
             (
@@ -96,7 +106,7 @@ def differing(label: str) -> tuple[NodeTemplate, NodeTemplate]:
                 template_with(capacity={"memory": "15944120Ki"}),
             ),
             True,
-            id="S5 m5.xlarge",
+            id="m5.xlarge memory within the tolerance",
         ),
         pytest.param(
             (
@@ -104,7 +114,7 @@ def differing(label: str) -> tuple[NodeTemplate, NodeTemplate]:
                 template_with(capacity={"memory": "16438475Ki"}),
             ),
             False,
-            id="S5 beyond",
+            id="m5.xlarge memory beyond the tolerance",
         ),
         pytest.param(
             (
@@ -112,10 +122,10 @@ def differing(label: str) -> tuple[NodeTemplate, NodeTemplate]:
                 template_with(allocatable={"memory": 999}, used={"cpu": "501m", "memory": 501}),
             ),
             True,
-            id="S6",
+            id="nearly equal free resources",
         ),
         *(
-            pytest.param(differing(label), True, id=f"S7 {label}")
+            pytest.param(differing(label), True, id=f"different {label}")
             for label in (
                 "kubernetes.io/hostname",
                 "failure-domain.beta.kubernetes.io/zone",

@@ -93,7 +93,7 @@ ROWS = {
         nodes=8,
         placed=8,
     ),
-    "E4 at most five nodes": Row(
+    "at most five nodes": Row(
         base=mars(cpu=1, memory=5000),
         items=[estimatees(20, "500m", "1000Mi")],
         nodes_max=5,
@@ -112,7 +112,7 @@ ROWS = {
         nodes=1,
         placed=2,
     ),
-    "E8 at least three nodes": Row(
+    "at least three nodes": Row(
         base=mars(cpu=1, memory=5000),
         items=[estimatees(12, "20m", 100, neighbours=spread(HOSTNAME_LABEL, domains_min=3))],
         nodes=3,
@@ -141,7 +141,7 @@ def test_node_and_pod_counts_match_upstream(row: Row) -> None:
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize("row", ONE_BATCH.values(), ids=[f"E9 {name}" for name in ONE_BATCH])
+@pytest.mark.parametrize("row", ONE_BATCH.values(), ids=ONE_BATCH)
 def test_fastpath_matches_packing(row: Row) -> None:
     packed, counted = row.estimate(), row.estimate(fastpath=True)
 
@@ -164,11 +164,11 @@ def test_large_pods_take_the_permitted_nodes_first() -> None:
 @pytest.mark.parametrize(
     ("sizes", "expected"),
     [
-        pytest.param([(5, 30, 5), (3, 50, 6)], 0, id="E10"),
-        pytest.param([(6, 30, 5), (5, 90, 90)], 1, id="E11"),
+        pytest.param([(5, 30, 5), (3, 50, 6)], 0, id="more pods on as many nodes"),
+        pytest.param([(6, 30, 5), (5, 90, 90)], 1, id="fewer pods on more nodes"),
         pytest.param([(3, 80, 80), (3, 70, 70), (4, 50, 5)], 2, id="the later of equals"),
         pytest.param([(2, 0, 0), (4, 0, 0)], 1, id="no requests"),
-        pytest.param([(2, 60, 60), (100, 1, 5)], 0, id="E15"),
+        pytest.param([(2, 60, 60), (100, 1, 5)], 0, id="two large pods and a hundred small"),
     ],
 )
 def test_the_batch_that_saves_most_is_counted(
@@ -189,7 +189,7 @@ def test_the_batch_that_saves_most_is_counted(
 @pytest.mark.parametrize(
     "neighbours",
     [spread(HOSTNAME_LABEL), spread("zone"), anti_affinity_to("zone", "a")],
-    ids=["E13 spread", "E13 zonal spread", "E13 zonal anti-affinity"],
+    ids=["spread", "zonal spread", "zonal anti-affinity"],
 )
 def test_pods_with_cross_node_constraints_never_use_the_fastpath(
     neighbours: InterPodConstraints,
@@ -250,7 +250,6 @@ def test_a_reset_forgets_what_was_granted() -> None:
 @pytest.mark.parametrize(
     ("first", "second", "expected"),
     [(0, 5, 5), (5, 0, 5), (5, 3, 3), (-1, 7, -1), (7, -1, -1), (-1, 0, -1), (0, 0, 0)],
-    ids=lambda value: f"L6 {value}",
 )
 def test_the_tighter_of_two_bounds_holds(first: int, second: int, expected: int) -> None:
     assert tightest(first, second) == expected

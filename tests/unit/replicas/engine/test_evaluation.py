@@ -26,17 +26,21 @@ def down(replicas: int | None, policy: str = "a") -> PolicyReading:
 
 
 ROWS = {
-    "P-1": ([up(4, "cpu"), up(7, "memory")], LIMITS, 7),
-    "P-2": ([down(4, "A"), down(3, "B")], LIMITS, 4),
-    "P-3": ([down(3, "A"), down(None, "B")], LIMITS, 5),
-    "P-4": ([up(9, "A"), up(None, "B")], LIMITS, 9),
-    "P-5 up 6": ([up(6), down(None)], LIMITS, 6),
-    "P-5 up 4": ([up(4), down(None)], LIMITS, 5),
-    "P-6": ([up(None), down(None)], LIMITS, 5),
-    "P-7": ([down(1)], LIMITS, 2),
-    "P-8": ([up(50)], LIMITS, 20),
-    "P-9": ([up(15)], ReplicaLimits(step_up_max=4, replicas_min=2, replicas_max=20), 9),
-    "P-12": ([up(10, "A"), down(3, "B")], LIMITS, 10),
+    "highest scale-up reading": ([up(4, "cpu"), up(7, "memory")], LIMITS, 7),
+    "highest scale-down reading": ([down(4, "A"), down(3, "B")], LIMITS, 4),
+    "unknown reading blocks a scale-down": ([down(3, "A"), down(None, "B")], LIMITS, 5),
+    "unknown reading allows a scale-up": ([up(9, "A"), up(None, "B")], LIMITS, 9),
+    "higher, with scale-down unknown": ([up(6), down(None)], LIMITS, 6),
+    "lower, with scale-down unknown": ([up(4), down(None)], LIMITS, 5),
+    "all unknown": ([up(None), down(None)], LIMITS, 5),
+    "below the minimum": ([down(1)], LIMITS, 2),
+    "above the maximum": ([up(50)], LIMITS, 20),
+    "above the step limit": (
+        [up(15)],
+        ReplicaLimits(step_up_max=4, replicas_min=2, replicas_max=20),
+        9,
+    ),
+    "scale-up wins over scale-down": ([up(10, "A"), down(3, "B")], LIMITS, 10),
     "no metrics": ([], LIMITS, 5),
 }
 

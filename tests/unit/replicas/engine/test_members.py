@@ -15,9 +15,9 @@ from springtide.replicas.model.ordinals import pod_index
 THREE = (Member(id=7, name="b"), Member(id=3, name="c"), Member(id=7, name="a"))
 
 PODS = {
-    "A-13": ("chat-4", 0, "", 5),
-    "A-15": ("chat-7", 5, "", 3),
-    "A-16": ("chat", 0, "", None),
+    "ordinals from zero": ("chat-4", 0, "", 5),
+    "ordinals from five": ("chat-7", 5, "", 3),
+    "no ordinal": ("chat", 0, "", None),
     "label takes precedence": ("chat-4", 0, "2", 3),
     "before the start": ("chat-4", 5, "", None),
     "non-numeric label": ("chat-4", 0, "two", None),

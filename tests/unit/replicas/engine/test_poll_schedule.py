@@ -11,8 +11,8 @@ from springtide.replicas.model.settings import PullSettings
 PULL = PullSettings(interval_ms=20_000, retry_ms=5_000)
 TIMED_OUT = Unreachable("timed out after 10 s")
 TIMES = {
-    "Z-6": (QueryRejected(kind="execution", message="m"), 500, 20_000),
-    "Z-12": (TIMED_OUT, 500, 5_000),
+    "rejected query": (QueryRejected(kind="execution", message="m"), 500, 20_000),
+    "timeout": (TIMED_OUT, 500, 5_000),
     "at the soonest": (TIMED_OUT, 0, 4_000),
     "at the latest": (TIMED_OUT, 1000, 6_000),
 }

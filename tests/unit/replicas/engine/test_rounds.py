@@ -82,14 +82,14 @@ def test_a_round_has_three_times() -> None:
 
 
 E_ROWS = {
-    "W-2 at 1179": (TO_TEN, SAFE, 1179, 12),
-    "W-2 at 1180": (TO_TEN, SAFE, 1180, 10),
-    "W-2 at 1181": (TO_TEN, SAFE, 1181, 10),
-    "W-2 older at 1180": (TO_TEN, LEGACY, 1180, 12),
-    "W-2 older at 1181": (TO_TEN, LEGACY, 1181, 10),
-    "W-3 at 1000": (replace(TO_TEN, expect=14), SAFE, 1000, 12),
-    "W-3 at 1180": (replace(TO_TEN, expect=14), SAFE, 1180, 14),
-    "W-3 early": (replace(TO_TEN, expect=14), EARLY, 1000, 14),
+    "fewer before the end": (TO_TEN, SAFE, 1179, 12),
+    "fewer at the end": (TO_TEN, SAFE, 1180, 10),
+    "fewer after the end": (TO_TEN, SAFE, 1181, 10),
+    "legacy at the end": (TO_TEN, LEGACY, 1180, 12),
+    "legacy after the end": (TO_TEN, LEGACY, 1181, 10),
+    "more at the start": (replace(TO_TEN, expect=14), SAFE, 1000, 12),
+    "more at the end": (replace(TO_TEN, expect=14), SAFE, 1180, 14),
+    "more are published early": (replace(TO_TEN, expect=14), EARLY, 1000, 14),
     "fewer are never early": (TO_TEN, EARLY, 1179, 12),
     "fewer in the end": (TO_TEN, EARLY, 1180, 10),
 }

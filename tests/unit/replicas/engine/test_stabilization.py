@@ -50,12 +50,12 @@ def evaluate_all(
 
 
 ROWS = {
-    "C-1": (4, [NO_CHANGE, up(9), NO_CHANGE, NO_CHANGE], [4, 4, 4, 4]),
-    "C-2": (4, [up(9), up(8), up(10), up(10), up(10)], [4, 4, 8, 8, 10]),
-    "C-4": (10, [down(4)] * 4, [10, 10, 4, 4]),
-    "C-5": (10, [down(4), NO_CHANGE, *[down(4)] * 3], [10, 10, 10, 10, 4]),
-    "C-10": (10, [down(4), *[down(10)] * 4], [10] * 5),
-    "C-11": (10, [down(4), down(4), down(4)], [10, 10, 4]),
+    "single spike": (4, [NO_CHANGE, up(9), NO_CHANGE, NO_CHANGE], [4, 4, 4, 4]),
+    "lasting rise": (4, [up(9), up(8), up(10), up(10), up(10)], [4, 4, 8, 8, 10]),
+    "lasting drop": (10, [down(4)] * 4, [10, 10, 4, 4]),
+    "interrupted drop": (10, [down(4), NO_CHANGE, *[down(4)] * 3], [10, 10, 10, 10, 4]),
+    "single dip": (10, [down(4), *[down(10)] * 4], [10] * 5),
+    "drop for exactly one window": (10, [down(4), down(4), down(4)], [10, 10, 4]),
 }
 
 

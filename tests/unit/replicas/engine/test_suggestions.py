@@ -7,27 +7,27 @@ import pytest
 from springtide.replicas.engine.suggestions import suggest, suggest_truncated
 
 EXACT = {
-    "A-1": ("1", 500, 1),
-    "A-2": ("500", 500, 1),
-    "A-3": ("501", 500, 2),
-    "A-4": ("1000", 500, 2),
-    "A-5": ("1001", 500, 3),
-    "A-6 up": ("4800", 600, 8),
-    "A-6 down": ("4800", 500, 10),
-    "A-7": ("2576980378", 2576980377, 2),
-    "A-8": ("0", 500, 1),
-    "A-9": ("0", 1, 1),
-    "A-11": ("100.7", 100, 2),
-    "A-12": ("1e+21", 500, 2**31 - 1),
-    "Z-9": ("1e-07", 500, 1),
+    "far below the threshold": ("1", 500, 1),
+    "at the threshold": ("500", 500, 1),
+    "just above the threshold": ("501", 500, 2),
+    "twice the threshold": ("1000", 500, 2),
+    "just above twice the threshold": ("1001", 500, 3),
+    "exact multiple": ("4800", 600, 8),
+    "between two multiples": ("4800", 500, 10),
+    "threshold beyond int32": ("2576980378", 2576980377, 2),
+    "zero": ("0", 500, 1),
+    "zero with a threshold of one": ("0", 1, 1),
+    "a fraction above the threshold": ("100.7", 100, 2),
+    "result beyond int32": ("1e+21", 500, 2**31 - 1),
+    "tiny value": ("1e-07", 500, 1),
 }
 
 TRUNCATED = {
-    "A-3": ("501", 500, 2),
-    "A-8": ("0", 500, 1),
-    "A-9": ("0", 1, 0),
-    "A-10": ("-3", 500, 1),
-    "A-11": ("100.7", 100, 1),
+    "just above the threshold": ("501", 500, 2),
+    "zero": ("0", 500, 1),
+    "zero with a threshold of one": ("0", 1, 0),
+    "negative": ("-3", 500, 1),
+    "a fraction above the threshold": ("100.7", 100, 1),
 }
 
 

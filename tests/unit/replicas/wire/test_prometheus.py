@@ -36,21 +36,21 @@ def single_sample(value: str) -> QuerySucceeded:
 
 ERROR_BODY = b'{"status":"error","errorType":"execution","error":"many-to-many","data":{"x":1}}'
 ROWS: dict[str, tuple[int, bytes, QueryResult]] = {
-    "Z-1": (200, vector("4800"), single_sample("4800")),
-    "Z-2": (200, body("vector", []), QuerySucceeded(series=())),
-    "Z-3 Inf": (200, vector("+Inf"), single_sample("Infinity")),
-    "Z-4": (
+    "one sample": (200, vector("4800"), single_sample("4800")),
+    "an empty vector": (200, body("vector", []), QuerySucceeded(series=())),
+    "infinity": (200, vector("+Inf"), single_sample("Infinity")),
+    "a scalar": (
         200, body("scalar", [1, "3"]), QuerySucceeded(series=(TimeSeries({}, (TimedSample(1000, Decimal(3)),)),))
     ),
-    "Z-6": (422, ERROR_BODY, QueryRejected(kind="execution", message="many-to-many")),
-    "Z-7": (200, b"<html>log in</html>", Unreadable("it is not a Prometheus API response")),
-    "Z-8": (
+    "an execution error": (422, ERROR_BODY, QueryRejected(kind="execution", message="many-to-many")),
+    "an HTML page": (200, b"<html>log in</html>", Unreadable("it is not a Prometheus API response")),
+    "a histogram": (
         200,
         body("vector", [{"metric": {}, "histogram": [1, {"count": "3"}]}]),
         Unreadable("expected a number, got a histogram"),
     ),
-    "Z-9": (200, vector("1e-07"), single_sample("1e-07")),
-    "Z-10": (
+    "an exponent": (200, vector("1e-07"), single_sample("1e-07")),
+    "a warning": (
         200,
         body("vector", [], warnings=["a store is away"]),
         QuerySucceeded(series=(), warnings=("a store is away",)),

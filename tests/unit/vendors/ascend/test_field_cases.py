@@ -28,7 +28,7 @@ from tests.support.builders.ascend import (
 from tests.support.harness.device_cluster import admitted
 
 B4 = "Ascend910B4-1"
-FC_026 = Ascend(
+B4_FAMILY = Ascend(
     config_from(
         {
             "vnpus": {
@@ -79,7 +79,7 @@ def modules(prefix: str, count: int) -> list[Device]:
     ("requested", "reserved"), [(10000, 16384), (16384, 16384), (20000, 32768), (40000, 65536)]
 )
 def test_slices_are_reserved_at_template_size(requested: int, reserved: int) -> None:
-    after = limits_after(container("main", B4, count=1, memory=requested), family=FC_026)
+    after = limits_after(container("main", B4, count=1, memory=requested), family=B4_FAMILY)
 
     assert not isinstance(after, str)
     assert dict(after)[f"huawei.com/{B4}-memory"] == from_int(reserved)
@@ -95,13 +95,13 @@ def test_slices_are_reserved_at_template_size(requested: int, reserved: int) -> 
 def test_request_without_a_matching_template_is_denied(
     count: int, memory: int, denial: str
 ) -> None:
-    result = limits_after(container("main", B4, count=count, memory=memory), family=FC_026)
+    result = limits_after(container("main", B4, count=count, memory=memory), family=B4_FAMILY)
 
     assert result == denial
 
 
 def test_a_chip_takes_as_many_slices_as_its_memory_holds() -> None:
-    cluster = AscendCluster(registered_node(chip(chip_type=B4, cores=100)), family=FC_026)
+    cluster = AscendCluster(registered_node(chip(chip_type=B4, cores=100)), family=B4_FAMILY)
     for number in range(4):
         cluster.schedule(pod(container("main", B4, count=1, memory=16384), name=f"p{number}"))
 
@@ -155,12 +155,12 @@ def test_half_modules_are_never_mixed() -> None:
     assert "0/2 AllocatedCardsInsufficientRequest" in two["n2"]
 
 
-FC_031_NODES = {
+MIXED_NODES = {
     "b3": ("node-register-Ascend910B3", "N3-0", 65536, "Ascend910B3", ""),
     "b4": ("node-register-Ascend910B4", "N4-0", 32768, "Ascend910B4", ""),
     "g": ("node-nvidia-register", "GPU-a", 15360, "NVIDIA-Tesla T4", "hami-core"),
 }
-FC_031_PODS = {
+MIXED_PODS = {
     "p3": {"huawei.com/Ascend910B3": 1, "huawei.com/Ascend910B3-memory": 32768},
     "p4": {"huawei.com/Ascend910B4": 1},
     "pg": {"nvidia.com/gpu": 1, "nvidia.com/gpumem": 1000, "nvidia.com/gpucores": 10},
@@ -171,7 +171,7 @@ def several_families() -> ClassTables:
     """Return a cluster of three kinds of accelerator, as the planner sees it."""
     families = build_families(None, PlacementPolicies())
     ledger = Ledger()
-    for name, (key, device_id, memory_mib, model, mode) in FC_031_NODES.items():
+    for name, (key, device_id, memory_mib, model, mode) in MIXED_NODES.items():
         registration = (
             f'[{{"id":"{device_id}","count":4,"devmem":{memory_mib},"devcore":100,'
             f'"type":"{model}","mode":"{mode}","health":true}}]'
@@ -199,12 +199,12 @@ def nodes_for(tables: ClassTables, npu_pod: Pod) -> list[str]:
     ]
 
 
-@pytest.mark.parametrize("order", list(permutations(FC_031_PODS)))
+@pytest.mark.parametrize("order", list(permutations(MIXED_PODS)))
 def test_device_families_do_not_interfere(order: tuple[str, ...]) -> None:
     tables = several_families()
 
     nodes = {
-        name: nodes_for(tables, pod(container(**FC_031_PODS[name]), name=name)) for name in order
+        name: nodes_for(tables, pod(container(**MIXED_PODS[name]), name=name)) for name in order
     }
 
     assert nodes == {"p3": ["b3"], "p4": ["b4"], "pg": ["g"]}

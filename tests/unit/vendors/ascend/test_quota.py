@@ -26,7 +26,10 @@ def grant(device_id: str, mib: int, *, chip_type: str = CHIP_TYPE, cores: int = 
 
 @pytest.mark.parametrize(
     ("memory", "is_denied"),
-    [pytest.param(4096, False, id="T100 small"), pytest.param(8193, True, id="T100 large")],
+    [
+        pytest.param(4096, False, id="within the quota"),
+        pytest.param(8193, True, id="above the quota"),
+    ],
 )
 def test_quota_limit_is_in_the_unit_of_pod_requests(memory: int, *, is_denied: bool) -> None:
     npus = family(factor=4)

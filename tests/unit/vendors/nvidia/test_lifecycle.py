@@ -92,8 +92,8 @@ def test_a_card_that_the_node_does_not_have_costs_nothing(cluster: NvidiaCluster
 @pytest.mark.parametrize(
     ("limits", "expected"),
     [
-        pytest.param({"mem": 1024, "cores": 20}, "GPU-a,NVIDIA,1024,20:;", id="T126"),
-        pytest.param({"mem": 16384}, "1/1 CardInsufficientMemory", id="T128"),
+        pytest.param({"mem": 1024, "cores": 20}, "GPU-a,NVIDIA,1024,20:;", id="fits"),
+        pytest.param({"mem": 16384}, "1/1 CardInsufficientMemory", id="too little memory"),
     ],
 )
 def test_evaluating_a_template_does_not_change_it(

@@ -51,7 +51,7 @@ def test_the_smallest_sufficient_profile_is_recorded() -> None:
     ("limits", "expected"),
     [
         ({"mem": 10000}, "1/1 CardMigTopologyInfeasible"),
-        pytest.param({"pct": 25}, "1/1 CardMigTopologyInfeasible", id="T38"),
+        pytest.param({"pct": 25}, "1/1 CardMigTopologyInfeasible", id="memory percentage"),
         ({"mem": 5000}, [["GPU-m"]]),
     ],
 )

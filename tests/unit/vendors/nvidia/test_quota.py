@@ -35,20 +35,36 @@ def grants(*pairs: Mib) -> tuple[DeviceGrant, ...]:
 @pytest.mark.parametrize(
     ("init", "app", "allocated", "picked", "fits"),
     [
-        pytest.param(0, 1, [], [("gpu-1", 100)], True, id="T40a small"),
-        pytest.param(0, 1, [], [("gpu-1", 3000)], False, id="T40a large"),
-        pytest.param(0, 2, [], [("gpu-1", 1024), ("gpu-2", 100)], True, id="T40b small"),
-        pytest.param(0, 2, [], [("gpu-1", 1024), ("gpu-2", 2000)], False, id="T40b large"),
-        pytest.param(0, 2, [[("gpu-0", 1024)]], [("gpu-1", 100)], True, id="T40c small"),
-        pytest.param(0, 2, [[("gpu-0", 1024)]], [("gpu-1", 2000)], False, id="T40c large"),
+        pytest.param(0, 1, [], [("gpu-1", 100)], True, id="one card within"),
+        pytest.param(0, 1, [], [("gpu-1", 3000)], False, id="one card above"),
+        pytest.param(0, 2, [], [("gpu-1", 1024), ("gpu-2", 100)], True, id="two cards within"),
+        pytest.param(0, 2, [], [("gpu-1", 1024), ("gpu-2", 2000)], False, id="two cards above"),
         pytest.param(
-            0, 3, [[("gpu-0", 1024)]], [("gpu-1", 1024), ("gpu-1", 100)], False, id="T40d"
+            0, 2, [[("gpu-0", 1024)]], [("gpu-1", 100)], True, id="second container within"
         ),
-        pytest.param(2, 1, [[("gpu-0", 1500)]], [("gpu-0", 1500)], True, id="T40e"),
         pytest.param(
-            2, 1, [[("gpu-0", 1024)], [("gpu-0", 1024)]], [("gpu-0", 500)], True, id="T40f"
+            0, 2, [[("gpu-0", 1024)]], [("gpu-1", 2000)], False, id="second container above"
         ),
-        pytest.param(1, 1, [[("gpu-0", 2100)]], [("gpu-1", 100)], False, id="T40g"),
+        pytest.param(
+            0,
+            3,
+            [[("gpu-0", 1024)]],
+            [("gpu-1", 1024), ("gpu-1", 100)],
+            False,
+            id="two grants on one card add up",
+        ),
+        pytest.param(
+            2, 1, [[("gpu-0", 1500)]], [("gpu-0", 1500)], True, id="init containers do not add up"
+        ),
+        pytest.param(
+            2,
+            1,
+            [[("gpu-0", 1024)], [("gpu-0", 1024)]],
+            [("gpu-0", 500)],
+            True,
+            id="app container after two init containers",
+        ),
+        pytest.param(1, 1, [[("gpu-0", 2100)]], [("gpu-1", 100)], False, id="init container above"),
     ],
 )
 def test_tracker_sums_container_grants_as_they_are_charged(
@@ -74,16 +90,20 @@ FOUR_CARD_NODE = registered_node(
 @pytest.mark.parametrize(
     ("limits", "cores", "memory", "expected"),
     [
-        pytest.param({"gpu": 2, "mem": 2000, "cores": 100}, 200, 4000, "node1", id="T65"),
+        pytest.param(
+            {"gpu": 2, "mem": 2000, "cores": 100}, 200, 4000, "node1", id="two cards at the quota"
+        ),
         pytest.param(
             {"gpu": 2, "mem": 3000, "cores": 60},
             200,
             4000,
             "1/4 AllocatedCardsInsufficientRequest, 3/4 ResourceQuotaNotFit",
-            id="T66",
+            id="second card above the quota",
         ),
-        pytest.param({"gpu": 1}, 100, 2000, "node1", id="T67"),
-        pytest.param({"gpu": 1}, 100, 1500, "4/4 ResourceQuotaNotFit", id="T68"),
+        pytest.param({"gpu": 1}, 100, 2000, "node1", id="whole card at the quota"),
+        pytest.param(
+            {"gpu": 1}, 100, 1500, "4/4 ResourceQuotaNotFit", id="whole card above the quota"
+        ),
     ],
 )
 def test_filter_respects_the_quota(
@@ -105,8 +125,8 @@ def test_a_whole_card_is_taken_where_the_quota_covers_it() -> None:
 @pytest.mark.parametrize(
     ("gpu_pod", "is_denied"),
     [
-        pytest.param(pod(container(gpu=1, mem=100)), False, id="T96 small"),
-        pytest.param(pod(container(gpu=1, mem=1024)), True, id="T96 large"),
+        pytest.param(pod(container(gpu=1, mem=100)), False, id="one small"),
+        pytest.param(pod(container(gpu=1, mem=1024)), True, id="one large"),
         pytest.param(pod(container(gpu=2, mem=1024)), True, id="two large"),
         pytest.param(pod(container(gpu=2, mem=400)), False, id="two small"),
         pytest.param(

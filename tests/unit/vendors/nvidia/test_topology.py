@@ -23,10 +23,10 @@ def linked(first: int, second: int, third: int) -> list[dict[str, int]]:
 @pytest.mark.parametrize(
     ("scores", "count", "expected"),
     [
-        pytest.param((100, 200, 150), 1, {"dev-1"}, id="T35 one"),
-        pytest.param((100, 200, 150), 2, {"dev-0", "dev-2"}, id="T35 two"),
-        pytest.param((-5, -3, -1), 1, {"dev-0"}, id="T36 one"),
-        pytest.param((-5, -3, -1), 2, {"dev-1", "dev-2"}, id="T36 two"),
+        pytest.param((100, 200, 150), 1, {"dev-1"}, id="least connected card"),
+        pytest.param((100, 200, 150), 2, {"dev-0", "dev-2"}, id="best connected pair"),
+        pytest.param((-5, -3, -1), 1, {"dev-0"}, id="one card with negative links"),
+        pytest.param((-5, -3, -1), 2, {"dev-1", "dev-2"}, id="pair with negative links"),
         ((0, 0, 0), 2, {"dev-1", "dev-2"}),
         ((0, 0, 0), 3, {"dev-0", "dev-1", "dev-2"}),
     ],
@@ -60,8 +60,8 @@ def test_rejection_for_too_few_cards_counts_the_fitting_ones() -> None:
 @pytest.mark.parametrize(
     ("weights", "expected"),
     [
-        pytest.param(None, "b", id="T54 even"),
-        pytest.param("slot=1,core=1,memory=3", "a", id="T54 memory"),
+        pytest.param(None, "b", id="equal weights"),
+        pytest.param("slot=1,core=1,memory=3", "a", id="triple memory weight"),
     ],
 )
 def test_equal_links_leave_the_choice_to_the_scores(weights: str | None, expected: str) -> None:

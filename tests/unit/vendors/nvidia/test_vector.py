@@ -191,10 +191,10 @@ def test_scores_prefer_the_fuller_node_unless_annotated_spread() -> None:
 @pytest.mark.parametrize(
     ("node_policy", "device_policy", "node", "device"),
     [
-        pytest.param("binpack", "binpack", 1, "device4", id="T60"),
-        pytest.param("binpack", "spread", 1, "device3", id="T61"),
-        pytest.param("spread", "binpack", 0, "device1", id="T62"),
-        pytest.param("spread", "spread", 0, "device2", id="T63"),
+        pytest.param("binpack", "binpack", 1, "device4", id="pack nodes and cards"),
+        pytest.param("binpack", "spread", 1, "device3", id="pack nodes, spread cards"),
+        pytest.param("spread", "binpack", 0, "device1", id="spread nodes, pack cards"),
+        pytest.param("spread", "spread", 0, "device2", id="spread nodes and cards"),
     ],
 )
 def test_policies_choose_the_node_and_then_the_card(

@@ -33,7 +33,7 @@ def grant(device_id: str, memory_mib: int, cores: int) -> DeviceGrant:
         pytest.param(
             [[grant("A", 1000, 30)], [grant("B", 1000, 30)], []],
             "A,NVIDIA,1000,30:;B,NVIDIA,1000,30:;;",
-            id="T03",
+            id="last container without a device",
         ),
     ],
 )
@@ -44,12 +44,16 @@ def test_every_container_is_one_segment(lists: Lists, text: str) -> None:
 @pytest.mark.parametrize(
     ("text", "ids"),
     [
-        pytest.param("", [[]], id="T01"),
-        pytest.param("A,NVIDIA,500,3:;B,NVIDIA,500,3:;", [["A"], ["B"], []], id="T02"),
+        pytest.param("", [[]], id="empty"),
+        pytest.param("A,NVIDIA,500,3:;B,NVIDIA,500,3:;", [["A"], ["B"], []], id="two containers"),
         (";A,NVIDIA,500,3:;", [[], ["A"], []]),
         ("garbage;", [[], []]),
         ("A,NVIDIA,500,3,extra:;", [["A"], []]),
-        pytest.param("A,NVIDIA,1000,30:;B,NVIDIA,1000,30:;;", [["A"], ["B"], [], []], id="T03"),
+        pytest.param(
+            "A,NVIDIA,1000,30:;B,NVIDIA,1000,30:;;",
+            [["A"], ["B"], [], []],
+            id="last container without a device",
+        ),
     ],
 )
 def test_reading_keeps_positions_and_the_surplus_tail(text: str, ids: list[list[str]]) -> None:
@@ -78,7 +82,7 @@ def test_legacy_placeholder_is_not_a_device() -> None:
         pytest.param(
             "uuid,type,100:;",
             "pod annotation format error, missing fields, do not use nodeName in task spec",
-            id="T04",
+            id="missing field",
         ),
         (
             "uuid,type,x,1:;",

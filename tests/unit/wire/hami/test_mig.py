@@ -53,9 +53,9 @@ def test_an_id_of_zero_is_an_id() -> None:
     ("entries", "message"),
     [
         pytest.param(
-            [entry(), entry()], "duplicate MIG allocation for container 0 device 0", id="T10"
+            [entry(), entry()], "duplicate MIG allocation for container 0 device 0", id="duplicate"
         ),
-        pytest.param([entry(migUUID="MIG-a")], PARTIAL, id="T12"),
+        pytest.param([entry(migUUID="MIG-a")], PARTIAL, id="UUID without instance IDs"),
         ([entry(gpuInstanceID=1)], PARTIAL),
         ([entry(computeInstanceID=0)], PARTIAL),
         ([entry(migUUID="MIG-a", gpuInstanceID=1)], PARTIAL),

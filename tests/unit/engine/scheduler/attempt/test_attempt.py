@@ -42,7 +42,7 @@ def claiming() -> Pod:
 
 TABLE: list[tuple[str, Pod, AttemptContext, str, str]] = [
     (
-        "M1",
+        "two reasons on one node",
         pod(cpu=4, memory="8Gi"),
         attempt_context(
             [
@@ -58,7 +58,7 @@ TABLE: list[tuple[str, Pod, AttemptContext, str, str]] = [
         ),
     ),
     (
-        "M2",
+        "ten sorts before two",
         pod(cpu=4),
         attempt_context(
             [
@@ -73,7 +73,7 @@ TABLE: list[tuple[str, Pod, AttemptContext, str, str]] = [
         ),
     ),
     (
-        "M3",
+        "named node lacks memory",
         fitting("128Gi", "n0"),
         attempt_context(
             [node(f"n{index}") for index in range(5)],
@@ -86,14 +86,14 @@ TABLE: list[tuple[str, Pod, AttemptContext, str, str]] = [
         ),
     ),
     (
-        "M4",
+        "missing claim",
         claiming(),
         attempt_context([node("n0"), node("n1")], storage=StorageObjects()),
         "",
         '0/2 nodes are available: persistentvolumeclaim "c" not found. not found',
     ),
     (
-        "M4 without DynamicResources",
+        "missing claim without DynamicResources",
         claiming(),
         attempt_context(
             [node("n0"), node("n1")],

@@ -26,21 +26,21 @@ def rejected(*reasons: str, nodes: int = 1) -> tuple[Rejection, int]:
             ],
             "0/3 nodes are available: 1 Insufficient memory, 1 node(s) were unschedulable, "
             "2 Insufficient cpu.",
-            id="M1",
+            id="two reasons on one node",
         ),
         pytest.param(
             12,
             [rejected(TAINTED, nodes=2), rejected("Insufficient cpu", nodes=10)],
             f"0/12 nodes are available: 10 Insufficient cpu, 2 {TAINTED}.",
-            id="M2",
+            id="ten sorts before two",
         ),
         pytest.param(
             4,
             [rejected("CardInsufficientMemory", nodes=3), rejected("NodeUnfitPod")],
             "0/4 nodes are available: 1 NodeUnfitPod, 3 CardInsufficientMemory.",
-            id="M5",
+            id="extender reasons",
         ),
-        pytest.param(3, [rejected(nodes=3)], "0/3 nodes are available:", id="M6"),
+        pytest.param(3, [rejected(nodes=3)], "0/3 nodes are available:", id="no reasons"),
     ],
 )
 def test_reasons_are_counted_and_sorted_as_text(

@@ -1,7 +1,7 @@
 """InterPodAffinity cases.
 
-I16 checks message text separately. I20 applies to stored pods: kube-scheduler ignores label keys
-that were not merged into the selector.
+The cases with a mismatch key use stored pods: kube-scheduler ignores label keys that were not
+merged into the selector.
 """
 
 from collections.abc import Mapping, Sequence
@@ -130,48 +130,88 @@ IN_TEAM = a_pod(uid="existing", on="node1", namespace="team-x")
 @pytest.mark.parametrize(
     ("pending", "nodes", "existing", "expected"),
     [
-        row("I1", a_pod(), EXISTING, None),
-        row("I2", SELF_AFFINE, EXISTING, None),
-        row("I3", affine(term_for(selects("NotIn", "securityscan3"))), EXISTING, None),
+        row("no terms", a_pod(), EXISTING, None),
+        row("affinity with In", SELF_AFFINE, EXISTING, None),
         row(
-            "I4",
+            "affinity with NotIn",
+            affine(term_for(selects("NotIn", "securityscan3"))),
+            EXISTING,
+            None,
+        ),
+        row(
+            "affinity to another namespace",
             affine(replace(REGION_TERM, namespaces=("Diff",)), labels=OTHER_LABELS),
             EXISTING,
             AFFINITY_MISMATCH,
         ),
         row(
-            "I5",
+            "affinity matches no pod",
             affine(term_for(selects("In", "antivirusscan")), labels=OTHER_LABELS),
             EXISTING,
             AFFINITY_MISMATCH,
         ),
         row(
-            "I6",
+            "one of two affinity terms matches",
             affine(REGION_TERM, term_for(selects("In", "WrongValue"))),
             EXISTING,
             AFFINITY_MISMATCH,
         ),
-        row("I7", anti_affine(UNMATCHED_TERM), EXISTING, None),
-        row("I8", anti_affine(ZONE_TERM), EXISTING, ANTI_MISMATCH),
-        row("I9", anti_affine(UNMATCHED_TERM), existing_anti_affine(), EXISTING_ANTI),
-        row("I10", a_pod(), existing_anti_affine(), EXISTING_ANTI),
-        row("I11", a_pod(), existing_anti_affine("NotIn"), None),
-        row("I12", SELF_AFFINE, None, None),
-        row("I13", SELF_AFFINE, None, AFFINITY_MISMATCH, node=large_node("bare")),
+        row("anti-affinity matches no pod", anti_affine(UNMATCHED_TERM), EXISTING, None),
+        row("anti-affinity matches in the zone", anti_affine(ZONE_TERM), EXISTING, ANTI_MISMATCH),
         row(
-            "I14 here",
+            "existing pod repels a pod with terms",
+            anti_affine(UNMATCHED_TERM),
+            existing_anti_affine(),
+            EXISTING_ANTI,
+        ),
+        row(
+            "existing pod repels a pod without terms",
+            a_pod(),
+            existing_anti_affine(),
+            EXISTING_ANTI,
+        ),
+        row("existing anti-affinity does not match", a_pod(), existing_anti_affine("NotIn"), None),
+        row("first pod matches itself", SELF_AFFINE, None, None),
+        row(
+            "first pod without the topology key",
+            SELF_AFFINE,
+            None,
+            AFFINITY_MISMATCH,
+            node=large_node("bare"),
+        ),
+        row(
+            "match only in the second region",
             SELF_AFFINE,
             replace(EXISTING, node_name="node2"),
             AFFINITY_MISMATCH,
             also=NODE2,
         ),
-        row("I14 there", SELF_AFFINE, EXISTING, AFFINITY_MISMATCH, node=NODE2, also=NODE1),
-        row("I15", anti_affine(term_for(selects("Exists"), "absent")), EXISTING, None),
-        row("I17", affine_to_namespaces(label_selector(TEAM)), IN_TEAM, None),
-        row("I18", affine_to_namespaces(label_selector({})), IN_TEAM, None),
-        row("I19", anti_affine(ZONE_TERM), replace(EXISTING, is_terminating=True), ANTI_MISMATCH),
-        row("I20 same version", avoids_other_versions("1"), OF_VERSION_1, None),
-        row("I20 other version", avoids_other_versions("2"), OF_VERSION_1, ANTI_MISMATCH),
+        row(
+            "match only in the first region",
+            SELF_AFFINE,
+            EXISTING,
+            AFFINITY_MISMATCH,
+            node=NODE2,
+            also=NODE1,
+        ),
+        row(
+            "anti-affinity with an absent topology key",
+            anti_affine(term_for(selects("Exists"), "absent")),
+            EXISTING,
+            None,
+        ),
+        row(
+            "matching namespace selector", affine_to_namespaces(label_selector(TEAM)), IN_TEAM, None
+        ),
+        row("empty namespace selector", affine_to_namespaces(label_selector({})), IN_TEAM, None),
+        row(
+            "anti-affinity to a terminating pod",
+            anti_affine(ZONE_TERM),
+            replace(EXISTING, is_terminating=True),
+            ANTI_MISMATCH,
+        ),
+        row("mismatch key, same version", avoids_other_versions("1"), OF_VERSION_1, None),
+        row("mismatch key, other version", avoids_other_versions("2"), OF_VERSION_1, ANTI_MISMATCH),
     ],
 )
 def test_filter_applies_terms_of_incoming_and_existing_pods(
@@ -185,8 +225,10 @@ def test_filter_applies_terms_of_incoming_and_existing_pods(
 @pytest.mark.parametrize(
     ("pending", "existing"),
     [
-        pytest.param(a_pod(), EXISTING, id="I1"),
-        pytest.param(a_pod(), existing_anti_affine("NotIn"), id="I11"),
+        pytest.param(a_pod(), EXISTING, id="no terms"),
+        pytest.param(
+            a_pod(), existing_anti_affine("NotIn"), id="existing anti-affinity does not match"
+        ),
     ],
 )
 def test_no_check_is_prepared_when_no_term_applies(pending: Pod, existing: Pod) -> None:
@@ -203,9 +245,13 @@ MALFORMED = (term_for(selects("In", "{{.bad-value.}}")),)
 @pytest.mark.parametrize(
     ("constraints", "field"),
     [
-        pytest.param(InterPodConstraints(affinity=MALFORMED), "requiredAffinityTerms", id="I16"),
         pytest.param(
-            InterPodConstraints(anti_affinity=MALFORMED), "requiredAntiAffinityTerms", id="I16 anti"
+            InterPodConstraints(affinity=MALFORMED), "requiredAffinityTerms", id="affinity"
+        ),
+        pytest.param(
+            InterPodConstraints(anti_affinity=MALFORMED),
+            "requiredAntiAffinityTerms",
+            id="anti-affinity",
         ),
         (InterPodConstraints(preferred_affinity=MALFORMED), "preferredAffinityTerms"),
         (InterPodConstraints(preferred_anti_affinity=MALFORMED), "preferredAntiAffinityTerms"),

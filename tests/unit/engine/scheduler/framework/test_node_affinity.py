@@ -54,49 +54,83 @@ EITHER = requires(named("node1"), term(expr("foo", "In", "bar")))
 @pytest.mark.parametrize(
     ("labels", "spec", "expected"),
     [
-        pytest.param({}, selects(foo="bar"), MISMATCH, id="A1"),
-        pytest.param(FOO, selects(foo="bar"), None, id="A2"),
-        pytest.param({**FOO, "baz": "blah"}, selects(foo="bar"), None, id="A3"),
-        pytest.param(FOO, selects(foo="bar", baz="blah"), MISMATCH, id="A4"),
-        pytest.param(FOO, requires(term(expr("foo", "In", "bar", "value2"))), None, id="A5"),
+        pytest.param({}, selects(foo="bar"), MISMATCH, id="selector on a node without labels"),
+        pytest.param(FOO, selects(foo="bar"), None, id="selector matches"),
+        pytest.param({**FOO, "baz": "blah"}, selects(foo="bar"), None, id="node has more labels"),
+        pytest.param(FOO, selects(foo="bar", baz="blah"), MISMATCH, id="selector matches in part"),
         pytest.param(
-            {"kernel": "0206"}, requires(term(expr("kernel", "Gt", "0204"))), None, id="A6"
+            FOO,
+            requires(term(expr("foo", "In", "bar", "value2"))),
+            None,
+            id="In with a listed value",
         ),
         pytest.param(
-            {"mem": "large"}, requires(term(expr("mem", "NotIn", "small"))), None, id="A7"
+            {"kernel": "0206"},
+            requires(term(expr("kernel", "Gt", "0204"))),
+            None,
+            id="Gt with leading zeros",
         ),
-        pytest.param({}, requires(term(expr("mem", "NotIn", "small"))), None, id="A7 absent"),
-        pytest.param(GRID, requires(term(expr("GPU", "Exists"))), None, id="A8"),
-        pytest.param(FOO, requires(term(expr("foo", "In", "value1"))), MISMATCH, id="A9"),
-        pytest.param(FOO, requires(), MISMATCH, id="A10"),
-        pytest.param(FOO, requires(term()), MISMATCH, id="A11"),
-        pytest.param(FOO, PodSpec(), None, id="A12"),
         pytest.param(
-            GRID, requires(term(expr("GPU", "Exists"), expr("GPU", "NotIn", "AMD"))), None, id="A13"
+            {"mem": "large"},
+            requires(term(expr("mem", "NotIn", "small"))),
+            None,
+            id="NotIn with an unlisted value",
+        ),
+        pytest.param(
+            {}, requires(term(expr("mem", "NotIn", "small"))), None, id="NotIn without the label"
+        ),
+        pytest.param(GRID, requires(term(expr("GPU", "Exists"))), None, id="Exists"),
+        pytest.param(
+            FOO,
+            requires(term(expr("foo", "In", "value1"))),
+            MISMATCH,
+            id="In with an unlisted value",
+        ),
+        pytest.param(FOO, requires(), MISMATCH, id="no terms"),
+        pytest.param(FOO, requires(term()), MISMATCH, id="empty term"),
+        pytest.param(FOO, PodSpec(), None, id="no selector or affinity"),
+        pytest.param(
+            GRID,
+            requires(term(expr("GPU", "Exists"), expr("GPU", "NotIn", "AMD"))),
+            None,
+            id="both expressions match",
         ),
         pytest.param(
             GRID,
             requires(term(expr("GPU", "Exists"), expr("GPU", "In", "AMD"))),
             MISMATCH,
-            id="A14",
+            id="one of two expressions matches",
         ),
         pytest.param(
             FOO,
             requires(term(expr("foo", "In", "bar")), term(expr("diffkey", "In", "x"))),
             None,
-            id="A15",
+            id="one of two terms matches",
         ),
-        pytest.param(FOO, requires(term(expr("foo", "Exists")), foo="bar"), None, id="A16"),
+        pytest.param(
+            FOO,
+            requires(term(expr("foo", "Exists")), foo="bar"),
+            None,
+            id="selector and term match",
+        ),
         pytest.param(
             {"foo": "barrrrrr"},
             requires(term(expr("foo", "Exists")), foo="bar"),
             MISMATCH,
-            id="A17",
+            id="term matches but selector does not",
         ),
         pytest.param(
-            FOO, requires(term(expr("foo", "NotIn", "invalid value: ___@#$%^"))), MISMATCH, id="A18"
+            FOO,
+            requires(term(expr("foo", "NotIn", "invalid value: ___@#$%^"))),
+            MISMATCH,
+            id="invalid label value",
         ),
-        pytest.param({"rank": "abc"}, requires(term(expr("rank", "Gt", "3"))), MISMATCH, id="A24"),
+        pytest.param(
+            {"rank": "abc"},
+            requires(term(expr("rank", "Gt", "3"))),
+            MISMATCH,
+            id="Gt on a non-numeric label",
+        ),
         pytest.param({}, requires(term(expr("rank", "DoesNotExist"))), None, id="absent"),
         pytest.param(
             FOO, PodSpec(node_selector=(("foo", "not valid!"),)), MISMATCH, id="odd value"
@@ -112,12 +146,14 @@ def test_the_selector_and_one_term_must_be_met(
 @pytest.mark.parametrize(
     ("spec", "name", "labels", "expected", "nodes"),
     [
-        pytest.param(requires(named("node1")), "node1", {}, None, {"node1"}, id="A19"),
-        pytest.param(requires(named("node1")), "node2", {}, OUTSIDE, {"node1"}, id="A20"),
-        pytest.param(EITHER, "node2", FOO, None, None, id="A21"),
+        pytest.param(requires(named("node1")), "node1", {}, None, {"node1"}, id="named node"),
+        pytest.param(
+            requires(named("node1")), "node2", {}, OUTSIDE, {"node1"}, id="another node is named"
+        ),
+        pytest.param(EITHER, "node2", FOO, None, None, id="by label but not by name"),
         pytest.param(EITHER, "node1", {}, None, None, id="by name"),
-        pytest.param(EITHER, "node3", {}, MISMATCH, None, id="A21 neither"),
-        pytest.param(requires(named("a", "b")), "a", {}, CONFLICT, None, id="A22"),
+        pytest.param(EITHER, "node3", {}, MISMATCH, None, id="by neither name nor label"),
+        pytest.param(requires(named("a", "b")), "a", {}, CONFLICT, None, id="conflicting names"),
     ],
 )
 def test_terms_that_name_nodes_restrict_the_pod_to_them_unless_one_names_none(
@@ -135,7 +171,7 @@ def test_terms_that_name_nodes_restrict_the_pod_to_them_unless_one_names_none(
 @pytest.mark.parametrize(
     ("zone", "spec", "expected"),
     [
-        pytest.param("foo", PodSpec(), ENFORCED, id="A23"),
+        pytest.param("foo", PodSpec(), ENFORCED, id="not met"),
         pytest.param("bar", PodSpec(), None, id="met"),
         pytest.param("foo", requires(), ENFORCED, id="before the pod's own"),
         pytest.param("bar", requires(), MISMATCH, id="beside the pod's own"),

@@ -32,16 +32,18 @@ def using(*ports: str, init: bool = False, is_sidecar: bool = False) -> PodSpec:
 @pytest.mark.parametrize(
     ("spec", "used", "expected"),
     [
-        pytest.param(using(), "8080", None, id="P1"),
-        pytest.param(using("UDP/127.0.0.1/8080"), "UDP/127.0.0.1/9090", None, id="P2"),
-        pytest.param(using("UDP/127.0.0.1/8080"), "UDP/127.0.0.1/8080", IN_USE, id="P3"),
-        pytest.param(using("TCP/127.0.0.1/8080"), "UDP/127.0.0.1/8080", None, id="P4"),
-        pytest.param(using("TCP/0.0.0.0/8001"), "TCP/127.0.0.1/8001", IN_USE, id="P5"),
-        pytest.param(using("TCP/127.0.0.1/8001"), "TCP/0.0.0.0/8001", IN_USE, id="P6"),
-        pytest.param(using("TCP/10.0.10.10/8001"), "TCP/127.0.0.1/8001", None, id="P7"),
-        pytest.param(using("8080"), "TCP/0.0.0.0/8080", IN_USE, id="P8"),
-        pytest.param(using("80", init=True), "80", None, id="P9"),
-        pytest.param(using("80", init=True, is_sidecar=True), "80", IN_USE, id="P10"),
+        pytest.param(using(), "8080", None, id="no host port"),
+        pytest.param(using("UDP/127.0.0.1/8080"), "UDP/127.0.0.1/9090", None, id="other port"),
+        pytest.param(using("UDP/127.0.0.1/8080"), "UDP/127.0.0.1/8080", IN_USE, id="same port"),
+        pytest.param(using("TCP/127.0.0.1/8080"), "UDP/127.0.0.1/8080", None, id="other protocol"),
+        pytest.param(
+            using("TCP/0.0.0.0/8001"), "TCP/127.0.0.1/8001", IN_USE, id="wildcard requested"
+        ),
+        pytest.param(using("TCP/127.0.0.1/8001"), "TCP/0.0.0.0/8001", IN_USE, id="wildcard in use"),
+        pytest.param(using("TCP/10.0.10.10/8001"), "TCP/127.0.0.1/8001", None, id="other address"),
+        pytest.param(using("8080"), "TCP/0.0.0.0/8080", IN_USE, id="default protocol and address"),
+        pytest.param(using("80", init=True), "80", None, id="init container"),
+        pytest.param(using("80", init=True, is_sidecar=True), "80", IN_USE, id="sidecar"),
         pytest.param(using("TCP/::/80"), "TCP/10.0.0.1/80", None, id="no wildcard"),
     ],
 )
@@ -54,9 +56,9 @@ def test_conflicting_host_port_rejects_the_node(
 @pytest.mark.parametrize(
     ("spec", "is_skipped"),
     [
-        pytest.param(using(), True, id="P1"),
-        pytest.param(using("80", init=True), True, id="P9"),
-        pytest.param(using("80", init=True, is_sidecar=True), False, id="P10"),
+        pytest.param(using(), True, id="no host port"),
+        pytest.param(using("80", init=True), True, id="init container"),
+        pytest.param(using("80", init=True, is_sidecar=True), False, id="sidecar"),
     ],
 )
 def test_pods_without_a_long_running_host_port_are_skipped(

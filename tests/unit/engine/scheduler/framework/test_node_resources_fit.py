@@ -70,35 +70,86 @@ def ignoring(*names: str, groups: Sequence[str] = ()) -> FrameworkConfig:
 @pytest.mark.parametrize(
     ("spec", "used", "expected"),
     [
-        pytest.param(spec_of(), small(10, 20), None, id="F1"),
-        pytest.param(spec_of(small(1, 1)), small(10, 20), short(CPU, MEMORY), id="F2"),
-        pytest.param(spec_of(small(1, 1), init=[small(3, 1)]), small(8, 19), short(CPU), id="F3"),
+        pytest.param(spec_of(), small(10, 20), None, id="no requests on a full node"),
+        pytest.param(spec_of(small(1, 1)), small(10, 20), short(CPU, MEMORY), id="full node"),
         pytest.param(
-            spec_of(small(1, 1), init=[small(3, 1), small(2, 1)]), small(8, 19), short(CPU), id="F4"
+            spec_of(small(1, 1), init=[small(3, 1)]),
+            small(8, 19),
+            short(CPU),
+            id="init container lacks CPU",
         ),
         pytest.param(
-            spec_of(small(1, 1), init=[small(1, 3)]), small(9, 19), short(MEMORY), id="F5"
+            spec_of(small(1, 1), init=[small(3, 1), small(2, 1)]),
+            small(8, 19),
+            short(CPU),
+            id="largest init container lacks CPU",
         ),
-        pytest.param(spec_of(small(1, 1), init=[small(1, 1)]), small(9, 19), None, id="F6"),
-        pytest.param(spec_of(small(1, 1)), small(5, 5), None, id="F7"),
-        pytest.param(spec_of(small(2, 1)), small(9, 5), short(CPU), id="F8"),
-        pytest.param(spec_of(small(1, 2)), small(5, 19), short(MEMORY), id="F9"),
-        pytest.param(spec_of(small(5, 1)), small(5, 19), None, id="F10"),
-        pytest.param(spec_of({AAA: 10}), {}, never(f"Insufficient {AAA}"), id="F11"),
-        pytest.param(spec_of({AAA: 1}), {AAA: 5}, short(f"Insufficient {AAA}"), id="F12"),
-        pytest.param(spec_of({AAA: 3}, {AAA: 3}), {AAA: 2}, never(f"Insufficient {AAA}"), id="F13"),
-        pytest.param(spec_of({}, init=[{AAA: 3}, {AAA: 3}]), {AAA: 2}, None, id="F14"),
         pytest.param(
-            spec_of({}, init=[{AAA: 6}, {AAA: 3}]), {AAA: 2}, never(f"Insufficient {AAA}"), id="F15"
+            spec_of(small(1, 1), init=[small(1, 3)]),
+            small(9, 19),
+            short(MEMORY),
+            id="init container lacks memory",
         ),
-        pytest.param(spec_of({BBB: 1}), {}, never(f"Insufficient {BBB}"), id="F16"),
-        pytest.param(spec_of({HUGE: 10}), {}, never(f"Insufficient {HUGE}"), id="F20"),
         pytest.param(
-            spec_of(small(1, 1), overhead=small(1, 15)), small(5, 5), short(MEMORY), id="F21"
+            spec_of(small(1, 1), init=[small(1, 1)]),
+            small(9, 19),
+            None,
+            id="init container is not added",
         ),
-        pytest.param(spec_of({AAA: 0}), {AAA: 5}, None, id="F23"),
-        pytest.param(spec_of(small(1, 1)), small(12, 1), short(CPU), id="F24"),
-        pytest.param(spec_of(small(11, 25)), {}, never(CPU, MEMORY), id="F25"),
+        pytest.param(spec_of(small(1, 1)), small(5, 5), None, id="room to spare"),
+        pytest.param(spec_of(small(2, 1)), small(9, 5), short(CPU), id="too little CPU"),
+        pytest.param(spec_of(small(1, 2)), small(5, 19), short(MEMORY), id="too little memory"),
+        pytest.param(spec_of(small(5, 1)), small(5, 19), None, id="exact fit"),
+        pytest.param(
+            spec_of({AAA: 10}),
+            {},
+            never(f"Insufficient {AAA}"),
+            id="extended resource above allocatable",
+        ),
+        pytest.param(
+            spec_of({AAA: 1}),
+            {AAA: 5},
+            short(f"Insufficient {AAA}"),
+            id="extended resource used up",
+        ),
+        pytest.param(
+            spec_of({AAA: 3}, {AAA: 3}),
+            {AAA: 2},
+            never(f"Insufficient {AAA}"),
+            id="containers add up above allocatable",
+        ),
+        pytest.param(
+            spec_of({}, init=[{AAA: 3}, {AAA: 3}]),
+            {AAA: 2},
+            None,
+            id="init containers do not add up",
+        ),
+        pytest.param(
+            spec_of({}, init=[{AAA: 6}, {AAA: 3}]),
+            {AAA: 2},
+            never(f"Insufficient {AAA}"),
+            id="init container above allocatable",
+        ),
+        pytest.param(
+            spec_of({BBB: 1}), {}, never(f"Insufficient {BBB}"), id="resource that the node lacks"
+        ),
+        pytest.param(
+            spec_of({HUGE: 10}),
+            {},
+            never(f"Insufficient {HUGE}"),
+            id="huge pages above allocatable",
+        ),
+        pytest.param(
+            spec_of(small(1, 1), overhead=small(1, 15)),
+            small(5, 5),
+            short(MEMORY),
+            id="overhead lacks memory",
+        ),
+        pytest.param(spec_of({AAA: 0}), {AAA: 5}, None, id="zero of a used-up resource"),
+        pytest.param(spec_of(small(1, 1)), small(12, 1), short(CPU), id="overcommitted CPU"),
+        pytest.param(
+            spec_of(small(11, 25)), {}, never(CPU, MEMORY), id="CPU and memory above allocatable"
+        ),
     ],
 )
 def test_every_shortage_is_reported_and_is_unresolvable_above_allocatable(
@@ -112,9 +163,9 @@ def test_every_shortage_is_reported_and_is_unresolvable_above_allocatable(
 @pytest.mark.parametrize(
     ("name", "config", "expected"),
     [
-        pytest.param(BBB, ignoring(BBB), None, id="F17"),
-        pytest.param(BBB, ignoring(groups=["example.com"]), None, id="F18"),
-        pytest.param(ODD, ignoring(), never(f"Insufficient {ODD}"), id="F19"),
+        pytest.param(BBB, ignoring(BBB), None, id="extended resource by name"),
+        pytest.param(BBB, ignoring(groups=["example.com"]), None, id="extended resource by group"),
+        pytest.param(ODD, ignoring(), never(f"Insufficient {ODD}"), id="nothing ignored"),
         pytest.param(ODD, ignoring(ODD), never(f"Insufficient {ODD}"), id="by name"),
         pytest.param(
             ODD, ignoring(groups=["kubernetes.io"]), never(f"Insufficient {ODD}"), id="by group"
@@ -134,7 +185,10 @@ def test_only_extended_resources_can_be_ignored(
 
 @pytest.mark.parametrize(
     ("max_pods", "running"),
-    [pytest.param(1, [spec_of()], id="F22"), pytest.param(0, [], id="a node that takes no pods")],
+    [
+        pytest.param(1, [spec_of()], id="a node at its pod limit"),
+        pytest.param(0, [], id="a node that takes no pods"),
+    ],
 )
 def test_too_many_pods_is_resolvable(max_pods: int, running: Sequence[PodSpec]) -> None:
     rejection = filter_node(spec_of(), node(ALLOCATABLE | {"pods": max_pods}), running=running)

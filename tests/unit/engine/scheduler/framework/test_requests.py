@@ -33,16 +33,22 @@ def spec(
 @pytest.mark.parametrize(
     ("pod_spec", "milli"),
     [
-        pytest.param(spec("1"), 1000, id="R1"),
-        pytest.param(spec("1", init=("2",)), 2000, id="R2"),
-        pytest.param(spec("1", init=("S0.5", "2")), 2500, id="R3"),
-        pytest.param(spec("1", init=("2", "S0.5")), 2000, id="R4"),
-        pytest.param(spec("1", "2", init=("S0.5", "S0.5")), 4000, id="R5"),
-        pytest.param(spec("1", init=("S1", "1", "S2", "3")), 6000, id="R6"),
-        pytest.param(spec("1", pod_level="3"), 3000, id="R7"),
-        pytest.param(spec("4", pod_level="3"), 3000, id="R8"),
-        pytest.param(spec("1", pod_level="3", overhead="250m"), 3250, id="R9"),
-        pytest.param(PodSpec(containers=(Container(name="any"),)), None, id="R10"),
+        pytest.param(spec("1"), 1000, id="one container"),
+        pytest.param(spec("1", init=("2",)), 2000, id="larger init container"),
+        pytest.param(spec("1", init=("S0.5", "2")), 2500, id="sidecar before an init container"),
+        pytest.param(spec("1", init=("2", "S0.5")), 2000, id="sidecar after an init container"),
+        pytest.param(
+            spec("1", "2", init=("S0.5", "S0.5")), 4000, id="containers and sidecars add up"
+        ),
+        pytest.param(
+            spec("1", init=("S1", "1", "S2", "3")),
+            6000,
+            id="alternating sidecars and init containers",
+        ),
+        pytest.param(spec("1", pod_level="3"), 3000, id="pod level above the containers"),
+        pytest.param(spec("4", pod_level="3"), 3000, id="pod level below the containers"),
+        pytest.param(spec("1", pod_level="3", overhead="250m"), 3250, id="pod level with overhead"),
+        pytest.param(PodSpec(containers=(Container(name="any"),)), None, id="no requests"),
     ],
 )
 def test_pod_requests_its_peak_usage(pod_spec: PodSpec, milli: int | None) -> None:
@@ -93,8 +99,12 @@ def with_resize(running: PodSpec, resize: PodResize) -> Pod:
 @pytest.mark.parametrize(
     ("running", "milli"),
     [
-        pytest.param(resized("2", allocated="1", actuated="1"), 2000, id="R11"),
-        pytest.param(resized("2", allocated="1", actuated="1", is_infeasible=True), 1000, id="R12"),
+        pytest.param(resized("2", allocated="1", actuated="1"), 2000, id="growing"),
+        pytest.param(
+            resized("2", allocated="1", actuated="1", is_infeasible=True),
+            1000,
+            id="infeasible growth",
+        ),
         pytest.param(resized("1", allocated="1", actuated="3"), 3000, id="shrinking"),
         pytest.param(resized("1", allocated="2", actuated=None), 2000, id="nothing actuated"),
         pytest.param(resized("1", allocated=None, actuated=None), 1000, id="no report"),

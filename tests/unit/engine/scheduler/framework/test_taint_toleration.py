@@ -1,7 +1,7 @@
 """TaintToleration and NodeUnschedulable cases.
 
-T10, T11 and T13 need a disabled feature gate, so they test the matcher directly. T14's message
-names no taint, as in 1.37; releases up to 1.34 named the first.
+Gt and Lt need a feature gate that is off, so tests/unit/base/test_taints.py tests their matching.
+The message names no taint, as in 1.37; releases up to 1.34 named the first.
 """
 
 from collections.abc import Sequence
@@ -32,40 +32,56 @@ def tolerate(key: str, operator: str = "Equal", value: str = "", effect: str = "
 @pytest.mark.parametrize(
     ("taints", "tolerations", "expected"),
     [
-        pytest.param(["dedicated=user1:NoSchedule"], [], UNTOLERATED, id="T1"),
+        pytest.param(["dedicated=user1:NoSchedule"], [], UNTOLERATED, id="no toleration"),
         pytest.param(
             ["dedicated=user1:NoSchedule"],
             [tolerate("dedicated", "Equal", "user1", "NoSchedule")],
             None,
-            id="T2",
+            id="equal value",
         ),
         pytest.param(
             ["dedicated=user2:NoSchedule"],
             [tolerate("dedicated", "Equal", "user1", "NoSchedule")],
             UNTOLERATED,
-            id="T3",
+            id="different value",
         ),
         pytest.param(
-            ["foo=bar:NoSchedule"], [tolerate("foo", "Exists", "", "NoSchedule")], None, id="T4"
+            ["foo=bar:NoSchedule"],
+            [tolerate("foo", "Exists", "", "NoSchedule")],
+            None,
+            id="Exists with the key",
         ),
         pytest.param(
             ["dedicated=user2:NoSchedule", "foo=bar:NoSchedule"],
             [tolerate("dedicated", "Equal", "user2"), tolerate("foo", "Exists")],
             None,
-            id="T5",
+            id="both taints tolerated",
         ),
         pytest.param(
             ["foo=bar:NoSchedule"],
             [tolerate("foo", "Equal", "bar", "PreferNoSchedule")],
             UNTOLERATED,
-            id="T6",
+            id="different effect",
         ),
-        pytest.param(["foo=bar:NoSchedule"], [tolerate("foo", "Equal", "bar")], None, id="T7"),
-        pytest.param(["dedicated=user1:PreferNoSchedule"], [], None, id="T8"),
-        pytest.param(["x=1:NoExecute"], [tolerate("", "Exists")], None, id="T9"),
-        pytest.param(["sla=950:NoSchedule"], [tolerate("sla", "Gt", "900")], UNTOLERATED, id="T12"),
         pytest.param(
-            ["a=1:NoSchedule", "b=1:NoExecute"], [tolerate("a", "Exists")], UNTOLERATED, id="T14"
+            ["foo=bar:NoSchedule"],
+            [tolerate("foo", "Equal", "bar")],
+            None,
+            id="toleration without an effect",
+        ),
+        pytest.param(["dedicated=user1:PreferNoSchedule"], [], None, id="PreferNoSchedule taint"),
+        pytest.param(["x=1:NoExecute"], [tolerate("", "Exists")], None, id="Exists without a key"),
+        pytest.param(
+            ["sla=950:NoSchedule"],
+            [tolerate("sla", "Gt", "900")],
+            UNTOLERATED,
+            id="Gt without the feature gate",
+        ),
+        pytest.param(
+            ["a=1:NoSchedule", "b=1:NoExecute"],
+            [tolerate("a", "Exists")],
+            UNTOLERATED,
+            id="second taint not tolerated",
         ),
         pytest.param(
             ["a=1:NoSchedule"],
@@ -87,7 +103,11 @@ def test_hard_taints_must_all_be_tolerated(
     ("tolerations", "expected"),
     [
         pytest.param([], CORDONED, id="none"),
-        pytest.param([tolerate("node.kubernetes.io/unschedulable", "Exists")], None, id="T15"),
+        pytest.param(
+            [tolerate("node.kubernetes.io/unschedulable", "Exists")],
+            None,
+            id="of the unschedulable taint",
+        ),
         pytest.param([tolerate("", "Exists")], None, id="of everything"),
         pytest.param(
             [tolerate("node.kubernetes.io/unschedulable", "Exists", effect="NoExecute")],

@@ -18,12 +18,26 @@ def config_of(*names: str) -> ScoringConfig:
 @pytest.mark.parametrize(
     ("names", "used", "requests", "expected"),
     [
-        pytest.param(("cpu", "memory"), {}, {"cpu": "1", "memory": "10"}, 75, id="C12"),
-        pytest.param(("cpu", "memory"), {"cpu": "3"}, {"cpu": "3", "memory": "25"}, 73, id="C13"),
-        pytest.param(("cpu", "memory"), {}, {"cpu": "10"}, 50, id="C14"),
-        pytest.param(("cpu", "memory"), {"cpu": "10"}, {"memory": "100"}, 100, id="C15"),
         pytest.param(
-            THREE, {}, {"cpu": "3", "memory": "20", "ephemeral-storage": "10"}, 70, id="C16"
+            ("cpu", "memory"), {}, {"cpu": "1", "memory": "10"}, 75, id="balance unchanged"
+        ),
+        pytest.param(
+            ("cpu", "memory"),
+            {"cpu": "3"},
+            {"cpu": "3", "memory": "25"},
+            73,
+            id="slightly less balanced",
+        ),
+        pytest.param(("cpu", "memory"), {}, {"cpu": "10"}, 50, id="balance lost"),
+        pytest.param(
+            ("cpu", "memory"), {"cpu": "10"}, {"memory": "100"}, 100, id="balance restored"
+        ),
+        pytest.param(
+            THREE,
+            {},
+            {"cpu": "3", "memory": "20", "ephemeral-storage": "10"},
+            70,
+            id="three resources",
         ),
         pytest.param(("cpu",), {"cpu": "3"}, {"cpu": "3"}, 75, id="a single resource is even"),
         pytest.param(

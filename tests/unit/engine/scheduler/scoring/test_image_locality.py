@@ -15,8 +15,8 @@ def image_scores(images: list[str], *nodes: dict[str, int]) -> list[int]:
 @pytest.mark.parametrize(
     ("nodes", "expected"),
     [
-        pytest.param([{"a:1": 40, "b:1": 300}, {}], [7, 0], id="C21"),
-        pytest.param([{"a:1": 40}, {"b:1": 250}], [0, 5], id="C22"),
+        pytest.param([{"a:1": 40, "b:1": 300}, {}], [7, 0], id="both images on one node"),
+        pytest.param([{"a:1": 40}, {"b:1": 250}], [0, 5], id="one image on each node"),
         pytest.param([{"a:1": 9000}], [100], id="no more than all"),
     ],
 )

@@ -9,9 +9,9 @@ from springtide.engine.scheduler.scoring.interface import normalize
 @pytest.mark.parametrize(
     ("raw", "reverse", "expected"),
     [
-        pytest.param([0, 1, 2], True, [100, 50, 0], id="C23"),
-        pytest.param([0, 1, 3], True, [100, 67, 0], id="C23 rounded"),
-        pytest.param([2, 5, 10], False, [20, 50, 100], id="C24"),
+        pytest.param([0, 1, 2], True, [100, 50, 0], id="reversed"),
+        pytest.param([0, 1, 3], True, [100, 67, 0], id="reversed and rounded"),
+        pytest.param([2, 5, 10], False, [20, 50, 100], id="not reversed"),
         pytest.param([0, 0], True, [100, 100], id="all alike"),
         pytest.param([0, 0], False, [0, 0], id="all scores zero"),
         pytest.param([], False, [], id="no rows"),

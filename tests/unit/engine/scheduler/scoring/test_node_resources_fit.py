@@ -41,30 +41,64 @@ def weighted(weights: dict[str, int]) -> tuple[ResourceSpec, ...]:
 @pytest.mark.parametrize(
     ("config", "requests", "allocatable", "expected"),
     [
-        pytest.param(configured(LEAST, BOTH), REQUESTS, SMALL, 37, id="C1"),
-        pytest.param(configured(LEAST, BOTH), REQUESTS, LARGE, 50, id="C2"),
+        pytest.param(
+            configured(LEAST, BOTH), REQUESTS, SMALL, 37, id="least allocated, small node"
+        ),
+        pytest.param(
+            configured(LEAST, BOTH), REQUESTS, LARGE, 50, id="least allocated, large node"
+        ),
         pytest.param(
             configured(LEAST, {**BOTH, EXTENDED: 1}),
             {**REQUESTS, EXTENDED: "2"},
             {**LARGE, EXTENDED: "10"},
             60,
-            id="C3",
-        ),
-        pytest.param(configured(LEAST, {"cpu": 1, "memory": 2}), REQUESTS, SMALL, 41, id="C4"),
-        pytest.param(configured(LEAST, BOTH), REQUESTS, {}, 0, id="C5"),
-        pytest.param(configured(LEAST, BOTH), {"cpu": "6", "memory": "5000"}, SMALL, 25, id="C6"),
-        pytest.param(configured(MOST, BOTH), REQUESTS, SMALL, 62, id="C7 small"),
-        pytest.param(configured(MOST, BOTH), REQUESTS, LARGE, 50, id="C7 large"),
-        pytest.param(configured(MOST, BOTH), {"cpu": "6", "memory": "0"}, SMALL, 50, id="C8"),
-        pytest.param(by_shape(FALLING, BOTH), REQUESTS, SMALL, 38, id="C9 small"),
-        pytest.param(by_shape(FALLING, BOTH), REQUESTS, LARGE, 50, id="C9 large"),
-        pytest.param(
-            by_shape(RISING, {EXTENDED: 1}), {EXTENDED: "2"}, {EXTENDED: "8"}, 25, id="C10 two"
+            id="least allocated, extended resource",
         ),
         pytest.param(
-            by_shape(RISING, {EXTENDED: 1}), {EXTENDED: "6"}, {EXTENDED: "8"}, 75, id="C10 six"
+            configured(LEAST, {"cpu": 1, "memory": 2}),
+            REQUESTS,
+            SMALL,
+            41,
+            id="least allocated, double memory weight",
         ),
-        pytest.param(by_shape(BENT, {EXTENDED: 1}), {EXTENDED: "3"}, {EXTENDED: "8"}, 74, id="C11"),
+        pytest.param(
+            configured(LEAST, BOTH), REQUESTS, {}, 0, id="least allocated, nothing allocatable"
+        ),
+        pytest.param(
+            configured(LEAST, BOTH),
+            {"cpu": "6", "memory": "5000"},
+            SMALL,
+            25,
+            id="least allocated, CPU above allocatable",
+        ),
+        pytest.param(configured(MOST, BOTH), REQUESTS, SMALL, 62, id="most allocated, small node"),
+        pytest.param(configured(MOST, BOTH), REQUESTS, LARGE, 50, id="most allocated, large node"),
+        pytest.param(
+            configured(MOST, BOTH),
+            {"cpu": "6", "memory": "0"},
+            SMALL,
+            50,
+            id="most allocated, CPU above allocatable",
+        ),
+        pytest.param(by_shape(FALLING, BOTH), REQUESTS, SMALL, 38, id="falling shape, small node"),
+        pytest.param(by_shape(FALLING, BOTH), REQUESTS, LARGE, 50, id="falling shape, large node"),
+        pytest.param(
+            by_shape(RISING, {EXTENDED: 1}),
+            {EXTENDED: "2"},
+            {EXTENDED: "8"},
+            25,
+            id="rising shape, two of eight",
+        ),
+        pytest.param(
+            by_shape(RISING, {EXTENDED: 1}),
+            {EXTENDED: "6"},
+            {EXTENDED: "8"},
+            75,
+            id="rising shape, six of eight",
+        ),
+        pytest.param(
+            by_shape(BENT, {EXTENDED: 1}), {EXTENDED: "3"}, {EXTENDED: "8"}, 74, id="bent shape"
+        ),
     ],
 )
 def test_a_node_is_scored_by_what_would_be_in_use(

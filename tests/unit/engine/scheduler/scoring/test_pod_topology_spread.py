@@ -62,10 +62,10 @@ def spread_scores(pending: Pod, nodes: Sequence[Node], running: Sequence[Pod]) -
 @pytest.mark.parametrize(
     ("skew", "counts", "raw", "normalized"),
     [
-        pytest.param(1, [2, 1, 0, 3], [4, 2, 0, 5], [20, 60, 100, 0], id="C17"),
-        pytest.param(1, [4, 2, 1], [6, 3, 2], [33, 83, 100], id="C18"),
-        pytest.param(3, [2, 1, 0, 3], [6, 4, 2, 7], [42, 71, 100, 28], id="C19"),
-        pytest.param(1, [0, 0], [0, 0], [100, 100], id="C20"),
+        pytest.param(1, [2, 1, 0, 3], [4, 2, 0, 5], [20, 60, 100, 0], id="one empty node"),
+        pytest.param(1, [4, 2, 1], [6, 3, 2], [33, 83, 100], id="no empty node"),
+        pytest.param(3, [2, 1, 0, 3], [6, 4, 2, 7], [42, 71, 100, 28], id="skew of three"),
+        pytest.param(1, [0, 0], [0, 0], [100, 100], id="all nodes empty"),
     ],
 )
 def test_the_emptier_of_equal_nodes_is_better(

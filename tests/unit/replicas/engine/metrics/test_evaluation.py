@@ -93,25 +93,35 @@ def outcome(
 
 FOUR: Final = WorkloadCounts(members=4, replicas=4)
 ROWS: Final = [
-    pytest.param(outcome(E, ("8", 5), ("8", 6)), "8", id="M-1"),
-    pytest.param(outcome(E, ("8", 5), ("10", 7)), "10", id="M-2"),
-    pytest.param(outcome(S, ("1", 5), ("2", 5), ("3", 5), ("0", 5), workload=FOUR), "3", id="M-3"),
+    pytest.param(outcome(E, ("8", 5), ("8", 6)), "8", id="equal samples"),
+    pytest.param(outcome(E, ("8", 5), ("10", 7)), "10", id="older sample is higher"),
     pytest.param(
-        outcome(S, ("1", 5), workload=WorkloadCounts(members=1, replicas=1)), "1", id="M-4"
+        outcome(S, ("1", 5), ("2", 5), ("3", 5), ("0", 5), workload=FOUR),
+        "3",
+        id="every member reports",
     ),
-    pytest.param(outcome(E, ("8", 5), selector="a=b"), "400 UnboundSelector", id="M-5"),
-    pytest.param(outcome(E), "404 NoSamples", id="M-6"),
-    pytest.param(outcome(E, ("8", 90)), "503 StaleSamples", id="M-7"),
-    pytest.param(outcome(E, ("0", 5)), "503 BelowLeast", id="M-8"),
-    pytest.param(outcome(E, ("NaN", 5), ("7", 5)), "7", id="M-9 one"),
-    pytest.param(outcome(E, ("NaN", 5)), "503 NoValidSamples", id="M-9 none"),
     pytest.param(
-        outcome(S, ("1", 5), ("2", 5), ("3", 5), workload=FOUR), "503 MembersMissing", id="M-10"
+        outcome(S, ("1", 5), workload=WorkloadCounts(members=1, replicas=1)),
+        "1",
+        id="single member",
+    ),
+    pytest.param(
+        outcome(E, ("8", 5), selector="a=b"), "400 UnboundSelector", id="selector without a target"
+    ),
+    pytest.param(outcome(E), "404 NoSamples", id="no samples of the expected count"),
+    pytest.param(outcome(E, ("8", 90)), "503 StaleSamples", id="stale expected count"),
+    pytest.param(outcome(E, ("0", 5)), "503 BelowLeast", id="expected count of zero"),
+    pytest.param(outcome(E, ("NaN", 5), ("7", 5)), "7", id="NaN beside a number"),
+    pytest.param(outcome(E, ("NaN", 5)), "503 NoValidSamples", id="only NaN"),
+    pytest.param(
+        outcome(S, ("1", 5), ("2", 5), ("3", 5), workload=FOUR),
+        "503 MembersMissing",
+        id="silent member",
     ),
     pytest.param(
         outcome(S, ("1", 5), ("2", 5), ("3", 5), workload=replace(FOUR, recorded=4)),
         "4",
-        id="M-10 records",
+        id="silent member has a record",
     ),
     pytest.param(
         outcome(S, ("3", 5), workload=replace(FOUR, recorded=2)),
@@ -129,24 +139,26 @@ ROWS: Final = [
         "503 StaleSamples",
         id="stale samples",
     ),
-    pytest.param(outcome(E, ("8", 5), later_s=20), "8", id="M-11 held"),
-    pytest.param(outcome(E, ("8", 5), later_s=40), "503 SourceUnavailable", id="too long"),
-    pytest.param(outcome(E, ("10.2", 5)), "11", id="M-12"),
+    pytest.param(outcome(E, ("8", 5), later_s=20), "8", id="last value is held"),
+    pytest.param(
+        outcome(E, ("8", 5), later_s=40), "503 SourceUnavailable", id="last value is too old"
+    ),
+    pytest.param(outcome(E, ("10.2", 5)), "11", id="fraction"),
     pytest.param(
         outcome(E, ("8", 5), selector="hpa_target_name in (chat,lobby)"),
         "400 UnboundSelector",
-        id="M-13",
+        id="selector with two targets",
     ),
-    pytest.param(outcome(E, ("8", 5), namespace="other"), "404 NoSamples", id="M-14"),
+    pytest.param(outcome(E, ("8", 5), namespace="other"), "404 NoSamples", id="other namespace"),
     pytest.param(
         outcome(S, ("9", 5), workload=WorkloadCounts(members=1, replicas=4, beyond_s=121)),
         "503 BeyondWorkload",
-        id="M-19",
+        id="beyond the workload for 121 s",
     ),
     pytest.param(
         outcome(S, ("9", 5), workload=WorkloadCounts(members=1, replicas=4, beyond_s=119)),
         "9",
-        id="not yet",
+        id="beyond the workload for 119 s",
     ),
 ]
 

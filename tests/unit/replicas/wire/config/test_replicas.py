@@ -195,17 +195,17 @@ def test_profile_settings_can_be_overridden_individually() -> None:
 
 
 INVALID: dict[str, tuple[dict[str, Any], str, str]] = {
-    "P-10": (
+    "an average with a threshold": (
         custom(aggregation={"operator": "avg"}, thresholds={"up": 5}),
         "policies.custom[0].aggregation.operator",
         "use sum",
     ),
-    "in a query": (
+    "an average in a query": (
         custom(query="avg(rooms)", thresholds={"down": 5}),
         "policies.custom[0].query",
         "semantics: total",
     ),
-    "P-15": (
+    "down threshold above up": (
         {"policies": {"cpu": {"thresholds": {"up": 600, "down": 700}}}},
         "policies.cpu.thresholds.down",
         "lower it",
@@ -362,7 +362,11 @@ def test_avg_aggregation_is_accepted_with_total_semantics() -> None:
 
 
 LINT_CASES: dict[str, tuple[dict[str, Any], str, str]] = {
-    "R-15": (custom(type="counter"), "policies.custom[0].functions", "rate or increase"),
+    "a counter without a rate": (
+        custom(type="counter"),
+        "policies.custom[0].functions",
+        "rate or increase",
+    ),
     "unchecked": (
         custom(query='x{hpa_target_name="chat"}'),
         "policies.custom[0].coverageQuery",
