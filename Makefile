@@ -180,6 +180,19 @@ smoke: controlplane kubectl ## Run one main path of each component against a rea
 	@$(BIN)/python -m tools.addons.build kwok
 	$(PYTEST) -n $(E2E_JOBS) -m smoke tests/e2e $(ARGS)
 
+# Comes before the control plane, so that nobody waits for its build in vain.
+.PHONY: compat-system
+compat-system: setup
+	@$(BIN)/python -m tests.compat.harness.prerequisites
+
+.PHONY: compat
+compat: compat-system controlplane ## Check the compatibility with every release; ARGS=0.4.0 selects one (needs Linux, openssl and Go)
+	$(BIN)/python -m tests.compat $(ARGS)
+
+.PHONY: freeze
+freeze: compat-system controlplane ## Record what a new release adds, for `make compat` (needs Linux, openssl and Go)
+	$(BIN)/python -m tests.compat.freezing
+
 .PHONY: nightly
 nightly: operators ## Run `make exhaustive` and `make e2e`, and fail if a program is missing (needs Go and micromamba)
 	@.ci/stage exhaustive $(MAKE) exhaustive ARGS="--fail-on-skip $(ARGS)"

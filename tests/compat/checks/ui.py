@@ -1,0 +1,43 @@
+"""The routes of `springtide ui`."""
+
+import json
+import re
+import urllib.request
+from contextlib import contextmanager
+
+from tests.compat.harness.clock import WAIT_S, until
+from tests.compat.harness.files import fixtures_of
+from tests.compat.harness.loopback import free_endpoint
+from tests.compat.harness.workspace import SPRINGTIDE
+
+SNAPSHOT = fixtures_of("0.1.0.post1") / "inputs/card-memory.json.gz"
+
+
+@contextmanager
+def run_ui(workspace):
+    """Yield a function that calls a path with the token; it posts if it is given a body."""
+    endpoint = free_endpoint()
+    command = [SPRINGTIDE, "ui", SNAPSHOT, "--port", str(endpoint.port)]
+    with workspace.running(command, lambda: endpoint.get("/")) as output:
+        until(lambda: "token=" in output())
+        token = re.search(r"token=([\w-]+)", output())[1]
+
+        def call(path, body=None):
+            separator = "&" if "?" in path else "?"
+            return describe_response(f"{endpoint.url}{path}{separator}token={token}", body)
+
+        yield call
+
+
+def describe_response(url, body):
+    """Only a JSON body is read, because the stream of events has no end."""
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    try:
+        with opener.open(url, body, timeout=WAIT_S) as response:
+            content_type = response.headers.get_content_type()
+            fields = {}
+            if content_type == "application/json":
+                fields = dict.fromkeys(json.load(response), 1)
+            return {"status": response.status, "type": content_type, "fields": fields}
+    except OSError as error:
+        return {"status": repr(error)}
