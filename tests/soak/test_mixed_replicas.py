@@ -10,17 +10,17 @@ from examples.rooms import demo
 from examples.rooms.process_manager import ROOT, ProcessManager
 from tests.support.harness.etcd import MISSING, program
 
-RELEASES = ("b7ea037", "a459451d", "c36da886")
+RELEASE_COMMITS = {"0.1.0": "b7ea037", "0.1.0.post1": "a459451d", "0.2.0": "c36da886"}
 
 pytestmark = [pytest.mark.skipif(not program(), reason=MISSING), pytest.mark.timeout(400)]
 
 
-@pytest.fixture(scope="module", params=RELEASES)
+@pytest.fixture(scope="module", params=list(RELEASE_COMMITS))
 def released(request, tmp_path_factory):
     """A command prefix under which Python imports the released library and example."""
     folder = tmp_path_factory.mktemp("release")
     archive = subprocess.check_output(
-        ["git", "archive", request.param, "src", "examples"], cwd=ROOT
+        ["git", "archive", RELEASE_COMMITS[request.param], "src", "examples"], cwd=ROOT
     )
     subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
     prefix = ["env", "PYTHONSAFEPATH=1", f"PYTHONPATH={folder}/src:{folder}"]

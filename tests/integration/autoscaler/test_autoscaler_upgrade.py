@@ -1,6 +1,6 @@
 """The autoscaler on AWS starts on the status ConfigMap that an earlier release has left.
 
-Each file in `stored_status` was written by the commit of its name, for the groups of `configure`.
+Each file in `stored_status` was written by the release of its name, for the groups of `configure`.
 It had learned the DRA devices of `entry` and `tags` from their last nodes, and had found that a
 node of `wrong` lacks the label that its entry promises.
 """
@@ -17,7 +17,9 @@ from tests.support.harness.autoscaler import POD_KIND, UNSCHEDULABLE
 from tests.support.harness.aws_cluster import TAG, ZONE, aws_cluster
 
 pytestmark = pytest.mark.virtual_time
-releases = pytest.mark.parametrize("release", ["cf0583bb", "1c3da6fb"])
+
+RELEASES = ("0.2.0.post1", "0.3.0")
+releases = pytest.mark.parametrize("release", RELEASES)
 
 STATUS_KIND = ("", "configmaps")
 GROUPS = {"entry": {}, "tags": {"zones": ("us-east-1a", "us-east-1b")}, "wrong": {}}
@@ -75,7 +77,7 @@ async def test_an_empty_group_still_serves_a_claim(release, pool):
 
 async def test_the_earlier_hashes_are_replaced_by_the_current_ones():
     found = []
-    for release in ("cf0583bb", "1c3da6fb"):
+    for release in RELEASES:
         with aws_cluster(**GROUPS) as cluster:
             configure(cluster)
             await upgrade(cluster, release)
