@@ -2,11 +2,15 @@
 
 from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.options import did_you_mean
+from springtide.cli.output.stderr import write_error
 from springtide.wire.documents import DecodedInput
 
 
-def require_namespace(decoded: DecodedInput, namespace: str) -> None:
-    """Raise `CommandError` unless the input has this namespace, or something in it."""
+def require_namespace(decoded: DecodedInput, namespace: str, *, may_be_empty: bool = False) -> None:
+    """Raise `CommandError` unless the input has this namespace, or something in it.
+
+    If it `may_be_empty`, an input that lists no namespaces only gets a warning.
+    """
     # Every cluster has `default`.
     if namespace in {"", "default"} or namespace in decoded.namespaces:
         return
@@ -23,6 +27,10 @@ def require_namespace(decoded: DecodedInput, namespace: str) -> None:
         problem = f"The input has nothing in namespace {namespace}."
         remedy = " If it exists and is empty, add 'kubectl get namespaces -o json' to the input."
     suggestion = did_you_mean(namespace, sorted(used.union(decoded.namespaces)))
+    lists_namespaces = bool(decoded.namespaces) or "Namespace" in decoded.listed_kinds
+    if may_be_empty and not lists_namespaces:
+        write_error(f"Warning: {problem}{suggestion}")
+        return
     raise CommandError(problem + (suggestion or remedy), USAGE)
 
 

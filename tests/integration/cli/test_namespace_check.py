@@ -23,7 +23,7 @@ def dump(folder: Path, *objects: Object) -> str:
     return write_list(folder / "dump.json", [{"apiVersion": "v1", **item} for item in items])
 
 
-@pytest.mark.parametrize("command", COMMANDS)
+@pytest.mark.parametrize("command", ["why", "plan"])
 def test_a_misspelt_namespace_exits_with_2_and_gets_a_suggestion(command, tmp_path, capsys):
     assert run([command, "-f", dump(tmp_path), "-n", "reserch"]) == 2
     assert capsys.readouterr().err == (
@@ -34,6 +34,19 @@ def test_a_misspelt_namespace_exits_with_2_and_gets_a_suggestion(command, tmp_pa
 @pytest.mark.parametrize("command", COMMANDS)
 def test_an_empty_namespace_passes(command, tmp_path):
     assert run([command, "-f", dump(tmp_path, namespace("empty")), "-n", "empty"]) == 0
+
+
+def test_usage_of_a_team_that_runs_nothing_succeeds_with_a_warning(tmp_path, capsys):
+    assert run(["usage", "-f", dump(tmp_path), "-n", "vision", "-o", "csv"]) == 0
+    printed = capsys.readouterr()
+    (header,) = printed.out.splitlines()
+    assert header.startswith("name,pods,devices")
+    assert printed.err == "Warning: The input has nothing in namespace vision.\n"
+
+
+def test_usage_exits_with_2_if_the_dump_lists_namespaces_and_lacks_this_one(tmp_path, capsys):
+    assert run(["usage", "-f", dump(tmp_path, namespace("research")), "-n", "reserch"]) == 2
+    assert "Did you mean research?" in capsys.readouterr().err
 
 
 def test_the_default_namespace_needs_no_object(tmp_path):

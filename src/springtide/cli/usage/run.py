@@ -51,7 +51,7 @@ def execute(flags: UsageFlags) -> UsageReport:
             reporter=reporter,
             skipped_kinds=SKIPPED_KINDS if selection else frozenset(),
         )
-        require_namespace(decoded, flags.input.cluster.namespace)
+        require_namespace(decoded, flags.input.cluster.namespace, may_be_empty=True)
         decoded = resolve_groups(replace(decoded, prices=prices), label=flags.input.group_by_label)
         interest = Interest(pods={pod.key for pod in decoded.pods}, label=flags.label)
         measurement = measure(prometheus, reporter, interest)
