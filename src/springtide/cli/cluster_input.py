@@ -146,6 +146,7 @@ def as_live(decoded: DecodedInput, dump: kube.ClusterDump) -> DecodedInput:
         is_live=True,
         read_at_s=dump.read_at_s,
         listed_kinds=decoded.listed_kinds | {resource.kind for resource in dump.listed},
+        forbidden_kinds=decoded.forbidden_kinds | dump.forbidden_kinds,
         notes=(*decoded.notes, *notes(dump)),
         assumptions={**decoded.assumptions, **dict.fromkeys(_unserved_notes(dump), Assumption())},
         problems=(*decoded.problems, *problems(dump)),

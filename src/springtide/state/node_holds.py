@@ -137,7 +137,10 @@ class NodeHolds:
         pods = filter(self._is_unevaluated, self._workload(name))
         if pod := next(pods, job.pod if job else None):
             return Unremovable(UnremovableReason.NOT_EVALUATED, pod)
-        problem = next(chain(self._general, self._demands(name), self._node_gaps(name)), None)
+        problems = chain(
+            self._general, self._demands(name), self._node_gaps(name), self._unread_budgets(name)
+        )
+        problem = next(problems, None)
         return (
             Unremovable(UnremovableReason.NOT_EVALUATED, detail=problem.object) if problem else None
         )
@@ -167,6 +170,7 @@ class NodeHolds:
             ),
             *(problem for name in held for problem in self._demands(name)),
             *(problem for name in held for problem in self._node_gaps(name)),
+            *(problem for name in held for problem in self._unread_budgets(name)),
         ]
         return list(dict.fromkeys(problems))
 
@@ -214,6 +218,15 @@ class NodeHolds:
         for problem in self._gaps:
             if name in problem.reach.nodes or self._relevance.counts(problem, subject):
                 yield problem
+
+    def _unread_budgets(self, name: str) -> Iterator[InputProblem]:
+        """Yield a problem for each kind of disruption budget that may keep a node, and is unknown."""
+        unread = self._decoded.forbidden_kinds - self._decoded.listed_kinds
+        if "PodDisruptionBudget" in unread and self._workload(name):
+            yield _forbidden("poddisruptionbudgets.policy", "which pods may be evicted")
+        pool = self._ledger.nodes[self._ledger.rows[name]].labels.get(KARPENTER_POOL)
+        if "NodePool" in unread and pool and pool not in self._pools:
+            yield _forbidden("nodepools.karpenter.sh", "which nodes Karpenter may remove")
 
     def _demands(self, name: str) -> Iterator[InputProblem]:
         """Yield the unevaluated demand that may need the node, or the room that its pods would take."""
@@ -318,6 +331,11 @@ def _job_problems(pods: Sequence[Pod]) -> Iterator[InputProblem]:
             "Add the output of `kubectl get jobs -A -o json` to the input."
         )
         yield _blocking(f"Pod/{pods[0].key}", message, pods)
+
+
+def _forbidden(resource: str, unknown: str) -> InputProblem:
+    remedy = "Grant the list permission for the whole cluster."
+    return _blocking(resource, f"listing is forbidden, so it is unknown {unknown}. {remedy}")
 
 
 def _blocking(name: str, message: str, pods: Collection[Pod] = ()) -> InputProblem:

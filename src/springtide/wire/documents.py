@@ -121,6 +121,8 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     counts: Mapping[str, int] = {}
     ignored: Mapping[str, int] = {}
     listed_kinds: frozenset[str] = frozenset()
+    forbidden_kinds: frozenset[str] = frozenset()
+    """The kinds that the cluster refused to list, so that it may have more of them than the input."""
     has_all_kinds: bool = False
     """Every kind was listed, so an object that a claim refers to and that is absent does not exist."""
     has_own_extender: bool = False
@@ -279,6 +281,7 @@ class InputDecoder:
         self._listed_kinds: set[str] = set()
         self._events: dict[str, tuple[InputEvent, ...]] = {}
         self._read_at_s = 0.0
+        self._forbidden_kinds: set[str] = set()
 
     @property
     def has_objects(self) -> bool:
@@ -383,6 +386,7 @@ class InputDecoder:
             counts=dict(sorted((objects.read_counts + objects.ignored).items())),
             ignored=dict(sorted(objects.ignored.items())),
             listed_kinds=frozenset(self._listed_kinds - {""}),
+            forbidden_kinds=frozenset(self._forbidden_kinds),
             events=self._events,
             read_at_s=self._read_at_s,
             heartbeats={name: parse_timestamp(at) for name, at in objects.heartbeats.items()},
@@ -474,8 +478,9 @@ class InputDecoder:
                 self._objects.read_counts[kind] += 1
                 add_event(self._events, data)
             case snapshot_marker.GROUP, snapshot_marker.TIME_KIND:
-                read_at_s = snapshot_marker.read_time(decode_untyped(data))
-                self._read_at_s = max(self._read_at_s, read_at_s)
+                marker = decode_untyped(data)
+                self._read_at_s = max(self._read_at_s, snapshot_marker.read_time(marker))
+                self._forbidden_kinds.update(snapshot_marker.read_forbidden_kinds(marker))
             case _ if pool_kinds.is_pool_kind(group, kind):
                 self._objects.read_counts[kind] += 1
                 self._pool_objects.append((kind, decode_untyped(data), origin.with_json_lines()))

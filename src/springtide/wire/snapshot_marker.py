@@ -1,13 +1,16 @@
-"""The objects in which a snapshot records what it has lost, and the time of its source.
+"""The objects in which a snapshot records what it has lost, and how its source was read.
 
-They are custom resources, so the snapshot stays a `List` that any release can read.
+They are custom resources, so the snapshot stays a `List`. Add no kind to their group: earlier
+releases take one that they do not know for a loss, and call every result incomplete.
 """
 
+from collections.abc import Collection
 from typing import Any, Final, Literal
 
 import msgspec
 
 from springtide.base.timestamps import format_timestamp, parse_timestamp
+from springtide.wire.k8s.kinds import API_KINDS
 
 GROUP: Final = "snapshot.springtide.io"
 KIND: Final = "SnapshotLosses"
@@ -37,9 +40,22 @@ def to_object(losses: Losses) -> dict[str, Any]:
     }
 
 
-def time_object(unix_s: float) -> dict[str, Any]:
+def time_object(unix_s: float, forbidden_kinds: Collection[str] = ()) -> dict[str, Any]:
+    """Return the record of when a cluster was read, and of the kinds that it refused to list."""
     metadata = {"name": "time", "creationTimestamp": format_timestamp(unix_s)}
-    return {"apiVersion": f"{GROUP}/v1", "kind": TIME_KIND, "metadata": metadata}
+    marker: dict[str, Any] = {"apiVersion": f"{GROUP}/v1", "kind": TIME_KIND, "metadata": metadata}
+    if forbidden_kinds:
+        marker["forbiddenKinds"] = sorted(forbidden_kinds)
+    return marker
+
+
+def read_forbidden_kinds(marker: Any) -> set[str]:
+    """Return those of a `time_object` that Springtide reads. A malformed list may name any."""
+    known = {kind.name for kind in API_KINDS}
+    try:
+        return known & msgspec.convert(marker.get("forbiddenKinds") or (), set[str])
+    except msgspec.ValidationError:
+        return known
 
 
 def read_time(value: Any) -> float:

@@ -9,9 +9,10 @@ from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.node_fleet import running_fleet
 from tests.e2e.support.objects import PODS, a_pod
 from tests.support.builders.gpu_clusters import GPU
+from tests.support.builders.half_used import HALF_USED
 from tests.support.fakes.kube_api import ApiReply, KubeApi, serve_api
 from tests.support.fakes.kubernetes.api_objects import FakeNode
-from tests.support.fakes.list_server import kubeconfig
+from tests.support.fakes.list_server import PATHS, kubeconfig
 from tests.support.fakes.object_store import ObjectStore
 
 pytestmark = pytest.mark.e2e
@@ -79,3 +80,26 @@ def test_the_page_follows_the_cluster_and_marks_stale_data(
     assert len(absent) == len(set(absent))
     page.close()
     errors[:] = [error for error in errors if "ERR_CONNECTION_REFUSED" not in error]
+
+
+@pytest.mark.parametrize(
+    ("forbidden", "advice"),
+    [("ResourceQuota", "1 node can go"), ("PodDisruptionBudget", "too incomplete to say")],
+)
+def test_the_page_promises_a_saving_only_if_it_may_list_budgets(
+    forbidden, advice, page, serve, tmp_path
+):
+    api = KubeApi(ObjectStore())
+    for item in HALF_USED:
+        resource = "", f"{item['kind'].lower()}s"
+        api.store.create(resource, item["metadata"].get("namespace", ""), item)
+    api.scripted += [(PATHS[forbidden], ApiReply(status=403))] * 100
+
+    with (
+        start_blocking_portal() as portal,
+        portal.wrap_async_context_manager(serve_api(api)) as address,
+    ):
+        url = serve(forbidden, "--kubeconfig", kubeconfig(tmp_path / "config", address))
+        page.goto(url)
+        expect(page.get_by_role("main")).to_contain_text(advice)
+        page.close()

@@ -103,6 +103,7 @@ class ClusterWatcher:
             decoded,
             manifests=(*self._files.manifests, *self._queued_pods(decoded)),
             notes=self._files.notes,
+            forbidden_kinds=self._files.forbidden_kinds,
             problems=(*decoded.problems, *unreadable),
             has_all_kinds=False,
             is_live=True,

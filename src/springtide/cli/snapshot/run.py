@@ -3,7 +3,7 @@
 import gzip
 import os
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from typing import Final
 
@@ -86,7 +86,8 @@ def _sources(flags: SnapshotFlags) -> tuple[list[InputSource], bool]:
     sources, warnings = cluster_input.published_sources(files, dump, cluster)
     for note in (*cluster_input.notes(dump), *warnings):
         write_error(f"Warning: {note}")
-    return [*sources, _time_source(dump.read_at_s)], any(cluster_input.problems(dump))
+    marker = _time_source(dump.read_at_s, dump.forbidden_kinds)
+    return [*sources, marker], any(cluster_input.problems(dump))
 
 
 def _time_of_files(files: Sequence[InputSource]) -> list[InputSource]:
@@ -99,8 +100,9 @@ def _time_of_files(files: Sequence[InputSource]) -> list[InputSource]:
     return [] if now_s == present_s(replace(decoded, events={})) else [_time_source(now_s)]
 
 
-def _time_source(unix_s: float) -> InputSource:
-    return InputSource("time", msgspec.json.encode(snapshot_marker.time_object(unix_s)))
+def _time_source(unix_s: float, forbidden_kinds: Collection[str] = ()) -> InputSource:
+    marker = snapshot_marker.time_object(unix_s, forbidden_kinds)
+    return InputSource("time", msgspec.json.encode(marker))
 
 
 def _key() -> bytes:

@@ -45,7 +45,8 @@ def serve_cluster(
     # Informers retry forever, so one list first reports bad credentials and finds readable kinds.
     with open_reporter(verbosity) as reporter:
         probe = replace(cluster_input.read(cluster, _resources(), reporter=reporter), sources=())
-    files = replace(files, notes=(*files.notes, *cluster_input.notes(probe), _WORKLOADS_NOTE))
+    notes = (*files.notes, *cluster_input.notes(probe), _WORKLOADS_NOTE)
+    files = replace(files, notes=notes, forbidden_kinds=probe.forbidden_kinds)
     status = PageStatus(source=probe.name, read_s=MachineWallClock().unix_s(), is_live=True)
     options = replace(
         cluster_input.connection_options(cluster),

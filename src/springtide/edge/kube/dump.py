@@ -56,6 +56,10 @@ class ClusterDump(msgspec.Struct, frozen=True, kw_only=True):
     unserved: tuple[ApiResource, ...] = ()
     listed: tuple[ApiResource, ...] = ()
 
+    @property
+    def forbidden_kinds(self) -> frozenset[str]:
+        return frozenset(resource.kind for resource in self.denied)
+
 
 def dump_cluster(
     access: ConnectionOptions | ClusterSession,

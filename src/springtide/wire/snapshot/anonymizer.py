@@ -136,7 +136,8 @@ class _Anonymizer:
     def rewrite(self, value: Object) -> Object:
         """Return one anonymised object."""
         if value.get("kind") == snapshot_marker.TIME_KIND:
-            return snapshot_marker.time_object(snapshot_marker.read_time(value))
+            forbidden = snapshot_marker.read_forbidden_kinds(value)
+            return snapshot_marker.time_object(snapshot_marker.read_time(value), forbidden)
         return self._config_map(value) if value.get("kind") == "ConfigMap" else self._map(value)
 
     def _map(self, value: Object, field: str = "") -> Object:
