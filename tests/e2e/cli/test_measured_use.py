@@ -30,6 +30,7 @@ def allow_proxy(plane, user):
     plane.create(f"{RBAC}/rolebindings", {"metadata": metadata, **binding})
 
 
+@pytest.mark.linux
 def test_a_service_needs_only_get_on_its_proxy_and_failures_are_explained(
     planes, tmp_path, capsys, monkeypatch
 ):
@@ -77,6 +78,7 @@ class RefusesTenant(BaseHTTPRequestHandler):
         """Suppress request logging."""
 
 
+@pytest.mark.linux
 def test_headers_reach_a_service_and_its_refusal_is_quoted(planes, tmp_path, capsys, monkeypatch):
     address, plane = host_address(), planes(PlaneOptions())
     (tmp_path / "cluster.json").write_text(json.dumps(week_cluster()))
