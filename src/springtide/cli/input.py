@@ -188,7 +188,7 @@ def read_files(
     deciding = cluster.fallback_for if cluster else ()
     sources = load(deciding) if deciding else []
     decoder.reader.read(sources)
-    # An empty pipe is that of a failed kubectl, which may have meant another cluster.
+    # An empty list may be that of a failed kubectl, which may have meant another cluster.
     is_empty = cluster and cluster.is_implied and deciding and not decoder.has_objects
     if decoder.describes_cluster or is_empty:
         cluster = None

@@ -111,6 +111,9 @@ def _dispatch(path: str, arguments: Sequence[str]) -> int:
         from springtide.cli.completion.run import print_completions  # noqa: PLC0415 - seldom needed
 
         return print_completions(springtide, instruction)
+    if sys.stdin is None:
+        # It was closed, as by `<&-`.
+        sys.stdin = open(os.devnull, encoding="utf-8")  # noqa: PTH123, SIM115 - lasts until the exit
     try:
         return run(arguments, prog_name=program_name(path))
     except Exception as error:  # noqa: BLE001 - Python's own exit code, 1, would mean "does not fit"

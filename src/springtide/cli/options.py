@@ -5,8 +5,6 @@ from __future__ import annotations
 import math
 import os
 import re
-import stat
-import sys
 from collections.abc import Callable, Mapping, Sequence
 from copy import copy
 from functools import wraps
@@ -89,16 +87,13 @@ class ClusterOptions(NamedTuple):
 def resolve_inputs(
     paths: tuple[str, ...], cluster: ClusterOptions
 ) -> tuple[tuple[str, ...], ClusterOptions | None]:
-    """Return the paths to read, by default standard input, and the cluster if it is selected.
-
-    Objects on standard input that would not be read are an error.
-    """
+    """Return the paths to read, by default standard input, and the cluster if it is selected."""
     stdin = _standard_input()
     is_selected = cluster.is_selected(has_paths=bool(paths))
     if paths or is_selected:
-        stdin.leave_unread(was_expected=not paths and not cluster.is_named)
+        stdin.leave_unread()
         return paths, cluster if is_selected else None
-    if _is_device() or stdin.is_missing():
+    if not stdin.has_objects(is_only_input=True):
         raise click.UsageError(_no_input())
     return (STDIN,), None
 
@@ -110,7 +105,8 @@ def _no_input() -> str:
     if default_kubeconfigs(os.environ) or os.environ.get("KUBERNETES_SERVICE_HOST"):
         return (
             "No input: pass a file or directory, pipe in "
-            "'kubectl get nodes,pods,daemonsets -A -o json', or read a live cluster with -A."
+            "'kubectl get nodes,pods,daemonsets -A -o json' with '-f -', or read a live cluster "
+            "with -A."
         )
     return (
         "No input, and no kubeconfig. Name one with KUBECONFIG or --kubeconfig, pass a file or "
@@ -119,21 +115,8 @@ def _no_input() -> str:
 
 
 def is_piped() -> bool:
-    """Return whether standard input is a pipe or a file, rather than a terminal or nothing.
-
-    A pipe that nothing writes to is nothing, which can take seconds to find out.
-    """
-    return not _is_device() and not _standard_input().is_idle
-
-
-def _is_device() -> bool:
-    """Return whether standard input is a terminal, /dev/null or closed."""
-    if sys.stdin is None or sys.stdin.isatty():
-        return True
-    try:
-        return stat.S_ISCHR(os.fstat(sys.stdin.fileno()).st_mode)
-    except (OSError, ValueError):
-        return False
+    """Return whether objects are piped in, which can take seconds to find out."""
+    return _standard_input().has_objects()
 
 
 def _standard_input() -> StandardInput:
@@ -280,14 +263,7 @@ def whole_cluster_options(command: Callable[..., ResultT]) -> Callable[..., Resu
             autoscaler_namespace,
             acts_as=acts_as,
         )
-        # Objects may have been piped in while the command ran. Then its exit code must not stand.
-        try:
-            result = command(*args, cluster=cluster, **kwargs)
-        except click.exceptions.Exit:
-            _standard_input().check_unread()
-            raise
-        _standard_input().check_unread()
-        return result
+        return command(*args, cluster=cluster, **kwargs)
 
     decorated = impersonation_options(with_cluster)
     if command.__name__ in _EVALUATES_MANIFESTS:

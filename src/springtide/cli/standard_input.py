@@ -1,15 +1,15 @@
-"""Decides whether standard input is a command's input, and refuses objects there that nothing reads.
+"""Decides whether standard input that no argument names is a command's input.
 
-A pipe that is open and empty is either that of a slow command, or one that a CI system never uses.
-The first must not be missed, and the second must not block.
+It is only if it holds objects: a CI runner gives every step an empty pipe, and in a `while read`
+loop the remaining lines are the shell's. So it is looked at without taking anything from it.
 """
 
 import os
-import re
+import stat
 import sys
-import zlib
-from contextlib import suppress
-from functools import cached_property
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from enum import Enum, auto
 from typing import Final
 
 import click
@@ -19,83 +19,110 @@ from springtide.cli.output.stderr import write_error
 from springtide.edge.files import pipes
 from springtide.edge.files.reader import STDIN
 from springtide.edge.kubeconfig_paths import default_kubeconfigs
+from springtide.wire.sniffing import looks_like_manifest, may_hold_objects
 
 IDLE_WAIT_S: Final = 5.0
 """How long a pipe without a producer may stay empty before the current cluster is read instead."""
 ONLY_INPUT_WAIT_S: Final = 60.0
 """The same if there is nothing else to read. The producer may be behind `docker run -i` or ssh."""
 UNREAD_WAIT_S: Final = 10.0
-"""How long a command that has other input waits to see what a producer writes."""
+"""How long a command that has other input waits to see whether a producer writes a manifest."""
 
 _OUTPUT_OPTIONS: Final = frozenset({"output_file", "export", "svg"})
-_TEXT_BYTES: Final = 1 << 16
 _REMEDY: Final = "Add '-f -' to read it, or '</dev/null' to ignore it."
-_YAML_PREAMBLE: Final = r"(?:\s*(?:#.*|---.*)\n)*\s*"
-_YAML_START: Final = r"(?:- +)?\w+:\s"
+
+
+class _Content(Enum):
+    ABSENT = auto()
+    """A terminal, /dev/null, or what an option reads."""
+    IDLE = auto()
+    """An open pipe that nothing writes to."""
+    NO_OBJECTS = auto()
+    OBJECTS = auto()
+    """Also what cannot be told from objects without reading it."""
 
 
 class StandardInput:
     """What one run of a command has found out about its standard input."""
 
-    def __init__(self, descriptor: int | None) -> None:
-        self._descriptor = descriptor
+    def __init__(self) -> None:
+        self._descriptor = _descriptor()
+        self._content: _Content | None = None
+        self._may_be_question = False
         self._is_unread = False
         self._has_warned = False
 
-    @cached_property
-    def is_idle(self) -> bool:
-        """Return whether it is an open pipe that nothing writes to. The first answer stands."""
-        has_cluster = bool(default_kubeconfigs(os.environ))
-        return self._stays_idle(IDLE_WAIT_S if has_cluster else ONLY_INPUT_WAIT_S)
+    def has_objects(self, *, is_only_input: bool = False) -> bool:
+        """Return whether to read it. This waits for an empty pipe, longer if it `is_only_input`."""
+        if self._content is None:
+            has_cluster = bool(default_kubeconfigs(os.environ)) and not is_only_input
+            self._content = self._inspect(IDLE_WAIT_S if has_cluster else ONLY_INPUT_WAIT_S)
+        if is_only_input and self._content is _Content.NO_OBJECTS:
+            self._warn("has no objects.")
+        return self._content is _Content.OBJECTS
 
-    def is_missing(self) -> bool:
-        """Return whether it stays idle even for a command that has nothing else to read."""
-        if self.is_idle and default_kubeconfigs(os.environ):
-            return self._stays_idle(ONLY_INPUT_WAIT_S - IDLE_WAIT_S)
-        return self.is_idle
+    @contextmanager
+    def as_possible_question(self) -> Iterator[None]:
+        """Run a command whose success would be taken for a verdict on a piped manifest."""
+        self._may_be_question = True
+        yield
+        # A manifest may have arrived while the command ran.
+        if self._is_unread:
+            self._refuse_manifest()
 
-    def leave_unread(self, *, was_expected: bool) -> None:
-        """Note that the command has other input. Raises `CommandError` if objects are piped in.
-
-        If the pipe `was_expected` to be the input, the user is told that it is not.
-        """
+    def leave_unread(self) -> None:
+        """Note that the command has other input. Raises `CommandError` if its question is here."""
         descriptor = self._descriptor
-        if descriptor is None or self._is_unread or _is_named(descriptor):
+        if self._content is _Content.IDLE:
+            self._warn(f"is an open pipe without data, and is not read. {_REMEDY}")
+        if not self._may_be_question or self._is_unread:
+            return
+        if descriptor is None or _is_named() or _is_file_of_argument(descriptor):
             return
         self._is_unread = True
-        if was_expected and self.is_idle:
-            self._warn("is an open pipe without data")
+        if self._content is _Content.NO_OBJECTS:
+            self._warn("has no objects, so the current cluster is read.")
         elif pipes.is_silent(descriptor) and pipes.has_producer(descriptor):
             # The answer may be ready long before `helm template` is.
             is_silent = pipes.is_silent(descriptor, UNREAD_WAIT_S)
             if is_silent:
-                self._warn(f"has had no data for {UNREAD_WAIT_S:g} seconds")
-        self.check_unread()
+                waited = f"{UNREAD_WAIT_S:g} seconds"
+                self._warn(f"has had no data for {waited}, and is not read. {_REMEDY}")
+        self._refuse_manifest()
 
-    def check_unread(self) -> None:
-        """Raise `CommandError` if the command does not read it, and it has objects by now."""
-        if self._descriptor is None or not self._is_unread:
+    def _inspect(self, wait_s: float) -> _Content:
+        descriptor = self._descriptor
+        if sys.stdin is None or sys.stdin.isatty() or _is_named():
+            return _Content.ABSENT
+        if descriptor is None:
+            # A program that calls the command has put its input in memory.
+            return _Content.OBJECTS
+        if stat.S_ISCHR(os.fstat(descriptor).st_mode):
+            return _Content.ABSENT
+        if pipes.is_silent(descriptor, wait_s):
+            if pipes.has_producer(descriptor):
+                # kubectl may take minutes to dump a cluster, which need not be the current one.
+                write_error("Waiting for standard input. Add '</dev/null' if it is not the input.")
+                pipes.is_silent(descriptor, None)
+            elif pipes.is_silent(descriptor):
+                return _Content.IDLE
+        return _Content.OBJECTS if _may_hold_objects(descriptor) else _Content.NO_OBJECTS
+
+    def _refuse_manifest(self) -> None:
+        assert self._descriptor is not None
+        # A file that somebody has begun to read is theirs, as in a shell's `while read`.
+        if pipes.is_partly_read(self._descriptor):
             return
-        try:
-            head = pipes.peek(self._descriptor)
-        except OSError:
-            # `nohup` leaves one that is open only for writing.
-            return
+        head = pipes.peek(self._descriptor)
         if head is None:
-            self._warn("has data")
-        elif looks_like_objects(head):
+            self._warn(f"has data, and is not read. {_REMEDY}")
+        elif looks_like_manifest(head):
             message = "standard input has Kubernetes objects, but this command has other input."
             raise CommandError(f"{message} {_REMEDY}", USAGE)
 
-    def _stays_idle(self, wait_s: float) -> bool:
-        descriptor = self._descriptor
-        if descriptor is None or not pipes.is_silent(descriptor):
-            return False
-        return not pipes.has_producer(descriptor) and pipes.is_silent(descriptor, wait_s)
-
-    def _warn(self, state: str) -> None:
+    def _warn(self, text: str) -> None:
         if not self._has_warned:
-            write_error(f"Warning: standard input {state}, and is not read. {_REMEDY}")
+            write_error(f"Warning: standard input {text}")
         self._has_warned = True
 
 
@@ -103,8 +130,8 @@ def standard_input() -> StandardInput:
     """Return that of the running command."""
     context = click.get_current_context(silent=True)
     if context is None:
-        return StandardInput(None)
-    known: StandardInput = context.meta.setdefault(__name__, StandardInput(_descriptor()))
+        return StandardInput()
+    known: StandardInput = context.meta.setdefault(__name__, StandardInput())
     return known
 
 
@@ -116,32 +143,34 @@ def _descriptor() -> int | None:
     return None
 
 
-def _is_named(descriptor: int) -> bool:
-    """Return whether an argument reads it: as `-`, as /dev/stdin, or as the same file."""
-    for name, value in click.get_current_context().params.items():
-        if name in _OUTPUT_OPTIONS:
-            continue
-        for path in value if isinstance(value, tuple) else (value,):
-            if path == STDIN:
+def _may_hold_objects(descriptor: int) -> bool:
+    # Asked first, because the writer may add to the head and then close the pipe.
+    is_finished = pipes.is_finished(descriptor)
+    head = pipes.peek(descriptor)
+    if head is None:
+        return True
+    is_whole = is_finished and len(head) < pipes.HEAD_BYTES
+    return bool(head) and may_hold_objects(head, is_whole=is_whole)
+
+
+def _is_named() -> bool:
+    return not {STDIN, "/dev/stdin"}.isdisjoint(_arguments())
+
+
+def _is_file_of_argument(descriptor: int) -> bool:
+    for path in _arguments():
+        with suppress(OSError, ValueError):
+            if os.path.samestat(os.stat(path), os.fstat(descriptor)):  # noqa: PTH116 - Path("") is a directory
                 return True
-            with suppress(OSError, ValueError):
-                if isinstance(path, str) and os.path.samestat(os.stat(path), os.fstat(descriptor)):  # noqa: PTH116 - Path("") is a directory
-                    return True
     return False
 
 
-def looks_like_objects(head: bytes) -> bool:
-    """Return whether data starts as JSON or YAML does, and has an `apiVersion`.
-
-    A script that merely contains a manifest does not.
-    """
-    with suppress(zlib.error):
-        head = zlib.decompressobj(wbits=zlib.MAX_WBITS | 16).decompress(head, _TEXT_BYTES) or head
-    is_utf16 = head.startswith((b"\xff\xfe", b"\xfe\xff"))
-    text = head.decode("utf-16" if is_utf16 else "utf-8-sig", errors="replace")
-    text = re.sub(_YAML_PREAMBLE, "", text, count=1)
-    if re.match(r'[\[\s]*\{\s*(?:"|\w+:)', text):
-        return re.search(r'\bapiVersion"?\s*:', text) is not None
-    if re.match(_YAML_START, text):
-        return re.search(r"(?m)^[- ]*apiVersion:", text) is not None
-    return False
+def _arguments() -> Iterator[str]:
+    """Yield the running command's arguments that may name something to read."""
+    context = click.get_current_context(silent=True)
+    if context is None:
+        return
+    for name, value in context.params.items():
+        if name not in _OUTPUT_OPTIONS:
+            values = value if isinstance(value, tuple) else (value,)
+            yield from (item for item in values if isinstance(item, str))

@@ -57,6 +57,15 @@ def may_hold_workload(data: bytes) -> bool:
     return _WORKLOAD_FIELD.search(data) is not None
 
 
+def has_object_field(data: bytes) -> bool:
+    """Return whether text has a field of any document that is read, such as a cloud's pool."""
+    return _OBJECT_FIELD.search(data) is not None or may_hold_workload(data)
+
+
+def starts_with_kubectl_message(data: bytes) -> bool:
+    return _MESSAGE.match(b"\n" + data) is not None
+
+
 def load(data: bytes, origin: Origin) -> object:
     """Decode a document to plain data that is shallow enough to be walked recursively."""
     value = msgspec.json.decode(data)
@@ -134,7 +143,7 @@ class DocumentReader:
     def _skip_broken(self, source: InputSource) -> bool:
         """Skip a file that does not parse, unless it may hold an object that is used."""
         data = to_utf8(source.data)
-        if not (_OBJECT_FIELD.search(data) or may_hold_workload(data)):
+        if not has_object_field(data):
             self.skip(source.name)
             return True
         # Imported late to keep start-up fast.

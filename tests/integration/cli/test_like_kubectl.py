@@ -64,7 +64,7 @@ def test_input_that_suffices_leaves_the_cluster_alone(arguments, server):
 @pytest.mark.parametrize(
     ("piped", "arguments"),
     [
-        ("", []),
+        ("", ["-f", "-"]),
         ('{"apiVersion": "v1", "kind": "List", "items": []}', []),
         (json.dumps(stored_pod("train")), ["default/train"]),
     ],

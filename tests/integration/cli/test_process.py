@@ -77,7 +77,7 @@ def test_scheduler_configuration_decoder_is_loaded_only_when_needed(
 
 
 def test_empty_stdin_is_an_input_error() -> None:
-    done = subprocess.run([*COMMAND, "plan"], input=b"", capture_output=True, check=False)
+    done = subprocess.run([*COMMAND, "plan", "-"], input=b"", capture_output=True, check=False)
 
     assert done.returncode == 2
     assert done.stdout == b""
@@ -100,7 +100,7 @@ def test_broken_pipe_exits_silently_with_141(arguments: list[str]) -> None:
     assert (done.returncode, done.stderr) == (141, b"")
 
 
-@pytest.mark.skipif(not Path("/dev/full").exists(), reason="There is no full device here.")
+@pytest.mark.linux
 @pytest.mark.parametrize("arguments", [["version"], ["plan", str(EXAMPLE)]])
 def test_full_disk_prints_a_one_line_error(arguments: list[str]) -> None:
     with Path("/dev/full").open("wb") as full:

@@ -1,6 +1,5 @@
-"""Standard input that a command does not read, and pipes that are open and empty."""
+"""Standard input that no argument names: objects, other text and empty pipes."""
 
-import gzip
 import json
 import os
 import socket
@@ -19,10 +18,13 @@ from springtide.edge.files import pipes
 from tests.support.fakes.list_objects import NODE, pod, write_list
 from tests.support.fakes.list_server import api_server, kubeconfig
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs tee(2) and /proc")
+pytestmark = pytest.mark.linux
 
 TOO_LARGE = json.dumps({"apiVersion": "v1", **pod("default", "large", cpu="64")}).encode()
-YAML = b"apiVersion: v1\nkind: Pod\n"
+OBJECTS = [NODE, pod("default", "small")]
+QUESTIONS = ["why", "why -A", "why -n default", "plan"]
+OTHER_REPORTS = ["why default/small", "usage", "headroom", "consolidate", "gang plan"]
+NO_OBJECTS = "Warning: standard input has no objects, so the current cluster is read.\n"
 REMEDY = "Add '-f -' to read it"
 
 
@@ -43,6 +45,12 @@ class Stdin:
         self.use(reader)
         return writer
 
+    def closed_pipe(self, data: bytes) -> None:
+        reader, writer = os.pipe()
+        os.write(writer, data)
+        os.close(writer)
+        self.use(reader)
+
     def from_shell(self, script: str) -> None:
         producer = subprocess.Popen(["/bin/sh", "-c", script], stdout=subprocess.PIPE)
         self._stack.enter_context(producer)
@@ -61,23 +69,21 @@ def stdin(monkeypatch: pytest.MonkeyPatch) -> Iterator[Stdin]:
 
 @pytest.fixture
 def dump(tmp_path: Path) -> str:
-    return write_list(tmp_path / "dump.json", [{"apiVersion": "v1", **NODE}])
+    return write_list(tmp_path / "dump.json", [{"apiVersion": "v1", **item} for item in OBJECTS])
 
 
 @pytest.fixture
 def _current_cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    with api_server([NODE]) as server:
+    with api_server(OBJECTS) as server:
         monkeypatch.setenv("KUBECONFIG", kubeconfig(tmp_path / "config", server.url))
         yield
 
 
-@pytest.mark.parametrize(
-    "command", ["why", "plan", "usage", "headroom", "consolidate", "groups", "snapshot"]
-)
+@pytest.mark.parametrize("command", QUESTIONS)
 def test_piped_objects_beside_a_file_exit_with_2(command, stdin, dump, capsys):
     stdin.open_pipe(TOO_LARGE)
 
-    assert run([command, "-f", dump]) == 2
+    assert run([*command.split(), "-f", dump]) == 2
     printed = capsys.readouterr()
     assert (printed.out, REMEDY in printed.err) == ("", True)
 
@@ -196,26 +202,77 @@ def test_data_that_cannot_be_inspected_gives_one_warning(stdin, dump, capsys, mo
     assert capsys.readouterr().err.count(REMEDY) == 1
 
 
-@pytest.mark.parametrize(
-    "head",
-    [
-        b"---\n# Source: chart/templates/job.yaml\n" + YAML,
-        b"kind: Pod\r\napiVersion: v1\r\n",
-        b"- apiVersion: v1\n  kind: Pod\n",
-        b"[" + TOO_LARGE,
-        gzip.compress(YAML, mtime=0),
-        YAML.decode().encode("utf-16"),
-    ],
-    ids=["helm", "kind-first", "yaml-list", "json-array", "gzip", "utf-16"],
-)
-def test_manifests_look_like_objects(head):
-    assert standard_input.looks_like_objects(head)
+@pytest.mark.usefixtures("_current_cluster")
+def test_data_that_cannot_be_inspected_is_read_if_there_is_no_other_input(stdin, monkeypatch):
+    monkeypatch.setattr(pipes, "peek", lambda _: None)
+    stdin.closed_pipe(TOO_LARGE)
+
+    assert run(["why"]) == 1
 
 
-@pytest.mark.parametrize(
-    "head",
-    [b"", b"replicas: 2\n", b'{"ref": "main"}', b"# deploy\nkubectl apply -f - <<EOF\n" + YAML],
-    ids=["nothing", "values", "webhook", "script"],
-)
-def test_other_text_does_not_look_like_objects(head):
-    assert not standard_input.looks_like_objects(head)
+@pytest.mark.usefixtures("_current_cluster")
+@pytest.mark.parametrize("text", [b"", b"team-a\nteam-b\n"], ids=["empty", "names"])
+@pytest.mark.parametrize("command", [*QUESTIONS, *OTHER_REPORTS])
+def test_a_closed_pipe_without_objects_means_the_current_cluster(command, text, stdin, capsys):
+    stdin.closed_pipe(text)
+
+    assert run(command.split()) == 0
+    assert capsys.readouterr().err == (NO_OBJECTS if command in QUESTIONS else "")
+    assert sys.stdin.buffer.read() == text
+
+
+@pytest.mark.usefixtures("_current_cluster")
+@pytest.mark.parametrize("command", [*QUESTIONS, *OTHER_REPORTS, "why --wait"])
+def test_an_empty_pipe_that_is_named_exits_with_2(command, stdin, capsys):
+    stdin.closed_pipe(b"")
+
+    assert run([*command.split(), "-f", "-"]) == 2
+    assert "the input is empty" in capsys.readouterr().err
+
+
+def test_a_closed_empty_pipe_without_a_cluster_is_no_input(stdin, capsys, monkeypatch):
+    monkeypatch.setenv("KUBECONFIG", os.devnull)
+    stdin.closed_pipe(b"")
+
+    assert run(["why"]) == 2
+    error = capsys.readouterr().err
+    assert "standard input has no objects" in error
+    assert "No input" in error
+
+
+@pytest.mark.parametrize("command", [*OTHER_REPORTS, "snapshot"])
+def test_objects_that_cannot_be_the_question_stay_in_the_pipe(command, stdin, dump):
+    stdin.closed_pipe(TOO_LARGE)
+
+    assert run([*command.split(), "-f", dump]) == 0
+    assert sys.stdin.buffer.read() == TOO_LARGE
+
+
+def test_a_name_and_a_file_do_not_wait_for_a_producer(stdin, dump, capsys):
+    stdin.from_shell("exec sleep 600")
+
+    assert run(["why", "default/small", "-f", dump]) == 0
+    assert capsys.readouterr().err == ""
+
+
+@pytest.mark.usefixtures("_current_cluster")
+def test_a_manifest_that_follows_its_comment_after_a_pause_is_read(stdin):
+    stdin.from_shell(f"echo '# Source: a'; sleep 0.2; echo '{TOO_LARGE.decode()}'")
+
+    assert run(["why"]) == 1
+
+
+@pytest.mark.usefixtures("_current_cluster")
+def test_a_manifest_after_more_comments_than_are_inspected_is_read(stdin, tmp_path):
+    (tmp_path / "job").write_bytes(b"#\n" * pipes.HEAD_BYTES + TOO_LARGE)
+    stdin.use(os.open(tmp_path / "job", os.O_RDONLY))
+
+    assert run(["why"]) == 1
+
+
+@pytest.mark.usefixtures("_current_cluster")
+def test_a_pipe_that_an_option_reads_does_not_replace_the_current_cluster(stdin, capsys):
+    stdin.closed_pipe(TOO_LARGE)
+
+    assert run(["headroom", "--manifest", "-"]) == 0
+    assert "No pod with cpu=64 fits" in capsys.readouterr().out

@@ -41,7 +41,7 @@ def test_help_names_the_program_as_it_was_called(capsys: Captured) -> None:
     printed = capsys.readouterr().out
     assert printed.startswith("Usage: kubectl springtide plan ")
     assert "\n    kubectl springtide plan DIRECTORY\n" in printed
-    assert "-o json | kubectl springtide plan\n" in printed
+    assert "-o json | kubectl springtide plan -f -\n" in printed
 
 
 def test_examples_of_help_name_the_program_itself(capsys: Captured) -> None:

@@ -31,7 +31,7 @@ scale-down flag that you pass applies to all nodes. Read-only.
   springtide consolidate
   kubectl get -A -o json \\
     nodes,pods,pdb,jobs,rs,sts,ns,quota,limits,pc,pvc,pv,sc,csinodes \\
-    | springtide consolidate
+    | springtide consolidate -f -
 
 With DRA, a dump also needs resourceclaims,resourceclaimtemplates,resourceslices,deviceclasses.
 

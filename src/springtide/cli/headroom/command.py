@@ -33,7 +33,7 @@ with --kubeconfig, --context or -A. Read-only.
 \b
   springtide headroom
   springtide headroom DIRECTORY --requests gpu=1,gpumem=16384,cpu=4,memory=16Gi
-  kubectl get nodes,pods -A -o json | springtide headroom --chart
+  kubectl get nodes,pods -A -o json | springtide headroom -f - --chart
 
 Exit codes: 0 success, 1 incomplete result, 2 invalid usage or input, 3 cluster unreachable,
 4 access to nodes or pods denied.

@@ -35,15 +35,15 @@ EXTENDER_FAILED: Final = 3
 
 HELP: Final = """Plan which node groups to scale up, and by how many nodes, so that pending pods can run.
 
-Reads Kubernetes objects, NodeGroups and DeviceProfiles from files, directories or standard input ('-', or
-a pipe without PATH). --kubeconfig and --context add a live cluster; -n and -A read it if there is no
+Reads Kubernetes objects, NodeGroups and DeviceProfiles from files, directories or standard input
+('-f -'). --kubeconfig and --context add a live cluster; -n and -A read it if there is no
 other input. Read-only. Scheduler extenders are contacted only with --call-extenders.
 
 \b
   springtide plan
   springtide plan --context prod job.yaml --groups groups.yaml
   springtide plan DIRECTORY
-  kubectl get nodes,pods,daemonsets -A -o json | springtide plan
+  kubectl get nodes,pods,daemonsets -A -o json | springtide plan -f -
 
 Exit codes: 0 every pending pod can run after the plan, 1 some cannot or the result is incomplete,
 2 invalid usage or input, 3 cluster unreachable or a required extender failed, 4 access to nodes or
@@ -157,11 +157,13 @@ def plan(ctx: click.Context, /, *, allow_incomplete: bool, **options: Any) -> No
     import numpy as np  # noqa: F401, PLC0415
 
     from springtide.cli.plan import run  # noqa: PLC0415
+    from springtide.cli.standard_input import standard_input  # noqa: PLC0415
 
     flags = run.PlanFlags.from_options(options)
     if not flags.call_extenders:
         _require_call_extenders(ctx, "extender_budget", "extender_max_calls", "extender_strict_tls")
-    report = run.execute(flags)
+    with standard_input().as_possible_question():
+        report = run.execute(flags)
     if any(extender.is_missing for extender in report.extenders):
         ctx.exit(EXTENDER_FAILED)
     is_blocked = (

@@ -43,7 +43,7 @@ trace with --nodes and --pods. Read-only.
   springtide replay DIRECTORY
   springtide replay DIRECTORY --policy fragmentation/fragmentation --against binpack/spread
   springtide replay --nodes nodes.csv --pods pods.csv --against spread/binpack
-  kubectl get nodes,pods -A -o json | springtide replay -o wide
+  kubectl get nodes,pods -A -o json | springtide replay -f - -o wide
 
 Exit codes: 0 no pod differs, 1 some differ, 2 invalid usage or input, 3 cluster unreachable, 4 access to
 nodes or pods denied.

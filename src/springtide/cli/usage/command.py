@@ -35,7 +35,7 @@ Read-only.
   springtide usage -n team-a --by workload
   springtide usage --prometheus monitoring/prometheus-operated:9090
   springtide usage --prometheus http://localhost:9090 --by label:team -o csv
-  kubectl get nodes,pods -A -o json | springtide usage --by node
+  kubectl get nodes,pods -A -o json | springtide usage -f - --by node
 
 Exit codes: 0 success, 1 the result is incomplete, 2 invalid usage or input, 3 cluster unreachable,
 4 access to nodes or pods denied.

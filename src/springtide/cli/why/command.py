@@ -85,7 +85,7 @@ instead, pass -A, -f or a policy option.
   springtide why team-a/train-0 -f dump.json
   springtide why -f dump.json -f job.yaml
   springtide why team-a/train-0 --server https://127.0.0.1:8443 --insecure-skip-tls-verify
-  kubectl get nodes,pods -A -o json | springtide why -n team-a train-0
+  kubectl get nodes,pods -A -o json | springtide why -f - -n team-a train-0
 
 Exit codes: 0 all that is selected fits, runs or has succeeded, 1 otherwise or if the result is incomplete,
 2 invalid usage or input, 3 cluster or --server unreachable, 4 access to the pods denied.
@@ -167,6 +167,7 @@ def why(
     **options: Any,
 ) -> None:
     from springtide.apps.why.success import passes  # noqa: PLC0415 - keeps --help fast
+    from springtide.cli.standard_input import standard_input  # noqa: PLC0415 - keeps --help fast
     from springtide.cli.why import run  # noqa: PLC0415 - keeps --help fast
 
     has_input = _is_given(ctx, _INPUT_OPTIONS)
@@ -191,7 +192,11 @@ def why(
             "--server uses the extender's own cache and settings, so it cannot be combined with "
             "-f, --groups, -A or policy options."
         )
-    report = run.execute(flags, queries_extender=bool(flags.pods) and not is_local)
+    if flags.pods:
+        report = run.execute(flags, queries_extender=not is_local)
+    else:
+        with standard_input().as_possible_question():
+            report = run.execute(flags, queries_extender=False)
     is_success = passes(
         report,
         incomplete=allow_incomplete,

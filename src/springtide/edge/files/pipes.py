@@ -7,29 +7,44 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-_HEAD_BYTES: Final = 1 << 16
+HEAD_BYTES: Final = 1 << 16
 _SPLICE_F_NONBLOCK: Final = 2
 _PROCESSES: Final = Path("/proc")
 
 
-def is_silent(descriptor: int, wait_s: float = 0.0) -> bool:
-    """Return whether the stream stays open and empty for this long."""
+def is_silent(descriptor: int, wait_s: float | None = 0.0) -> bool:
+    """Return whether the stream stays open and empty for this long. None sets no limit."""
     readable, _, _ = select.select([descriptor], [], [], wait_s)
     return not readable
 
 
+def is_finished(descriptor: int) -> bool:
+    """Return whether nothing more can be written to the stream."""
+    if stat.S_ISREG(os.fstat(descriptor).st_mode):
+        return True
+    poller = select.poll()
+    poller.register(descriptor, select.POLLHUP)
+    return bool(poller.poll(0))
+
+
+def is_partly_read(descriptor: int) -> bool:
+    """Return whether it is a file whose start has been read. A pipe does not show that."""
+    return stat.S_ISREG(os.fstat(descriptor).st_mode) and os.lseek(descriptor, 0, os.SEEK_CUR) > 0
+
+
 def peek(descriptor: int) -> bytes | None:
     """Return the first waiting bytes, or None if this system cannot show them and leave them there."""
-    if is_silent(descriptor):
-        return b""
-    mode = os.fstat(descriptor).st_mode
-    # A file that somebody has begun to read is theirs, as in a shell's `while read`.
-    if stat.S_ISREG(mode) and os.lseek(descriptor, 0, os.SEEK_CUR) == 0:
-        return os.pread(descriptor, _HEAD_BYTES, 0)
-    if stat.S_ISSOCK(mode):
-        return _peek_socket(descriptor)
-    if stat.S_ISFIFO(mode):
-        return _peek_pipe(descriptor)
+    # `nohup` leaves a descriptor that is open only for writing.
+    with suppress(OSError):
+        if is_silent(descriptor):
+            return b""
+        mode = os.fstat(descriptor).st_mode
+        if stat.S_ISREG(mode):
+            return os.pread(descriptor, HEAD_BYTES, os.lseek(descriptor, 0, os.SEEK_CUR))
+        if stat.S_ISSOCK(mode):
+            return _peek_socket(descriptor)
+        if stat.S_ISFIFO(mode):
+            return _peek_pipe(descriptor)
     return b""
 
 
@@ -37,7 +52,7 @@ def _peek_socket(descriptor: int) -> bytes:
     import socket  # noqa: PLC0415 - seldom needed
 
     with socket.socket(fileno=os.dup(descriptor)) as connection:
-        return connection.recv(_HEAD_BYTES, socket.MSG_PEEK | socket.MSG_DONTWAIT)
+        return connection.recv(HEAD_BYTES, socket.MSG_PEEK | socket.MSG_DONTWAIT)
 
 
 def _peek_pipe(descriptor: int) -> bytes | None:
@@ -52,7 +67,7 @@ def _peek_pipe(descriptor: int) -> bytes | None:
     tee.restype = ctypes.c_ssize_t
     reader, writer = os.pipe()
     try:
-        count = tee(descriptor, writer, _HEAD_BYTES, _SPLICE_F_NONBLOCK)
+        count = tee(descriptor, writer, HEAD_BYTES, _SPLICE_F_NONBLOCK)
         return None if count < 0 else os.read(reader, count)
     finally:
         os.close(reader)

@@ -44,7 +44,7 @@ export function gangsView() {
     return emptyView(
       "The input has no gangs",
       "Gangs are read from pods and their PodGroups, or from job manifests.",
-      "kubectl get nodes,pods,podgroups -A -o json | springtide ui",
+      "kubectl get nodes,pods,podgroups -A -o json | springtide ui -f -",
     );
   }
   const jobs = all.filter((each) => each.job.includes(searchText()));

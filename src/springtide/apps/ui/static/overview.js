@@ -27,7 +27,7 @@ export function overview() {
     return emptyView(
       "The input has no nodes",
       "Pass a dump of the cluster, or -A to watch it live.",
-      "kubectl get nodes,pods -A -o json | springtide ui",
+      "kubectl get nodes,pods -A -o json | springtide ui -f -",
     );
   }
   return [

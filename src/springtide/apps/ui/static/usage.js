@@ -79,7 +79,7 @@ export const noDevices = () =>
   emptyView(
     data.usage.input.nodes ? "No node has accelerators" : "The input has no nodes",
     "Devices are read from nodes and, with DRA, from ResourceSlices and ResourceClaims.",
-    "kubectl get nodes,pods -A -o json | springtide ui",
+    "kubectl get nodes,pods -A -o json | springtide ui -f -",
   );
 
 const matching = memoize((rows, text) =>

@@ -66,7 +66,7 @@ def submission(manifests: DecodedInput) -> Submission:
         if not decode_untyped(item.json)["metadata"].get("name"):
             raise UnknownJobError(
                 f"{item.source}: a {item.kind} has no name, so it cannot be found in the cluster. "
-                "Use 'kubectl create -f FILE -o json | springtide why --wait'."
+                "Use 'kubectl create -f FILE -o json | springtide why --wait -f -'."
             )
     found = Submission([], [item.label for item in manifests.daemon_sets])
     for target in _manifest_targets(manifests):
