@@ -41,7 +41,7 @@ class CallbackClient(HttpClientOwner):
         tls: ssl.SSLContext | None = None,
         server_name: str = "",
     ) -> None:
-        self._timeout_s = timeout_s
+        self.timeout_s = timeout_s
         self._token_file = token_file
         super().__init__(
             httpx2.AsyncClient(
@@ -53,9 +53,9 @@ class CallbackClient(HttpClientOwner):
             )
         )
 
-    async def get(self, url: str, *, mib_max: int = 1) -> bytes:
+    async def get(self, url: str, *, mib_max: int = 1, timeout_s: float | None = None) -> bytes:
         """GET a page. Raises `HttpError` unless the status is 2xx."""
-        return await self._request_ok("GET", url, b"", mib_max)
+        return await self._request_ok("GET", url, b"", mib_max, timeout_s)
 
     async def get_boolean(self, url: str) -> bool:
         """GET a JSON boolean. Raises `HttpError` for any other response."""
@@ -80,25 +80,31 @@ class CallbackClient(HttpClientOwner):
         return response.status_code, content
 
     async def _send(
-        self, method: str, url: str, body: bytes, mib_max: int
+        self, method: str, url: str, body: bytes, mib_max: int, timeout_s: float | None = None
     ) -> tuple[httpx2.Response, bytes]:
+        if timeout_s is None:
+            timeout_s = self.timeout_s
         headers = {"Content-Type": "application/json", **bearer(self._token_file)}
         try:
-            async with self._client.stream(method, url, content=body, headers=headers) as response:
+            async with self._client.stream(
+                method, url, content=body, headers=headers, timeout=timeout_s
+            ) as response:
                 content = bytearray()
                 async for part in response.aiter_bytes():
                     content += part
                     if len(content) > mib_max * RESPONSE_BYTES_MAX:
                         raise ResponseTooLargeError(url, mib_max, verb=method.title())
         except httpx2.TimeoutException as error:
-            reason = f"no response within {self._timeout_s:g} s"
+            reason = f"no response within {timeout_s:g} s"
             raise HttpUnreachableError(url, reason, verb=method.title()) from error
         except (httpx2.RequestError, httpx2.InvalidURL, OSError) as error:
             raise HttpUnreachableError(url, describe_error(error), verb=method.title()) from error
         return response, bytes(content)
 
-    async def _request_ok(self, method: str, url: str, body: bytes, mib_max: int = 1) -> bytes:
-        response, content = await self._send(method, url, body, mib_max)
+    async def _request_ok(
+        self, method: str, url: str, body: bytes, mib_max: int = 1, timeout_s: float | None = None
+    ) -> bytes:
+        response, content = await self._send(method, url, body, mib_max, timeout_s)
         if response.status_code not in _SUCCESS:
             location = str(response.next_request.url) if response.next_request else ""
             raise HttpStatusError(

@@ -136,8 +136,10 @@ def _value(policy: MetricPolicy, rows: QueryRows, context: ValidityContext) -> P
         if policy.validity.is_empty_zero:
             return Decimal(0)
         message = (
-            f"No series matches {context.selector or policy.name}; check the metric's name, and that the "
-            "scrape configuration adds any of these labels that the application does not export."
+            f"No series matches {context.selector or policy.name}. A member exports no load while it "
+            "cannot read it, as when its server's page is late; see the problems in each member's "
+            "status. Otherwise check the metric's name, and that the scrape configuration adds any "
+            "of these labels that the application does not export."
         )
         return UnknownValue(UnknownReason.NO_DATA, message)
     if len(values) > 1 and policy.multi is MultiSeriesMode.ERROR:

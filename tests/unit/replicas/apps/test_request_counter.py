@@ -21,7 +21,7 @@ def counter(page_at, gauge="running", quiet_time="0s"):
         return page_at(loop.time() - start_s).encode()
 
     entry = RequestsEntry(url="http://server/metrics", gauges=(gauge,), quiet_time=quiet_time)
-    return RequestCounter(entry, Mock(get=get))
+    return RequestCounter(entry, Mock(get=get, timeout_s=5))
 
 
 @pytest.mark.parametrize(

@@ -191,7 +191,8 @@ def test_messages_name_the_selector_and_the_instance_label() -> None:
 
     assert isinstance(empty, UnknownValue)
     assert isinstance(partial, UnknownValue)
-    assert empty.message.startswith(f"No series matches {selector};")
+    assert empty.message.startswith(f"No series matches {selector}. ")
+    assert "page is late" in empty.message
     assert partial.message.endswith(f"by the label pod (metrics.instanceLabel) of {selector}.")
 
 

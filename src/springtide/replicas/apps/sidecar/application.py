@@ -30,6 +30,7 @@ from springtide.replicas import (
 )
 from springtide.replicas.apps.sidecar.requests import RequestCounter, UnhealthyServerError
 from springtide.replicas.apps.sidecar.responses import to_member_page
+from springtide.replicas.apps.sidecar.slow_calls import BackgroundCheck
 from springtide.replicas.member.events import KINDS, kind_of
 from springtide.replicas.wire.config.member import ApplicationEntry
 from springtide.replicas.wire.sidecar_api import format_timestamp
@@ -55,13 +56,15 @@ class ApplicationClient:
         self._events: deque[MemberEvent] = deque(maxlen=EVENTS_MAX)
         self._wakeup = asyncio.Event()
         self.requests = None if entry.requests is None else RequestCounter(entry.requests, calling)
+        self._gauges_check = BackgroundCheck(self._has_gauges, meanwhile=False)
 
     def register(self, controller: ReplicaController, *, timeout_s: float) -> None:
         """Register the application's checks and event listeners with the controller."""
         timeout_s += CHECK_MARGIN_S
         if self.requests is not None:
             controller.set_ready_check(self._has_loaded, timeout_s=timeout_s)
-            controller.set_stateful_check(self.requests.has_requests, timeout_s=timeout_s)
+            has_requests = BackgroundCheck(self.requests.has_requests, meanwhile=True)
+            controller.set_stateful_check(has_requests, timeout_s=timeout_s)
         elif self._entry.ready:
             controller.set_ready_check(self._check(self._entry.ready), timeout_s=timeout_s)
         if self._entry.stateful:
@@ -89,19 +92,29 @@ class ApplicationClient:
             await self.requests.run(controller)
 
     async def _has_loaded(self) -> bool:
-        """The ready check. A failure to read the gauges is reported by their poll."""
+        """The ready check."""
+        assert self.requests is not None
+        if self.requests.has_health:
+            await self.requests.require_health()
+        elif not await self._gauges_check():
+            return False
+        return not self._entry.ready or await self._client.get_boolean(self._entry.ready)
+
+    async def _has_gauges(self) -> bool:
+        """A failure to read the gauges is reported by their poll."""
         assert self.requests is not None
         try:
             await self.requests.require_gauges()
         except HttpError:
             return False
-        await self.requests.require_health()
-        return not self._entry.ready or await self._client.get_boolean(self._entry.ready)
+        return True
 
     async def _is_ready(self) -> bool:
         if self.requests is not None:
-            await self.requests.require_health()
-            await self.requests.require_gauges()
+            if self.requests.has_health:
+                await self.requests.require_health()
+            else:
+                await self.requests.require_gauges()
             if not self._entry.ready:
                 return True
         result = await self._client.get_boolean(self._entry.ready or self._entry.stateful)

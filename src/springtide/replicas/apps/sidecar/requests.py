@@ -1,8 +1,9 @@
 """Counts the requests of an unmodified server from its own Prometheus metrics.
 
 The count is the member's load and its stateful check. A server that refuses connections has no
-requests; any other failure leaves the count unknown. A server is idle once every reading for the
-quiet time has been 0.
+requests, unless it passes its health check. A late page keeps its last count for a while; any other
+failure leaves the count unknown. A server is idle once every reading for the quiet time has been a
+timely 0.
 """
 
 import asyncio
@@ -17,11 +18,14 @@ from prometheus_client.parser import text_string_to_metric_families
 from springtide.edge.http import CallbackClient, HttpError
 from springtide.edge.http.errors import HttpStatusError, MalformedHttpResponseError
 from springtide.replicas import ReplicaController, StoreFault
+from springtide.replicas.apps.sidecar.slow_calls import LatePageError, MetricsPage
 from springtide.replicas.wire.config.member import RequestsEntry, parse_gauge
 from springtide.wire.origin import Origin
 
 METRIC: Final = "hpa_inflight_requests"
 POLL_S: Final = 1.0
+PAGE_S_MAX: Final = 300.0
+"""How much longer a late page is awaited before it is requested again."""
 PAGE_MIB_MAX: Final = 32
 """A data-parallel server repeats all its histograms for each engine."""
 _QUOTED_BYTES_MAX: Final = 200
@@ -41,13 +45,20 @@ class RequestCounter:
         self._entry = entry
         self._client = client
         self._quiet_s = entry.quiet_ms(Origin(source="application")) / 1000
+        self._pages = [MetricsPage(url, self._fetch, late_s=client.timeout_s) for url in entry.urls]
         self._empty_since_s: float | None = None
         self.load: float | None = None
 
+    @property
+    def has_health(self) -> bool:
+        """Whether a health check decides if the server takes requests. Otherwise its pages do."""
+        return bool(self._entry.health)
+
     async def require_gauges(self) -> None:
-        """Raise HttpError unless the server exports its gauges, which it does once it has loaded."""
-        for url in self._entry.urls:
-            await self._read(url)
+        """Raise HttpError unless the server exports its gauges, as it does once loaded, or is busy."""
+        for reading in await self._read_pages():
+            if isinstance(reading, HttpError) and not isinstance(reading, LatePageError):
+                raise reading
 
     async def require_health(self) -> None:
         """Raise HttpError if the health check fails. A server with a dead engine still has gauges."""
@@ -76,6 +87,13 @@ class RequestCounter:
 
     async def run(self, controller: ReplicaController) -> Never:
         """Keep `load` current until cancelled, and report each new problem."""
+        try:
+            await self._poll(controller)
+        finally:
+            for page in self._pages:
+                page.cancel()
+
+    async def _poll(self, controller: ReplicaController) -> Never:
         reported = ""
         while True:
             try:
@@ -100,25 +118,42 @@ class RequestCounter:
                 await controller.declare_recovered(holds_state=False, timeout_s=POLL_S)
 
     async def _count(self) -> tuple[float, str]:
-        """Return the requests of all servers, and the error of one that refused the connection."""
-        count, refusal = 0.0, ""
-        for url in self._entry.urls:
-            try:
-                count += await self._read(url)
-            except HttpError as error:
-                if not _is_refused(error):
-                    self._empty_since_s = None
-                    raise
-                refusal = str(error)
+        """Return the requests of all servers, and the error of one that is late or down."""
+        count, problem = 0.0, ""
+        for reading in await self._read_pages():
+            if not isinstance(reading, HttpError):
+                count += reading
+            elif isinstance(reading, LatePageError) and reading.load is not None:
+                count += reading.load
+                problem = str(reading)
+            elif _is_refused(reading) and await self._is_down():
+                problem = str(reading)
+            else:
+                self._empty_since_s = None
+                raise reading
         if count > 0:
             self._empty_since_s = None
         elif self._empty_since_s is None:
             self._empty_since_s = asyncio.get_running_loop().time()
-        return count, refusal
+        return count, problem
 
-    async def _read(self, url: str) -> float:
+    async def _is_down(self) -> bool:
+        """Confirm a refusal: a server whose page has the wrong port is healthy, and has requests."""
+        if not self.has_health:
+            return True
         try:
-            page = await self._client.get(url, mib_max=PAGE_MIB_MAX)
+            await self.require_health()
+        except HttpError as error:
+            return isinstance(error, UnhealthyServerError) or _is_refused(error)
+        return False
+
+    async def _read_pages(self) -> list[float | HttpError]:
+        return await asyncio.gather(*(page.read() for page in self._pages))
+
+    async def _fetch(self, url: str) -> float:
+        timeout_s = self._client.timeout_s + PAGE_S_MAX
+        try:
+            page = await self._client.get(url, mib_max=PAGE_MIB_MAX, timeout_s=timeout_s)
         except HttpStatusError as error:
             if cause := _explain_status(error):
                 raise MalformedHttpResponseError(url, f"code {error.status}, {cause}") from error

@@ -79,7 +79,7 @@ class RequestsEntry(Strict, frozen=True, kw_only=True):
     gauges: tuple[str, ...]
     """Gauges that add up to its running and queued requests. `name{label="value"}` selects series."""
     health: str = ""
-    """URL that returns 2xx while the server can take requests."""
+    """URL that returns 2xx while the server can take requests. If set, the metrics page has no say in whether the pod serves."""
     quiet_time: str = "0s"
     """How long a drain waits after the last request, for work that the gauges do not show."""
 
@@ -109,7 +109,7 @@ class ApplicationEntry(Strict, frozen=True, kw_only=True):
     events: str = ""
     """URL that receives events."""
     timeout: str = "5s"
-    """Request timeout."""
+    """Request timeout. A metrics page that takes longer is late, but is still awaited."""
     token_file: str = ""
     """File with the bearer token to send."""
     address: str = ""

@@ -2,7 +2,8 @@
 
 import asyncio
 import ssl
-from contextlib import closing
+import time
+from contextlib import closing, suppress
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -127,6 +128,22 @@ async def first_poll(requests, *, is_ready):
         await asyncio.sleep(0.01)
     polling.cancel()
     return requests.load, controller.declare_recovered.called
+
+
+async def test_page_is_awaited_beyond_the_timeout_of_the_client():
+    def after_the_batch(*_):
+        time.sleep(0.15)
+        return ScriptedReply(body=f"{RUNNING} 4\n{WAITING} 4\n".encode())
+
+    with scripted_server(after_the_batch) as server:
+        async with CallbackClient(timeout_s=0.02) as client, asyncio.timeout(30):
+            requests, is_busy = counter(server.url, client), False
+            while not is_busy:
+                await asyncio.sleep(0.01)
+                with suppress(HttpError):
+                    is_busy = await requests.has_requests()
+
+            assert await first_poll(requests, is_ready=True) == (8, False)
 
 
 async def test_selected_series_of_all_listening_servers_are_added_up():
