@@ -21,7 +21,8 @@ spec:
             - {name: config, mountPath: /config}
         - name: vllm
           image: vllm/vllm-openai
-          command: [vllm, serve, Qwen/Qwen3-0.6B, --port=8000, --max-num-seqs=32]
+          # If the sidecar dies, the preStop hook fails, and only vLLM's own drain (0.18.0 or later) saves the streams.
+          command: [vllm, serve, Qwen/Qwen3-0.6B, --port=8000, --max-num-seqs=32, --shutdown-timeout=900]
           ports:
             - {name: http, containerPort: 8000}
           readinessProbe:

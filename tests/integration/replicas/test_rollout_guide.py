@@ -53,6 +53,8 @@ def test_commands_of_the_inference_guide_hook_the_server_and_raise_no_warning(
     (patched,) = documents(shell.folder / "patched.yaml")
     _, server = patched["spec"]["template"]["spec"]["containers"]
     assert server["lifecycle"]["preStop"]["httpGet"]["port"] == 9399
+    grace_s = patched["spec"]["template"]["spec"]["terminationGracePeriodSeconds"]
+    assert f"--shutdown-timeout={grace_s}" in server["command"]
     assert (shell.folder / "warnings").read_text() == ""
 
 

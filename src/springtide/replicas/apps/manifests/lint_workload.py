@@ -57,7 +57,9 @@ def _check_replicas(
             LintRule.REPLICAS,
             path,
             "reapplying this manifest resets the replicas even if they hold state; remove the "
-            "field.",
+            "field. That alone scales a running workload to 1, so run `kubectl apply "
+            "set-last-applied -f FILE` before you apply the edited file. For Helm, Argo CD and "
+            'server-side apply, see "Keep the count" in the guide "Roll out replica autoscaling".',
         )
 
 
