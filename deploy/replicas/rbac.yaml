@@ -39,6 +39,11 @@ rules:
     resources: [statefulsets, statefulsets/scale]
     resourceNames: [chat]
     verbs: [get]
+  # Optional: read `minReplicas`, so that no pod is drained that the HPA keeps.
+  - apiGroups: [autoscaling]
+    resources: [horizontalpodautoscalers]
+    resourceNames: [chat]
+    verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

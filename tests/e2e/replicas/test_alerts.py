@@ -56,7 +56,7 @@ def test_promtool_accepts_every_rule(scope: AlertScope, promtool: str, tmp_path:
 
     output = run_promtool(promtool, "check", "rules", str(path))
 
-    assert "SUCCESS: 12 rules found" in output
+    assert "SUCCESS: 13 rules found" in output
 
 
 GOOD: Final[Series] = {
@@ -66,6 +66,7 @@ GOOD: Final[Series] = {
     f"hpa_status_age_seconds{{{MEMBER}}}": "20x60",
     f"hpa_drain_overdue_seconds{{{MEMBER}}}": "0x60",
     f"hpa_clock_offset_seconds{{{MEMBER}}}": "-1x60",
+    f"hpa_scale_down_frozen{{{MEMBER}}}": "0x60",
     f"hpa_expect_replicas{{{MEMBER}}}": "2x60",
     f'hpa_stateful_index{{{WORKLOAD},instance="chat-0"}}': "1x60",
     f'hpa_stateful_index{{{WORKLOAD},instance="chat-1"}}': "2x60",
@@ -92,6 +93,7 @@ BAD: Final[dict[str, tuple[Series, set[str]]]] = {
     "no leader": ({LEADER_SERIES.format(WORKLOAD, 0): "0x60"}, {"NoLeader"}),
     "two leaders": ({LEADER_SERIES.format(WORKLOAD, 1): "1x60"}, {"TwoLeaders"}),
     "a late drain": ({f"hpa_drain_overdue_seconds{{{MEMBER}}}": "301x60"}, {"DrainOverdue"}),
+    "a wrong deletion": ({f"hpa_scale_down_frozen{{{MEMBER}}}": "1x60"}, {"ScaleDownFrozen"}),
     "a clock behind": ({f"hpa_clock_offset_seconds{{{MEMBER}}}": "-6x60"}, {"ClockOff"}),
     "a limit that was lowered": (
         {

@@ -64,6 +64,14 @@ rules:
   - chat
   verbs:
   - get
+- apiGroups:
+  - autoscaling
+  resources:
+  - horizontalpodautoscalers
+  resourceNames:
+  - chat
+  verbs:
+  - get
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -178,6 +186,13 @@ spec:
       annotations:
         summary: The drain of {{ $labels.instance }} of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} is overdue by {{ $value | humanizeDuration }}.
         description: This member and all lower indexes stay until it drains. Check its remaining state; if that cannot be saved, make its stateful check return false.
+    - alert: SpringtideReplicasScaleDownFrozen
+      expr: max by (k8s_namespace_name, hpa_target_name) (hpa_scale_down_frozen{k8s_namespace_name="game",hpa_target_name="chat"}) == 1
+      labels:
+        severity: warning
+      annotations:
+        summary: Scale-down of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} is frozen, because a serving pod was deleted.
+        description: Idle pods stay until you resume it. Check who lowered the Deployment's replicas, then run `springtide replicas resume` on the leader.
     - alert: SpringtideReplicasIndexAboveLimit
       expr: max by (k8s_namespace_name, hpa_target_name) (hpa_stateful_index{k8s_namespace_name="game",hpa_target_name="chat"}) > on (k8s_namespace_name, hpa_target_name) (max by (k8s_namespace_name, hpa_target_name) (label_replace(label_replace(kube_horizontalpodautoscaler_spec_max_replicas{namespace="game",horizontalpodautoscaler="chat"}, "k8s_namespace_name", "$1", "namespace", "(.*)"), "hpa_target_name", "$1", "horizontalpodautoscaler", "(.*)")) or max by (k8s_namespace_name, hpa_target_name) (hpa_stateful_index{k8s_namespace_name="game",hpa_target_name="chat"}) * 0 + 40)
       labels:

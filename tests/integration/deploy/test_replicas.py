@@ -31,7 +31,7 @@ SELECTED: Final = re.compile(r"metadata\.name=(?P<name>[^,]+)")
 def required_permission(request: ReceivedRequest) -> Permission:
     """Return the permission that a request needs, by resource name where RBAC allows that."""
     matched = re.fullmatch(
-        r"/(?:api|apis/(?P<group>[^/]+))/v1/namespaces/default/(?P<resource>\w+)"
+        r"/(?:api|apis/(?P<group>[^/]+))/v[12]/namespaces/default/(?P<resource>\w+)"
         r"(?:/(?P<name>[\w-]+))?(?:/(?P<part>\w+))?",
         request.path,
     )
@@ -70,6 +70,7 @@ async def exercise_store(api: KubeApi) -> None:
     await store.put_value(key, "9")
     await store.put_record(1, ProtectionRecord(member="chat-0", boot="b", at_ms=1))
     assert await store.replicas() == 3
+    assert await store.autoscaler_minimum() == 0
     while not isinstance(await events.get(), ValuesRead):
         pass
     await store.delete_record(1, "b")
@@ -84,7 +85,7 @@ def test_member_role_grants_exactly_the_permissions_used() -> None:
     objects.create(
         ("", "pods"), "default", {"metadata": {"name": "chat-0", "labels": {"app": "chat"}}}
     )
-    workload = {"metadata": {"name": "chat"}, "status": {"replicas": 3}}
+    workload = {"metadata": {"name": "chat"}, "spec": {"replicas": 3}}
     objects.create(("apps", "statefulsets"), "default", workload)
     api = KubeApi(objects)
 

@@ -106,6 +106,9 @@ def _manifest_options(flags: Mapping[str, Any], config: ManifestInput) -> Manife
     uses_etcd = store is not None and cluster is None
     application = config.document.application
     port = "" if flags["prestop_port"] else process.metrics_bind_address.rpartition(":")[2]
+    # The pods of other StatefulSets may need their DNS names, which only a ready pod has, in order
+    # to become Ready.
+    needs_probe = application.requests is not None or config.settings.is_coordinated
     return ManifestOptions(
         namespace=flags["namespace"],
         selector=_selector(flags["selector"], "--selector"),
@@ -116,6 +119,7 @@ def _manifest_options(flags: Mapping[str, Any], config: ManifestInput) -> Manife
         service_account=flags["service_account"],
         container=flags["container"],
         is_sidecar=bool(application.urls),
+        needs_probe=needs_probe and bool(application.urls),
         app_containers=tuple(dict.fromkeys(flags["app_container"])),
         prestop_number=int(port) if port.isdecimal() else 0,
         uses_custom_metrics=flags["metrics_api"] == "custom",

@@ -16,10 +16,12 @@ _LABEL_WIDTH: Final = 10
 
 def status_lines(status: StatusPage, *, now_s: float, width: int | None) -> list[str]:
     """Render the status, with times relative to `now_s`."""
+    victims = () if status.round is None else status.round.victims
     lines = [
         *_header(status),
         "",
         *_round(status, now_s),
+        *_labeled_paragraph("Victims", ", ".join(victims), width),
         *_numbers(status),
         *_labeled_paragraph("Store", status.store_fault, width, is_error=True),
         *_labeled_paragraph("Config", _policy_problem(status.inputs), width, is_error=True),

@@ -12,7 +12,7 @@ from springtide.replicas.engine.queries import QueryConfig, with_defaults
 from springtide.replicas.engine.recovery import RecoveryConfig
 from springtide.replicas.engine.rounds import RoundConfig
 from springtide.replicas.engine.stabilization import StabilizationWindows, reset_windows
-from springtide.replicas.model.behavior import ControllerMode
+from springtide.replicas.model.behavior import ControllerMode, IndexAllocation
 from springtide.replicas.model.policy import MetricPolicy
 from springtide.replicas.model.settings import ReplicaSettings
 
@@ -54,6 +54,20 @@ def round_config(settings: ReplicaSettings) -> RoundConfig:
     )
 
 
+def follows_workload(settings: ReplicaSettings) -> bool:
+    """Return whether the desired count rises to include pods that someone else has added."""
+    knobs = settings.knobs
+    sets_labels = settings.labels.is_led and knobs.mode is ControllerMode.ACTIVE
+    return sets_labels and not knobs.has_legacy_labels
+
+
+def names_victims(settings: ReplicaSettings, *, has_ordinals: bool) -> bool:
+    """Return whether a scale-down removes the pods that the leader names, or else the last ones."""
+    if has_ordinals or settings.knobs.allocation is IndexAllocation.ALLOCATED:
+        return False
+    return settings.is_coordinated and follows_workload(settings)
+
+
 def label_rules(settings: ReplicaSettings, *, has_ordinals: bool) -> LabelRules:
     """In observe mode, labels ignore the desired count."""
     mode = settings.knobs.mode
@@ -61,6 +75,8 @@ def label_rules(settings: ReplicaSettings, *, has_ordinals: bool) -> LabelRules:
         schedule=settings.schedule,
         is_enabled=settings.is_enabled,
         follows_desired_count=settings.labels.is_led and mode is not ControllerMode.OBSERVE,
+        follows_victims=names_victims(settings, has_ordinals=has_ordinals),
+        is_legacy=settings.knobs.has_legacy_labels,
         drains_all=mode is ControllerMode.DRAIN_ALL,
         is_ready_early=settings.labels.is_ready_early,
         is_strict_time=settings.knobs.is_strict_time,

@@ -37,6 +37,7 @@ from springtide.replicas.engine.stabilization import (
 )
 from springtide.replicas.engine.suggestions import ReplicaSuggestion, combine
 from springtide.replicas.engine.validity import PolicyValues
+from springtide.replicas.engine.workload_changes import DeploymentView
 from springtide.replicas.model.behavior import Rounding, WindowMode
 from springtide.replicas.model.policy import MetricPolicy
 
@@ -51,8 +52,8 @@ class EvaluationDue(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     """Input of one evaluation.
 
     A policy that is missing from `values` is unknown. Each entry of `holds` is a reason that
-    blocks scale-down. `are_victims_drained` applies to coordinated Deployments. `down` has
-    the indexes that have been unavailable for too long to block it.
+    blocks scale-down. `down` has the indexes that have been unavailable for too long to block it.
+    `notes` start the explanation. `are_victims_drained` and `deployment` are as in `Decided`.
     """
 
     values: dict[str, PolicyValues]
@@ -64,6 +65,8 @@ class EvaluationDue(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     holds: tuple[str, ...] = ()
     are_victims_drained: bool = False
     down: frozenset[int] = frozenset()
+    notes: tuple[str, ...] = ()
+    deployment: DeploymentView | None = None
 
 
 class OverrideSet(msgspec.Struct, frozen=True, kw_only=True, tag=True):
@@ -199,7 +202,7 @@ def _decide(
         hold_result = apply_holds(result, counts, due.holds, limits=config.rounds.limits)
         expect = hold_result.replicas
         unknowns = describe_unknowns(config.policies, due.values)
-        notes = (*unknowns, *state.policy_messages, *describe_down(down))
+        notes = (*due.notes, *unknowns, *state.policy_messages, *describe_down(down))
         why = " ".join([*notes, message, *hold_result.messages])
     decided = Decided(
         replicas=expect,
@@ -209,6 +212,7 @@ def _decide(
         cause=due.cause,
         is_down_unknown=state.override is None and (suggestion.down is None or bool(due.holds)),
         are_victims_drained=due.are_victims_drained,
+        deployment=due.deployment,
     )
     state, commands = _step_rounds(config, state, decided, monotonic_ms=due.monotonic_ms)
     return state, (Evaluated(expect, suggestion, why), *commands)

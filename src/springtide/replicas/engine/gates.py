@@ -5,6 +5,7 @@ applies. A lost status never drains a member.
 """
 
 import msgspec
+from msgspec.structs import replace
 
 from springtide.replicas.engine.label_messages import CheckResult, ChecksPolled
 from springtide.replicas.engine.phases import is_reached
@@ -13,11 +14,16 @@ from springtide.replicas.model.status import ScalingStatus
 
 
 class LabelRules(msgspec.Struct, frozen=True, kw_only=True):
-    """Unless `follows_desired_count`, labels ignore it. `drains_all` drains every member."""
+    """Unless `follows_desired_count`, labels ignore it. `drains_all` drains every member.
+
+    With `follows_victims`, a member is desired unless the status names it, whatever its index.
+    """
 
     schedule: RoundSchedule = RoundSchedule()
     is_enabled: bool = True
     follows_desired_count: bool = True
+    follows_victims: bool = False
+    is_legacy: bool = False
     drains_all: bool = False
     is_ready_early: bool = False
     is_strict_time: bool = False
@@ -27,12 +33,17 @@ class LabelRules(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class LabelPlan(msgspec.Struct, frozen=True, kw_only=True):
-    """The member's index, last status and scheduled stops."""
+    """The member's name, index, last status and scheduled stops.
+
+    `added_in` is the generation of the round that last made it desired again.
+    """
 
     booted_ms: int
+    name: str = ""
     index: int | None = None
     status: ScalingStatus | None = None
     is_status_known: bool = False
+    added_in: int | None = None
     stop_target_ms: int | None = None
     stop_ready_ms: int | None = None
     shutdown_ms: int | None = None
@@ -60,7 +71,7 @@ def evaluate_gates(rules: LabelRules, plan: LabelPlan, checks: ChecksPolled) -> 
         return is_reached(at_ms, now_ms=checks.now_ms, is_strict=rules.is_strict_time)
 
     is_frozen = plan.status is not None and not plan.is_status_known
-    is_staying = _is_desired(rules, plan) and not plan.is_stopping and plan.shutdown_ms is None
+    is_staying = should_serve(rules, plan)
     target_deadline_ms = _earliest(_target_deadlines(rules, plan, is_frozen=is_frozen))
     ready_deadline_ms = _earliest(_ready_deadlines(rules, plan, is_frozen=is_frozen))
     passes_ready_check = checks.ready in {CheckResult.YES, CheckResult.ABSENT}
@@ -79,6 +90,18 @@ def evaluate_gates(rules: LabelRules, plan: LabelPlan, checks: ChecksPolled) -> 
     )
 
 
+def with_status(rules: LabelRules, plan: LabelPlan, status: ScalingStatus) -> LabelPlan:
+    updated = replace(plan, status=status, is_status_known=True)
+    if _is_desired(rules, updated) and not _is_desired(rules, plan):
+        return replace(updated, added_in=status.generation)
+    return updated
+
+
+def should_serve(rules: LabelRules, plan: LabelPlan) -> bool:
+    """Return whether neither a scale-down nor a stop keeps the member out of service."""
+    return _is_desired(rules, plan) and not plan.is_stopping and plan.shutdown_ms is None
+
+
 def _is_desired(rules: LabelRules, plan: LabelPlan) -> bool:
     if not rules.is_enabled:
         return True
@@ -88,12 +111,32 @@ def _is_desired(rules: LabelRules, plan: LabelPlan) -> bool:
         return True
     if plan.index is None:
         return False
-    return plan.status is None or plan.index <= plan.status.expect + rules.slack
+    return plan.status is None or not _is_surplus(rules, plan.status, plan.name, plan.index)
+
+
+def _is_surplus(rules: LabelRules, status: ScalingStatus, name: str, index: int) -> bool:
+    if rules.follows_victims:
+        return name in status.victims
+    return index > status.expect + rules.slack
+
+
+def _is_outside_round(rules: LabelRules, plan: LabelPlan) -> bool:
+    """Return whether no round adds or removes this member, as when it replaces a pod."""
+    if rules.is_legacy or not _is_desired(rules, plan):
+        return False
+    if rules.follows_victims:
+        return True
+    if plan.status is None or plan.index is None:
+        return False
+    return plan.index <= plan.status.current and plan.added_in != plan.status.generation
 
 
 def _start_ms(rules: LabelRules, plan: LabelPlan) -> int:
+    first_ms = plan.booted_ms + rules.first_target_ms
     if plan.status is None or not rules.is_enabled:
-        return plan.booted_ms + rules.first_target_ms
+        return first_ms
+    if _is_outside_round(rules, plan):
+        return min(first_ms, plan.status.start_ms)
     return plan.status.start_ms
 
 
@@ -101,6 +144,8 @@ def _ready_ms(rules: LabelRules, plan: LabelPlan, checks: ChecksPolled) -> int:
     if not rules.is_enabled:
         return plan.booted_ms + rules.first_target_ms
     init_end_ms = plan.booted_ms + rules.init_wait_ms
+    if _is_outside_round(rules, plan):
+        return init_end_ms if checks.ready is CheckResult.ABSENT else plan.booted_ms
     if plan.status is None:
         return init_end_ms
     if checks.ready is CheckResult.ABSENT:

@@ -9,7 +9,13 @@ from typing import TypeAlias, assert_never
 import msgspec
 from msgspec.structs import replace
 
-from springtide.replicas.engine.gates import LabelGates, LabelPlan, LabelRules, evaluate_gates
+from springtide.replicas.engine.gates import (
+    LabelGates,
+    LabelPlan,
+    LabelRules,
+    evaluate_gates,
+    with_status,
+)
 from springtide.replicas.engine.label_messages import (
     AvailabilityChanged,
     CheckResult,
@@ -64,7 +70,7 @@ def step(rules: LabelRules, state: LabelState, event: Event) -> Transition:
         case IndexKnown(index=index):
             return _set_index(state, index)
         case StatusKnown(status=status):
-            plan = replace(state.plan, status=status, is_status_known=True)
+            plan = with_status(rules, state.plan, status)
         case StatusLost():
             plan = replace(state.plan, is_status_known=False)
         case ShutdownPlanned(at_ms=at_ms):

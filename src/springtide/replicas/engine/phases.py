@@ -91,6 +91,8 @@ def start_round(
         generation=1 + (before.generation if before is not None else 0),
         reason=decision.why,
         written_ms=now_ms,
+        victims=before.victims if before is not None else (),
+        workload_replicas=before.workload_replicas if before is not None else None,
     )
 
 

@@ -78,6 +78,17 @@ def value_query(policy: MetricPolicy, config: QueryConfig) -> str:
     return _aggregate(wrapped, policy)
 
 
+def member_query(policy: MetricPolicy, config: QueryConfig) -> str:
+    """Return the query for each member's part of the value, or nothing if it cannot be derived."""
+    if policy.query or not (policy.up_per_replica or policy.down_per_replica):
+        return ""
+    operator = "count" if policy.aggregation.operator is AggregationOperator.COUNT else "sum"
+    # An application that lacks its sidecar's member label has its pod's name from the scraper.
+    labels = ",".join(sorted({label_name(config.instance_label), "instance", "pod"}))
+    samples = _apply_functions(_selector(policy, config), policy.functions)
+    return f"{operator} by ({labels})({samples})"
+
+
 def sample_selector(policy: MetricPolicy, config: QueryConfig) -> str:
     """Return what selects the policy's samples, for messages."""
     return policy.query or _selector(policy, config)

@@ -4,6 +4,7 @@ from typing import TypeAlias
 
 import msgspec
 
+from springtide.replicas.engine.workload_changes import DeploymentView, StatefulSetView
 from springtide.replicas.model.limits import RoundSchedule
 from springtide.replicas.model.status import ScalingStatus
 
@@ -28,7 +29,8 @@ class StatusUnreadable(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 class Decided(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     """An evaluation finished. `observed` is the member count for the initial status.
 
-    With drain coordination, `are_victims_drained` completes a scale-down round.
+    Where victims are named, `deployment` has the pods in their order of removal. Other coordinated
+    Deployments complete a scale-down round when `are_victims_drained`.
     """
 
     replicas: int
@@ -38,6 +40,15 @@ class Decided(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     cause: str
     is_down_unknown: bool = False
     are_victims_drained: bool = False
+    deployment: DeploymentView | None = None
+
+
+class WorkloadSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+    """The leader looked at the workload, which it does more often than it evaluates."""
+
+    view: DeploymentView | StatefulSetView
+    now_ms: int
+    cause: str
 
 
 class Rescheduled(msgspec.Struct, frozen=True, kw_only=True, tag=True):
@@ -90,6 +101,13 @@ class ReportProblem(msgspec.Struct, frozen=True):
 
 
 Event: TypeAlias = (
-    StatusSeen | StatusUnreadable | Decided | Rescheduled | Written | NotWritten | LeadershipStarted
+    StatusSeen
+    | StatusUnreadable
+    | Decided
+    | WorkloadSeen
+    | Rescheduled
+    | Written
+    | NotWritten
+    | LeadershipStarted
 )
 Command: TypeAlias = PutStatus | ReadStatus | PrimeWindows | ReportProblem

@@ -34,9 +34,16 @@ from springtide.replicas.engine.round_messages import (
     Rescheduled,
     StatusSeen,
     StatusUnreadable,
+    WorkloadSeen,
     Written,
 )
 from springtide.replicas.engine.status_checks import status_problem
+from springtide.replicas.engine.victim_choice import name_victims, spare_victims
+from springtide.replicas.engine.workload_changes import (
+    DeploymentView,
+    follow_deployment,
+    follow_stateful_set,
+)
 from springtide.replicas.model.behavior import SAFE, ScalingBehavior
 from springtide.replicas.model.limits import ReplicaLimits, RoundSchedule
 from springtide.replicas.model.status import ScalingStatus
@@ -80,6 +87,8 @@ def step(config: RoundConfig, state: RoundState, event: Event) -> Transition:
             return _on_store_event(config, state, event)
         case Decided():
             return _on_decision(config, state, event)
+        case WorkloadSeen():
+            return _on_workload(config, state, event)
         case Rescheduled(schedule=schedule, now_ms=now_ms):
             return _reschedule(state, schedule, now_ms)
         case Written(revision=revision):
@@ -97,6 +106,24 @@ def _on_store_event(
     if isinstance(event, StatusUnreadable):
         return _on_unreadable(state, event)
     return _on_status(config, state, event)
+
+
+def _on_workload(config: RoundConfig, state: RoundState, event: WorkloadSeen) -> Transition:
+    status, view, now_ms = state.status, event.view, event.now_ms
+    # The next evaluation restores a lost status.
+    if status is None or _is_busy(state) or state.revision == ABSENT or state.is_unreadable:
+        return state, ()
+    if isinstance(view, DeploymentView):
+        followed = follow_deployment(status, view, config.limits, now_ms=now_ms)
+    else:
+        followed = follow_stateful_set(status, view, config.limits, config.schedule, now_ms=now_ms)
+    if followed == status:
+        return state, ()
+    state, commands = _put(state, replace(followed, written_ms=now_ms))
+    if followed.expect > status.expect:
+        # The adopted count lasts for at least a scale-down window.
+        return state, (*commands, PrimeWindows(followed.expect))
+    return state, commands
 
 
 def _reschedule(state: RoundState, schedule: RoundSchedule, now_ms: int) -> Transition:
@@ -158,7 +185,23 @@ def _on_decision(config: RoundConfig, state: RoundState, event: Decided) -> Tran
         restored = replace(status, generation=generation, written_ms=event.now_ms)
         return _put(state, restored)
     next_status = _next_status(config, state, status, event)
+    if next_status is not None and event.deployment is not None:
+        next_status = _with_victims(status, next_status, event.deployment)
     return _put(state, next_status) if next_status is not None else (state, ())
+
+
+def _with_victims(
+    before: ScalingStatus, status: ScalingStatus, view: DeploymentView
+) -> ScalingStatus | None:
+    """Add the victims to a new round, so that they are stored with its count."""
+    if status.expect >= before.expect:
+        victims = spare_victims(view.pods, status.victims, expect=status.expect)
+    elif view.is_paused:
+        # Unlike other holds, this one also stops a forced override and a lowered maximum.
+        return None
+    else:
+        victims = name_victims(view.pods, status.victims, expect=status.expect)
+    return replace(status, victims=victims)
 
 
 def _seed_status(state: RoundState, event: Decided) -> Transition:
@@ -192,9 +235,13 @@ def _next_status(
     if round_phase is not RoundPhase.DONE and _should_cancel(config, state, status, event):
         return cancel_round(status, now_ms=now_ms)
     preempts = knobs.preempt_up and event.replicas > status.expect
-    if event.are_victims_drained and not preempts and is_due(status, now_ms, knobs=knobs):
-        return finish_round(status, now_ms=now_ms)
     can_start = round_phase is RoundPhase.DONE or preempts
+    if not preempts and is_due(status, now_ms, knobs=knobs):
+        if event.deployment is not None:
+            # Named victims are released one by one, so a slow drain delays no other change.
+            can_start = event.replicas != status.expect
+        elif event.are_victims_drained:
+            return finish_round(status, now_ms=now_ms)
     if not can_start:
         return None
     current = current_replicas(status, now_ms, knobs=knobs)

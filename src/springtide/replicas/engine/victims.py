@@ -1,8 +1,8 @@
 """Steers which pods of a Deployment are deleted on scale-down.
 
 The ReplicaSet controller prefers unready pods, then the lowest deletion cost. The leader gives
-drained members a low cost and serving ones a high cost, and lowers the count only when enough
-drained pods would be picked first. If a serving pod is deleted anyway, scale-down is frozen until
+drained members a low cost and serving ones a high cost, and lowers the count by as many
+drained pods as would be picked first. If a serving pod is deleted anyway, scale-down is frozen until
 an operator resumes it.
 """
 
@@ -15,7 +15,9 @@ from msgspec.structs import replace
 DRAINED_COST: Final = -1000
 SERVING_COST: Final = 1000
 PATCH_GAP_MS: Final = 60_000
-"""Minimum interval between cost updates of one pod."""
+"""Minimum interval before a pod is given the same cost again."""
+AUTOSCALER_LAG_MS: Final = 120_000
+"""How long an HPA may still act on a count that was withdrawn."""
 
 
 class DeploymentPod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -30,19 +32,25 @@ class DeploymentPod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class VictimState(msgspec.Struct, frozen=True, kw_only=True):
-    """`wrong_victims` names the pods that were deleted while serving."""
+    """`wrong_victims` names the pods that were deleted while serving.
+
+    `patches` has each pod's last cost and its time. No deletion is wrong before `excused_until_ms`.
+    """
 
     pods: tuple[DeploymentPod, ...] = ()
     expect: int = 0
     replicas: int | None = None
     expected_deletions: int = 0
-    patched_ms: dict[str, int] = {}
+    named: tuple[str, ...] | None = None
+    is_updating: bool = False
+    excused_until_ms: int = 0
+    patches: dict[str, tuple[int, int]] = {}
     wrong_victims: tuple[str, ...] = ()
 
     @property
     def are_drained(self) -> bool:
         """Whether it is safe to scale down to `expect`."""
-        return not self.wrong_victims and are_drained(self.pods, self.expect)
+        return not self.wrong_victims and are_drained(self.pods, self.expect, self.named)
 
     @property
     def holds(self) -> tuple[str, ...]:
@@ -58,6 +66,7 @@ class PodsSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
     The count must be read after the pods, so that it accounts for every deletion. Only the leader
     sets costs, but all members verify deletions, in case the leader itself is the wrong victim.
+    `named` has the victims of the status; with None, they are the indexes above `expect`.
     """
 
     pods: tuple[DeploymentPod, ...]
@@ -66,6 +75,8 @@ class PodsSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     cause: str
     replicas: int | None = None
     is_leader: bool = True
+    named: tuple[str, ...] | None = None
+    is_updating: bool = False
 
 
 class Thawed(msgspec.Struct, frozen=True, kw_only=True, tag=True):
@@ -96,24 +107,42 @@ def stateful_count(pods: Iterable[DeploymentPod]) -> int:
     return sum(1 for pod in pods if pod.is_ready)
 
 
-def victims(pods: Iterable[DeploymentPod], expect: int) -> tuple[DeploymentPod, ...]:
-    """Return the surplus members, highest index first."""
-    surplus = [pod for pod in pods if pod.index > expect]
+def victims(
+    pods: Iterable[DeploymentPod], expect: int, named: tuple[str, ...] | None = None
+) -> tuple[DeploymentPod, ...]:
+    """Return the named members, or else those above `expect`; the highest index comes first."""
+    if named is None:
+        surplus = [pod for pod in pods if pod.index > expect]
+    else:
+        names = set(named)
+        surplus = [pod for pod in pods if pod.name in names]
     return tuple(sorted(surplus, key=lambda pod: -pod.index))
 
 
-def are_drained(pods: Iterable[DeploymentPod], expect: int) -> bool:
-    """Return whether scaling to `expect` would delete only drained members."""
+def safe_count(
+    pods: Iterable[DeploymentPod], expect: int, named: tuple[str, ...] | None = None
+) -> int:
+    """Return the lowest count, down to `expect`, that would delete only drained victims."""
     all_pods = tuple(pods)
-    remaining = [pod for pod in all_pods if not _is_drained(pod, expect)]
-    drained = [pod for pod in all_pods if _is_drained(pod, expect)]
-    excess = len(all_pods) - expect
-    if excess <= 0:
-        return True
-    if not all(pod.is_pod_ready for pod in remaining):
-        return False
-    cheapest = min((pod.cost for pod in remaining), default=SERVING_COST)
-    return sum(1 for pod in drained if not pod.is_pod_ready or pod.cost < cheapest) >= excess
+    drained = {pod for pod in victims(all_pods, expect, named) if _is_drained(pod)}
+    first_other = min(
+        (_deletion_order(pod) for pod in all_pods if pod not in drained),
+        default=(True, SERVING_COST),
+    )
+    removable = sum(1 for pod in drained if _deletion_order(pod) < first_other)
+    return max(expect, len(all_pods) - removable)
+
+
+def are_drained(
+    pods: Iterable[DeploymentPod], expect: int, named: tuple[str, ...] | None = None
+) -> bool:
+    """Return whether scaling to `expect` would delete only drained victims."""
+    return safe_count(pods, expect, named) == expect
+
+
+def _deletion_order(pod: DeploymentPod) -> tuple[bool, int]:
+    """As `ActivePodsWithRanks` in the ReplicaSet controller, for pods that run."""
+    return pod.is_pod_ready, pod.cost
 
 
 def step(state: VictimState, event: Event) -> Transition:
@@ -130,8 +159,8 @@ def step(state: VictimState, event: Event) -> Transition:
             assert_never(event)
 
 
-def _is_drained(pod: DeploymentPod, expect: int) -> bool:
-    return pod.index > expect and not pod.is_target and not pod.is_ready
+def _is_drained(pod: DeploymentPod) -> bool:
+    return not pod.is_target and not pod.is_ready
 
 
 def _apply_remote_thaw(state: VictimState, event: PodsSeen) -> VictimState:
@@ -148,7 +177,13 @@ def _verify_deletions(
     present = {pod.name for pod in event.pods}
     deleted = [pod for pod in state.pods if pod.name not in present]
     picked = sorted(deleted, key=lambda pod: pod.is_ready)[:expected]
+    excused_until_ms = state.excused_until_ms
+    if _has_spared_drained_pod(state, event):
+        excused_until_ms = event.monotonic_ms + AUTOSCALER_LAG_MS
     wrong = tuple(pod.name for pod in picked if pod.is_ready)
+    # An update deletes serving pods too, and nothing tells those from a scale-down's.
+    if state.is_updating or event.is_updating or event.monotonic_ms < excused_until_ms:
+        wrong = ()
     replicas = state.replicas if event.replicas is None else event.replicas
     excess = len(event.pods) - replicas if replicas is not None else 0
     state = replace(
@@ -156,10 +191,19 @@ def _verify_deletions(
         pods=event.pods,
         expect=event.expect,
         replicas=replicas,
+        named=event.named,
+        is_updating=event.is_updating,
+        excused_until_ms=excused_until_ms,
         expected_deletions=min(expected - len(picked), max(0, excess)),
         wrong_victims=state.wrong_victims + wrong,
     )
     return state, tuple(WrongVictim(name, _wrong_victim_message(name)) for name in wrong)
+
+
+def _has_spared_drained_pod(state: VictimState, event: PodsSeen) -> bool:
+    spared = set(state.named or ()).difference(event.named or ())
+    drained = {pod.name for pod in state.pods if pod.name in spared and _is_drained(pod)}
+    return any(pod.name in drained for pod in event.pods)
 
 
 def _expected_deletions(state: VictimState, event: PodsSeen) -> int:
@@ -174,19 +218,23 @@ def _wrong_victim_message(pod: str) -> str:
 
 def _update_costs(state: VictimState, event: PodsSeen) -> tuple[VictimState, tuple[SetCost, ...]]:
     alive = {pod.name for pod in event.pods}
-    patched = {name: at_ms for name, at_ms in state.patched_ms.items() if name in alive}
-    costs = tuple(
-        SetCost(pod.name, _cost(pod, event.expect))
-        for pod in event.pods
-        if pod.cost != _cost(pod, event.expect)
-        and event.monotonic_ms - patched.get(pod.name, event.monotonic_ms - PATCH_GAP_MS)
-        >= PATCH_GAP_MS
-    )
-    patched |= {command.pod: event.monotonic_ms for command in costs}
-    return replace(state, patched_ms=patched), costs
+    patches = {name: patch for name, patch in state.patches.items() if name in alive}
+    surplus = set(victims(event.pods, event.expect, event.named))
+    commands = []
+    for pod in event.pods:
+        cost = _cost(pod, is_victim=pod in surplus)
+        last_cost, last_ms = patches.get(pod.name, (None, 0))
+        is_repeated = cost == last_cost and event.monotonic_ms - last_ms < PATCH_GAP_MS
+        if pod.cost != cost and not is_repeated:
+            commands.append(SetCost(pod.name, cost))
+            patches[pod.name] = (cost, event.monotonic_ms)
+    return replace(state, patches=patches), tuple(commands)
 
 
-def _cost(pod: DeploymentPod, expect: int) -> int:
-    if pod.is_ready:
-        return SERVING_COST
-    return DRAINED_COST if _is_drained(pod, expect) else 0
+def _cost(pod: DeploymentPod, *, is_victim: bool) -> int:
+    if is_victim and _is_drained(pod):
+        return DRAINED_COST
+    # An update takes a draining pod for available, so it must delete that before an endpoint.
+    if is_victim and not pod.is_target:
+        return 0
+    return SERVING_COST if pod.is_ready else 0

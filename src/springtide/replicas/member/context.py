@@ -11,6 +11,7 @@ import msgspec
 from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock, WallClock
 from springtide.edge.json_log import Log
+from springtide.replicas.engine.config import names_victims
 from springtide.replicas.member.callbacks import ApplicationChecks
 from springtide.replicas.member.events import Complaint, EventDispatcher
 from springtide.replicas.member.snapshot import MemberCounters, ReportedProblem
@@ -90,6 +91,8 @@ class MemberContext:
         self.is_running = False
         self.synced = asyncio.Event()
         """Set once the members and the protection records have been read."""
+        self.is_updating = False
+        """Whether the Deployment has pods of several templates."""
         self.unavailable_since_ms: dict[int, int] = {}
         """Since when each index has had no serving member, in monotonic time."""
         self._transitions: Counter[tuple[str, str]] = Counter()
@@ -101,6 +104,11 @@ class MemberContext:
         """Whether this member claims a stable index from the store."""
         is_configured = self.settings.knobs.allocation is IndexAllocation.ALLOCATED
         return is_configured and not self.identity.has_ordinal
+
+    @property
+    def names_victims(self) -> bool:
+        """Whether a scale-down removes the pods that the leader names."""
+        return names_victims(self.settings, has_ordinals=self.identity.has_ordinal)
 
     def down_indexes(self) -> frozenset[int]:
         """Return the indexes that have had no serving member for the unavailability timeout."""

@@ -26,6 +26,7 @@ from springtide.replicas.store import (
     StoreConflictError,
     StoreFault,
 )
+from springtide.replicas.store.port import AutoscalerReader
 
 STORE_S_MAX: Final = 10.0
 
@@ -44,6 +45,7 @@ class DecisionRunner:
         self.providers = ProviderRegistry()
         self.token: int | None = None
         self.must_read = False
+        self._minimum = 0
         self.last_evaluation = LastEvaluation()
 
     async def perform(self, command: Command) -> Event | None:
@@ -97,6 +99,17 @@ class DecisionRunner:
             self._context.count_backend_error("replicas", str(error))
             return None
 
+    async def autoscaler_minimum(self) -> int:
+        """Return the last known `minReplicas` of the workload's HPA, or 0."""
+        store = self._context.store
+        if isinstance(store, AutoscalerReader):
+            try:
+                async with asyncio.timeout(STORE_S_MAX):
+                    self._minimum = await store.autoscaler_minimum()
+            except (StoreFault, TimeoutError) as error:
+                self._context.count_backend_error("autoscaler_minimum", str(error))
+        return self._minimum
+
     async def _put(self, command: PutStatus) -> Event:
         token, identity = self.token, self._context.identity
         if token is None:
@@ -117,6 +130,7 @@ class DecisionRunner:
             generation=status.generation,
             current=status.current,
             expect=status.expect,
+            victims=status.victims,
             revision=revision,
             why=status.reason,
         )

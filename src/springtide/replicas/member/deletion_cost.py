@@ -3,6 +3,8 @@
 import asyncio
 from typing import Final
 
+from msgspec.structs import replace
+
 from springtide.replicas.engine import victims
 from springtide.replicas.engine.victims import (
     DeploymentPod,
@@ -13,20 +15,21 @@ from springtide.replicas.engine.victims import (
     WrongVictim,
     stateful_count,
 )
+from springtide.replicas.engine.workload_changes import DeploymentView
 from springtide.replicas.member.context import MemberContext
-from springtide.replicas.member.decision_runner import STORE_S_MAX, DecisionRunner
+from springtide.replicas.member.decision_runner import STORE_S_MAX
 from springtide.replicas.model.member import Member
+from springtide.replicas.model.status import ScalingStatus
 from springtide.replicas.store import StoreFault
 
 CHECK_INTERVAL_MS: Final = 5_000
 """Rate limit, because each check reads the workload's scale."""
+UPDATING: Final = "The Deployment is being updated; scale-down waits until that is done or undone."
 
 
 class DeletionCoordinator:
-    def __init__(self, context: MemberContext, runner: DecisionRunner) -> None:
+    def __init__(self, context: MemberContext) -> None:
         self._context = context
-        self._runner = runner
-        self._checked_ms: int | None = None
         self.wrong_victims = 0
         self.state = VictimState()
 
@@ -39,26 +42,66 @@ class DeletionCoordinator:
         """Resume scale-down after a serving pod was deleted."""
         self.state, _ = victims.step(self.state, Thawed(cause="operator"))
 
-    def stateful_count(self, members: tuple[Member, ...]) -> int | None:
+    @property
+    def holds(self) -> tuple[str, ...]:
+        """The reasons that block scale-down, if any."""
+        # An update spreads a lower count over its ReplicaSets, whatever the costs are.
+        if self._context.names_victims and self._context.is_updating:
+            return (UPDATING, *self.state.holds)
+        return self.state.holds
+
+    def view(self, members: tuple[Member, ...], replicas: int | None) -> DeploymentView:
+        return DeploymentView(
+            pods=self._pods(members), replicas=replicas, is_paused=bool(self.holds)
+        )
+
+    def stateful_count(
+        self, members: tuple[Member, ...], status: ScalingStatus | None
+    ) -> int | None:
         """Return the number of Ready members, or None without coordination."""
         if not self.is_enabled:
             return None
-        return stateful_count(deployment_pods(members))
+        count = stateful_count(self._pods(members))
+        if self._context.settings.knobs.has_legacy_labels:
+            return count
+        # An update's surge serves too. In the floor, it would raise the count and so surge again.
+        if self.state.replicas is not None:
+            return min(count, self.state.replicas)
+        if status is not None:
+            return min(count, max(status.current, status.expect))
+        return count
 
-    async def reconcile(self, members: tuple[Member, ...], expect: int, *, is_leader: bool) -> None:
+    def _pods(self, members: tuple[Member, ...]) -> tuple[DeploymentPod, ...]:
+        if not self._context.names_victims:
+            return deployment_pods(members)
+        # A pod whose member has crashed still counts for its ReplicaSet; a terminating one does not.
+        return tuple(
+            _pod(member, member.index or 0)
+            for member in members
+            if member.is_alive or not member.is_stopping
+        )
+
+    async def reconcile(
+        self,
+        members: tuple[Member, ...],
+        status: ScalingStatus | None,
+        replicas: int | None,
+        *,
+        is_leader: bool,
+    ) -> None:
         """Report wrongly deleted pods and, on the leader, update deletion costs."""
-        monotonic_ms = self._context.clocks.monotonic_ms()
-        if self._checked_ms is not None and monotonic_ms - self._checked_ms < CHECK_INTERVAL_MS:
+        if status is None:
+            self.state = replace(self.state, replicas=replicas)
             return
-        self._checked_ms = monotonic_ms
         event = PodsSeen(
-            pods=deployment_pods(members),
-            expect=expect,
-            monotonic_ms=monotonic_ms,
+            pods=self._pods(members),
+            expect=status.expect,
+            monotonic_ms=self._context.clocks.monotonic_ms(),
             cause="look",
-            # Read after the pods, so that the count accounts for every deletion.
-            replicas=await self._runner.replicas(),
+            replicas=replicas,
             is_leader=is_leader,
+            named=status.victims if self._context.names_victims else None,
+            is_updating=self._context.is_updating,
         )
         self.state, commands = victims.step(self.state, event)
         for command in commands:
@@ -84,14 +127,16 @@ def deployment_pods(members: tuple[Member, ...]) -> tuple[DeploymentPod, ...]:
     """Return the live members, indexed by rank."""
     ordered = sorted(members, key=lambda member: (member.id, member.name))
     return tuple(
-        DeploymentPod(
-            name=member.name,
-            index=index,
-            is_target=member.is_target,
-            is_ready=member.is_ready,
-            is_pod_ready=member.is_pod_ready,
-            cost=member.deletion_cost,
-        )
-        for index, member in enumerate(ordered, start=1)
-        if member.is_alive
+        _pod(member, index) for index, member in enumerate(ordered, start=1) if member.is_alive
+    )
+
+
+def _pod(member: Member, index: int) -> DeploymentPod:
+    return DeploymentPod(
+        name=member.name,
+        index=index,
+        is_target=member.is_target and member.is_alive,
+        is_ready=member.is_ready and member.is_alive,
+        is_pod_ready=member.is_pod_ready,
+        cost=member.deletion_cost,
     )

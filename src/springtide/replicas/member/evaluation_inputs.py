@@ -2,11 +2,13 @@
 
 from typing import Final
 
+from msgspec.structs import replace
+
 from springtide.replicas.engine import recovery
-from springtide.replicas.engine.config import recovery_config
+from springtide.replicas.engine.config import follows_workload, recovery_config
 from springtide.replicas.engine.decision import EvaluationDue
 from springtide.replicas.engine.holds import clock_holds, gap_holds, loading_holds
-from springtide.replicas.engine.members import member_indexes
+from springtide.replicas.engine.members import drains_by_rank, member_indexes
 from springtide.replicas.engine.protection import floor
 from springtide.replicas.engine.recovery import (
     DistributionSeen,
@@ -15,9 +17,11 @@ from springtide.replicas.engine.recovery import (
     SourceAvailable,
     SourceUnavailable,
 )
+from springtide.replicas.engine.victim_choice import removal_order
+from springtide.replicas.engine.workload_changes import DeploymentView, StatefulSetView
 from springtide.replicas.member.context import MemberContext
 from springtide.replicas.member.decision_runner import DecisionRunner
-from springtide.replicas.member.deletion_cost import DeletionCoordinator
+from springtide.replicas.member.deletion_cost import CHECK_INTERVAL_MS, DeletionCoordinator
 from springtide.replicas.member.label_publisher import LabelPublisher
 from springtide.replicas.member.metric_poller import MetricPoller
 from springtide.replicas.model.member import Member
@@ -86,10 +90,15 @@ class EvaluationInputs:
         self._labels = labels
         self._runner = runner
         self.outages = OutageTracker(context)
-        self.coordinator = DeletionCoordinator(context, runner)
+        self.coordinator = DeletionCoordinator(context)
+        self._checked_ms: int | None = None
 
     async def collect(self, status: ScalingStatus | None) -> EvaluationDue:
         """Build the event for an evaluation now."""
+        minimum = 0
+        if follows_workload(self._context.settings):
+            minimum = await self._runner.autoscaler_minimum()
+        loads = await self._poller.member_loads() if self._context.names_victims else {}
         members = self._poller.members
         needs_replicas = status is None or self.outages.state.is_due
         replicas = await self._runner.replicas() if needs_replicas else None
@@ -99,10 +108,10 @@ class EvaluationInputs:
                 members,
                 indexes=member_indexes(members),
                 replicas=replicas,
-                floor=floor(self._labels.protection.records),
+                floor=self._protected(status),
             )
         clocks, down = self._context.clocks, self._context.down_indexes()
-        return EvaluationDue(
+        due = EvaluationDue(
             values=self._poller.revalidate(),
             observed=max(observed_replicas(members), replicas or 0, 1),
             now_ms=clocks.now_ms(),
@@ -113,6 +122,36 @@ class EvaluationInputs:
             are_victims_drained=self.coordinator.state.are_drained,
             down=down,
         )
+        if minimum > self._context.settings.limits.minimum:
+            # The HPA would never delete a pod that is drained below its minimum.
+            note = f"The HPA's minReplicas sets a floor of {minimum}."
+            due = replace(due, floor=minimum, notes=(note,))
+        if not self._context.names_victims:
+            return due
+        # The first count excludes an update's surge. A pod that is down is the first victim, so it
+        # needs no pod in its place.
+        view = self.coordinator.view(members, replicas)
+        return replace(
+            due,
+            observed=replicas or len(view.pods),
+            down=frozenset(),
+            deployment=self._in_removal_order(view, members, loads),
+        )
+
+    def _in_removal_order(
+        self, view: DeploymentView, members: tuple[Member, ...], loads: dict[str, float]
+    ) -> DeploymentView:
+        if any(drains_by_rank(member) and member.is_alive for member in members):
+            # Such members drain from the highest index, whoever is named.
+            return replace(view, pods=tuple(sorted(view.pods, key=lambda pod: -pod.index)))
+        leader = self._context.identity.name
+        return replace(view, pods=removal_order(view.pods, loads, leader=leader))
+
+    def _protected(self, status: ScalingStatus) -> int:
+        """Return the count that protection requires."""
+        if self._context.names_victims:
+            return self.coordinator.stateful_count(self._poller.members, status) or 0
+        return floor(self._labels.protection.records)
 
     def record_metrics_outage(self) -> None:
         """Record a metrics outage if every query failed."""
@@ -125,11 +164,34 @@ class EvaluationInputs:
             )
             self.outages.record(OutageSource.METRICS, is_unavailable=is_unavailable)
 
-    async def coordinate(self, status: ScalingStatus | None, *, is_leader: bool) -> None:
-        """Run Deployment coordination, if it is enabled."""
-        if status is not None and self.coordinator.is_enabled:
-            members = self._poller.members
-            await self.coordinator.reconcile(members, status.expect, is_leader=is_leader)
+    async def check_workload(
+        self, status: ScalingStatus | None, *, is_leader: bool
+    ) -> DeploymentView | StatefulSetView | None:
+        """Coordinate a Deployment's deletions, and return the workload if the leader must follow it."""
+        context = self._context
+        is_following = is_leader and follows_workload(context.settings)
+        if not (is_following or self.coordinator.is_enabled):
+            return None
+        now_ms = context.clocks.monotonic_ms()
+        if self._checked_ms is not None and now_ms - self._checked_ms < CHECK_INTERVAL_MS:
+            return None
+        self._checked_ms = now_ms
+        is_current = (
+            context.synced.is_set() and OutageSource.STORE not in self.outages.state.outage_since_ms
+        )
+        members = self._poller.members
+        # Read after the pods, so that the count accounts for every deletion.
+        replicas = await self._runner.replicas()
+        if self.coordinator.is_enabled:
+            await self.coordinator.reconcile(members, status, replicas, is_leader=is_leader)
+        if is_following and is_current:
+            if context.names_victims:
+                return self.coordinator.view(members, replicas)
+            if context.identity.has_ordinal and replicas:
+                return StatefulSetView(
+                    replicas=replicas, floor=floor(self._labels.protection.records)
+                )
+        return None
 
     def _holds(
         self, members: tuple[Member, ...], status: ScalingStatus | None, down: frozenset[int]
@@ -142,7 +204,7 @@ class EvaluationInputs:
         has_stable_indexes = self._context.identity.has_ordinal or self._context.is_allocated
         return (
             *self.outages.state.holds,
-            *self.coordinator.state.holds,
+            *self.coordinator.holds,
             *(gap_holds(live, down) if has_stable_indexes else ()),
             *loading_holds([index for index in unavailable if index <= expect]),
             *(clock_holds(offset_ms) if offset_ms is not None else ()),

@@ -9,7 +9,7 @@ from typing import Final, Never
 
 from springtide.base.backoff import backoff_delays
 from springtide.replicas.engine.label_messages import IndexKnown
-from springtide.replicas.engine.members import allocate_index, rank
+from springtide.replicas.engine.members import allocate_index, member_indexes, rank
 from springtide.replicas.member.context import MemberContext
 from springtide.replicas.member.label_publisher import LabelPublisher
 from springtide.replicas.model.behavior import IndexAllocation
@@ -32,9 +32,11 @@ class IndexAllocator:
         self._wakeup = asyncio.Event()
 
     def on_members(self, members: tuple[Member, ...]) -> None:
-        """Update the index, if it is the member's rank."""
+        """Update the index, if it follows from the list of members."""
         identity = self._context.identity
-        if not (identity.has_ordinal or self._context.is_allocated):
+        if self._context.names_victims:
+            self._set_index(member_indexes(members).get(identity.name))
+        elif not (identity.has_ordinal or self._context.is_allocated):
             self._set_index(rank(members, identity.id, identity.name))
 
     def on_holders(self, holders: dict[int, str]) -> None:

@@ -13,7 +13,7 @@ from typing import Final, Never, assert_never
 from springtide.base.backoff import backoff_delays
 from springtide.replicas.engine import labels, protection
 from springtide.replicas.engine.config import label_rules
-from springtide.replicas.engine.gates import LabelPlan
+from springtide.replicas.engine.gates import LabelPlan, LabelRules, should_serve
 from springtide.replicas.engine.label_messages import (
     CheckResult,
     ChecksPolled,
@@ -54,7 +54,11 @@ class LabelPublisher:
     def __init__(self, context: MemberContext) -> None:
         self._context = context
         self.state = LabelState(
-            plan=LabelPlan(booted_ms=context.booted_ms, index=context.identity.index)
+            plan=LabelPlan(
+                booted_ms=context.booted_ms,
+                name=context.identity.name,
+                index=context.identity.index,
+            )
         )
         self.protection = ProtectionState()
         self._pending: deque[Command] = deque()
@@ -64,6 +68,7 @@ class LabelPublisher:
         self._published = (False, False)
         self._has_target = False
         self._has_ready = False
+        self._has_served = False
         self._unready_ms = context.clocks.monotonic_ms()
         self.on_change: Callable[[], object] = _noop
         """Called after a label changes and before the application is notified."""
@@ -80,11 +85,20 @@ class LabelPublisher:
         """Becomes true once recorded and published, and false immediately."""
         return self.state.is_ready and self._has_ready
 
+    @property
+    def is_starting(self) -> bool:
+        """Whether this member has never been Ready, and is or may be meant to serve."""
+        if self._has_served:
+            return False
+        return self.state.plan.index is None or should_serve(self._rules(), self.state.plan)
+
+    def _rules(self) -> LabelRules:
+        return label_rules(self._context.settings, has_ordinals=self._context.identity.has_ordinal)
+
     def handle(self, event: Event) -> None:
         """Apply an event and wake the loop."""
-        rules = label_rules(self._context.settings, has_ordinals=self._context.identity.has_ordinal)
         before = self.state
-        self.state, commands = labels.step(rules, self.state, event)
+        self.state, commands = labels.step(self._rules(), self.state, event)
         if self.state != before:
             self._context.changed.set()
         if self.state.plan.index is not None:
@@ -133,6 +147,7 @@ class LabelPublisher:
             is_target=self.state.is_target,
             is_ready=self.state.is_ready,
             labels=identity.labels,
+            follows_victims=context.names_victims,
         )
 
     async def run(self) -> Never:
@@ -200,6 +215,7 @@ class LabelPublisher:
                 await notify(events.TargetChanged(is_target=is_target))
             case NotifyReady(is_ready=is_ready):
                 self._has_ready = is_ready
+                self._has_served = self._has_served or is_ready
                 self._count(READY_LABEL, is_on=is_ready)
                 self.on_change()
                 await notify(events.ReadyChanged(is_ready=is_ready))

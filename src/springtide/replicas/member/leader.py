@@ -17,7 +17,7 @@ from springtide.replicas.engine.config import (
 )
 from springtide.replicas.engine.decision import DecisionConfig, DecisionState, Event, OverrideSet
 from springtide.replicas.engine.leadership import LeadershipStage, Pulled
-from springtide.replicas.engine.round_messages import LeadershipStarted
+from springtide.replicas.engine.round_messages import LeadershipStarted, WorkloadSeen
 from springtide.replicas.member.context import MemberContext
 from springtide.replicas.member.decision_runner import DecisionRunner
 from springtide.replicas.member.election import MemberElector
@@ -135,12 +135,16 @@ class LeaderLoop:
         await self._poller.pull_due(is_leader=self.is_leader)
         self._inputs.record_metrics_outage()
         if not self.is_leader or self.elector is None:
-            await self._inputs.coordinate(self.status, is_leader=False)
+            await self._inputs.check_workload(self.status, is_leader=False)
             return
         now_ms = self._context.clocks.monotonic_ms()
         if self._poller.has_polled_all:
             self.elector.handle(Pulled(now_ms=now_ms, cause="pull"))
-        await self._inputs.coordinate(self.status, is_leader=True)
+        view = await self._inputs.check_workload(self.status, is_leader=True)
+        if view is not None:
+            await self._apply(
+                WorkloadSeen(view=view, now_ms=self._context.clocks.now_ms(), cause="look")
+            )
         is_due = (self.next_evaluation_ms or 0) <= now_ms
         if is_due and self.elector.state.stage is LeadershipStage.LEADING:
             self.next_evaluation_ms = now_ms + self._context.settings.pull.interval_ms

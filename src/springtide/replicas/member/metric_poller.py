@@ -9,10 +9,16 @@ import msgspec
 
 from springtide._compat.members import deprecated_aliases
 from springtide.replicas.engine.config import policies, query_config
+from springtide.replicas.engine.member_loads import member_loads
 from springtide.replicas.engine.members import expected_reporters, member_indexes, without_dead
 from springtide.replicas.engine.metric_names import label_name
 from springtide.replicas.engine.poll_schedule import next_pull_ms, received_ago_ms_max
-from springtide.replicas.engine.queries import joint_query, sample_selector
+from springtide.replicas.engine.queries import (
+    QueryConfig,
+    joint_query,
+    member_query,
+    sample_selector,
+)
 from springtide.replicas.engine.rows import rows_of
 from springtide.replicas.engine.validity import (
     PolicyValues,
@@ -183,13 +189,16 @@ class MetricPoller:
 
     def add(self, policy: MetricPolicy) -> PolicyPull:
         """Add a policy, replacing any of the same name."""
-        namespace = self._context.identity.namespace
-        shared = msgspec.structs.replace(query_config(self._context.settings), namespace=namespace)
+        shared = self._query_config()
         pull = PolicyPull(
             policy, joint_query(policy, shared), selector=sample_selector(policy, shared)
         )
         self.pulls = {**self.pulls, policy.name: pull}
         return pull
+
+    def _query_config(self) -> QueryConfig:
+        namespace = self._context.identity.namespace
+        return msgspec.structs.replace(query_config(self._context.settings), namespace=namespace)
 
     def begin(self) -> None:
         """Discard all results, so that a new leader polls everything."""
@@ -229,16 +238,32 @@ class MetricPoller:
                 values[name] = pull.values
         return values
 
+    async def member_loads(self) -> dict[str, float]:
+        """Query the load of each member. An unknown one is left out."""
+        results = []
+        for pull in self.pulls.values():
+            query = member_query(pull.policy, self._query_config())
+            if not query or pull.last_poll is None:
+                continue
+            # After a failed poll, a second timeout would only delay the evaluation.
+            if isinstance(pull.last_poll.result, QuerySucceeded):
+                results.append((pull.policy, await self._answer(query)))
+        return member_loads(results, {member.name for member in self.members})
+
+    async def _answer(self, query: str) -> QueryResult:
+        timeout_ms = self._context.settings.pull.timeout_ms
+        try:
+            async with asyncio.timeout((timeout_ms + MARGIN_MS) / 1000):
+                return await self._metrics.answer(query)
+        except TimeoutError:
+            return Unreachable(f"timed out after {timeout_ms / 1000:g} s")
+
     async def _pull(self, pull: PolicyPull, slots: asyncio.Semaphore) -> None:
         settings, clocks = self._context.settings.pull, self._context.clocks
         async with slots:
             sent_ms = clocks.monotonic_ms()
             pull.due_ms = sent_ms + settings.interval_ms
-            try:
-                async with asyncio.timeout((settings.timeout_ms + MARGIN_MS) / 1000):
-                    result = await self._metrics.answer(pull.query)
-            except TimeoutError:
-                result = Unreachable(f"timed out after {settings.timeout_ms / 1000:g} s")
+            result = await self._answer(pull.query)
         now_ms = clocks.monotonic_ms()
         polled = PollResult(
             result=result,

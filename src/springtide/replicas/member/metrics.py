@@ -182,6 +182,11 @@ MEMBER_METRICS: Final = (
         kind=MetricKind.COUNTER,
     ),
     MemberMetric(
+        name="hpa_scale_down_frozen",
+        text="1 on the leader while a wrong deletion has stopped scale-down, otherwise 0.",
+        rows=metric_rows.single(lambda inputs: inputs.snapshot.is_frozen),
+    ),
+    MemberMetric(
         name="hpa_observer_skipped_total",
         text="Skipped observer samples: failed, slow, or refused (duplicate or over the series "
         "limit).",

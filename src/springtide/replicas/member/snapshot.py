@@ -85,6 +85,10 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True):
     policies: tuple[PolicySnapshot, ...] = ()
     members: tuple[Member, ...] = ()
     tally: MemberCounters = MemberCounters()
+    is_starting: bool = False
+    """Whether it is meant to serve and has not been Ready yet."""
+    is_frozen: bool = False
+    """Whether it leads, and a wrong deletion has stopped scale-down."""
 
     def status_age_s(self, now_ms: int) -> float | None:
         """Return the time since the store last confirmed the status."""

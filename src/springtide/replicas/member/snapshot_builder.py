@@ -86,6 +86,8 @@ class SnapshotBuilder:
             policies=policy_snapshots(self._poller),
             members=watcher.members,
             tally=context.counters(wrong_victims=self._coordinator.wrong_victims),
+            is_starting=labels.is_starting,
+            is_frozen=leader.is_leader and bool(self._coordinator.state.wrong_victims),
         )
 
     def has_lingered(self) -> bool:
@@ -105,7 +107,7 @@ class SnapshotBuilder:
             has_led=self._leader.has_led,
             has_ordinal=self._context.identity.has_ordinal,
             unready_ms=self._labels.unready_ms(),
-            stateful_count=self._coordinator.stateful_count(watcher.members),
+            stateful_count=self._coordinator.stateful_count(watcher.members, self._leader.status),
         )
 
     def _stateful_index(self, exported: ExportedValues, *, recorded: int) -> int | None:

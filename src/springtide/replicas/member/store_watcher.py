@@ -3,6 +3,8 @@
 import asyncio
 from typing import Final, Never, assert_never
 
+from msgspec.structs import replace
+
 from springtide.replicas.engine.label_messages import StatusKnown, StatusLost
 from springtide.replicas.engine.leadership import EligibilitySeen
 from springtide.replicas.engine.losses import LossDetector
@@ -10,6 +12,8 @@ from springtide.replicas.engine.members import (
     find_duplicate,
     first_leader,
     live_boots,
+    number_members,
+    renumber_unavailable,
     track_unavailable,
 )
 from springtide.replicas.engine.protection import MemberLost, MembersSeen, RecordsSeen
@@ -71,6 +75,7 @@ class StoreWatcher:
         self._losses = LossDetector(context.boot)
         self._unread: set[type] = {MembersRead, RecordsRead}
         self._duplicate_boot = ""
+        self._read_members: tuple[Member, ...] = ()
         self.all_members: tuple[Member, ...] = ()
         self.members: tuple[Member, ...] = ()
         self.leader = ""
@@ -99,11 +104,13 @@ class StoreWatcher:
         """Update this member's eligibility and rank in the election."""
         plan, status = self._labels.state.plan, self._leader.status
         is_desired = status is None or plan.index is None or plan.index <= status.expect
+        # A victim may lead: if the other pods fail, only a leader can return it to service.
+        may_lead = self._context.names_victims or not self._context.settings.labels.is_led
         is_eligible = (
             self._context.settings.is_enabled
             and not plan.is_stopping
             and not self._was_shut_down()
-            and (is_desired or not self._context.settings.labels.is_led)
+            and (is_desired or may_lead)
         )
         now_ms = self._context.clocks.monotonic_ms()
         self._elector.handle(
@@ -139,10 +146,11 @@ class StoreWatcher:
             case StatusRead() | StatusDamaged():
                 await self._on_status(update)
             case MembersRead(members=members):
-                self._on_members(members)
+                self._read_members, self._context.is_updating = members, update.is_updating
+                self._on_members()
                 self._mark_read(MembersRead)
                 await self._report_duplicate()
-                await self._context.listeners.emit(events.MembersChanged(members))
+                await self._context.listeners.emit(events.MembersChanged(self.all_members))
             case RecordsRead(records=records):
                 event = RecordsSeen(records=records, cause="store")
                 self._suspect(self._labels.handle_protection(event))
@@ -181,12 +189,29 @@ class StoreWatcher:
         elif status is not None:
             self._labels.handle(StatusKnown(status=status, cause="store"))
         self.update_candidacy()
+        # The labels of a victim can arrive before the status that names it.
+        if self._context.names_victims and self._own_members() != self.members:
+            self._on_members()
+            await self._context.listeners.emit(events.MembersChanged(self.all_members))
 
-    def _on_members(self, all_members: tuple[Member, ...]) -> None:
+    def _own_members(self) -> tuple[Member, ...]:
+        target, status = self._context.settings.workload.name, self._leader.status
+        members = tuple(member for member in self._read_members if member.target == target)
+        if not self._context.names_victims:
+            return members
+        return number_members(members, () if status is None else set(status.victims))
+
+    def _on_members(self) -> None:
         context, identity = self._context, self._context.identity
-        target = context.settings.workload.name
-        self.all_members = all_members
-        self.members = tuple(member for member in all_members if member.target == target)
+        before = self.members
+        self.all_members, self.members = self._read_members, self._own_members()
+        if context.names_victims:
+            target = context.settings.workload.name
+            others = [member for member in self._read_members if member.target != target]
+            self.all_members = (*self.members, *others)
+            context.unavailable_since_ms = renumber_unavailable(
+                context.unavailable_since_ms, before, self.members
+            )
         context.unavailable_since_ms = track_unavailable(
             context.unavailable_since_ms,
             self.members,
@@ -246,7 +271,10 @@ class StoreWatcher:
         def preference(member: Member) -> tuple[int, int, str]:
             return (member.index or 0, member.id, member.name)
 
-        own = preference(self._labels.member())
+        member = self._labels.member()
+        if self._context.names_victims:
+            member = replace(member, index=self._labels.state.plan.index)
+        own = preference(member)
         candidates = (
             member for member in self.members if not member.is_stopping and member.is_alive
         )

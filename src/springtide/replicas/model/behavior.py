@@ -54,7 +54,10 @@ class IndexAllocation(StrEnum):
 
 
 class ScalingBehavior(msgspec.Struct, frozen=True, kw_only=True):
-    """With `waits_for_drain`, a scale-down is exported only after the members drain."""
+    """With `waits_for_drain`, a scale-down is exported only after the members drain.
+
+    With `has_legacy_labels`, only a member's index and the times of the round decide its labels.
+    """
 
     window_mode: WindowMode = WindowMode.KUBERNETES
     rounding: Rounding = Rounding.CEIL
@@ -68,6 +71,7 @@ class ScalingBehavior(msgspec.Struct, frozen=True, kw_only=True):
     is_strict_time: bool = False
     allows_zero: bool = False
     waits_for_drain: bool = False
+    has_legacy_labels: bool = False
 
 
 SAFE: Final = ScalingBehavior()
@@ -80,4 +84,5 @@ LEGACY: Final = ScalingBehavior(
     do_followers_export=False,
     is_strict_time=True,
     allows_zero=True,
+    has_legacy_labels=True,
 )

@@ -17,6 +17,7 @@ class Member(msgspec.Struct, frozen=True, kw_only=True):
     - `target`: the workload's name.
     - `address`, `labels`: supplied by the application.
     - `is_pod_ready`, `deletion_cost`: known only for pods.
+    - `follows_victims`: it drains when the leader names it, and not by its index.
     """
 
     id: int
@@ -35,6 +36,7 @@ class Member(msgspec.Struct, frozen=True, kw_only=True):
     is_pod_ready: bool = True
     deletion_cost: int = 0
     labels: dict[str, str] = {}
+    follows_victims: bool = False
 
 
 class ProtectionRecord(msgspec.Struct, frozen=True, kw_only=True):

@@ -6,7 +6,9 @@ import msgspec
 class ScalingStatus(msgspec.Struct, frozen=True, kw_only=True):
     """A round from `current` to `expect` replicas.
 
-    Times are Unix milliseconds. `generation` increases with every decision.
+    Times are Unix milliseconds. `generation` increases with every decision. `victims` names the pods
+    that a Deployment's scale-down removes. `workload_replicas` is a StatefulSet's `spec.replicas`
+    as the leader last saw it.
     """
 
     current: int
@@ -19,3 +21,5 @@ class ScalingStatus(msgspec.Struct, frozen=True, kw_only=True):
     controller_name: str = ""
     reason: str = ""
     written_ms: int = 0
+    victims: tuple[str, ...] = ()
+    workload_replicas: int | None = None

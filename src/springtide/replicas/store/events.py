@@ -30,9 +30,13 @@ class StatusDamaged(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class MembersRead(msgspec.Struct, frozen=True, tag=True):
-    """All visible members, including those of other workloads."""
+    """All visible members, including those of other workloads.
+
+    A Deployment `is_updating` while it has pods of several templates, started or not.
+    """
 
     members: tuple[Member, ...]
+    is_updating: bool = False
 
 
 class RecordsRead(msgspec.Struct, frozen=True, tag=True):

@@ -1,7 +1,7 @@
 """The `Store` interface."""
 
 from collections.abc import Callable, Set
-from typing import Final, Never, Protocol, TypeAlias
+from typing import Final, Never, Protocol, TypeAlias, runtime_checkable
 
 import msgspec
 
@@ -96,7 +96,16 @@ class Store(Protocol):
         ...
 
     async def replicas(self) -> int | None:
-        """Return the workload's replica count, or None if it is unknown."""
+        """Return the replica count that the workload is set to, or None if it is unknown."""
+        ...
+
+
+@runtime_checkable
+class AutoscalerReader(Protocol):
+    """What a store inside a cluster offers besides."""
+
+    async def autoscaler_minimum(self) -> int:
+        """Return `minReplicas` of the HPA that has the workload's name, or 0 if it is unknown."""
         ...
 
 

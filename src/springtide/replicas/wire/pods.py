@@ -20,6 +20,13 @@ from springtide.wire.k8s.decode_cache import decode_typed
 ANNOTATION: Final = REPLICA
 COST: Final = "controller.kubernetes.io/pod-deletion-cost"
 _COST_TEXT: Final = re.compile(r"[-+]?[0-9]{1,10}")
+_REVISION_LABEL: Final = "pod-template-hash"
+_LAST_RANKS: Final = 1 << 32
+"""Added to the stored ID of a member that follows victims.
+
+Members up to 0.4.0 rank all pods by ID, and leave service if their own rank is above the count. This
+keeps the pods that replace them from pushing them out.
+"""
 _RUNNING: Final = "Running"
 _PENDING: Final = "Pending"
 _TERMINAL: Final = frozenset({"Succeeded", "Failed"})
@@ -53,6 +60,7 @@ class MemberAnnotation(
     address: str = ""
     labels: StringMap = {}
     has_left: bool = False
+    follows_victims: bool = False
 
 
 class ReplicaPod(msgspec.Struct, frozen=True, kw_only=True):
@@ -70,6 +78,12 @@ class ReplicaPod(msgspec.Struct, frozen=True, kw_only=True):
     deletion_cost: int = 0
     labels: StringMap = {}
     annotation: str = ""
+    revision: str = ""
+
+    @property
+    def is_active(self) -> bool:
+        """Whether its ReplicaSet counts it, as `IsPodActive` does."""
+        return self.phase not in _TERMINAL and not self.is_terminating
 
     @property
     def member_annotation(self) -> MemberAnnotation | None:
@@ -151,6 +165,7 @@ def decode_replica_pod(data: bytes | msgspec.Raw, *, container: str = "") -> Rep
         deletion_cost=_cost(metadata.annotations.get(COST, "")),
         labels=labels,
         annotation=metadata.annotations.get(ANNOTATION, ""),
+        revision=metadata.labels.get(_REVISION_LABEL, ""),
     )
 
 
@@ -187,7 +202,7 @@ def member_of(pod: ReplicaPod, indexing: PodIndexing) -> Member | None:
 
 def _annotated_member(pod: ReplicaPod, annotation: MemberAnnotation) -> Member:
     return Member(
-        id=annotation.id,
+        id=annotation.id - _LAST_RANKS if annotation.follows_victims else annotation.id,
         name=pod.name,
         has_ordinal=annotation.has_ordinal,
         started_ms=annotation.started_ms,
@@ -198,6 +213,7 @@ def _annotated_member(pod: ReplicaPod, annotation: MemberAnnotation) -> Member:
         target=annotation.target,
         address=annotation.address,
         labels=annotation.labels,
+        follows_victims=annotation.follows_victims,
     )
 
 
@@ -242,7 +258,7 @@ def _annotation(pod: ReplicaPod, member: Member, *, has_left: bool) -> str:
     annotation = MemberAnnotation(
         restarts=pod.restarts,
         boot=member.boot,
-        id=member.id,
+        id=member.id + _LAST_RANKS if member.follows_victims else member.id,
         has_ordinal=member.has_ordinal,
         index=member.index,
         started_ms=member.started_ms,
@@ -252,5 +268,6 @@ def _annotation(pod: ReplicaPod, member: Member, *, has_left: bool) -> str:
         address=member.address,
         labels=member.labels,
         has_left=has_left,
+        follows_victims=member.follows_victims,
     )
     return msgspec.json.encode(annotation, order="deterministic").decode()

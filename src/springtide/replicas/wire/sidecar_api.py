@@ -29,6 +29,7 @@ class RoundPage(_Page, frozen=True, kw_only=True):
     reason: str
     controller: str
     written: str
+    victims: tuple[str, ...] = ()
 
 
 class InputPage(_Page, frozen=True, kw_only=True):

@@ -42,6 +42,9 @@ class _Document(msgspec.Struct, frozen=True, kw_only=True):
     reason: str = ""
     written_at: str | _Timestamp = _Timestamp()
     schema: int = 1
+    # Members reject a higher schema but ignore unknown fields, so these are optional in schema 2.
+    victims: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    workload_replicas: int | msgspec.UnsetType = msgspec.UNSET
 
 
 def read_status(data: bytes) -> ScalingStatus:
@@ -91,6 +94,8 @@ def write_status(status: ScalingStatus, *, has_objects: bool = False) -> bytes:
             reason=status.reason,
             written_at=timestamp(status.written_ms),
             schema=SCHEMA,
+            victims=status.victims or msgspec.UNSET,
+            workload_replicas=status.workload_replicas or msgspec.UNSET,
         )
     )
 
@@ -117,6 +122,8 @@ def _status(document: _Document) -> ScalingStatus:
         controller_name=document.controller_node_name,
         reason=document.reason,
         written_ms=_ms("written_at", document.written_at),
+        victims=document.victims or (),
+        workload_replicas=document.workload_replicas or None,
     )
 
 

@@ -29,6 +29,7 @@ class WorkloadContainer(ApiStruct, frozen=True):
     ports: tuple[NamedPort, ...] = ()
     lifecycle: Lifecycle = Lifecycle()
     restart_policy: str = ""
+    readiness_probe: dict[str, Any] | None = None
 
 
 class WorkloadPodSpec(ApiStruct, frozen=True):

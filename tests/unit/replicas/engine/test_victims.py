@@ -87,13 +87,14 @@ def test_deletion_cost_is_low_for_drained_and_high_for_serving_members() -> None
     ]
 
 
-def test_a_cost_is_written_on_a_change_and_once_a_minute() -> None:
+def test_a_cost_is_written_on_a_change_and_repeated_once_a_minute() -> None:
     bare = replace(A, cost=0)
     back = replace(A, index=3, is_target=False, is_ready=False)
 
     assert after(seen(bare), seen(A, at_s=10))[1] == [SetCost("chat-a", 1000)]
-    assert after(seen(bare), seen(back, at_s=59))[1] == [SetCost("chat-a", 1000)]
-    assert after(seen(bare), seen(back, at_s=60))[1] == [
+    assert after(seen(bare), seen(bare, at_s=59))[1] == [SetCost("chat-a", 1000)]
+    assert after(seen(bare), seen(bare, at_s=60))[1] == [SetCost("chat-a", 1000)] * 2
+    assert after(seen(bare), seen(back, at_s=5))[1] == [
         SetCost("chat-a", 1000),
         SetCost("chat-a", -1000),
     ]
@@ -161,5 +162,5 @@ def test_follower_sets_no_costs_but_tracks_wrong_victims() -> None:
     assert [command for command in issued if isinstance(command, SetCost)] == []
     assert state.wrong_victims == ("chat-a",)
     assert state.holds
-    assert state.patched_ms == {}
+    assert state.patches == {}
     assert not thawed.holds

@@ -159,6 +159,13 @@ def _scaling_alerts(scope: AlertScope) -> Iterator[Alert]:
         "state; if that cannot be saved, make its stateful check return false.",
     )
     yield Alert(
+        name="SpringtideReplicasScaleDownFrozen",
+        expression=f"max by ({WORKLOAD_LABELS}) ({scope.member_selector('hpa_scale_down_frozen')}) == 1",
+        summary=f"Scale-down of {_WORKLOAD} is frozen, because a serving pod was deleted.",
+        description="Idle pods stay until you resume it. Check who lowered the Deployment's "
+        "replicas, then run `springtide replicas resume` on the leader.",
+    )
+    yield Alert(
         name="SpringtideReplicasIndexAboveLimit",
         expression=f"{floor} > on ({WORKLOAD_LABELS}) {limit}",
         severity="critical",

@@ -55,6 +55,7 @@ class ManifestOptions(msgspec.Struct, frozen=True, kw_only=True):
     - `uses_etcd`: members register in etcd, so they do not annotate their pods.
     - `reaches`: the kubelet can reach the preStop endpoint.
     - `has_hook`: the member's container has its own preStop hook, which is kept.
+    - `needs_probe`: the member's container gets a readiness probe, unless it has one.
     - `app_containers`: containers next to a sidecar, which need the hook too unless they are in
       `hooked_containers`. They use `prestop_number`, because the kubelet resolves port names per
       container.
@@ -76,6 +77,7 @@ class ManifestOptions(msgspec.Struct, frozen=True, kw_only=True):
     metrics_port: str = PORT
     prestop_port: str = ""
     has_hook: bool = False
+    needs_probe: bool = False
     stop_s: int = STOP_S
     grace_s_min: int = 0
     monitor_labels: Mapping[str, str] = {}
@@ -134,6 +136,7 @@ def resolve_options(
             candidate.name for candidate in pod.containers if candidate.lifecycle.pre_stop
         ),
         has_hook=member is not None and bool(member.lifecycle.pre_stop),
+        needs_probe=choices.needs_probe and (member is None or not member.readiness_probe),
     )
 
 

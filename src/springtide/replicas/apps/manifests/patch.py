@@ -1,4 +1,4 @@
-"""Builds the workload's strategic merge patch: identity, preStop hooks and grace period.
+"""Builds the workload's strategic merge patch: identity, probe, preStop hooks and grace period.
 
 It works with `kubectl patch --patch-file` and kustomize. Members set their own Target and Ready
 labels, so neither the template nor the selector contains them.
@@ -22,18 +22,20 @@ POD_IP: Final = "POD_IP"
 POD_INDEX: Final = "POD_INDEX"
 ORDINALS_START: Final = "ORDINALS_START"
 PRESTOP: Final = "/hpa/prestop"
+STARTED: Final = "/hpa/started"
 
 
 def build_patch(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
     workload = settings.workload
-    port = choices.prestop_port
-    hook = _hook(settings, choices, int(port) if port.isdecimal() else port)
+    hook = _hook(settings, choices, _port(choices.prestop_port))
     container = {
         "name": choices.container,
         "env": list(environment(settings, choices)),
         # A container has only one preStop handler; keep an existing one.
         **({} if choices.has_hook else hook),
     }
+    if choices.needs_probe:
+        container["readinessProbe"] = _probe(choices)
     # The kubelet stops containers in parallel, and a hook delays only its own container.
     applications = [
         {"name": name, **_hook(settings, choices, choices.prestop_number, "&exit=true")}
@@ -75,6 +77,22 @@ def environment(settings: ReplicaSettings, options: ManifestOptions) -> Iterator
 
 def _from_field(name: str, path: str) -> Document:
     return {"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}}
+
+
+def _port(text: str) -> str | int:
+    return int(text) if text.isdecimal() else text
+
+
+def _probe(options: ManifestOptions) -> Document:
+    """An update deletes an old pod once a new one is ready, which must then have its labels."""
+    return {
+        "httpGet": {"path": STARTED, "port": _port(options.metrics_port)},
+        "periodSeconds": 1,
+        "timeoutSeconds": 5,
+        # Only the first success matters. A sidecar that is short of CPU later must not take its
+        # pod out of service.
+        "failureThreshold": 3600,
+    }
 
 
 def _hook(

@@ -48,6 +48,8 @@ def build_role(settings: ReplicaSettings, options: ManifestOptions) -> Document:
                 for kind, resources in _READ_RESOURCES.items()
                 if kind == workload.kind
             ),
+            # A pod that `minReplicas` keeps must not be drained.
+            _rule("autoscaling", ["horizontalpodautoscalers"], ["get"], names=[workload.name]),
         ],
     }
 

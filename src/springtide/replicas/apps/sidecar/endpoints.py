@@ -88,6 +88,16 @@ PRESTOP: Final = Endpoint(
         Parameter(name="exit", description="If true, the process exits after draining."),
     ),
 )
+STARTED: Final = Endpoint(
+    method="GET",
+    path="/hpa/started",
+    summary="Readiness probe that keeps an update waiting for this member",
+    responses={
+        200: Content(media_type=TEXT, description="It has been Ready, or is not meant to serve."),
+        503: Content(media_type=TEXT, description="It has not been Ready yet."),
+    },
+    is_public=True,
+)
 REPLICAS: Final = _override_endpoint(
     "/v1/replicas", "Override the desired replica count", OrderAsked
 )
@@ -117,6 +127,7 @@ ENDPOINTS: Final = (
     MEMBERS,
     CONFIGURATION,
     PRESTOP,
+    STARTED,
     REPLICAS,
     SCHEDULE,
     SHUTDOWN,

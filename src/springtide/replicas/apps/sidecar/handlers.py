@@ -99,6 +99,7 @@ class SidecarHandlers:
         prestop = Route(endpoint=endpoints.PRESTOP, answer=self._prestop)
         return (
             *probe_routes(self._checks),
+            Route(endpoint=endpoints.STARTED, answer=self._started),
             VERSION_ROUTE,
             metrics_route(self.registry),
             Route(endpoint=OPENAPI, answer=json_handler(endpoints.openapi)),
@@ -141,6 +142,14 @@ class SidecarHandlers:
 
     async def _configuration(self, _request: HttpRequest) -> HttpResponse:
         return HttpResponse(body=msgspec.json.encode(redact(self.configuration)))
+
+    async def _started(self, _request: HttpRequest) -> HttpResponse:
+        """Unlike `/readyz`, this outlasts a store outage, which must not take a pod out of service."""
+        if self._controller.snapshot().is_starting:
+            return text_response(
+                "This member is not Ready yet; see `springtide replicas status`.", 503
+            )
+        return text_response("ok", 200)
 
     async def _prestop(self, request: HttpRequest) -> HttpResponse:
         if _query_parameter(request, "exit") == "true":

@@ -76,6 +76,7 @@ def _round(snapshot: Snapshot) -> RoundPage | None:
         reason=status.reason,
         controller=status.controller_name,
         written=format_timestamp(status.written_ms),
+        victims=status.victims,
     )
 
 

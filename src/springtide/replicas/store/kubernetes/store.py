@@ -3,6 +3,7 @@
 from collections.abc import Set
 from typing import Never
 
+import msgspec
 from msgspec.structs import replace
 
 from springtide.edge.cluster import STATEFUL_SETS, Cluster, MetadataPatch, TypedResource, pod_ref
@@ -28,9 +29,22 @@ from springtide.replicas.store.kubernetes.watcher import KubernetesWatcher, Stor
 from springtide.replicas.store.port import LockGrant, StoreEventHandler
 from springtide.replicas.store.watched_folders import WatchedFolders
 from springtide.replicas.wire.pods import COST, PodIndexing, unannotated_member
+from springtide.replicas.wire.workload_schema import HorizontalPodAutoscaler
+from springtide.wire.k8s.api_resources import ApiResource
+from springtide.wire.k8s.decode_cache import decode_typed
 from springtide.wire.k8s.scales import decode_ordinals_start
 
 _ORDINALS_START = TypedResource(STATEFUL_SETS, decode_ordinals_start)
+_HPA_DECODER = msgspec.json.Decoder(HorizontalPodAutoscaler)
+_HPA = TypedResource(
+    ApiResource(
+        kind="HorizontalPodAutoscaler",
+        plural="horizontalpodautoscalers",
+        group="autoscaling",
+        versions=("v2",),
+    ),
+    lambda data: decode_typed(data, _HPA_DECODER),
+)
 
 
 class KubernetesStore:
@@ -133,15 +147,27 @@ class KubernetesStore:
             await self._cluster.patch(pod_ref(self._config.namespace, member), change)
 
     async def replicas(self) -> int | None:
-        """Return the workload's pod count, or None if it is missing or access is denied."""
+        """Return the workload's `spec.replicas`, or None if it is missing or access is denied."""
         owner = self._config.owner
         if owner is None:
             return None
         with translate_errors():
             try:
-                return (await self._cluster.read_scale(owner)).current
+                return (await self._cluster.read_scale(owner)).desired
             except (cluster_errors.ForbiddenError, cluster_errors.NotFoundError):
                 return None
+
+    async def autoscaler_minimum(self) -> int:
+        config = self._config
+        with translate_errors():
+            try:
+                hpa = await self._cluster.read(_HPA, config.workload, namespace=config.namespace)
+            except (cluster_errors.ForbiddenError, cluster_errors.NotFoundError):
+                return 0
+        target = hpa.spec.scale_target_ref
+        if (target.kind, target.name) != (config.kind, config.workload):
+            return 0
+        return hpa.spec.min_replicas
 
     async def ordinals_start(self) -> int:
         """Return the first ordinal; raise StoreDeniedError if it is unset and unreadable."""

@@ -67,6 +67,7 @@ class KubernetesWatchCache:
         self.lock = lease
         self.pod_changes = 0
         self._members: dict[str, Member] = {}
+        self._revisions: dict[str, str] = {}
         self._indexing = indexing
         self._required = set(WatchedResource) - {WatchedResource.VALUES}
         self._synced: set[WatchedResource] = set()
@@ -102,9 +103,12 @@ class KubernetesWatchCache:
     def on_pod(self, event: InformerEvent[ReplicaPod]) -> None:
         match event:
             case Added(key=key, record=pod) | Updated(key=key, record=pod):
-                self._put(key, member_of(pod, self._indexing))
+                self._put(self._members, key, member_of(pod, self._indexing))
+                is_counted = pod.is_active and pod.revision
+                self._put(self._revisions, key, pod.revision if is_counted else None)
             case Deleted(key=key):
-                self._put(key, None)
+                self._put(self._members, key, None)
+                self._put(self._revisions, key, None)
             case _:
                 pass
 
@@ -119,16 +123,16 @@ class KubernetesWatchCache:
 
     def members(self) -> MembersRead:
         members = sorted(self._members.values(), key=lambda member: (member.id, member.name))
-        return MembersRead(tuple(members))
+        return MembersRead(tuple(members), is_updating=len(set(self._revisions.values())) > 1)
 
-    def _put(self, key: str, member: Member | None) -> None:
-        """Update a member. Most pod status updates leave it unchanged."""
-        if self._members.get(key) != member:
+    def _put(self, by_pod: dict[str, T], key: str, value: T | None) -> None:
+        """Update what is known of a pod. Most pod status updates leave it unchanged."""
+        if by_pod.get(key) != value:
             self.pod_changes += 1
-            if member is None:
-                del self._members[key]
+            if value is None:
+                del by_pod[key]
             else:
-                self._members[key] = member
+                by_pod[key] = value
 
     def values_read(self, folders: Iterable[ValueFolder]) -> ValuesRead:
         config = self.values.config

@@ -19,7 +19,7 @@ KNOWN_METRICS = {
     "hpa_clock_offset_seconds", "hpa_drain_overdue_seconds", "hpa_expect_replicas", "hpa_leader",
     "hpa_policy_valid", "hpa_stateful_index", "hpa_status_age_seconds", "up",
     "kube_horizontalpodautoscaler_spec_max_replicas", "kube_statefulset_replicas",
-    "springtide_adapter_answers_total", "hpa_policy_never_scales_down",
+    "springtide_adapter_answers_total", "hpa_policy_never_scales_down", "hpa_scale_down_frozen",
 }  # fmt: skip
 EXPECTED_ALERTS = {
     "input unknown": "SpringtideReplicasInputUnknown",
@@ -31,6 +31,7 @@ EXPECTED_ALERTS = {
     "index above the limit": "SpringtideReplicasIndexAboveLimit",
     "wanted replicas missing": "SpringtideReplicasNumberMissing",
     "index missing": "SpringtideReplicasIndexMissing",
+    "frozen": "SpringtideReplicasScaleDownFrozen",
     "clock": "SpringtideReplicasClockOff",
     "adapter": "SpringtideAdapterErrors",
     "not followed": "SpringtideReplicasNotFollowed",

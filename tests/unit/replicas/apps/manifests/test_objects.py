@@ -135,7 +135,7 @@ def test_role_grants_only_pod_labelling_and_access_to_the_store(kind: str) -> No
         for resource in rule["resources"]
         for verb in rule["verbs"]
     }
-    read = {key for key in granted if key[0] == "apps"}
+    read = {key for key in granted if key[0] in {"apps", "autoscaling"}}
     assert {resource for _, resource, _ in granted.keys() - read} == {
         "pods",
         "configmaps",

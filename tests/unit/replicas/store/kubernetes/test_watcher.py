@@ -167,7 +167,8 @@ def test_ordinals_start_must_be_configured_without_permission_to_read_it() -> No
 
 def test_replicas_are_returned_only_if_the_workload_is_readable() -> None:
     async def scenario(namespace: FakeNamespace) -> None:
-        deployment = {"metadata": {"name": "chat"}, "status": {"replicas": 4}}
+        surging = {"spec": {"replicas": 4}, "status": {"replicas": 5}}
+        deployment = {"metadata": {"name": "chat"}, **surging}
         namespace.objects.create(("apps", "deployments"), NAMESPACE, deployment)
 
         assert await namespace.store().replicas() is None
