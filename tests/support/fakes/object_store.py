@@ -43,6 +43,7 @@ KINDS: Mapping[GroupResource, str] = {
     ("apps", "deployments"): "Deployment",
     ("apps", "replicasets"): "ReplicaSet",
     ("apps", "statefulsets"): "StatefulSet",
+    ("autoscaling", "horizontalpodautoscalers"): "HorizontalPodAutoscaler",
     ("policy", "poddisruptionbudgets"): "PodDisruptionBudget",
     ("coordination.k8s.io", "leases"): "Lease",
     ("scheduling.volcano.sh", "podgroups"): "PodGroup",

@@ -12,6 +12,10 @@ from springtide.replicas.engine.victims import DeploymentPod
 
 VICTIMS_MAX: Final = 500
 """So many pod names fit into the stored status. A larger scale-down takes several rounds."""
+SHORTAGE_MS: Final = 30_000
+"""A restart or a failover that is shorter than this does not undo a drain."""
+OUTAGE_MS: Final = 5_000
+"""The same, if no pod serves at all."""
 
 
 def removal_order(
@@ -44,14 +48,19 @@ def name_victims(
     return (*kept, *others[:surplus])[:VICTIMS_MAX]
 
 
+def count_healthy(pods: Iterable[DeploymentPod], named: Iterable[str]) -> int:
+    """Return how many pods take work and are no victims."""
+    victims = set(named)
+    return sum(1 for pod in pods if pod.is_target and pod.is_pod_ready and pod.name not in victims)
+
+
 def spare_victims(
     pods: Sequence[DeploymentPod], named: tuple[str, ...], *, expect: int
 ) -> tuple[str, ...]:
     """Return the victims without those that are gone, or needed for `expect` pods to serve."""
     remaining = _existing(pods, named)
-    others = [pod for pod in pods if pod.name not in remaining]
-    staying = len(others)
-    healthy = sum(1 for pod in others if pod.is_target and pod.is_pod_ready)
+    staying = len(pods) - len(remaining)
+    healthy = count_healthy(pods, named)
     # One that still holds state returns before a drained one, which may be deleted any moment.
     # Otherwise the last one named, which had the most load, returns first.
     candidates = list(reversed(remaining.values()))

@@ -21,7 +21,10 @@ AUTOSCALER_LAG_MS: Final = 120_000
 
 
 class DeploymentPod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """`is_ready` is the member's Ready label; `is_pod_ready` is the pod condition."""
+    """`is_ready` is the member's Ready label; `is_pod_ready` is the pod condition.
+
+    A pod `may_hold_state` without that label while its member is down or has just restarted.
+    """
 
     name: str
     index: int
@@ -29,6 +32,7 @@ class DeploymentPod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     is_ready: bool = False
     is_pod_ready: bool = True
     cost: int = 0
+    may_hold_state: bool = False
 
 
 class VictimState(msgspec.Struct, frozen=True, kw_only=True):
@@ -160,7 +164,7 @@ def step(state: VictimState, event: Event) -> Transition:
 
 
 def _is_drained(pod: DeploymentPod) -> bool:
-    return not pod.is_target and not pod.is_ready
+    return not (pod.is_target or pod.is_ready or pod.may_hold_state)
 
 
 def _apply_remote_thaw(state: VictimState, event: PodsSeen) -> VictimState:

@@ -6,6 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.replicas.engine import victims
+from springtide.replicas.engine.victim_choice import count_healthy
 from springtide.replicas.engine.victims import (
     DeploymentPod,
     PodsSeen,
@@ -30,6 +31,7 @@ UPDATING: Final = "The Deployment is being updated; scale-down waits until that 
 class DeletionCoordinator:
     def __init__(self, context: MemberContext) -> None:
         self._context = context
+        self._short_since_ms: int | None = None
         self.wrong_victims = 0
         self.state = VictimState()
 
@@ -51,8 +53,14 @@ class DeletionCoordinator:
         return self.state.holds
 
     def view(self, members: tuple[Member, ...], replicas: int | None) -> DeploymentView:
+        shortage_ms = 0
+        if self._short_since_ms is not None:
+            shortage_ms = self._context.clocks.monotonic_ms() - self._short_since_ms
         return DeploymentView(
-            pods=self._pods(members), replicas=replicas, is_paused=bool(self.holds)
+            pods=self._pods(members),
+            replicas=replicas,
+            is_paused=bool(self.holds),
+            shortage_ms=shortage_ms,
         )
 
     def stateful_count(
@@ -76,7 +84,7 @@ class DeletionCoordinator:
             return deployment_pods(members)
         # A pod whose member has crashed still counts for its ReplicaSet; a terminating one does not.
         return tuple(
-            _pod(member, member.index or 0)
+            _pod(member, member.index or 0, may_hold_state=_is_unknown(member))
             for member in members
             if member.is_alive or not member.is_stopping
         )
@@ -103,6 +111,10 @@ class DeletionCoordinator:
             named=status.victims if self._context.names_victims else None,
             is_updating=self._context.is_updating,
         )
+        if count_healthy(event.pods, status.victims) >= status.expect:
+            self._short_since_ms = None
+        elif self._short_since_ms is None:
+            self._short_since_ms = event.monotonic_ms
         self.state, commands = victims.step(self.state, event)
         for command in commands:
             match command:
@@ -131,7 +143,12 @@ def deployment_pods(members: tuple[Member, ...]) -> tuple[DeploymentPod, ...]:
     )
 
 
-def _pod(member: Member, index: int) -> DeploymentPod:
+def _is_unknown(member: Member) -> bool:
+    has_registered = member.is_alive and member.started_ms > 0
+    return member.may_hold_state or not has_registered
+
+
+def _pod(member: Member, index: int, *, may_hold_state: bool = False) -> DeploymentPod:
     return DeploymentPod(
         name=member.name,
         index=index,
@@ -139,4 +156,5 @@ def _pod(member: Member, index: int) -> DeploymentPod:
         is_ready=member.is_ready and member.is_alive,
         is_pod_ready=member.is_pod_ready,
         cost=member.deletion_cost,
+        may_hold_state=may_hold_state,
     )

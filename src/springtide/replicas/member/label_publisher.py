@@ -69,6 +69,7 @@ class LabelPublisher:
         self._has_target = False
         self._has_ready = False
         self._has_served = False
+        self._may_hold_state = True
         self._unready_ms = context.clocks.monotonic_ms()
         self.on_change: Callable[[], object] = _noop
         """Called after a label changes and before the application is notified."""
@@ -103,6 +104,9 @@ class LabelPublisher:
             self._context.changed.set()
         if self.state.plan.index is not None:
             self._has_index.set()
+        if self.state.is_ready:
+            # From now on, the label says whether there is state.
+            self._may_hold_state = False
         if before.is_ready and not self.state.is_ready:
             self._unready_ms = self._context.clocks.monotonic_ms()
         self._pending.extend(commands)
@@ -148,6 +152,7 @@ class LabelPublisher:
             is_ready=self.state.is_ready,
             labels=identity.labels,
             follows_victims=context.names_victims,
+            may_hold_state=context.names_victims and self._may_hold_state,
         )
 
     async def run(self) -> Never:
@@ -187,12 +192,29 @@ class LabelPublisher:
         stateful = CheckResult.ABSENT
         if state.is_ready and not state.is_target and checks.has_stateful:
             stateful = await checks.stateful()
+        await self._check_earlier_state()
         while checks.unreported:
             await self._context.report(checks.unreported.pop(0))
         now_ms = self._context.clocks.now_ms()
         self.handle(ChecksPolled(now_ms=now_ms, cause="look", ready=ready, stateful=stateful))
         self._wakeup.clear()
         return bool(self._pending)
+
+    async def _check_earlier_state(self) -> None:
+        """A victim that restarts is never Ready again, but its application may still have sessions."""
+        context, plan = self._context, self.state.plan
+        is_victim = plan.status is not None and plan.name in plan.status.victims
+        if not (is_victim and self._may_hold_state and context.synced.is_set()):
+            return
+        result = CheckResult.ABSENT
+        if context.checks.has_stateful:
+            result = await context.checks.stateful()
+        # An application that never started cannot respond, and without a record it never served.
+        has_record = any(record.member == plan.name for record in self.protection.records.values())
+        if result is CheckResult.YES or (result is CheckResult.UNKNOWN and has_record):
+            return
+        self._may_hold_state = False
+        await self.register()
 
     async def _perform_all(self) -> None:
         while self._pending:

@@ -18,6 +18,7 @@ class Member(msgspec.Struct, frozen=True, kw_only=True):
     - `address`, `labels`: supplied by the application.
     - `is_pod_ready`, `deletion_cost`: known only for pods.
     - `follows_victims`: it drains when the leader names it, and not by its index.
+    - `may_hold_state`: such a member has not yet ruled out state from before it started.
     """
 
     id: int
@@ -37,6 +38,7 @@ class Member(msgspec.Struct, frozen=True, kw_only=True):
     deletion_cost: int = 0
     labels: dict[str, str] = {}
     follows_victims: bool = False
+    may_hold_state: bool = False
 
 
 class ProtectionRecord(msgspec.Struct, frozen=True, kw_only=True):

@@ -61,6 +61,7 @@ class MemberAnnotation(
     labels: StringMap = {}
     has_left: bool = False
     follows_victims: bool = False
+    may_hold_state: bool = False
 
 
 class ReplicaPod(msgspec.Struct, frozen=True, kw_only=True):
@@ -214,6 +215,7 @@ def _annotated_member(pod: ReplicaPod, annotation: MemberAnnotation) -> Member:
         address=annotation.address,
         labels=annotation.labels,
         follows_victims=annotation.follows_victims,
+        may_hold_state=annotation.may_hold_state,
     )
 
 
@@ -269,5 +271,6 @@ def _annotation(pod: ReplicaPod, member: Member, *, has_left: bool) -> str:
         labels=member.labels,
         has_left=has_left,
         follows_victims=member.follows_victims,
+        may_hold_state=member.may_hold_state,
     )
     return msgspec.json.encode(annotation, order="deterministic").decode()

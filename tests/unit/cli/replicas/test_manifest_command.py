@@ -388,3 +388,26 @@ def test_without_a_metrics_api_there_is_no_hpa(tmp_path, capsys, workload_flags,
     assert set(KINDS) - kinds == {"APIService", "HorizontalPodAutoscaler"}
     assert run_manifest(tmp_path, *flags, "--ca-bundle=ca.pem") == 2
     assert "remove --ca-bundle" in capsys.readouterr().err
+
+
+REQUESTS = {"requests": {"url": "http://127.0.0.1:8000/metrics", "gauges": ["running"]}}
+
+
+@pytest.mark.parametrize(
+    ("application", "own_probe", "path"),
+    [
+        (REQUESTS, None, "/hpa/started"),
+        (REQUESTS, {"exec": {"command": ["true"]}}, None),
+        ({"ready": "http://127.0.0.1:8000/ready"}, None, None),
+    ],
+    ids=["unmodified server", "own probe", "application with peers"],
+)
+def test_patch_makes_an_update_wait_for_the_labels(tmp_path, capsys, application, own_probe, path):
+    manifest = workload()
+    manifest["spec"]["template"]["spec"]["containers"][0]["readinessProbe"] = own_probe
+    file = write_document(tmp_path, "workload.yaml", manifest)
+
+    assert run_manifest(tmp_path, "--workload", file, "--patch", application=application) == 0
+
+    member = yaml.safe_load(capsys.readouterr().out)["spec"]["template"]["spec"]["containers"][0]
+    assert member.get("readinessProbe", {}).get("httpGet", {}).get("path") == path

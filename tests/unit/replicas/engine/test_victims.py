@@ -164,3 +164,18 @@ def test_follower_sets_no_costs_but_tracks_wrong_victims() -> None:
     assert state.holds
     assert state.patches == {}
     assert not thawed.holds
+
+
+def test_deletion_during_an_update_is_not_blamed_on_a_lower_count():
+    updating = replace(seen(*SERVING), is_updating=True)
+
+    assert after(updating, seen(A, C, D, at_s=5, replicas=3))[0].wrong_victims == ()
+
+
+@pytest.mark.parametrize(("at_s", "blamed"), [(30, ()), (200, ("chat-d",))])
+def test_hpa_may_for_a_while_delete_a_released_pod_that_has_returned(at_s, blamed):
+    released = replace(seen(A, B, C, DRAINED_D, expect=3), named=("chat-d",))
+    returned = replace(seen(*SERVING, at_s=5, expect=4), named=())
+    deleted = replace(seen(A, B, C, at_s=at_s, expect=4, replicas=3), named=())
+
+    assert after(released, returned, deleted)[0].wrong_victims == blamed

@@ -198,3 +198,11 @@ def test_pod_readiness_follows_the_ready_condition() -> None:
     assert member_in(annotated_pod()).is_pod_ready
     assert not member_in(annotated_pod(conditions=unready)).is_pod_ready
     assert member_in(annotated_pod(conditions=unready)).is_target
+
+
+def test_member_that_follows_victims_ranks_last_for_members_that_do_not():
+    member = msgspec.structs.replace(MEMBER, follows_victims=True, may_hold_state=True)
+    pod = annotated_pod(member)
+
+    assert pod.member_annotation.id > max(MEMBER.id, 0xFFFFFFFF)
+    assert member_in(pod) == member

@@ -5,6 +5,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from springtide.replicas.engine.victim_choice import VICTIMS_MAX
 from springtide.replicas.model.status import ScalingStatus
 from springtide.replicas.wire.status import BYTES_MAX, has_object_times, read_status, write_status
 from springtide.wire.errors import MalformedObjectError
@@ -29,6 +30,8 @@ STATUSES = st.builds(
     controller_name=st.text(max_size=20),
     reason=st.text(max_size=20),
     written_ms=TIMES,
+    victims=st.lists(st.text(max_size=20), max_size=3).map(tuple),
+    workload_replicas=st.none() | st.integers(1, 2**31 - 1),
 )
 
 
@@ -92,3 +95,11 @@ def test_a_damaged_status_names_its_field(data: bytes, field: str) -> None:
 
 def test_timestamp_without_a_zone_is_utc() -> None:
     assert read_status(b'{"written_at":"1970-01-01T00:00:01"}').written_ms == 1000
+
+
+def test_most_victims_fit_into_a_status_whose_schema_earlier_members_accept():
+    names = tuple(f"{number:063}" for number in range(VICTIMS_MAX))
+    data = write_status(msgspec.structs.replace(read_status(LEGACY_STATUS), victims=names))
+
+    assert read_status(data).victims == names
+    assert msgspec.json.decode(data)["schema"] == 2

@@ -38,6 +38,7 @@ def lint(document: ReplicasDocument, *, origin: Origin) -> tuple[ConfigLintWarni
             *_lint_stop_grace(document, origin),
             *_lint_status_age(document, origin),
             *_lint_policies(document, origin),
+            *_lint_coordination(document),
         )
     )
 
@@ -48,6 +49,13 @@ def _lint_schedule(document: ReplicasDocument, origin: Origin) -> Iterator[tuple
     if document.controller.enabled and 0 < period_ms < min_ms:
         problem = "With clock skew, members may change labels before their peers notice"
         yield ("schedule", "period"), f"{problem}; use {min_ms // 1000}s or more."
+
+
+def _lint_coordination(document: ReplicasDocument) -> Iterator[tuple[FieldPath, str]]:
+    has_pods = document.store is not None and document.store.kubernetes is not None
+    if has_pods and document.workload.kind == "Deployment" and not document.deployment.coordination:
+        problem = "Members drain by rank, so an update takes healthy pods out of service"
+        yield ("deployment", "coordination"), f"{problem}; set this to true."
 
 
 def _lint_windows(document: ReplicasDocument, origin: Origin) -> Iterator[tuple[FieldPath, str]]:

@@ -363,3 +363,20 @@ def test_every_endpoint_is_in_the_openapi_document() -> None:
     paths = openapi()["paths"]
 
     assert set(paths) == {endpoint.path for endpoint in ENDPOINTS}
+
+
+async def test_probe_fails_until_the_member_is_ready_and_never_again(tmp_path):
+    (tmp_path / "token").write_text("s3cret")
+    app, backend = FakeApplication(), MemoryBackend(MachineClock())
+    app.ready = app.stateful = ScriptedReply(body=b"false")
+    async with running(app, backend=backend, token_file=str(tmp_path / "token")) as member:
+        await until(member.controller.is_target)
+        loading, _ = await member.request("GET", "/hpa/started")
+        app.ready = TRUE
+        await until(member.controller.is_ready)
+        serving, _ = await member.request("GET", "/hpa/started")
+        backend.is_down = True
+        await until(lambda: bool(member.controller.snapshot().store_fault))
+        cut_off, _ = await member.request("GET", "/hpa/started")
+
+        assert (loading, serving, cut_off) == (503, 200, 200)

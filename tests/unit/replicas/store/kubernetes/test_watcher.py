@@ -241,3 +241,41 @@ def test_concurrent_record_deletions_all_succeed() -> None:
             assert events.of(RecordsRead) == [RecordsRead({})]
 
     run_scenario(scenario)
+
+
+@pytest.mark.parametrize(
+    ("change", "is_updating"),
+    [
+        ({"status": {"phase": "Pending"}}, True),
+        ({"status": {"phase": "Failed"}}, False),
+        ({"metadata": {"deletionTimestamp": "2100-01-01T00:00:00Z"}}, False),
+        ({"metadata": {"labels": {"pod-template-hash": "a"}}}, False),
+    ],
+    ids=["not started", "evicted", "terminating", "same template"],
+)
+def test_deployment_is_updating_while_active_pods_have_different_templates(change, is_updating):
+    async def scenario(namespace: FakeNamespace) -> None:
+        for revision in "ab":
+            namespace.pod(f"chat-{revision}", labels={"app": "chat", "pod-template-hash": revision})
+        async with watching(namespace.store("chat-a", kind="Deployment")) as events:
+            namespace.change_pod(change, "chat-b")
+            await asyncio.sleep(1)
+
+            assert events.of(MembersRead)[-1].is_updating is is_updating
+
+    run_scenario(scenario)
+
+
+def test_minimum_is_read_only_from_a_readable_hpa_of_this_workload():
+    async def scenario(namespace: FakeNamespace) -> None:
+        assert await namespace.store().autoscaler_minimum() == 0
+        spec = {"minReplicas": 3, "scaleTargetRef": {"kind": "StatefulSet", "name": "chat"}}
+        hpa = {"metadata": {"name": "chat"}, "spec": spec}
+        namespace.objects.create(("autoscaling", "horizontalpodautoscalers"), NAMESPACE, hpa)
+
+        assert await namespace.store().autoscaler_minimum() == 3
+        assert await namespace.store(kind="Deployment").autoscaler_minimum() == 0
+        namespace.fail("/apis/autoscaling", 403, times=1)
+        assert await namespace.store().autoscaler_minimum() == 0
+
+    run_scenario(scenario)
