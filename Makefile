@@ -161,6 +161,14 @@ controlplane: setup ## Build the test control plane into the user's cache (needs
 kubelet: setup ## Download a kubelet and containerd for the tests into the user's cache (needs micromamba and Debian)
 	@$(BIN)/python -m tools.kubelet
 
+.PHONY: haproxy
+haproxy: setup ## Download HAProxy for the tests into the user's cache (needs Debian)
+	@$(BIN)/python -m tools.servers haproxy
+
+.PHONY: llama-server
+llama-server: setup ## Download llama-server for the tests into the user's cache (needs micromamba and 1 GB)
+	@$(BIN)/python -m tools.servers llama-server
+
 .PHONY: addons
 addons: controlplane ## Build kwok, Karpenter and Cluster API into the user's cache (needs Go)
 	@$(BIN)/python -m tools.addons.build
@@ -199,7 +207,7 @@ nightly: operators ## Run `make exhaustive` and `make e2e`, and fail if a progra
 	@.ci/stage e2e $(MAKE) e2e ARGS="--fail-on-skip $(ARGS)"
 
 .PHONY: e2e
-e2e: controlplane addons kubectl kubelet ## Run the tests against a real control plane, kubelet, etcd and Prometheus (needs Go)
+e2e: controlplane addons kubectl kubelet haproxy ## Run the tests against a real control plane, kubelet, etcd and Prometheus (needs Go)
 	$(PYTEST) -n $(E2E_JOBS) -m e2e $(ARGS)
 
 $(CACHE)/kubernetes-%/bin/kube-apiserver:
@@ -215,7 +223,7 @@ e2e-matrix: controlplane $(MATRIX:%=$(CACHE)/kubernetes-%/bin/kube-apiserver) ##
 	$(PYTEST) --fail-on-skip tests/e2e/extender/test_matrix.py $(ARGS)
 
 .PHONY: soak
-soak: controlplane addons operators kubectl kubelet ## Run the long tests: memory growth, mixed versions, long simulations, all examples of properties
+soak: controlplane addons operators kubectl kubelet llama-server ## Run the long tests: memory growth, mixed versions, long simulations, all examples of properties
 	$(PYTEST) --hypothesis-profile=soak -m "soak or exhaustive or hypothesis" $(ARGS)
 
 .PHONY: lock

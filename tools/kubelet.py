@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
@@ -51,10 +52,8 @@ def install(folder: Path) -> None:
     """Download all programs and install them atomically."""
     with tempfile.TemporaryDirectory(dir=folder.parent) as name:
         unpacked, part = Path(name, "unpacked"), Path(name, "programs")
-        create = ["micromamba", "create", "--quiet", "--yes", "--prefix", str(unpacked)]
-        channel = ["--override-channels", "--channel", "conda-forge"]
-        subprocess.run([*create, *channel, f"kubernetes-node={VERSION}"], check=True)
-        unpack_packages(Path(name), unpacked)
+        create_environment(f"kubernetes-node={VERSION}", unpacked)
+        unpack_packages(PACKAGES, Path(name), unpacked / "debian")
         part.mkdir()
         for program in PROGRAMS:
             source = next(path for path in unpacked.rglob(program) if is_executable(path))
@@ -64,14 +63,21 @@ def install(folder: Path) -> None:
         part.replace(folder)
 
 
-def unpack_packages(scratch: Path, target: Path) -> None:
-    """Unpack `PACKAGES`, with package lists of our own so that no privileges are needed."""
+def create_environment(package: str, target: Path) -> None:
+    """Install a package of conda-forge, with its dependencies."""
+    create = ["micromamba", "create", "--quiet", "--yes", "--prefix", str(target)]
+    channel = ["--override-channels", "--channel", "conda-forge"]
+    subprocess.run([*create, *channel, package], check=True)
+
+
+def unpack_packages(packages: Sequence[str], scratch: Path, target: Path) -> None:
+    """Unpack Debian packages, with package lists of our own so that no privileges are needed."""
     (scratch / "lists" / "partial").mkdir(parents=True)
     apt = ["apt-get", "-qq", f"-oDir::State::Lists={scratch}/lists", f"-oDir::Cache={scratch}"]
     subprocess.run([*apt, "update"], check=True)
-    subprocess.run([*apt, "download", *PACKAGES], cwd=scratch, check=True)
+    subprocess.run([*apt, "download", *packages], cwd=scratch, check=True)
     for package in scratch.glob("*.deb"):
-        extract = ["dpkg-deb", "--extract", str(package), str(target / "debian")]
+        extract = ["dpkg-deb", "--extract", str(package), str(target)]
         subprocess.run(extract, check=True)
 
 

@@ -1,0 +1,78 @@
+"""Download a server that the tests of replica autoscaling scale, into the user's cache.
+
+HAProxy is unpacked from the distribution's Debian packages, and llama-server comes from
+conda-forge. Nothing is installed on the host. Where one cannot be had, its tests skip.
+"""
+
+import argparse
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+from typing import Final
+
+from tools import kubelet
+from tools.controlplane.build import build_lock
+
+LLAMA_BUILD: Final = "9222"
+FOLDERS: Final = {"haproxy": "haproxy", "llama-server": f"llama-server-{LLAMA_BUILD}"}
+TOOLS: Final = {"haproxy": ("apt-get", "dpkg-deb"), "llama-server": ("micromamba",)}
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("name", choices=FOLDERS)
+    name = parser.parse_args().name
+    if find_server(name) is None and not all(map(shutil.which, TOOLS[name])):
+        print(f"{missing(name)} Its tests will be skipped.", file=sys.stderr)
+        return 0
+    folder = cache_dir(name)
+    with build_lock(folder):
+        if not folder.exists():
+            install(name, folder)
+    print(folder)
+    return 0
+
+
+def missing(name: str) -> str:
+    return f"There is no {name}: run `make {name}`, which needs {', '.join(TOOLS[name])}."
+
+
+def find_server(name: str) -> Path | None:
+    """Return the directory with the server's `bin` and `lib`, None if there is none."""
+    folder = cache_dir(name)
+    return folder if folder.exists() else None
+
+
+def cache_dir(name: str) -> Path:
+    return kubelet.cache_dir().with_name(FOLDERS[name])
+
+
+def install(name: str, folder: Path) -> None:
+    """Download a server and install it atomically."""
+    with tempfile.TemporaryDirectory(dir=folder.parent) as scratch:
+        part = Path(scratch, "server")
+        if name == "haproxy":
+            unpack_haproxy(Path(scratch), part)
+        else:
+            kubelet.create_environment(f"llama.cpp={LLAMA_BUILD}=cpu*", part)
+        # The node's root is an unprivileged user of the host.
+        make_readable = ["chmod", "-R", "a+rX", str(part)]
+        subprocess.run(make_readable, check=True)
+        part.replace(folder)
+
+
+def unpack_haproxy(scratch: Path, target: Path) -> None:
+    # Pods get the host's libraries, but a base system lacks these.
+    libraries = ("liblua5.3-0", "libopentracing-c-wrapper0", "libopentracing1")
+    unpacked = scratch / "unpacked"
+    kubelet.unpack_packages(("haproxy", *libraries), scratch, unpacked)
+    shutil.copytree(unpacked / "usr/sbin", target / "bin")
+    (target / "lib").mkdir()
+    for library in unpacked.rglob("lib*.so.*"):
+        shutil.copy(library, target / "lib")
+
+
+if __name__ == "__main__":
+    sys.exit(main())
