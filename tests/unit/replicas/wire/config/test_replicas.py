@@ -565,3 +565,18 @@ def test_default_retry_interval_is_capped_at_the_pull_interval() -> None:
     settings = read_replicas(document(metrics={"pullInterval": "20s"}), origin=ORIGIN)
 
     assert settings.pull.retry_ms == 20_000
+
+
+@pytest.mark.parametrize(
+    ("is_coordinated", "fields"), [(False, ["deployment.coordination"]), (True, [])]
+)
+def test_pods_of_a_deployment_without_coordination_get_a_warning(is_coordinated, fields):
+    value = document(
+        workload={"name": "chat", "kind": "Deployment"},
+        store={"kubernetes": {"selector": "app=chat"}},
+        deployment={"coordination": is_coordinated},
+    )
+
+    warnings = lint(read_document(value, origin=ORIGIN), origin=ORIGIN)
+
+    assert [warning.field for warning in warnings] == fields
