@@ -200,8 +200,11 @@ def test_pod_rolled_back_while_its_sidecar_starts_ends_before_its_grace_period(w
     pods = workload.start(1)
 
     with step(workload, "immediate rollback", endpoints_min=1):
-        # The kubelet still starts the containers. Their hooks then fail, and SIGTERM follows at once.
-        workload.release_crash()
+        crashing = workload.release_crash()
+        # Once the kubelet has made this folder, it starts the containers even of a deleted pod.
+        # Their hooks then fail and SIGTERM follows at once, which PID 1 loses without a handler.
+        logs = workload.cluster.node.sandbox.path("/var/log/pods")
+        eventually(lambda: list(logs.glob(f"*_{crashing}_*")), bool)
         workload.roll_back()
         eventually(lambda: set(workload.pods()), lambda remaining: remaining == pods)
 
