@@ -15,7 +15,12 @@ import pytest
 from springtide.replicas.model.member import TARGET_LABEL
 from tests.e2e.support.replicas.autoscaling import EXPECTED, HPAS, condition, metric_value
 from tests.e2e.support.serving.cluster import ServingCluster, serving_cluster, skip_reason
-from tests.e2e.support.serving.manifests import CLIENTS_FOR_PODS, UNAVAILABLE_TIMEOUT_S, Protection
+from tests.e2e.support.serving.manifests import (
+    CLIENTS_FOR_PODS,
+    SIDECAR,
+    UNAVAILABLE_TIMEOUT_S,
+    Protection,
+)
 from tests.e2e.support.serving.servers import HAPROXY, LLAMA_SERVER, SLOTS, completion
 from tests.e2e.support.serving.workload import WAIT_S, ServingWorkload, serving_workload
 from tests.support.harness.polling import consistently, eventually
@@ -198,9 +203,11 @@ def test_only_pod_serves_through_a_crashing_release_in_both_orders_of_names(work
 @deployment
 def test_pod_rolled_back_while_its_sidecar_starts_ends_before_its_grace_period(workload) -> None:
     pods = workload.start(1)
+    # Without cached bytecode, the sidecar starts as slowly as on a busy node.
+    slow_start = {"name": SIDECAR, "env": [{"name": "PYTHONPYCACHEPREFIX", "value": "/empty"}]}
 
     with step(workload, "immediate rollback", endpoints_min=1):
-        crashing = workload.release_crash()
+        crashing = workload.release_crash(slow_start)
         # Once the kubelet has made this folder, it starts the containers even of a deleted pod.
         # Their hooks then fail and SIGTERM follows at once, which PID 1 loses without a handler.
         logs = workload.cluster.node.sandbox.path("/var/log/pods")

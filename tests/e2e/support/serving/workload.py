@@ -86,12 +86,13 @@ class ServingWorkload:
 
     def update(self) -> None:
         """Roll out a sound release. The last old pod may still be draining afterwards."""
-        self._release({})
+        self._release({"name": SERVER})
         self.wait_for_rollout()
 
-    def release_crash(self) -> str:
+    def release_crash(self, *container_patches: Object) -> str:
         """Start to roll out a server that exits at once, and return its first pod."""
-        release = self._release({"command": ["sh", "-c", "exit 1"]})
+        server = {"name": SERVER, "command": ["sh", "-c", "exit 1"]}
+        release = self._release(server, *container_patches)
         (pod,) = eventually(lambda: self.pods(f"release={release}"), bool, timeout_s=WAIT_S)
         return pod
 
@@ -120,11 +121,11 @@ class ServingWorkload:
         # The next workload has another name, so it need not wait for these pods to drain.
         self.kubectl("delete", "pods", f"--selector=app={self.name}", "--now", "--wait=false")
 
-    def _release(self, server_fields: Object) -> str:
+    def _release(self, *container_patches: Object) -> str:
         release = str(next(self._releases))
         template = {
             "metadata": {"labels": {"release": release}},
-            "spec": {"containers": [{"name": SERVER, **server_fields}]},
+            "spec": {"containers": container_patches},
         }
         patch = json.dumps({"spec": {"template": template}})
         self.kubectl("patch", self.kind, self.name, "--patch", patch)
