@@ -223,7 +223,7 @@ e2e-matrix: controlplane $(MATRIX:%=$(CACHE)/kubernetes-%/bin/kube-apiserver) ##
 	$(PYTEST) --fail-on-skip tests/e2e/extender/test_matrix.py $(ARGS)
 
 .PHONY: soak
-soak: controlplane addons operators kubectl kubelet llama-server ## Run the long tests: memory growth, mixed versions, long simulations, all examples of properties
+soak: controlplane addons operators kubectl kubelet haproxy llama-server ## Run the long tests: memory growth, mixed versions, long simulations, all examples of properties
 	$(PYTEST) --hypothesis-profile=soak -m "soak or exhaustive or hypothesis" $(ARGS)
 
 .PHONY: lock

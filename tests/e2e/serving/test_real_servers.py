@@ -3,16 +3,19 @@
 The bound of each step is the number of endpoints that Kubernetes would keep without Springtide.
 """
 
+import subprocess
 import sys
 import zlib
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from itertools import product
+from pathlib import Path
 
 import pytest
 
 from springtide.replicas.model.member import TARGET_LABEL
+from springtide.replicas.wire.pods import ANNOTATION
 from tests.e2e.support.replicas.autoscaling import EXPECTED, HPAS, condition, metric_value
 from tests.e2e.support.serving.cluster import ServingCluster, serving_cluster, skip_reason
 from tests.e2e.support.serving.manifests import (
@@ -39,6 +42,9 @@ SORT_KEYS = {"name": str, "hash": lambda pod: zlib.crc32(pod.encode())}
 ORDERS = frozenset(product(SORT_KEYS, (True, False)))
 # With these bounds, chance misses one of the orders less than once in 10,000 runs.
 UPDATES_MAX, CRASHES_MAX = 8, 24
+
+RELEASE_WITH_RANKS = "9a566694"
+"""0.4.0, whose members leave a Deployment's Service by their rank."""
 
 both_kinds = pytest.mark.parametrize("kind", ["StatefulSet", "Deployment"])
 deployment = pytest.mark.parametrize("kind", ["Deployment"])
@@ -259,3 +265,44 @@ def test_pod_busy_with_long_prompts_stays_an_endpoint_and_a_second_starts(worklo
         consistently(workload.endpoints.ready, lambda ready: busy in ready, for_s=40)
         ready = eventually(workload.endpoints.ready, lambda pods: len(pods) > 1, timeout_s=WAIT_S)
         assert busy in ready
+
+
+def released_sidecar(cluster: ServingCluster) -> dict:
+    """Put the release's source on the node, and return the patch that makes the sidecar run it."""
+    folder, box = "/run/released", cluster.node.sandbox
+    archive = ["git", "archive", RELEASE_WITH_RANKS, "src"]
+    box.write(f"{folder}/src.tar", subprocess.check_output(archive, cwd=Path(__file__).parents[3]))
+    box.run("busybox", "tar", "-xf", f"{folder}/src.tar", "-C", folder)
+    sidecar = {
+        "name": SIDECAR,
+        "env": [{"name": "PYTHONPATH", "value": f"{folder}/src"}],
+        "volumeMounts": [{"name": "released", "mountPath": folder}],
+        "readinessProbe": None,
+        # With this ID, a new pod would take an old one's rank whatever their names are.
+        "args": ["replicas", "run", "--config=/config/replicas.json", "--id=1"],
+    }
+    volume = {"name": "released", "hostPath": {"path": folder}}
+    return {"spec": {"template": {"spec": {"containers": [sidecar], "volumes": [volume]}}}}
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("cluster", SERVERS[1:], indirect=True)
+@pytest.mark.parametrize(
+    ("kind", "replicas", "endpoints_min"),
+    [("Deployment", 1, 1), ("Deployment", 3, 3), ("StatefulSet", 3, 2)],
+)
+def test_upgrade_from_members_with_ranks_keeps_the_endpoints(workload, replicas, endpoints_min):
+    workload.extra_patch = released_sidecar(workload.cluster)
+    start(workload, replicas)
+    for pod in workload.pods().values():
+        assert "followsVictims" not in pod["metadata"]["annotations"][ANNOTATION]
+
+    with step(workload, "upgrade", endpoints_min=endpoints_min):
+        workload.extra_patch = {}
+        workload.install_springtide(replicas)
+        workload.wait_for_rollout()
+        workload.wait_for_pods(replicas)
+
+    with step(workload, "scale-down", endpoints_min=1):
+        workload.clients.keep(CLIENTS_FOR_PODS[1])
+        workload.wait_for_pods(1)

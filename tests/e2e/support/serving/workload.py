@@ -36,6 +36,8 @@ class ServingWorkload:
         self.clients = Clients(cluster.node_loop, self.endpoints, cluster.server.session)
         self.kubectl = StackBase(self.plane, self.plane.layout.folder).kubectl
         self._identity = StackIdentity(name=self.name, kind=kind)
+        self.extra_patch: Object = {}
+        """Is applied after the generated patch, when Springtide is installed."""
         self._releases = itertools.count(1)
 
     def start(self, replicas: int, protection: Protection = Protection.SPRINGTIDE) -> set[str]:
@@ -77,6 +79,8 @@ class ServingWorkload:
         scale_down["policies"][0]["periodSeconds"] = 2
         self.cluster.prometheus.scrape(objects.pop("PodMonitor"))
         config_map = manifests.config_map(self._identity, server)
+        patch = json.dumps(self.extra_patch)
+        patched = self.kubectl("patch", "--local", "-f", str(file), "--patch", patch, "-o", "json")
         self._apply(config_map, *objects.values(), json.loads(patched))
 
     def select_members(self) -> None:

@@ -7,9 +7,11 @@ from msgspec.structs import replace
 
 from springtide.replicas.engine.config import names_victims
 from springtide.replicas.engine.member_loads import member_loads
+from springtide.replicas.engine.members import number_members
 from springtide.replicas.engine.victim_choice import name_victims, removal_order, spare_victims
 from springtide.replicas.engine.victims import DeploymentPod
 from springtide.replicas.model.behavior import LEGACY
+from springtide.replicas.model.member import Member
 from springtide.replicas.model.policy import Validity
 from springtide.replicas.model.query_result import (
     QuerySucceeded,
@@ -84,3 +86,18 @@ def test_legacy_profile_keeps_its_ranks():
 
     assert names_victims(settings, has_ordinals=False)
     assert not names_victims(replace(settings, knobs=LEGACY), has_ordinals=False)
+
+
+def test_members_with_ranks_keep_theirs_and_departing_members_come_last():
+    new = Member(id=0, name="", started_ms=1, follows_victims=True)
+    members = [
+        replace(new, name="draining"),
+        replace(new, name="named", is_target=True),
+        replace(new, name="old", follows_victims=False),
+        Member(id=99, name="restarting"),
+    ]
+
+    numbered = number_members(members, {"draining", "named"})
+
+    indexes = {member.name: member.index for member in numbered}
+    assert indexes == {"old": 1, "named": 2, "restarting": 3, "draining": 4}

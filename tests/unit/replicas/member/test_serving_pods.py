@@ -149,6 +149,18 @@ async def test_victim_whose_sidecar_restarts_stays_until_its_session_ends():
         await workload.until(lambda: workload.pods == [other], timeout_s=45)
 
 
+async def test_drained_victim_leads_and_serves_if_the_other_pod_was_deleted_in_its_place():
+    async with served("Deployment", 2) as workload:
+        other, victim = hold_sessions(workload, 2, 0)
+        await workload.until(lambda: victim.cost < 0)
+
+        other.delete()
+        workload.scale(1)
+        workload.has_samples = False
+
+        await workload.until(lambda: victim.is_endpoint, timeout_s=10)
+
+
 async def test_pod_that_stays_down_is_the_victim():
     async with served("Deployment", 3) as workload:
         down, *others = hold_sessions(workload, 0, 3, 3)

@@ -14,6 +14,7 @@ from springtide.runtime.service import Listeners, Service, running_service
 
 BODIES_BYTES: Final = 1 << 20
 SIGTERM_WAIT_S: Final = 10.0
+MEMBERS_POLL_S: Final = 0.2
 
 
 class SidecarServer:
@@ -43,6 +44,7 @@ class SidecarServer:
                 self._application.run,
                 partial(self._application.probe, self._controller),
                 partial(self._application.count_requests, self._controller),
+                self._drain_if_deleted,
                 self._exit_after_drain,
             ],
         )
@@ -53,6 +55,22 @@ class SidecarServer:
             was_drained = await run_until_stopped(self._controller, grace_s=self._grace_s)
         self._log("stopped", was_drained=was_drained)
         return was_drained
+
+    async def _drain_if_deleted(self) -> None:
+        """Drain and exit if the pod was deleted while this process started.
+
+        Its hook was refused then, and as PID 1 without a handler it never received the SIGTERM.
+        """
+        own = None
+        while own is None:
+            await asyncio.sleep(MEMBERS_POLL_S)
+            snapshot = self._controller.snapshot()
+            own = next(
+                (member for member in snapshot.members if member.boot == snapshot.boot), None
+            )
+        if own.is_stopping and not snapshot.is_stopping:
+            await self._controller.stop(prestop=True)
+            self._handlers.exit_requested.set()
 
     async def _exit_after_drain(self) -> None:
         """Exit if the kubelet stopped only the application, as it does after a failed liveness probe.
