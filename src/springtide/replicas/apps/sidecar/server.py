@@ -68,7 +68,7 @@ class SidecarServer:
             own = next(
                 (member for member in snapshot.members if member.boot == snapshot.boot), None
             )
-        if own.is_stopping and not snapshot.is_stopping:
+        if own.is_stopping and not self._controller.snapshot().is_stopping:
             await self._controller.stop(prestop=True)
             self._handlers.exit_requested.set()
 
