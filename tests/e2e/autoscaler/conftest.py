@@ -15,3 +15,14 @@ def shared_sandbox(tmp_path_factory):
 def sandbox(shared_sandbox):
     yield shared_sandbox
     shared_sandbox.reset()
+
+
+@pytest.fixture
+def report(request, capsys):
+    """Return a function that prints a figure for the benchmarks, with the test's name."""
+
+    def show(outcome):
+        with capsys.disabled():
+            print(f"\n{request.node.name}: {outcome}")  # noqa: T201
+
+    return show

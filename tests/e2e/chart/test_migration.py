@@ -1,6 +1,5 @@
 """From HAMi to Springtide and back, by changing the image in HAMi's own chart."""
 
-import base64
 import os
 import signal
 
@@ -8,10 +7,10 @@ import pytest
 
 from tests.e2e.support.allocations import usage_from_annotations
 from tests.e2e.support.extender_process import shared_gpu_pod
+from tests.e2e.support.hami import CHART, HAMI, NAME, issue_certificate, needs_hami
 from tests.e2e.support.helm_cluster import (
     CORE,
     DEPLOYMENTS,
-    NAMESPACE,
     SCHEDULER,
     doctor,
     helm_cluster,
@@ -21,15 +20,7 @@ from tests.e2e.support.objects import PODS, phases
 from tests.support.fakes.kubernetes.live_fleet import gpu_node
 from tests.support.harness.polling import consistently, eventually
 
-HAMI, CHART = os.environ.get("HAMI_SCHEDULER"), os.environ.get("HAMI_CHART")
-pytestmark = [
-    pytest.mark.e2e,
-    pytest.mark.timeout(1200),
-    pytest.mark.skipif(
-        not (HAMI and CHART), reason="not applicable: needs HAMI_SCHEDULER and HAMI_CHART"
-    ),
-]
-NAME = "hami-scheduler"
+pytestmark = [pytest.mark.e2e, pytest.mark.timeout(1200), needs_hami]
 IMAGE = {"registry": "registry.invalid", "repository": "springtide", "tag": "1"}
 CAPACITY = 64
 """Four nodes with eight cards, each for two pods."""
@@ -61,19 +52,6 @@ def test_no_card_is_overbooked_with_pods_in_flight(planes):
         # HAMi binds one pod per node and backoff period, after up to 5 minutes for a leftover lock.
         eventually(lambda: bound_count(plane), lambda count: count == CAPACITY, timeout_s=600)
         consistently(lambda: bound_count(plane), lambda count: count == CAPACITY, for_s=5)
-
-
-def issue_certificate(cluster):
-    """Do the work of the chart's hook Jobs."""
-    pair = cluster.plane.authority.issue_cert(f"{NAME}.{NAMESPACE}.svc")
-    blobs = {"tls.crt": pair.cert_chain_pems[0], "tls.key": pair.private_key_pem}
-    data = {key: blob.bytes().decode() for key, blob in blobs.items()}
-    secret = {"metadata": {"name": f"{NAME}-tls"}, "stringData": data}
-    cluster.plane.create(f"{CORE}/secrets", secret)
-    path = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations/hami-webhook"
-    (hook,) = cluster.get(path)["webhooks"]
-    hook["clientConfig"]["caBundle"] = base64.b64encode(cluster.plane.ca_pem).decode()
-    cluster.patch(path, {"webhooks": [hook]})
 
 
 def start(cluster):

@@ -89,6 +89,17 @@ class HelmCluster:
             for probe in {"livenessProbe", "readinessProbe"} & container.keys():
                 self._wait(name, container, container[probe]["httpGet"])
 
+    def run_pod(self, pod, *, prefix="", scheduler=SCHEDULER):
+        """Run the containers of a pod that a controller has created, as `prefix` and their names."""
+        programs = {"springtide": [EXECUTABLE], "scheduler": scheduler}
+        name, spec = pod["metadata"]["name"], pod["spec"]
+        containers = [item | {"name": prefix + item["name"]} for item in spec["containers"]]
+        for container in containers:
+            self._run(name, spec, container, programs)
+        for container in containers:
+            if probe := container.get("readinessProbe"):
+                self._wait(name, container, probe["httpGet"])
+
     def run_new_pods(self):
         """Roll out the chart's new Deployments, and run the pod of `helm test` to its end."""
         pods = {pod["metadata"]["name"]: pod for pod in self.get(f"{self.core}/pods")["items"]}

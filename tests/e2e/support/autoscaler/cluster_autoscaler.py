@@ -14,6 +14,8 @@ from tests.support.harness.ports import free_port
 VARIABLE = "CLUSTER_AUTOSCALER"
 GRPC_VARIABLE = "EXTERNALGRPC_SERVER"
 NAME = "cluster-autoscaler"
+GROUP_NAME = "cluster-autoscaler.kwok.nodegroup/name"
+MAX_COUNT = "cluster-autoscaler.kwok.nodegroup/max-count"
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 POLICIES = "/apis/admissionregistration.k8s.io/v1/mutatingadmissionpolicies"
 BINDINGS = "/apis/admissionregistration.k8s.io/v1/mutatingadmissionpolicybindings"
@@ -47,10 +49,12 @@ def start_cluster_autoscaler(
 
 def configure_kwok_provider(plane, templates, *, label="pool", max_size=200, **nodes):
     """Create the provider's ConfigMaps, and return the environment that it needs."""
-    annotations = {"cluster-autoscaler.kwok.nodegroup/max-count": str(max_size)}
-    items = [
-        node | {"metadata": node["metadata"] | {"annotations": annotations}} for node in templates
-    ]
+    items = []
+    for node in templates:
+        own = node["metadata"].get("annotations", {})
+        annotations = {MAX_COUNT: str(max_size)}
+        annotations |= {key: own[key] for key in (GROUP_NAME, MAX_COUNT) if key in own}
+        items.append(node | {"metadata": node["metadata"] | {"annotations": annotations}})
     documents = {
         "templates": {"apiVersion": "v1", "kind": "List", "items": items},
         "config": {
@@ -121,8 +125,11 @@ def _kwok_provider_process(plane):
             plane.request("DELETE", path)
 
 
-def register_nodes_like_a_kubelet(plane):
-    """Make new nodes start unready and with a hostname label, whichever provider creates them."""
+def register_nodes_like_a_kubelet(plane, *patches):
+    """Make new nodes start unready and with a hostname label, whichever provider creates them.
+
+    `patches` are CEL expressions of more JSON patches.
+    """
     rule = {
         "apiGroups": [""],
         "apiVersions": ["v1"],
@@ -132,7 +139,10 @@ def register_nodes_like_a_kubelet(plane):
     spec = {
         "matchConstraints": {"resourceRules": [rule]},
         "reinvocationPolicy": "Never",
-        "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": REGISTRATION}}],
+        "mutations": [
+            {"patchType": "JSONPatch", "jsonPatch": {"expression": patch}}
+            for patch in (REGISTRATION, *patches)
+        ],
     }
     plane.create(POLICIES, {"metadata": {"name": "kubelet"}, "spec": spec})
     plane.create(BINDINGS, {"metadata": {"name": "kubelet"}, "spec": {"policyName": "kubelet"}})

@@ -12,9 +12,11 @@ from tests.e2e.support.autoscaler.addons import addon, install_crds
 POOLS = "/apis/karpenter.sh/v1/nodepools"
 CLAIMS = "/apis/karpenter.sh/v1/nodeclaims"
 INSTANCE_TYPE = "g6.6xlarge"
+RESOURCES = {"cpu": "24", "memory": "96Gi", "pods": "110"}
+REQUIREMENTS = {"kubernetes.io/arch": ["amd64"], "example.com/team": ["a", "b"]}
 
 
-def start_karpenter(plane, **environ):
+def start_karpenter(plane, *, type_name=INSTANCE_TYPE, resources=RESOURCES, **environ):
     program, crds = addon("karpenter")
     isolated = [sys.executable, isolate.__file__, str(plane.layout.ports.api)]
     if subprocess.run([*isolated, sys.executable, "-Sc", ""], check=False).returncode:
@@ -33,11 +35,11 @@ def start_karpenter(plane, **environ):
         {"key": "topology.kubernetes.io/zone", "operator": "In", "values": ["a"]},
     ]
     instance_type = {
-        "name": INSTANCE_TYPE,
+        "name": type_name,
         "offerings": [{"Price": 1, "Available": True, "Requirements": offered}],
         "architecture": "amd64",
         "operatingSystems": ["linux"],
-        "resources": {"cpu": "24", "memory": "96Gi", "pods": "110"},
+        "resources": resources,
     }
     types = plane.layout.file("instance-types.json")
     types.write_text(json.dumps([instance_type]))
@@ -48,13 +50,14 @@ def start_karpenter(plane, **environ):
     )
 
 
-def create_node_pool(plane, name, labels, *, node_class="default", **spec):
+def create_node_pool(
+    plane, name, labels, *, node_class="default", requirements=REQUIREMENTS, **spec
+):
     """Create a pool that removes empty nodes at once. Return the labels that select its group."""
     claim = {
         "nodeClassRef": {"group": "karpenter.kwok.sh", "kind": "KWOKNodeClass", "name": node_class},
         "requirements": [
-            {"key": "kubernetes.io/arch", "operator": "In", "values": ["amd64"]},
-            {"key": "example.com/team", "operator": "In", "values": ["a", "b"]},
+            {"key": key, "operator": "In", "values": values} for key, values in requirements.items()
         ],
     }
     spec |= {

@@ -93,7 +93,7 @@ class Sandbox:
     def delete_pods(self):
         self.plane.request("DELETE", PODS, {"gracePeriodSeconds": 0})
 
-    def reset(self):
+    def reset(self, node_selector=""):
         """Stop the autoscalers, remove what they have left, and check their logs."""
         logs = ""
         while self._autoscalers:
@@ -103,7 +103,7 @@ class Sandbox:
             self.plane.processes.log(name).write_text("")
         self.delete_pods()
         self.plane.request("DELETE", PLACEHOLDERS, {"gracePeriodSeconds": 0})
-        self.plane.request("DELETE", NODES)
+        self.plane.request("DELETE", f"{NODES}?labelSelector={node_selector}")
         for namespace in ("default", "kube-system"):
             self.plane.request("DELETE", f"/api/v1/namespaces/{namespace}/events")
         status = "/api/v1/namespaces/kube-system/configmaps"
@@ -144,13 +144,13 @@ def running_sandbox(folder, *, has_extender=True, stages=(), **plane_options):
 
 
 @contextmanager
-def simulated_plugins(sandbox):
-    """Register one L4 on each node with the label `simulated-plugin=l4`."""
-    decoded_input = decoded(device_profile("l4"))
+def simulated_plugins(sandbox, label="simulated-plugin", value="l4", device=None):
+    """Register one card on each node with this label: an L4, unless `device` overrides it."""
+    decoded_input = decoded(device_profile(value, device=device))
     plugins = SimulatedPlugins(
         sandbox.cluster,
-        "simulated-plugin",
-        {"l4": SimulatedDevices(decoded_input.profiles[0], 1)},
+        label,
+        {value: SimulatedDevices(decoded_input.profiles[0], 1)},
         families=families_of(decoded_input, PlacementPolicies()),
         log=lambda *_, **__: None,
     )

@@ -1,0 +1,189 @@
+"""A sandbox with a system node, in which each node with `gpu=on` has one T4 that two pods share."""
+
+import itertools
+import json
+import subprocess
+import time
+from contextlib import contextmanager
+from typing import NamedTuple
+
+from springtide.edge import cluster as api
+from tests.e2e.support.autoscaler.addons import by_name
+from tests.e2e.support.autoscaler.cluster_autoscaler import register_nodes_like_a_kubelet
+from tests.e2e.support.autoscaler.sandbox import WAIT_S, simulated_plugins
+from tests.e2e.support.extender_process import EXECUTABLE
+from tests.e2e.support.objects import NODES, a_pod, phases
+from tests.support.harness.polling import consistently, eventually
+
+GPU_ON = {"gpu": "on"}
+LINUX = {"kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64"}
+T4 = {"type": "NVIDIA-Tesla T4", "memoryMiB": 15_360}
+HALF_A_CARD = {"nvidia.com/gpu": "1", "nvidia.com/gpumem": "7000"}
+REPLICA_SETS = "/apis/apps/v1/namespaces/default/replicasets"
+SETTLE_S = 3
+"""Several scans of both autoscalers."""
+# A cloud's template has the GPU, but a node advertises none until its device plugin runs.
+WITHOUT_GPU = """has(object.status.capacity) && 'nvidia.com/gpu' in object.status.capacity ? [
+  JSONPatch{op: 'remove', path: '/status/capacity/nvidia.com~1gpu'},
+  JSONPatch{op: 'remove', path: '/status/allocatable/nvidia.com~1gpu'}
+] : []"""
+
+
+class Case(NamedTuple):
+    """`pods` arrive at a pool with `full_nodes`, and need `new_nodes`."""
+
+    full_nodes: int
+    pods: int
+    new_nodes: int
+
+    def __str__(self):
+        return f"{'warm' if self.full_nodes else 'zero'}+{self.pods}"
+
+
+WARM = (Case(1, 1, 1), Case(1, 10, 5))
+ZERO = (Case(0, 1, 1), Case(0, 8, 4))
+
+
+class Outcome(NamedTuple):
+    bought: int
+    pending: int
+    elapsed_s: float
+
+    def __str__(self):
+        return f"nodes bought {self.bought}, pods pending {self.pending}, {self.elapsed_s:.0f} s"
+
+
+class T4Cluster:
+    """`requests` is the collection through which Springtide asks the other autoscaler for nodes."""
+
+    def __init__(self, sandbox, provider, requests):
+        self.sandbox, self.plane = sandbox, sandbox.plane
+        self._provider, self._requests = provider, requests
+        self._numbers = itertools.count()
+
+    @property
+    def bought(self):
+        """Every GPU node that was created since the pool was filled, also if it is gone."""
+        return [name for name in self.sandbox.created if "system" not in name]
+
+    def start_springtide(self, *flags):
+        self.sandbox.start_autoscaler(f"--cloud-provider={self._provider}", *flags)
+
+    def springtide(self, *arguments):
+        """Run a command on the live cluster."""
+        command = [EXECUTABLE, *arguments, f"--kubeconfig={self.plane.kubeconfig('admin')}"]
+        return subprocess.run(
+            command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
+        )
+
+    def write_groups(self, *paths):
+        """Return a file with the unedited output of `springtide groups`."""
+        result = self.springtide("groups", *paths)
+        assert result.returncode == 0, result.stderr
+        path = self.plane.layout.file("groups.yaml")
+        path.write_text(result.stdout)
+        return path
+
+    def gpu_nodes(self):
+        return by_name(self.plane, f"{NODES}?labelSelector=gpu")
+
+    def requests(self):
+        return list(by_name(self.plane, self._requests))
+
+    def pending_pods(self):
+        return [name for name, phase in phases(self.plane).items() if phase == "Pending"]
+
+    def events(self, reason, source):
+        """Return a component's last message with this reason, by the name of its object."""
+        path = f"/api/v1/events?fieldSelector=reason={reason},source={source}"
+        events = self.plane.request("GET", path)["items"]
+        return {event["involvedObject"]["name"]: event["message"] for event in events}
+
+    def add_pods(self, count, *, cpu="10m"):
+        """Create pods that the other autoscaler is allowed to evict, and return how many there are now."""
+        total = len(phases(self.plane)) + count
+        name = f"app-{next(self._numbers)}"
+        template = {"metadata": {"labels": {"app": name}}, "spec": pod_spec(cpu)}
+        spec = {"replicas": count, "selector": {"matchLabels": {"app": name}}, "template": template}
+        self.plane.create(REPLICA_SETS, {"metadata": {"name": name}, "spec": spec})
+        eventually(lambda: phases(self.plane), lambda pods: len(pods) == total)
+        return total
+
+    def run_pods(self, count):
+        """Add pods, and wait until all run."""
+        start_s = time.monotonic()
+        self.sandbox.wait_for_pods(self.add_pods(count))
+        return self._settled_outcome(time.monotonic() - start_s)
+
+    def add_refused_pods(self, count, reason, source):
+        """Add pods, and wait until the other autoscaler has refused each for its GPU memory."""
+        start_s = time.monotonic()
+        self.add_pods(count)
+        pods = self.pending_pods()
+        eventually(
+            lambda: self.events(reason, source),
+            lambda events: all("nvidia.com/gpumem" in events.get(pod, "") for pod in pods),
+            timeout_s=WAIT_S,
+        )
+        return self._settled_outcome(time.monotonic() - start_s)
+
+    def end_pods(self):
+        self.plane.request("DELETE", REPLICA_SETS)
+        self.sandbox.wait_for_pods(0)
+
+    def scale_to_zero(self):
+        """End the pods, and wait until no GPU node and no request for one is left."""
+
+        def remains():
+            return [*self.gpu_nodes(), *self.requests()]
+
+        self.end_pods()
+        eventually(remains, lambda names: not names, timeout_s=WAIT_S)
+        consistently(remains, lambda names: not names, for_s=SETTLE_S)
+
+    def reset(self):
+        self.end_pods()
+        self.sandbox.reset(node_selector="gpu")
+
+    def _settled_outcome(self, elapsed_s):
+        bought = self.bought
+        consistently(lambda: self.bought, lambda names: names == bought, for_s=SETTLE_S)
+        return Outcome(len(bought), len(self.pending_pods()), elapsed_s)
+
+
+def pod_spec(cpu="10m"):
+    spec = a_pod("", limits=(HALF_A_CARD,))["spec"]
+    spec["containers"][0]["resources"]["requests"]["cpu"] = cpu
+    return spec
+
+
+@contextmanager
+def t4_nodes(sandbox, system_labels, *patches):
+    """Add the system node, and stand in for the kubelets and HAMi's device plugin."""
+    register_nodes_like_a_kubelet(sandbox.plane, WITHOUT_GPU, *patches)
+    amounts = {"cpu": "4", "memory": "15Gi", "pods": "30"}
+    node = {
+        "metadata": {"name": "system-0", "labels": LINUX | system_labels},
+        "spec": {"providerID": "example:///system-0"},
+        "status": {"capacity": amounts, "allocatable": amounts},
+    }
+    sandbox.plane.create(NODES, node)
+    with simulated_plugins(sandbox, "gpu", "on", T4):
+        yield
+
+
+@contextmanager
+def following(sandbox, resource, labels, on_added):
+    """Await `on_added` with the metadata of each new object that has these labels."""
+
+    async def on_event(event):
+        if isinstance(event, api.Added):
+            await on_added(event.record["metadata"])
+
+    typed = api.TypedResource(resource, lambda raw: json.loads(bytes(raw)))
+    scope = api.WatchScope(labels=labels)
+    watch = sandbox.loop.start(sandbox.cluster.follow(typed, on_event, scope=scope))
+    try:
+        yield
+    finally:
+        watch.cancel()
