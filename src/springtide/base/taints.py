@@ -15,6 +15,7 @@ NO_EXECUTE: Final = "NoExecute"
 PREFER_NO_SCHEDULE: Final = "PreferNoSchedule"
 BLOCKING_EFFECTS: Final = frozenset({NO_SCHEDULE, NO_EXECUTE})
 DELETION_TAINT: Final = "ToBeDeletedByClusterAutoscaler"
+SHUTDOWN_TAINT: Final = "node.cloudprovider.kubernetes.io/shutdown"
 CANDIDATE_TAINT: Final = "DeletionCandidateOfClusterAutoscaler"
 
 

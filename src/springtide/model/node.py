@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from springtide.base.taints import Taint
+from springtide.base.taints import SHUTDOWN_TAINT, Taint
 from springtide.model.resource_slices import ResourceSlice
 from springtide.model.resources import Resources
 
@@ -47,3 +47,8 @@ class Node(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     def is_ready(self) -> bool:
         """Return whether the node is Ready; one without conditions counts as ready."""
         return self.conditions.get("Ready", "True") == "True"
+
+    @property
+    def is_stopped(self) -> bool:
+        """Return whether its machine is switched off, as in AKS's scale-down mode Deallocate."""
+        return bool(self.taints) and any(taint.key == SHUTDOWN_TAINT for taint in self.taints)

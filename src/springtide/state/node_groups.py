@@ -115,7 +115,7 @@ def sized_groups(
                 members.append(node)
             else:
                 problems.append(_overlap_problem(node, first, group.name))
-        size = len(members) if group.size is None else group.size
+        size = sum(not node.is_stopped for node in members) if group.size is None else group.size
         ranked = _with_priority(group, decoded.priorities)
         if group.limits and group.node_pool and group.node_pool.instance_types:
             like = members[0] if members else group.template

@@ -26,21 +26,31 @@ STORED_BYTES_MAX: Final = 96 << 10
 
 
 class StoredTemplate(msgspec.Struct, frozen=True):
-    """A template node, and a digest of what described its group when it was learned."""
+    """A template node, and a digest of what described its group when it was learned.
+
+    `origin` names the copied node. On GKE, nothing else ties a pool to its instance group.
+    """
 
     source: str
     node: Node
+    origin: str = ""
 
 
-class _Entry(msgspec.Struct, frozen=True, kw_only=True):
+class _Entry(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     group: str
     source: str
     template: TemplateEntry
+    origin: str = ""
 
 
 def encode_templates(templates: Mapping[str, StoredTemplate]) -> str:
     entries = (
-        _Entry(group=name, source=stored.source, template=template_entry(stored.node))
+        _Entry(
+            group=name,
+            source=stored.source,
+            template=template_entry(stored.node),
+            origin=stored.origin,
+        )
         for name, stored in sorted(templates.items())
     )
     objects = tuple(map(msgspec.to_builtins, entries))
@@ -59,5 +69,5 @@ def decode_templates(text: str) -> dict[str, StoredTemplate]:
         group = GroupEntry(name=entry.group, max_size=0, template=entry.template)
         node = read_group(group, origin=origin).template
         assert node is not None
-        templates[entry.group] = StoredTemplate(entry.source, node)
+        templates[entry.group] = StoredTemplate(entry.source, node, entry.origin)
     return templates

@@ -61,7 +61,11 @@ async def test_nothing_changes_until_the_other_lease_has_been_idle_for_its_durat
     await cluster.run(60)
     assert cluster.targets["a"] > 1
     assert (cluster.tainted, cluster.status.writer) == (set(), "springtide")
-    assert set(cluster.store.list_objects(CONFIG_MAPS)[0]["data"]) == {"status", "groups"}
+    assert set(cluster.store.list_objects(CONFIG_MAPS)[0]["data"]) == {
+        "status",
+        "groups",
+        "templates",
+    }
 
 
 @pytest.mark.exhaustive

@@ -5,6 +5,7 @@ import json
 import yaml
 
 GPU = "nvidia.com/gpu"
+L4 = {"acceleratorType": "nvidia-l4", "acceleratorCount": "1"}
 
 
 def node(name, labels, *, gpus=1, cpu=8, hami_mib=0, annotations=(), **spec):
@@ -65,6 +66,40 @@ def eksctl(**group):
         "kind": "ClusterConfig",
         "managedNodeGroups": groups,
     }
+
+
+def gke(machine="g2-standard-8", zones="a", config=(), **fields):
+    accelerators = [L4] if machine.startswith("g2") else []
+    return {
+        "name": "gpu",
+        "config": {"machineType": machine, "accelerators": accelerators, **dict(config)},
+        "autoscaling": {"enabled": True, "maxNodeCount": 2},
+        "locations": list(zones),
+        **fields,
+    }
+
+
+def aks(**fields):
+    return {
+        "name": "gpu",
+        "vmSize": "standard_nc4as_t4_v3",
+        "provisioningState": "Succeeded",
+        "enableAutoScaling": True,
+        "maxCount": 2,
+        "nodeTaints": None,
+        **fields,
+    }
+
+
+def eks(**fields):
+    group = {
+        "nodegroupName": "gpu",
+        "nodegroupArn": "arn:aws:eks:us-east-1:111122223333:nodegroup/prod/gpu/1",
+        "scalingConfig": {"minSize": 0, "maxSize": 2, "desiredSize": 0},
+        "instanceTypes": ["g5.xlarge"],
+        "amiType": "AL2023_x86_64_NVIDIA",
+    }
+    return {"nodegroup": group | fields}
 
 
 def node_pool(*requirements, **spec):

@@ -133,13 +133,16 @@ class AutoscaledCluster:
             log=log,
             offload=inline,
         )
-        server = AutoscalerServer(self.context, lambda: nullcontext(self.cloud), election)
+        server = AutoscalerServer(self.context, lambda: self.open_provider(files, log), election)
 
         async def process():
             await asyncio.gather(informers.run(), server.run())
 
         self.process = asyncio.create_task(process())
         return self.process
+
+    def open_provider(self, _files, _log):
+        return nullcontext(self.cloud)
 
     def add_watched(self, obj):
         """Create the only object of a kind that is not watched otherwise."""
@@ -175,7 +178,9 @@ class AutoscaledCluster:
 
     @property
     def pending(self):
-        return [pod for pod in self.store.list_objects(POD_KIND) if "nodeName" not in pod["spec"]]
+        pods = self.store.list_objects(POD_KIND)
+        own = (pod for pod in pods if pod["metadata"]["namespace"] != "kube-system")
+        return [pod for pod in own if "nodeName" not in pod["spec"]]
 
     @property
     def tainted(self):
@@ -187,7 +192,7 @@ class AutoscaledCluster:
 
     @property
     def status(self):
-        (stored_status,) = self.store.list_objects(("", "configmaps"))
+        stored_status = self.store.list_objects(("", "configmaps"))[-1]
         return decode_status(stored_status["data"]["status"], "status")
 
     @property
@@ -205,7 +210,9 @@ class AutoscaledCluster:
     def replicate(self):
         pods = self.store.list_objects(POD_KIND)
         for app, (replicas, mib, annotations, spec) in self._workloads.items():
-            app_pods = [pod["metadata"] for pod in pods if pod["metadata"]["labels"]["app"] == app]
+            app_pods = [
+                pod["metadata"] for pod in pods if pod["metadata"]["labels"].get("app") == app
+            ]
             for metadata in app_pods[replicas:]:
                 self.store.delete(POD_KIND, "default", metadata["name"], {})
             taken = {metadata["name"] for metadata in app_pods}

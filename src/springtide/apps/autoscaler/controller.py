@@ -13,6 +13,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.capacity_buffers import CapacityBuffers
+from springtide.apps.autoscaler.companion_groups import CompanionGroups
 from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
 from springtide.apps.autoscaler.gang_release import GangRelease
 from springtide.apps.autoscaler.group_publisher import GroupPublisher
@@ -33,6 +34,7 @@ from springtide.apps.autoscaler.simulation import (
 from springtide.apps.autoscaler.status import StatusPublisher
 from springtide.apps.autoscaler.steering import Nominator, write_hints
 from springtide.apps.autoscaler.volcano_jobs import VolcanoJobs
+from springtide.edge.providers.karpenter import KarpenterProvider
 from springtide.edge.providers.placeholder import PlaceholderProvider
 from springtide.edge.providers.port import (
     CompanionProvider,
@@ -123,6 +125,9 @@ class AutoscalerController:
             wake=self._wake.set,
         )
         self._would_add: dict[str, int] = {}
+        self._companion_groups = None
+        if isinstance(provider, KarpenterProvider | PlaceholderProvider):
+            self._companion_groups = CompanionGroups(context, provider, self._nodes.stored)
 
     async def run(self) -> None:
         """Loop until `stop` is called: at each scan interval, and when a pod becomes unschedulable."""
@@ -216,6 +221,8 @@ class AutoscalerController:
         #    Stop before any write if another autoscaler has the groups: the taints are its own.
         await self._guard.poll()
         await self._restore()
+        if self._companion_groups is not None:
+            await self._companion_groups.refresh()
         await self._observe()
         if conflict := self._guard.conflict(self._registry.groups):
             return _pause(ErrorClass.CONFLICT, conflict)
@@ -257,6 +264,7 @@ class AutoscalerController:
         released = await self._release.reconcile(self._simulation, self._nodes.statuses)
         await self._scale_up(self._simulation.increases)
         await self._resizer.correct(self._simulation.corrections)
+        await self._resizer.withdraw_placeholders(self._simulation.unused)
         await self._nominator.reconcile(self._simulator.nominations)
 
         # 8. Scale down late, and not in a loop that scales up: the plan did not see those nodes.

@@ -9,11 +9,12 @@ from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.simulation import Simulation, SimulationInput
+from springtide.apps.autoscaler.stored_templates import with_device_annotations
 from springtide.base.selectors import Selector
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scaleup.quotas import NODES, CapacityQuota, shared_quotas
 from springtide.engine.templates.builder import NodeTemplate
-from springtide.engine.templates.device_profiles import PROFILE_ANNOTATION, profile_of
+from springtide.engine.templates.device_profiles import profile_of
 from springtide.engine.templates.sanitize import TRANSIENT_TAINTS
 from springtide.model.device_profile import DeviceProfile
 from springtide.model.disruption import ScaleDownSettings
@@ -116,23 +117,15 @@ class GroupPublisher:
             ignored_taints=tuple(dict.fromkeys((*group.ignored_taints, *TRANSIENT_TAINTS))),
             zero_or_max=group.is_zero_or_max,
             scale_up_blocked_by=sized.blocked_by.text if sized.blocked_by else "",
+            missing_device_plugin=group.missing_device_plugin,
         )
         homogeneity = {"homogeneity": str(group.homogeneity)} if group.homogeneity else {}
         template = self._template(node) if node else {}
         return msgspec.to_builtins(entry) | homogeneity | {"template": template}
 
     def _template(self, node: Node) -> Any:
-        # Other annotations may hold anything, and planning does not read them.
-        device_keys = {PROFILE_ANNOTATION} | {
-            key
-            for family in self._cache.families.values()
-            for registration in family.registrations()
-            for key in registration.annotations
-        }
-        annotations = {key: value for key, value in node.annotations.items() if key in device_keys}
-        return msgspec.to_builtins(
-            nodegroups.template_entry(replace(node, annotations=annotations))
-        )
+        node = with_device_annotations(node, self._cache.families)
+        return msgspec.to_builtins(nodegroups.template_entry(node))
 
     def _profiles(self, groups: Sequence[SizedGroup]) -> Iterator[dict[str, Any]]:
         """Yield the profiles of the templates, which may exist only in the autoscaler's files."""

@@ -1,5 +1,6 @@
 """Assigns nodes to the provider's groups, tracks their start-up, and builds the groups' templates."""
 
+import functools
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import islice
@@ -11,6 +12,7 @@ from msgspec.structs import replace
 
 from springtide.apps.autoscaler.settings import AutoscalerSettings
 from springtide.apps.autoscaler.stored_templates import TemplateStore
+from springtide.apps.groups.catalog_devices import CatalogDevices
 from springtide.base.taints import DELETION_TAINT, Taint
 from springtide.engine.autoscaler.readiness import (
     DeviceCheck,
@@ -37,6 +39,7 @@ from springtide.model.provider import InstanceState, ProviderGroup, ScaleUpFailu
 from springtide.model.resource_slices import ResourceSlice
 from springtide.state.cache import ClusterCache
 from springtide.state.node_groups import with_whole_slices
+from springtide.vendors.nvidia.config import FAMILY_NAME
 from springtide.wire.providers.groups import merge_template
 
 MISMATCH: Final = "deviceProfileMismatch"
@@ -49,8 +52,7 @@ UNEXPECTED_TAINT_S: Final = 300.0
 _CLOCK_SKEW_S: Final = 300.0
 _REJOIN_S: Final = 10.0
 """A younger Node has only been faster than the listing of its instance."""
-_SHUTDOWN_TAINT: Final = "node.cloudprovider.kubernetes.io/shutdown"
-_REQUEST_SCHEMES: Final = frozenset({"unlaunched", "nodeclaim"})
+_REQUEST_SCHEMES: Final = frozenset({"unlaunched", "nodeclaim", "placeholder"})
 """The providers' IDs of requests for which no machine exists."""
 _NO_ID_SCHEME: Final = "machine"
 """The ID of a Cluster API Machine to which the infrastructure has assigned none."""
@@ -96,6 +98,7 @@ class NodeTracker:
         self._inputs: object = None
         self._verified: set[str] = set()
         self._new: set[str] = set()
+        self._estimated: set[str] = set()
         self._failed: set[str] = set()
         self._initial_taints: dict[str, Sequence[Taint]] = {}
         self._learned: dict[str, tuple[object, NodeTemplate]] = {}
@@ -225,7 +228,7 @@ class NodeTracker:
             and template.origin not in self._cache.nodes
         ):
             del self._learned[group]
-            self.stored.retain(self.groups.keys() - {group})
+            self.stored.forget(group)
             self._inputs = None
 
     def _classify(self, groups: Sequence[ProviderGroup]) -> dict[str, list[Node]]:
@@ -247,7 +250,7 @@ class NodeTracker:
                 is_ready=is_initialized(node, self._settings.startup_taints),
                 is_deleted=_is_leaving(node) if group is None else not group,
                 is_suspended=node.conditions.get("Suspended") == "True"
-                or (group is None and _is_stopped(node)),
+                or (group is None and node.is_stopped),
             )
             if group and status.is_ready:
                 ready[group].append(node)
@@ -261,7 +264,9 @@ class NodeTracker:
         """Prefer verified nodes, then the last such template, the description, and any node."""
         objects = self._cache.objects
         configured = {entry.name: entry for entry in objects.groups}
-        described, samples, origins, variants = [], [], {}, {}
+        described, completed, samples, origins, variants = [], [], [], {}, {}
+        self._estimated = set()
+        catalog = functools.cache(self._catalog_devices)
         for provided in groups:
             entry = None if provided.is_configured else configured.get(provided.name)
             group = self._configure(provided.group, entry)
@@ -271,6 +276,12 @@ class NodeTracker:
             origin = group.template, group.profile, own_profile(group, objects.profiles)
             if provided.name in self._learned and self._learned[provided.name][0] != origin:
                 del self._learned[provided.name]
+            # A frozen group may lack its description, which would discard its stored template.
+            known = group if provided.is_frozen else self.stored.describe(group, objects.profiles)
+            if group.instance_type and not (
+                group.name in self.stored or group.name in self._learned
+            ):
+                known = self._estimate(known, catalog())
             usable = (
                 node
                 for node in ready[provided.name]
@@ -282,7 +293,7 @@ class NodeTracker:
             if group_samples := list(islice(usable, SAMPLES_MAX)):
                 origins[provided.name] = origin
                 self._find_lone_resources(group, group_samples)
-            elif group.template is None:
+            elif known.template is None:
                 group_samples = sorted(ready[provided.name], key=lambda node: node.created)[
                     :SAMPLES_MAX
                 ]
@@ -296,16 +307,11 @@ class NodeTracker:
                     and _has_accelerators(node)
                 ][:SAMPLES_MAX]
             samples += group_samples
-            described.append(
-                replace(group, node_names=frozenset(node.name for node in group_samples))
-            )
+            names = frozenset(node.name for node in group_samples)
+            described.append(replace(group, node_names=names))
+            completed.append(replace(known, node_names=names))
         self.groups = {}
         self.stored.retain([group.name for group in described])
-        # A frozen group may lack its description, which would discard its stored template.
-        completed = [
-            group if provided.is_frozen else self.stored.describe(group, objects.profiles)
-            for provided, group in zip(groups, described, strict=True)
-        ]
         for group, built in zip(
             described, self._cache.sized_groups(completed, samples), strict=True
         ):
@@ -314,12 +320,32 @@ class NodeTracker:
             if name in origins and isinstance(template, NodeTemplate):
                 learned = self._without_later_taints(template)
                 self._learned[name] = origins[name], learned
-                self.stored.learn(group, objects.profiles, learned.node)
+                self.stored.learn(group, objects.profiles, learned, self._cache.families)
             elif name in self._learned:
                 template = replace(self._learned[name][1], group=sized.group)
             if variants[name] and isinstance(template, NodeTemplate):
                 template = with_variants(template, [*variants[name], *template.variants])
             self.groups[name] = with_whole_slices(replace(sized, template=template))
+
+    def _catalog_devices(self) -> CatalogDevices | None:
+        cache = self._cache
+        if FAMILY_NAME not in cache.families:
+            return None
+        decoded = replace(
+            cache.objects, nodes=tuple(cache.nodes.values()), pods=tuple(cache.unbound.values())
+        )
+        return CatalogDevices(
+            decoded,
+            cache.families[FAMILY_NAME],
+            lambda node: cache.registered[node.name].get(FAMILY_NAME),
+        )
+
+    def _estimate(self, group: NodeGroup, catalog: CatalogDevices | None) -> NodeGroup:
+        """Give a group that has never had a node the HAMi devices that `plan` assumes."""
+        estimated = catalog.add(group) if catalog else group
+        if estimated is not group:
+            self._estimated.add(group.name)
+        return estimated
 
     def _find_lone_resources(self, group: NodeGroup, samples: Sequence[Node]) -> None:
         """Note the resources that only one node has shown. They may have been added by hand."""
@@ -380,6 +406,8 @@ class NodeTracker:
                 families=cache.families,
                 optional=self._optional(group),
             )
+            if profile is None and group in self._estimated:
+                check = replace(check, mismatch="")  # The first node corrects the estimate.
         if profile is not None and (ready_s := unix_s(node.ready_since)):
             deadline_s = min(deadline_s, ready_s + profile.registration_timeout_s)
         taint = self._taint_problem(node, sized) if is_new else ""
@@ -394,6 +422,9 @@ class NodeTracker:
         quarantines = profile is not None and profile.on_mismatch is OnMismatch.QUARANTINE
         is_fatal = bool(check.missing or (check.mismatch and quarantines))
         (self._failed if is_fatal else self._verified).add(node.uid)
+        if check.missing and group not in self._learned and _has_accelerators(node):
+            # Another plugin serves the node, so the stored devices are those of an earlier set-up.
+            self.stored.forget(group)
         if taint and not is_fatal:
             message = f"Node {node.name} of group {group} is unused: {taint}. Declare the taint."
             failure = ScaleUpFailure(code=UNEXPECTED_TAINT, message=message)
@@ -410,7 +441,7 @@ class NodeTracker:
     def _optional(self, group: str) -> set[str]:
         """Return the resources and DRA drivers of its template that a new node need not have."""
         lone = self._lone_resources.get(group, set())
-        return lone if group in self._learned else lone | self.stored.optional_drivers(group)
+        return lone if group in self._learned else lone | self.stored.optional(group)
 
     def _taint_problem(self, node: Node, sized: SizedGroup) -> str:
         """Describe an undeclared startup taint, which would cause a scale-up for each new node."""
@@ -443,10 +474,6 @@ def _has_accelerators(node: Node) -> bool:
 
 def _is_leaving(node: Node) -> bool:
     return bool(node.taints) and any(taint.key == DELETION_TAINT for taint in node.taints)
-
-
-def _is_stopped(node: Node) -> bool:
-    return bool(node.taints) and any(taint.key == _SHUTDOWN_TAINT for taint in node.taints)
 
 
 def _scheme(provider_id: str) -> str:

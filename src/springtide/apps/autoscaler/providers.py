@@ -20,15 +20,14 @@ from io import BytesIO
 from typing import Final, TypeVar
 
 import msgspec
-from msgspec.structs import replace
 
+from springtide.apps.autoscaler.companion_groups import listed_groups
 from springtide.apps.autoscaler.simulated_plugins import (
     SimulatedDevices,
     SimulatedPlugins,
     encode_registration,
 )
 from springtide.base.labels import is_subdomain, label_key_errors, label_value_errors
-from springtide.base.selectors import Operator
 from springtide.edge import kube
 from springtide.edge.cluster import (
     WatchScope,
@@ -37,14 +36,12 @@ from springtide.edge.files import read_one_document
 from springtide.edge.json_log import Log
 from springtide.edge.kube import KubeCluster
 from springtide.edge.providers.cluster_api import ClusterApiProvider, DiscoverySpec
-from springtide.edge.providers.companion import CompanionGroup
 from springtide.edge.providers.karpenter import KarpenterProvider
 from springtide.edge.providers.kwok import GROUP_LABEL, KwokProvider
 from springtide.edge.providers.placeholder import PlaceholderProvider
 from springtide.edge.providers.port import NodeGroupProvider
 from springtide.engine.templates.device_profiles import profile_of
 from springtide.model.node_group import NodeGroup
-from springtide.model.node_labels import INSTANCE_TYPE, KARPENTER_POOL
 from springtide.model.rejection import Rejection
 from springtide.state.inputs import InvalidInputError, families_of
 from springtide.state.registry import PlacementPolicies
@@ -241,17 +238,12 @@ def _configure_kwok(settings: ProviderSettings, files: DecodedInput) -> _Open:
     return start
 
 
-def _configure_karpenter(settings: ProviderSettings, files: DecodedInput) -> _Open:
-    groups = _companion_groups(settings, files)
-    for name, companion in groups.items():
-        template_labels = companion.group.template.labels if companion.group.template else {}
-        labels = dict(companion.labels)
-        for key in (KARPENTER_POOL, INSTANCE_TYPE):
-            if not labels.setdefault(key, template_labels.get(key, "")):
-                raise _group_error(companion.group, f"add {key} to nodeSelector.matchLabels.")
-        groups[name] = replace(companion, labels=labels)
+def _configure_karpenter(_settings: ProviderSettings, files: DecodedInput) -> _Open:
+    groups, warnings = listed_groups(files, for_karpenter=True)
 
     async def start(session: _Session) -> NodeGroupProvider:
+        for warning in warnings:
+            session.warn(warning)
         return KarpenterProvider(session.cluster, groups, session.warn)
 
     return start
@@ -263,10 +255,14 @@ def _configure_placeholder(settings: ProviderSettings, files: DecodedInput) -> _
         raise origin.error(("image",), "is empty; name a pause image or remove the field.")
     if config.priority_class_name and not is_subdomain(config.priority_class_name):
         raise origin.error(("priorityClassName",), "is invalid; use the name of a PriorityClass.")
-    groups = _companion_groups(settings, files)
+    groups, warnings = listed_groups(files, for_karpenter=False)
 
     async def start(session: _Session) -> NodeGroupProvider:
-        return PlaceholderProvider(session.cluster, groups, settings.namespace, config)
+        for warning in warnings:
+            session.warn(warning)
+        return PlaceholderProvider(
+            session.cluster, groups, settings.namespace, config, session.warn
+        )
 
     return start
 
@@ -290,18 +286,6 @@ def _file_groups(settings: ProviderSettings, files: DecodedInput) -> Sequence[No
             "'springtide groups' prints a starting point."
         )
     return files.groups
-
-
-def _companion_groups(settings: ProviderSettings, files: DecodedInput) -> dict[str, CompanionGroup]:
-    groups = {}
-    for group in _file_groups(settings, files):
-        requirements = group.selector.requirements if group.selector else ()
-        if {term.operator for term in requirements} != {Operator.EQUALS}:
-            raise _group_error(group, "select its nodes with nodeSelector.matchLabels only.")
-        labels = {term.key: term.values[0] for term in requirements}
-        # The other autoscaler maintains the minimum size.
-        groups[group.name] = CompanionGroup(replace(group, min_size=0), labels)
-    return groups
 
 
 def _group_error(group: NodeGroup, remedy: str) -> InvalidInputError:

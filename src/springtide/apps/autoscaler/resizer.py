@@ -5,7 +5,7 @@ got. The next listing shows it.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Final, TypeVar
 
 import msgspec
@@ -17,6 +17,7 @@ from springtide.apps.autoscaler.scale_down import OUTAGE_S_MAX, ScaleDownActuato
 from springtide.apps.autoscaler.simulation import GroupIncrease
 from springtide.base.formatting import pluralize
 from springtide.edge.cluster import ClusterError
+from springtide.edge.providers import placeholder
 from springtide.edge.providers.port import (
     NodeGroupProvider,
     ProviderError,
@@ -162,6 +163,20 @@ class GroupResizer:
         message = triggered_message([(step, group.group.max_size)])
         self._events.record_pods(TRIGGERED, message, increase.pods)
         return True
+
+    async def withdraw_placeholders(self, unused: Mapping[str, int]) -> None:
+        """Delete the newest placeholders, as far as no pod needs their groups' upcoming nodes."""
+        for name, count in unused.items():
+            group = self._registry.groups[name].provider_group
+            alive = group.alive
+            waiting = (i.id for i in group.instances if i.id.startswith(f"{placeholder.SCHEME}:"))
+            ids = [key for key in waiting if key in alive][-count:]
+            if ids and self._context.may_remove:
+                await call_provider(self._provider.delete_instances(group, ids))
+                self._writes.record_decrease(group, ids, self._now_s())
+                self._registry.register_scale_up(name, -len(ids), self._now_s())
+                message = f"Group {name}: no pod needs {pluralize(len(ids), 'requested node')}"
+                self._events.record("RevertedScaleUp", message)
 
     async def correct(self, corrections: Sequence[Correction]) -> None:
         """Raise the targets for late instances. The provider offers each of them only once."""

@@ -82,6 +82,8 @@ UNSEEN_S_MAX: Final = 300.0
 Reasons = Sequence[tuple[Sequence[Pod], str]]
 """Pods that get no node, and why."""
 
+_NO_GROUPS: Final = "The provider has no node groups. Check --nodes and the discovery flag."
+_NO_POOLS: Final = "No pool with devices is known. Pass the export of an empty one with --filename."
 _NO_PLAN: Final = ScaleUpPlan(
     on_existing=(), steps=(), unschedulable=(), group_rejections=(), sizes=()
 )
@@ -128,6 +130,8 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
 
     increases: Sequence[GroupIncrease] = ()
     corrections: Sequence[Correction] = ()
+    unused: Mapping[str, int] = {}
+    """How many upcoming nodes of each group the plan leaves empty."""
     unhelped: Reasons = ()
     hints: Sequence[tuple[Pod, str | None]] = ()
     unneeded: Mapping[str, str] = {}
@@ -345,6 +349,8 @@ class Simulator:
         return Simulation(
             hints=self._hints.patches(snapshot.pending),
             increases=_increases(result),
+            # A pod that is held back may be waiting for just such a node.
+            unused={} if loop.held else _unused(result, loop.inputs.groups),
             unhelped=[entry for entry in unhelped if not virtual_owner(entry[0][0])],
             stranded=_stranded(displaced, loop.state),
             expires_s=min(loop.expires_s, self.checker.deadline_s),
@@ -712,7 +718,13 @@ class Simulator:
         metrics = self._context.metrics
         problems = (*state.problems, *self._policy_problems)
         warnings = {f"{problem.object}: {problem.message}" for problem in problems}
-        warnings.update(_group_warnings(state.snapshot.groups, self._cache.objects.groups))
+        groups, entries = state.snapshot.groups, self._cache.objects.groups
+        if self._is_companion:
+            # Its provider has said why it leaves out an entry.
+            entries = tuple(entry for entry in entries if entry.name in inputs.provided)
+        if not groups:
+            warnings.add(_NO_POOLS if self._is_companion else _NO_GROUPS)
+        warnings.update(_group_warnings(groups, entries))
         for report in state.extenders.summarize().reports if self._cache.objects.scheduler else ():
             if report.treatment == "Called":
                 metrics.extender_calls.labels(report.extender).inc(report.calls)
@@ -736,8 +748,6 @@ def _never_fits(loop: _Loop, pods: Sequence[Pod]) -> bool:
 
 def _group_warnings(groups: Sequence[SizedGroup], entries: Sequence[NodeGroup]) -> Iterator[str]:
     provided = {sized.group.name: sized.group for sized in groups}
-    if not provided:
-        yield "The provider has no node groups. Check --nodes and the discovery flag."
     for sized in groups:
         if isinstance(sized.template, NodeTemplate) and sized.template.outliers:
             yield f"In group {sized.group.name}, {sized.template.outliers}."
@@ -783,6 +793,13 @@ def _increases(result: ScaleUpPlan) -> list[GroupIncrease]:
         )
         for name, served in pods.items()
     ]
+
+
+def _unused(result: ScaleUpPlan, groups: Sequence[SizedGroup]) -> dict[str, int]:
+    unused = Counter({sized.group.name: sized.upcoming for sized in groups})
+    for step in result.steps:
+        unused[step.group.name] -= step.size_after - step.size_before
+    return +unused
 
 
 def _driver_hint(rejections: Iterable[tuple[str, Rejection]], groups: Sequence[SizedGroup]) -> str:

@@ -1,19 +1,29 @@
-"""Keeps the templates that were learned from nodes with DRA devices across restarts.
+"""Keeps the templates that were learned from nodes with devices across restarts.
 
-No provider describes such devices in full, so a group at zero could otherwise never serve a claim
-that selects among them.
+No provider describes such devices in full, and in companion mode an empty pool may have no other
+description at all.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from springtide.base.resource_names import CPU
+from springtide.engine.autoscaler.readiness import extended_resources
 from springtide.engine.autoscaler.stored_hashes import is_template_source, template_source
+from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.scheduler.dra.node_copy import are_complete
-from springtide.model.accelerators import has_accelerators, is_accelerator_driver
+from springtide.engine.templates.builder import NodeTemplate
+from springtide.engine.templates.device_profiles import PROFILE_ANNOTATION
+from springtide.model.accelerators import (
+    accelerator_family,
+    has_accelerators,
+    is_accelerator_driver,
+)
 from springtide.model.device_profile import DeviceProfile
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
+from springtide.model.resources import Resources, lookup
 from springtide.model.template_devices import (
     accelerator_slices,
     is_estimated,
@@ -52,32 +62,78 @@ class TemplateStore:
             return group
         self._set(group.name, replace(stored, source=template_source(group, profiles)))
         node, slices = group.template, stored.node.device_slices
-        if node is None:
-            node = stored.node
+        if node is None or not lookup(node.capacity, CPU):
+            node = replace(stored.node, name=f"template-{group.name}")
         elif accelerator_slices(slices):
             node = with_dra_accelerators(node, slices)
         else:
-            node = replace(node, device_slices=slices)
+            node = _with_plugin_devices(node, stored.node)
         return replace(group, template=node)
 
-    def learn(self, group: NodeGroup, profiles: Sequence[DeviceProfile], node: Node) -> None:
+    def learn(
+        self,
+        group: NodeGroup,
+        profiles: Sequence[DeviceProfile],
+        template: NodeTemplate,
+        families: Mapping[str, DeviceFamily],
+    ) -> None:
         """Record the template that was copied from one of the group's nodes."""
+        node = with_device_annotations(template.node, families)
         slices = node.device_slices
-        # Only a description says whether a device plugin is HAMi's, whose devices are not stored.
-        uses_plugin = has_accelerators(node) and not accelerator_slices(slices)
-        if uses_plugin and not (slices and group.template):
-            self._set(group.name, None)
-        elif slices and are_complete(slices) and not is_estimated(slices):
-            node = replace(node, annotations={})
-            self._set(group.name, StoredTemplate(template_source(group, profiles), node))
+        if slices and (not are_complete(slices) or is_estimated(slices)):
+            return
+        if slices or template.inventories or has_accelerators(node):
+            source = template_source(group, profiles)
+            self._set(group.name, StoredTemplate(source, node, template.origin))
 
-    def optional_drivers(self, group: str) -> set[str]:
-        """Return the stored drivers that a new node may lack, because they may be uninstalled."""
-        slices = self._templates[group].node.device_slices if group in self._templates else ()
-        return {part.driver for part in slices if not is_accelerator_driver(part.driver)}
+    def forget(self, group: str) -> None:
+        self._set(group, None)
+
+    def nodes(self) -> Iterator[Node]:
+        """Yield the nodes that the templates were copied from, which may have left."""
+        for stored in self._templates.values():
+            yield replace(stored.node, name=stored.origin or stored.node.name)
+
+    def optional(self, group: str) -> set[str]:
+        """Return the stored drivers and resources that a new node may lack: they may be uninstalled."""
+        if group not in self._templates:
+            return set()
+        node = self._templates[group].node
+        drivers = {p.driver for p in node.device_slices if not is_accelerator_driver(p.driver)}
+        return drivers | {name for name in extended_resources(node) if not accelerator_family(name)}
+
+    def __contains__(self, group: str) -> bool:
+        return group in self._templates
 
     def _set(self, group: str, template: StoredTemplate | None) -> None:
         if self._templates.get(group) != template:
             self._templates.pop(group, None)
             self._templates |= {group: template} if template else {}
             self._text = None
+
+
+def with_device_annotations(node: Node, families: Mapping[str, DeviceFamily]) -> Node:
+    """Drop the other annotations. They may hold anything, and planning does not read them."""
+    keys = {PROFILE_ANNOTATION}
+    for family in families.values():
+        for registration in family.registrations():
+            keys.update(registration.annotations)
+    return replace(node, annotations={k: v for k, v in node.annotations.items() if k in keys})
+
+
+def _with_plugin_devices(described: Node, learned: Node) -> Node:
+    """Return the description with what device plugins and other agents have added to a node."""
+
+    def merged(own: Resources, other: Resources) -> Resources:
+        amounts = {name: amount for name, amount in own if not accelerator_family(name)}
+        amounts |= {name: amount for name, amount in other if accelerator_family(name)}
+        return tuple(sorted(amounts.items()))
+
+    return replace(
+        described,
+        labels={**learned.labels, **described.labels},
+        annotations={**described.annotations, **learned.annotations},
+        capacity=merged(described.capacity, learned.capacity),
+        allocatable=merged(described.allocatable, learned.allocatable),
+        device_slices=learned.device_slices,
+    )

@@ -1,11 +1,13 @@
 """Adds a HAMi device registration to catalog templates, in clusters whose GPUs HAMi manages."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import cached_property
 from typing import Final
 
 from msgspec.structs import replace
 
 from springtide.apps.groups.assumptions import Assumptions
+from springtide.apps.groups.device_plugins import DevicePlugins
 from springtide.base import quantity
 from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.scheduler.framework.requests import resource_names
@@ -14,7 +16,10 @@ from springtide.engine.templates.device_profiles import profile_of
 from springtide.model.device import Device, Inventory
 from springtide.model.device_profile import with_unknown_numa
 from springtide.model.node import Node
+from springtide.model.node_group import NodeGroup
 from springtide.model.node_labels import INSTANCE_TYPE
+from springtide.model.rejection import Rejection
+from springtide.model.template_devices import accelerator_slices
 from springtide.state.devices.models import HAMI_SCHEDULER
 from springtide.state.inputs import families_of
 from springtide.state.registry import PlacementPolicies
@@ -28,39 +33,84 @@ from springtide.wire.hami import register
 _DEFAULT_SLOTS: Final = 10
 _ESTIMATED: Final = "Node resources are estimated from the instance catalog"
 _SHARED: Final = "HAMi is assumed to manage the GPUs (a DeviceProfile gives exact values)"
+_NOT_SHARED: Final = "HAMi would not manage the GPUs of a new node, as {}"
 
 
 def add_catalog_devices(decoded: DecodedInput) -> DecodedInput:
-    """Return the input with devices on the templates of empty groups that have an `instanceType`."""
+    """Return the input with devices on the templates of the groups that have an `instanceType`."""
     family = families_of(decoded, PlacementPolicies())[FAMILY_NAME]
-    samples: dict[str, Device] = {}
-    has_plain_gpus = False
-    for node in sorted(decoded.nodes, key=lambda node: node.name):
-        inventory = family.inventory(node)
-        if isinstance(inventory, Inventory) and inventory.devices:
-            samples.setdefault(node.labels.get(INSTANCE_TYPE, ""), inventory.devices[0])
-        elif inventory is None and catalog.GPU in dict(node.capacity):
-            has_plain_gpus = True
-    has_hami = bool(samples) or _requests_hami(decoded, family)
-    assumptions = Assumptions()
-    groups = list(decoded.groups)
-    for index, group in enumerate(groups):
-        template = group.template
-        if not group.instance_type or template is None or group_nodes(group, decoded.nodes):
-            continue
-        instance = catalog.instance_type(group.instance_type)
-        assert instance is not None, "the group was validated"
-        assumptions.link(instance.name, [group.name])
-        assumptions.add(_ESTIMATED, instance.name)
-        is_shared = has_hami and (not has_plain_gpus or template.labels.get("gpu") == "on")
-        profile = profile_of(template, decoded.profiles, group_profile=group.profile)
+    devices = CatalogDevices(decoded, family, family.inventory)
+    groups = tuple(
+        devices.add(group, group_nodes(group, decoded.nodes)) if group.instance_type else group
+        for group in decoded.groups
+    )
+    return devices.assumptions.added_to(replace(decoded, groups=groups))
+
+
+class CatalogDevices:
+    """The GPUs that HAMi would register on a new node. `inventory` returns those of a running one."""
+
+    def __init__(
+        self,
+        decoded: DecodedInput,
+        family: DeviceFamily,
+        inventory: Callable[[Node], Inventory | Rejection | None],
+    ) -> None:
+        self.assumptions = Assumptions()
+        self._decoded = decoded
+        self._family = family
+        self._plugins = DevicePlugins(decoded)
+        self._samples: dict[str, Device] = {}
+        self._has_plain_gpus = False
+        for node in sorted(decoded.nodes, key=lambda node: node.name):
+            found = inventory(node)
+            if isinstance(found, Inventory) and found.devices:
+                self._samples.setdefault(node.labels.get(INSTANCE_TYPE, ""), found.devices[0])
+            elif found is None and not self._has_plain_gpus:
+                self._has_plain_gpus = catalog.GPU in dict(node.capacity)
+
+    def add(self, group: NodeGroup, members: Sequence[Node] = ()) -> NodeGroup:
+        """Return the group with a registration in its template, if HAMi manages its GPUs."""
+        template, instance = group.template, catalog.instance_type(group.instance_type)
+        if template is None or instance is None:
+            return group
+        if not members:
+            self.assumptions.link(instance.name, [group.name])
+            self.assumptions.add(_ESTIMATED, instance.name)
+        profile = profile_of(template, self._decoded.profiles, group_profile=group.profile)
         is_nvidia = instance.gpu_resource == catalog.GPU and instance.gpu_memory_mib
-        if is_nvidia and is_shared and profile is None and REGISTER not in template.annotations:
-            assumptions.add(_SHARED, instance.name)
-            groups[index] = replace(
-                group, template=_register(template, _devices(instance, samples))
-            )
-    return assumptions.added_to(replace(decoded, groups=tuple(groups)))
+        is_known = REGISTER in template.annotations or accelerator_slices(template.device_slices)
+        if not is_nvidia or is_known or profile is not None:
+            return group
+        if members:
+            # The template stands in for them while all are cordoned or stopped.
+            is_shared = any(REGISTER in node.annotations for node in members)
+        elif is_shared := self._is_shared(group.name, instance, template):
+            self.assumptions.add(_SHARED, instance.name)
+        if not is_shared:
+            return group
+        return replace(group, template=_register(template, _devices(instance, self._samples)))
+
+    def obstacle(self, instance: catalog.InstanceType, template: Node) -> str:
+        """Return what keeps HAMi's device plugin off a new node, or ''."""
+        plugins = self._plugins.of_hami(FAMILY_NAME)
+        return min((self._plugins.obstacle(d, instance, template) for d in plugins), default="")
+
+    def _is_shared(self, name: str, instance: catalog.InstanceType, template: Node) -> bool:
+        if obstacle := self.obstacle(instance, template):
+            self.assumptions.add(_NOT_SHARED.format(obstacle), name)
+            return False
+        if self._plugins.of_hami(FAMILY_NAME):
+            return True
+        is_labelled = template.labels.get("gpu") == "on"
+        # A server sees every DaemonSet, so a pod's request alone does not show it a plugin.
+        if not is_labelled and self._decoded.has_all_kinds and not self._samples:
+            return False
+        return (is_labelled or not self._has_plain_gpus) and self._has_hami
+
+    @cached_property
+    def _has_hami(self) -> bool:
+        return bool(self._samples) or _requests_hami(self._decoded, self._family)
 
 
 def _requests_hami(decoded: DecodedInput, family: DeviceFamily) -> bool:

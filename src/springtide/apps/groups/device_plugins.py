@@ -1,19 +1,22 @@
 """Checks that a device plugin would advertise the accelerators of an instance type."""
 
 import re
+from collections.abc import Mapping
 from typing import Final
 
 from springtide.apps.groups.membership import DiscoveredPool
 from springtide.apps.groups.variants import Variant
 from springtide.base.taints import Taint, first_untolerated
+from springtide.engine.devices.stock_plugins import hami_plugin_family_of
 from springtide.engine.scaleup.causes import format_terms
 from springtide.engine.templates.suitability import may_select
 from springtide.model.accelerators import DRIVER_RESOURCES, accelerator_family, is_plugin_name
 from springtide.model.node import Node
+from springtide.model.node_labels import INSTANCE_TYPE
 from springtide.model.workload import DaemonSet
 from springtide.wire import catalog
-from springtide.wire.config.nodegroups import TemplateEntry
 from springtide.wire.documents import DecodedInput
+from springtide.wire.pools.spec import PoolSpec
 
 _OPERATOR: Final = re.compile(r"gpu-operator|neuron-operator")
 _LABELERS: Final = {
@@ -55,20 +58,49 @@ class DevicePlugins:
         drivers = self._decoded.device_objects.classes.keys() & DRIVER_RESOURCES.keys()
         if any(accelerator_family(DRIVER_RESOURCES[driver]) == family for driver in drivers):
             return ""
-        plugins = [d for d in self._daemons if "plugin" in d.name and is_plugin_name(d.key, family)]
+        plugins = self._of_family(family)
         # Devices on a node prove that a plugin runs, whatever its name.
         if any(_advertises(n, family) for n in (pool.nodes if plugins else self._decoded.nodes)):
             return ""
-        obstacles = [self._obstacle(daemon, instance, template) for daemon in plugins]
+        taints = tuple(Taint(key=t.key, value=t.value, effect=t.effect) for t in template.taints)
+        node = Node(name="", labels=instance.labels(template.labels), taints=taints)
+        obstacles = [self.obstacle(daemon, instance, node) for daemon in plugins]
         return min(obstacles, default=f"no DaemonSet is a device plugin for {family}")
 
-    def _obstacle(
-        self, daemon: DaemonSet, instance: catalog.InstanceType, template: TemplateEntry
-    ) -> str:
+    def of_hami(self, family: str) -> list[DaemonSet]:
+        """Return HAMi's device plugins for a family."""
+        return [
+            daemon
+            for daemon in self._daemons
+            if hami_plugin_family_of(daemon.labels, daemon.name) == family
+        ]
+
+    def unset_label(self, spec: PoolSpec, node: Node, family: str) -> str:
+        """Return why HAMi's plugin, which runs on this node, would not run on the pool's next, or ''."""
+        labels = _without_manual_labels(spec, node)
+        reason = ""
+        for daemon in self.of_hami(family):
+            if may_select(daemon.spec, labels, lambda _: False):
+                return ""
+            if may_select(daemon.spec, node.labels, lambda _: False):
+                reason = f"{_requirement(daemon, labels)}, which pool {spec.name} does not set"
+        return reason
+
+    def runs_stock_plugin(self, spec: PoolSpec, node: Node, family: str) -> bool:
+        """Return whether the vendor's own plugin would run on the next node like this one."""
+        labels, hami = _without_manual_labels(spec, node), self.of_hami(family)
+        return any(
+            daemon not in hami and may_select(daemon.spec, labels, lambda _: False)
+            for daemon in self._of_family(family)
+        )
+
+    def _of_family(self, family: str) -> list[DaemonSet]:
+        return [d for d in self._daemons if "plugin" in d.name and is_plugin_name(d.key, family)]
+
+    def obstacle(self, daemon: DaemonSet, instance: catalog.InstanceType, node: Node) -> str:
         """Return what keeps a DaemonSet off a new node, or ''."""
-        spec, labels = daemon.spec, instance.labels(template.labels)
-        taints = [Taint(key=t.key, value=t.value, effect=t.effect) for t in template.taints]
-        if (index := first_untolerated(taints, spec.tolerations)) is not None:
+        labels, taints = node.labels, node.taints
+        if (index := first_untolerated(taints, daemon.spec.tolerations)) is not None:
             return f"DaemonSet {daemon.key} does not tolerate its taint {taints[index].key}"
 
         def is_unknown(key: str) -> bool:
@@ -76,13 +108,24 @@ class DevicePlugins:
                 return key not in labels and key.startswith(self._added_prefixes)
             return key not in labels and instance.may_have_label(key)
 
-        if may_select(spec, labels, is_unknown):
-            return ""
-        lacking = (
-            f"{key}={value}" for key, value in spec.node_selector if labels.get(key) != value
-        )
-        selector = ", ".join(lacking) or format_terms(spec.required_node_terms or ())
-        return f"DaemonSet {daemon.key} requires {selector}"
+        return "" if may_select(daemon.spec, labels, is_unknown) else _requirement(daemon, labels)
+
+
+def _without_manual_labels(spec: PoolSpec, node: Node) -> dict[str, str]:
+    """HAMi's instructions label nodes with kubectl, which reaches no later node."""
+    defined = {*spec.template.labels, *(term.key for term in spec.requirements)}
+    # A label with a prefix may come from the cloud or an agent.
+    manual = {key for key in node.labels if "/" not in key and key not in defined}
+    if instance := catalog.instance_type(node.labels.get(INSTANCE_TYPE, "")):
+        manual -= {*instance.labels({}), *filter(instance.may_have_label, manual)}
+    return {key: value for key, value in node.labels.items() if key not in manual}
+
+
+def _requirement(daemon: DaemonSet, labels: Mapping[str, str]) -> str:
+    spec = daemon.spec
+    lacking = (f"{key}={value}" for key, value in spec.node_selector if labels.get(key) != value)
+    selector = ", ".join(lacking) or format_terms(spec.required_node_terms or ())
+    return f"DaemonSet {daemon.key} requires {selector}"
 
 
 def _advertises(node: Node, family: str) -> bool:

@@ -13,12 +13,13 @@ from msgspec.structs import replace
 from springtide.apps.groups import assumptions, karpenter
 from springtide.apps.groups.membership import DiscoveredPool, assign_nodes, exact_selector
 from springtide.apps.groups.pool_status import blocker, pool_statuses, zonal_statuses
-from springtide.apps.groups.variants import Variant, homogeneity, running_variants
+from springtide.apps.groups.variants import Variant, homogeneity, running_variants, selected_labels
 from springtide.base.suggestions import closest_match
 from springtide.engine.scaleup.quotas import NODES
 from springtide.engine.templates.sanitize import TRANSIENT_TAINTS
 from springtide.engine.templates.suitability import required_values
 from springtide.model.assumption import Assumption
+from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup, is_multi_host_tpu
 from springtide.model.node_labels import KARPENTER_CAPACITY_TYPE, RESERVED, ZONE
 from springtide.model.problem import InputProblem
@@ -60,8 +61,11 @@ class DiscoveredGroups(msgspec.Struct, frozen=True, kw_only=True):
         return tuple(replace(group, is_discovered=True) for group in groups)
 
 
-def discover(decoded: DecodedInput, *, label: str = "") -> DiscoveredGroups:
-    """Discover node groups, by `label` first. Raises `InvalidInputError` if no node has it."""
+def discover(decoded: DecodedInput, *, label: str = "", for_file: bool = False) -> DiscoveredGroups:
+    """Discover node groups, by `label` first. Raises `InvalidInputError` if no node has it.
+
+    Groups `for_file` also serve when today's nodes and pods have gone.
+    """
     if label and not any(node.labels.get(label) for node in decoded.nodes):
         close = closest_match(
             label, sorted({key for node in decoded.nodes for key in node.labels} - {label})
@@ -70,13 +74,14 @@ def discover(decoded: DecodedInput, *, label: str = "") -> DiscoveredGroups:
         raise InvalidInputError(
             f"--group-by-label {label}: no node has a value for this label. {remedy}"
         )
+    builder = _FileBuilder if for_file else DocumentBuilder
     if not decoded.pool_objects:
-        return _DocumentBuilder(decoded, label).build((), ())
+        return builder(decoded, label).build((), ())
     from springtide.wire.pools.definitions import PoolDefinitions  # noqa: PLC0415
 
     definitions = PoolDefinitions(decoded.pool_objects)
     specs = [*definitions.specs.values(), *_selected_pools(definitions.auto_provisioned, decoded)]
-    built = _DocumentBuilder(decoded, label, definitions.limits).build(
+    built = builder(decoded, label, definitions.limits).build(
         specs, [*definitions.statuses.values()]
     )
     return replace(
@@ -97,7 +102,7 @@ def _selected_pools(specs: Sequence[PoolSpec], decoded: DecodedInput) -> list[Po
     ]
 
 
-class _DocumentBuilder:
+class DocumentBuilder:
     """Turns each pool into node groups and the limits that they share."""
 
     def __init__(
@@ -113,14 +118,14 @@ class _DocumentBuilder:
         self._node_pools: dict[str, NodePoolEntry] = {}
 
     def build(self, specs: Sequence[PoolSpec], statuses: Sequence[GroupStatus]) -> DiscoveredGroups:
-        pools = assign_nodes(self._nodes, specs, self._label, self._assumptions)
+        pools = self._pools(specs, statuses)
         unmatched = set(statuses)
         for pool in pools:
             matched = pool_statuses(pool, statuses)
             unmatched -= set(matched)
             self._apply_status(pool, matched)
             known = len(self._groups)
-            self._add_pool(pool, matched)
+            self._add_pool(pool, self._variants(pool), matched)
             self._assumptions.link(pool.spec.name, list(self._groups)[known:])
         for status in sorted(unmatched, key=lambda status: status.name):
             name = status.pool_name.rpartition("/")[2]
@@ -157,6 +162,15 @@ class _DocumentBuilder:
 
         return DevicePlugins(self._decoded)
 
+    @cached_property
+    def _selected(self) -> Mapping[str, set[str]]:
+        return selected_labels(self._decoded)
+
+    def _pools(
+        self, specs: Sequence[PoolSpec], _statuses: Sequence[GroupStatus], /
+    ) -> list[DiscoveredPool]:
+        return assign_nodes(self._nodes, specs, self._label, self._assumptions)
+
     def _apply_status(self, pool: DiscoveredPool, statuses: Sequence[GroupStatus]) -> None:
         """Override the sizes of the definition with those that Cluster Autoscaler enforces."""
         if not statuses:
@@ -167,19 +181,34 @@ class _DocumentBuilder:
             max_size=sum(status.health.max_size for status in statuses),
         )
 
-    def _add_pool(self, pool: DiscoveredPool, statuses: Sequence[GroupStatus]) -> None:
-        spec = pool.spec
-        variants = running_variants(pool, self._families)
+    def _running(self, pool: DiscoveredPool) -> list[Variant]:
+        # A pod that needs a certain zone may well get it, after some tries.
+        by_zone = not pool.chooses_zone or ZONE in self._selected
+        return running_variants(pool, self._families, by_zone=by_zone)
+
+    def _variants(self, pool: DiscoveredPool) -> list[Variant]:
+        spec, variants = pool.spec, self._running(pool)
         if spec.chooses_type or not variants or _zones_without(spec, variants):
-            allowed = [variant for variant in variants if not _is_closed(variant, spec)]
+            allowed = [variant for variant in variants if not is_closed(variant, spec)]
             variants += self._offerings.variants(pool, allowed)
+        return variants
+
+    def _names(
+        self, pool: DiscoveredPool, variants: Sequence[Variant]
+    ) -> Iterator[tuple[Variant, dict[str, str], str]]:
+        return _name_variants(pool.spec.name, variants)
+
+    def _add_pool(
+        self, pool: DiscoveredPool, variants: Sequence[Variant], statuses: Sequence[GroupStatus]
+    ) -> None:
+        spec = pool.spec
         for statement in _statements(pool, variants, self._label):
             self._assumptions.add(statement, spec.name)
         node_pool = self._add_node_pool(spec)
         base = dict([spec.label]) if spec.label else {}
         labeled = [node for node in self._nodes if base.items() <= node.labels.items()]
         zones = Counter(variant.labels.get(ZONE) for variant in variants)
-        for variant, labels, name in _name_variants(spec.name, variants):
+        for variant, labels, name in self._names(pool, variants):
             selector = exact_selector(base | labels, variant.nodes, labeled) if base else None
             entry = self._entry(self._unique(name), pool, variant, selector, statuses)
             expected = karpenter.expected_capacity(spec, variant) if node_pool else {}
@@ -274,10 +303,36 @@ class _DocumentBuilder:
             scale_up_blocked_by=blocker(spec, statuses, nodes, variant.labels.get(ZONE, "")),
             instance_type=variant.instance_type,
             template=variant.template or (TemplateEntry(labels=fixed) if fixed else None),
-            missing_device_plugin=self._plugins.missing(pool, variant)
-            if variant.instance_type
-            else "",
+            missing_device_plugin=self._missing_plugin(pool, variant),
         )
+
+    def _missing_plugin(self, pool: DiscoveredPool, variant: Variant) -> str:
+        # Only a pool's definition tells its own labels from those that were set by hand.
+        if pool.spec.label and pool.spec.label in pool.spec.template.labels.items():
+            for node in variant.nodes or pool.nodes:
+                if family := self._hami_family(node):
+                    return self._unset_label(pool, node, family)
+        if variant.instance_type and not variant.nodes:
+            return self._plugins.missing(pool, variant)
+        return ""
+
+    def _unset_label(self, pool: DiscoveredPool, node: Node, family: str) -> str:
+        if self._plugins.runs_stock_plugin(pool.spec, node, family):
+            return ""  # A new node would serve the pods that need whole devices.
+        return self._plugins.unset_label(pool.spec, node, family)
+
+    def _hami_family(self, node: Node) -> str:
+        """Return the family of the devices that a node has registered with HAMi, or ''."""
+        return next((family for key, family in self._registers if key in node.annotations), "")
+
+    @cached_property
+    def _registers(self) -> list[tuple[str, str]]:
+        return [
+            (kind.annotations[0], name)
+            for name, family in self._families.items()
+            for kind in family.registrations()
+            if kind.annotations
+        ]
 
     def _unique(self, name: str) -> str:
         unique, number = name, 1
@@ -285,6 +340,14 @@ class _DocumentBuilder:
             number += 1
             unique = f"{name}-{number}"
         return unique
+
+
+class _FileBuilder(DocumentBuilder):
+    def _running(self, pool: DiscoveredPool) -> list[Variant]:
+        return [
+            self._offerings.described(pool.spec, v, has_hami=any(map(self._hami_family, v.nodes)))
+            for v in running_variants(pool, self._families, by_zone=not pool.chooses_zone)
+        ]
 
 
 def _statements(pool: DiscoveredPool, variants: Sequence[Variant], label: str) -> Iterator[str]:
@@ -334,7 +397,7 @@ def _name_variants(
 
 def _max_size(pool: DiscoveredPool, variant: Variant, statuses: Sequence[GroupStatus]) -> int:
     size = len(variant.nodes)
-    if _is_closed(variant, pool.spec):
+    if is_closed(variant, pool.spec):
         return size
     if variant.slice_hosts:
         return variant.slice_hosts
@@ -369,7 +432,7 @@ def _zones_without(spec: PoolSpec, variants: Sequence[Variant]) -> list[str]:
     return sorted(set(spec.listed(ZONE)) - covered)
 
 
-def _is_closed(variant: Variant, spec: PoolSpec) -> bool:
+def is_closed(variant: Variant, spec: PoolSpec) -> bool:
     """Return whether the pool's next node cannot be relied on to be like these."""
     if _is_drifted(variant, spec):
         return True

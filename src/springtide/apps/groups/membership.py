@@ -37,6 +37,15 @@ class DiscoveredPool(msgspec.Struct):
         """Return whether a provider creates the nodes from one template."""
         return self.spec.label is None or self.spec.label[0] in node_labels.POOL_LABELS
 
+    @property
+    def chooses_zone(self) -> bool:
+        """Return whether the pool is one scaling group, whose cloud picks each node's zone.
+
+        GKE has an instance group for each zone, and Karpenter launches where it is asked to.
+        """
+        is_gke = self.spec.label is not None and self.spec.label[0] == node_labels.GKE_POOL
+        return self.is_managed and not (is_gke or self.is_karpenter)
+
 
 def assign_nodes(
     nodes: Sequence[Node], specs: Collection[PoolSpec], label: str, assumptions: Assumptions

@@ -6,7 +6,7 @@ that differ in size, or in a label that a pending pod depends on, become node gr
 
 import math
 from collections import Counter, defaultdict
-from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from itertools import count, islice, product
 from typing import Final
 
@@ -16,22 +16,23 @@ from springtide.apps.groups import node_setup
 from springtide.apps.groups.assumptions import ON_DEMAND, TOLERATED, Assumptions
 from springtide.apps.groups.karpenter import is_offered, overlay_capacity
 from springtide.apps.groups.membership import DiscoveredPool
-from springtide.apps.groups.variants import Variant
+from springtide.apps.groups.variants import Variant, selected_labels
 from springtide.base.resource_names import CPU, MEMORY, PODS
 from springtide.base.selectors import Operator, Requirement
 from springtide.base.taints import Taint, first_untolerated
 from springtide.engine.scheduler.framework.requests import resource_names
+from springtide.engine.templates.sanitize import TRANSIENT_TAINTS, sanitize_node
 from springtide.model.accelerators import accelerator_family
 from springtide.model.node import Node
 from springtide.model.node_group import TPU, tpu_slice_hosts
 from springtide.model.node_labels import (
-    AKS_PRIORITY,
     ARCH,
     EKS_COMPUTE_TYPE,
     GKE_COMPUTE_CLASS,
     GKE_POOL,
     GKE_PROVISIONING,
     GKE_TPU_TOPOLOGY,
+    HAMI_LABELS,
     INSTANCE_TYPE,
     KARPENTER_CAPACITY_TYPE,
     KARPENTER_POOL,
@@ -40,10 +41,9 @@ from springtide.model.node_labels import (
     RESERVED,
     ZONE,
 )
-from springtide.model.pod import PodSpec
 from springtide.wire import catalog
 from springtide.wire.catalog.prices import list_price
-from springtide.wire.config.nodegroups import TaintEntry, TemplateEntry
+from springtide.wire.config.nodegroups import TaintEntry, TemplateEntry, template_entry
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.platforms import AUTO_CREATED_POOL_PREFIX
 from springtide.wire.pools.spec import PoolSpec
@@ -66,7 +66,7 @@ class Offerings:
         self._pending = Counter(
             pod.spec for pod in (*decoded.pods, *decoded.manifests) if not pod.node_name
         )
-        self._selected = _selected_labels(self._pending, has_claims=bool(decoded.storage.claims))
+        self._selected = selected_labels(decoded)
         self._requested = {name for spec in self._pending for name in resource_names(spec)}
         self._has_device_claims = any(spec.device_claims for spec in self._pending)
         self._locations = {
@@ -94,6 +94,18 @@ class Offerings:
             for variant in self._variants(rule, (), created):
                 ranked = replace(variant, priority=rule.priority)
                 yield from self._slices(spec, ranked, numbers) if ranked.slice_hosts else [ranked]
+
+    def described(self, spec: PoolSpec, variant: Variant, *, has_hami: bool) -> Variant:
+        """Return a running variant with what describes its next node once it has none."""
+        node = variant.nodes[0]
+        instance = catalog.instance_type(variant.labels.get(INSTANCE_TYPE, ""))
+        if instance is None or not (has_hami or _has_catalog_devices(node, instance)):
+            return variant
+        if spec.cloud:
+            template = self._new_node(spec, instance, spec.template, variant.labels)
+        else:
+            template = _seen_template(spec, variant)
+        return replace(variant, instance_type=instance.name, template=template)
 
     def _variants(
         self, spec: PoolSpec, members: Sequence[Node], samples: Sequence[Node]
@@ -273,14 +285,18 @@ class Offerings:
     def _is_split_by(self, spec: PoolSpec, key: str) -> bool:
         return key in self._selected or (key == ZONE and (spec.is_zonal or bool(spec.reservations)))
 
+    def zones(self, spec: PoolSpec) -> list[str]:
+        """Return the zones that a pool's definition names."""
+        if not spec.zone_numbers:
+            return list(spec.listed(ZONE))
+        regions = self._locations[REGION][:1]
+        return [f"{region}-{n}" for region in regions for n in sorted(spec.zone_numbers)]
+
     def _combinations(self, spec: PoolSpec) -> list[dict[str, str]]:
         """Return the combinations of the labels that do not depend on the instance type."""
         choices = {key: values for key, values in self._locations.items() if values}
         if spec.zone_numbers:
-            regions = self._locations[REGION][:1]
-            choices[ZONE] = [
-                f"{region}-{n}" for region in regions for n in sorted(spec.zone_numbers)
-            ]
+            choices[ZONE] = self.zones(spec)
         if spec.has_unknown_zones or not choices.get(ZONE):
             choices.pop(ZONE, None)
         if KARPENTER_POOL in spec.template.labels:
@@ -305,6 +321,30 @@ class Offerings:
             statement = f"Only {_COMBINATIONS_MAX} combinations of zones and labels are evaluated"
             self._assumptions.add(statement, spec.name)
         return combinations[:_COMBINATIONS_MAX]
+
+
+def _has_catalog_devices(node: Node, instance: catalog.InstanceType) -> bool:
+    """Return False for a node with partitions or time slices, which its type does not tell of."""
+    listed = {name: int(n) for name, n in instance.capacity().items() if accelerator_family(name)}
+    return listed == {
+        name: amount.value()
+        for name, amount in node.capacity
+        if amount.nano and accelerator_family(name)
+    }
+
+
+def _seen_template(spec: PoolSpec, variant: Variant) -> TemplateEntry:
+    """Add the taints and HAMi's labels that all nodes have to what the pool defines."""
+    nodes = variant.nodes
+    labels = {
+        key: value for key, value in HAMI_LABELS if all(n.labels.get(key) == value for n in nodes)
+    }
+    sample = sanitize_node(nodes[0], "", ignored_taints=(*TRANSIENT_TAINTS, *spec.startup_taints))
+    shared = tuple(taint for taint in sample.taints if all(taint in n.taints for n in nodes))
+    return TemplateEntry(
+        labels={**labels, **variant.labels, **spec.template.labels},
+        taints=template_entry(Node(name="", taints=shared)).taints,
+    )
 
 
 def _may_be_chosen(instance: catalog.InstanceType, spec: PoolSpec) -> bool:
@@ -365,27 +405,3 @@ def _preference(instance: catalog.InstanceType) -> tuple[object, ...]:
         list_price(instance.name) or math.inf,
         instance.cpus,
     )
-
-
-def _selected_labels(specs: Iterable[PodSpec], *, has_claims: bool) -> Mapping[str, set[str]]:
-    """Return the node label keys that unscheduled pods depend on, with the values they name."""
-    selected: defaultdict[str, set[str]] = defaultdict(set)
-    for spec in specs:
-        for key, value in spec.node_selector:
-            selected[key].add(value)
-        for term in spec.required_node_terms or ():
-            for expression in term.expressions:
-                selected[expression.key].update(expression.values)
-        rules = spec.neighbours
-        keys = [term.topology_key for term in (*rules.affinity, *rules.anti_affinity)]
-        keys += [term.topology_key for term in rules.spread if term.is_hard]
-        if spec.volumes and has_claims:
-            keys.append(ZONE)
-        for key in keys:
-            selected.setdefault(key, set())
-    # Each cloud's CSI driver has a label of its own for the zone.
-    if any(key.endswith("/zone") for key in selected):
-        selected.setdefault(ZONE, set())
-    if AKS_PRIORITY in selected:
-        selected.setdefault(KARPENTER_CAPACITY_TYPE, set())
-    return dict(selected)

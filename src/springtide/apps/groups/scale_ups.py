@@ -274,7 +274,8 @@ class _Autoscaler:
     def status(self, group: NodeGroup) -> ScaleUpStatus:
         statuses = self._statuses.get(group.name, ())
         is_own = all(self._sharing[status] == 1 for status in statuses)
-        requested = self._requested(statuses, len(self._members[group.name])) if is_own else 0
+        running = sum(not node.is_stopped for node in self._members[group.name])
+        requested = self._requested(statuses, running) if is_own else 0
         for document in self._documents if group.scale_up_blocked_by and not self._is_stale else ():
             if backoff := document.backoffs.get(group.name):
                 error = ": ".join(filter(None, (backoff.error_code, backoff.error_message)))

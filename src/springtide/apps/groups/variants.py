@@ -12,8 +12,16 @@ from springtide.engine.templates.sanitize import TRANSIENT_TAINTS, sanitize_node
 from springtide.model.device import Inventory
 from springtide.model.device_profile import Homogeneity
 from springtide.model.node import Node
-from springtide.model.node_labels import ARCH, GPU_PRODUCT, VARIANT_LABELS
+from springtide.model.node_labels import (
+    AKS_PRIORITY,
+    ARCH,
+    GPU_PRODUCT,
+    KARPENTER_CAPACITY_TYPE,
+    VARIANT_LABELS,
+    ZONE,
+)
 from springtide.wire.config.nodegroups import TemplateEntry
+from springtide.wire.documents import DecodedInput
 
 
 class Variant(msgspec.Struct, frozen=True, kw_only=True):
@@ -30,10 +38,12 @@ class Variant(msgspec.Struct, frozen=True, kw_only=True):
     slice_hosts: int = 0
 
 
-def running_variants(pool: DiscoveredPool, families: Mapping[str, DeviceFamily]) -> list[Variant]:
+def running_variants(
+    pool: DiscoveredPool, families: Mapping[str, DeviceFamily], *, by_zone: bool
+) -> list[Variant]:
     """Return the variants that have nodes."""
     # A limit that variants share needs a label, so Cluster API pools are not split.
-    keys = (*VARIANT_LABELS, *(term.key for term in pool.spec.requirements if _is_custom(term.key)))
+    keys = [key for key in variant_keys(pool) if by_zone or key != ZONE]
     by_key: defaultdict[tuple[tuple[tuple[str, str], ...], Hashable], list[Node]] = defaultdict(
         list
     )
@@ -46,6 +56,12 @@ def running_variants(pool: DiscoveredPool, families: Mapping[str, DeviceFamily])
     return [Variant(labels=dict(key[0]), nodes=by_key[key]) for key in ordered]
 
 
+def variant_keys(pool: DiscoveredPool) -> list[str]:
+    """Return the labels in which the nodes of a pool may differ."""
+    custom = (term.key for term in pool.spec.requirements if _is_custom(term.key))
+    return list(dict.fromkeys((*VARIANT_LABELS, *custom)))
+
+
 def homogeneity(nodes: Sequence[Node], families: Mapping[str, DeviceFamily]) -> Homogeneity | None:
     """Return the policy for nodes that register different devices, or None if they agree."""
     shapes = Counter(filter(None, (_devices(node, families) for node in nodes if node.is_ready)))
@@ -53,6 +69,30 @@ def homogeneity(nodes: Sequence[Node], families: Mapping[str, DeviceFamily]) -> 
         return None
     has_majority = 2 * max(shapes.values()) > shapes.total()
     return Homogeneity.MAJORITY if has_majority else Homogeneity.MINIMUM
+
+
+def selected_labels(decoded: DecodedInput) -> Mapping[str, set[str]]:
+    """Return the node label keys that unscheduled pods depend on, with the values they name."""
+    selected: defaultdict[str, set[str]] = defaultdict(set)
+    for spec in {pod.spec for pod in (*decoded.pods, *decoded.manifests) if not pod.node_name}:
+        for key, value in spec.node_selector:
+            selected[key].add(value)
+        for term in spec.required_node_terms or ():
+            for expression in term.expressions:
+                selected[expression.key].update(expression.values)
+        rules = spec.neighbours
+        keys = [term.topology_key for term in (*rules.affinity, *rules.anti_affinity)]
+        keys += [term.topology_key for term in rules.spread if term.is_hard]
+        if spec.volumes and decoded.storage.claims:
+            keys.append(ZONE)
+        for key in keys:
+            selected.setdefault(key, set())
+    # Each cloud's CSI driver has a label of its own for the zone.
+    if any(key.endswith("/zone") for key in selected):
+        selected.setdefault(ZONE, set())
+    if AKS_PRIORITY in selected:
+        selected.setdefault(KARPENTER_CAPACITY_TYPE, set())
+    return dict(selected)
 
 
 def _is_custom(key: str) -> bool:

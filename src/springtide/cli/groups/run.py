@@ -39,7 +39,7 @@ def print_groups(flags: GroupsFlags) -> None:
         discovery = (
             DiscoveredGroups(document=published.documents[0], notes=published.notes)
             if published.documents
-            else discover(decoded, label=label)
+            else discover(decoded, label=label, for_file=True)
         )
     warn(problem_reports((*decoded.problems, *published.problems, *discovery.problems)))
     if any(problem.is_blocking for problem in (*published.problems, *discovery.problems)):

@@ -28,17 +28,25 @@ _NODE: Final = TypedResource(NODES, msgspec.json.Decoder(LiveObject).decode)
 
 
 class CompanionGroup(msgspec.Struct, frozen=True):
-    """A group and the labels that identify its nodes."""
+    """A group, and the `labels` that a requested node must have and the `absent` ones that it must not.
+
+    A pool of which only the name is known has no labels. The last two fields are `ProviderGroup`'s.
+    """
 
     group: NodeGroup
     labels: Mapping[str, str]
+    absent: tuple[str, ...] = ()
+    variants: tuple[Mapping[str, str], ...] = ()
+    template_error: str = ""
+
+    def selects(self, labels: Mapping[str, str]) -> bool:
+        is_match = bool(self.labels) and self.labels.items() <= labels.items()
+        return is_match and labels.keys().isdisjoint(self.absent)
 
 
 def group_name(groups: Mapping[str, CompanionGroup], labels: Mapping[str, str]) -> str:
     """Return the first group that these labels match, or an empty string."""
-    return next(
-        (name for name, group in groups.items() if group.labels.items() <= labels.items()), ""
-    )
+    return next((name for name, group in groups.items() if group.selects(labels)), "")
 
 
 async def protect_nodes(

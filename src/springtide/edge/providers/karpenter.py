@@ -9,7 +9,13 @@ from msgspec.structs import replace
 
 from springtide.base import quantity
 from springtide.base.annotations import PROTECTED_WITH
-from springtide.edge.cluster import NotFoundError, ObjectRef
+from springtide.edge.cluster import (
+    ForbiddenError,
+    NotFoundError,
+    NotServedError,
+    ObjectRef,
+    UnauthorizedError,
+)
 from springtide.edge.kube import KubeCluster
 from springtide.edge.providers.checks import check_decrease, check_delete, check_increase
 from springtide.edge.providers.companion import (
@@ -25,7 +31,8 @@ from springtide.model.node_labels import KARPENTER_INITIALIZED, KARPENTER_POOL
 from springtide.model.provider import Instance, InstanceState, ProviderGroup, ScaleUpFailure
 from springtide.model.resources import Amounts
 from springtide.wire.errors import InvalidDocumentError
-from springtide.wire.k8s.api_resources import ApiResource
+from springtide.wire.k8s.api_resources import REPORT_RESOURCES, ApiResource
+from springtide.wire.k8s.pool_kinds import PoolObject
 from springtide.wire.origin import Origin
 from springtide.wire.pools.karpenter import read_node_pool
 from springtide.wire.providers.karpenter import NodeClaim, claim_object, unlaunched_id, with_pool
@@ -50,17 +57,38 @@ class KarpenterProvider:
         warn: Callable[[str], None],
     ) -> None:
         self._cluster = cluster
-        self._groups = groups
+        self.managed = groups
         self._warn = warn
         self._pools: dict[str, Any] = {}
         self._claims: dict[str, list[NodeClaim]] = {}
         self._launching: dict[str, str] = {}
         """The group of each of our unlaunched claims. On a stock-out, a claim just disappears."""
 
+    async def pool_objects(self) -> list[PoolObject]:
+        """Return the NodePools, and the objects that complete them."""
+        objects = await self._list(_POOLS)
+        kinds = {pool["spec"]["template"]["spec"]["nodeClassRef"]["kind"] for _, pool, _ in objects}
+        for resource in REPORT_RESOURCES:
+            if resource.kind not in {*kinds, "NodeOverlay"}:
+                continue
+            try:
+                objects += await self._list(resource)
+            except (NotFoundError, NotServedError):
+                continue
+            except UnauthorizedError:
+                raise
+            except ForbiddenError:
+                self._warn(f"New nodes are described without {resource.name}. Grant list on them.")
+        return objects
+
+    async def _list(self, resource: ApiResource) -> list[PoolObject]:
+        values = await self._cluster.list_objects(resource, dict)
+        return [(resource.kind, value, Origin(source="the cluster")) for value in values]
+
     async def groups(self, nodes: Mapping[str, Node]) -> Sequence[ProviderGroup]:
         await self._refresh()
         groups = []
-        for name in self._groups:
+        for name in self.managed:
             try:
                 groups.append(self._group(name))
             except InvalidDocumentError as error:
@@ -76,7 +104,7 @@ class KarpenterProvider:
         # Another group of the same pool may have used up its limits in this loop.
         await self._refresh()
         check_increase(self._group(group.name), count)
-        labels = self._groups[group.name].labels
+        labels = self.managed[group.name].labels
         body = claim_object(self._pools[labels[KARPENTER_POOL]], labels, requests)
         body["metadata"]["labels"][OWNED_LABEL] = "true"
         annotations = body["metadata"]["annotations"]
@@ -115,13 +143,14 @@ class KarpenterProvider:
         pools = await self._cluster.list_objects(_POOLS, dict)
         self._pools = {pool["metadata"]["name"]: pool for pool in pools}
         self._claims = defaultdict(list)
+        owners = {node: name for name, g in self.managed.items() for node in g.group.node_names}
         for claim in await self._cluster.list_objects(_CLAIMS, NodeClaim):
             metadata = claim.metadata
             if claim.status.provider_id:
                 self._launching.pop(unlaunched_id(metadata.name), None)
-            name = metadata.annotations.get(GROUP_ANNOTATION, "")
-            if name not in self._groups:
-                name = group_name(self._groups, metadata.labels)
+            name = owners.get(claim.status.node_name) or metadata.annotations.get(GROUP_ANNOTATION)
+            if name is None or name not in self.managed:
+                name = group_name(self.managed, metadata.labels)
             self._claims[name].append(claim)
 
     def _group(self, name: str) -> ProviderGroup:
@@ -131,11 +160,14 @@ class KarpenterProvider:
             if owner == name and key not in alive:
                 instances[key] = Instance(id=key, state=InstanceState.CREATING, failure=_WITHDRAWN)
                 alive.add(key)
-        group, labels = self._groups[name].group, self._groups[name].labels
-        if pool := self._pools.get(labels[KARPENTER_POOL]):
+        group, labels = self.managed[name].group, self.managed[name].labels
+        if pool := self._pools.get(labels.get(KARPENTER_POOL, "")):
             group = with_pool(group, pool, labels)
+        if labels:
+            group = replace(group, max_size=min(group.max_size, len(alive) + self._headroom(name)))
         return ProviderGroup(
-            group=replace(group, max_size=min(group.max_size, len(alive) + self._headroom(name))),
+            group=group,
+            template_error=self.managed[name].template_error,
             target=len(alive),
             instances=tuple(instances.values()),
             is_configured=True,
@@ -143,7 +175,7 @@ class KarpenterProvider:
 
     def _headroom(self, name: str) -> int:
         """Return how many more nodes the pool allows. Karpenter checks only its own claims."""
-        group = self._groups[name]
+        group = self.managed[name]
         pool_name = group.labels[KARPENTER_POOL]
         if problem := _pool_problem(self._pools.get(pool_name), group.labels):
             self._warn(f"Group {name} is not scaled up: NodePool {pool_name} {problem}.")
@@ -161,8 +193,8 @@ class KarpenterProvider:
 
     def _node_size(self, name: str) -> dict[str, int]:
         size = _nanos({"nodes": 1})
-        if name in self._groups:
-            if template := self._groups[name].group.template:
+        if name in self.managed:
+            if template := self.managed[name].group.template:
                 size |= {key: amount.nano for key, amount in template.capacity}
             launched = filter(None, (claim.status.capacity for claim in self._claims[name]))
             size |= _nanos(next(launched, {}))

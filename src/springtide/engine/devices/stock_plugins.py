@@ -31,6 +31,11 @@ def hami_plugin_family(pod: Pod) -> str:
     return family if family and pod.node_name and not pod.is_finished else ""
 
 
+def hami_plugin_family_of(labels: Mapping[str, str], name: str) -> str:
+    """Return that family for a DaemonSet, whose name in HAMi's chart is that of its component."""
+    return _FAMILY_BY_COMPONENT.get(labels.get(COMPONENT_LABEL, name), "")
+
+
 def is_hami_plugin(labels: Mapping[str, str]) -> bool:
     """Return whether these are the pod labels of one of HAMi's device plugins."""
     return labels.get(COMPONENT_LABEL) in _FAMILY_BY_COMPONENT

@@ -10,7 +10,13 @@ from collections.abc import Collection, Mapping
 from msgspec.structs import replace
 
 from springtide.base.annotations import BOOKING_LABEL, TEMPLATE_LABEL
-from springtide.base.taints import CANDIDATE_TAINT, DELETION_TAINT, HELD_TAINT, Taint
+from springtide.base.taints import (
+    CANDIDATE_TAINT,
+    DELETION_TAINT,
+    HELD_TAINT,
+    SHUTDOWN_TAINT,
+    Taint,
+)
 from springtide.model.device_profile import MISMATCH_TAINT
 from springtide.model.node import HOSTNAME_LABEL, Node
 
@@ -27,7 +33,7 @@ REMOVED_TAINTS = frozenset(
         "node.kubernetes.io/network-unavailable",
         "node.kubernetes.io/pid-pressure",
         "node.cloudprovider.kubernetes.io/uninitialized",
-        "node.cloudprovider.kubernetes.io/shutdown",
+        SHUTDOWN_TAINT,
         "cloud.google.com/impending-node-termination",
         "NodeWithImpairedVolumes",
         MISMATCH_TAINT,

@@ -132,7 +132,7 @@ def read_node_pool(
         requirements=(*requirements, *allowing({ZONE: node_class.zones})),
         startup_taints=tuple(taint.key for taint in claim.startup_taints),
         automatic_taints=node_class.automatic_taints,
-        cloud=next(filter(None, clouds), ""),
+        cloud=next(filter(None, clouds), "") or _cloud_of_types(requirements),
         kube_reserved=node_class.kube_reserved,
         system_reserved=node_class.system_reserved,
         chooses_type=True,
@@ -150,6 +150,15 @@ def read_node_pool(
         reservations=node_class.reservations,
     )
     return replace(spec, blocked_by=spec.blocked_by or _lacking_offering(spec, node_class))
+
+
+def _cloud_of_types(requirements: Sequence[Requirement]) -> str:
+    """Return the cloud of the instance types that a pool with an unknown node class lists, or ''."""
+    for term in requirements:
+        if term.key == INSTANCE_TYPE and term.operator is Operator.IN:
+            for instance in filter(None, map(catalog.instance_type, term.values)):
+                return instance.cloud
+    return ""
 
 
 def _lacking_offering(spec: PoolSpec, node_class: NodeClass) -> str:

@@ -1,4 +1,4 @@
-"""What the autoscaler keeps of a group's DRA devices for the next leader."""
+"""What the autoscaler keeps of a group's devices for the next leader."""
 
 import json
 
@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.stored_templates import TemplateStore
+from springtide.engine.templates.builder import NodeTemplate, TemplateSource
 from springtide.model.node_group import NodeGroup
 from springtide.wire.errors import DocumentError
 from tests.support.builders import dra_manifests as dra
@@ -41,9 +42,13 @@ def described(cpu="8"):
     return decoded(node_groups(node_group("gpu", {"pool": "gpu"}, template=template))).groups[0]
 
 
+def learn(store, group, seen):
+    store.learn(group, (), NodeTemplate(group=group, node=seen, source=TemplateSource.LIVE), {})
+
+
 def restarted(group):
     before, after = TemplateStore(), TemplateStore()
-    before.learn(group, (), SEEN)
+    learn(before, group, SEEN)
     after.restore(before.encode())
     return after
 
@@ -86,12 +91,13 @@ def test_template_of_release_0_2_0_is_used_and_stored_with_the_current_hash():
     assert store.encode() == current
 
 
-def test_node_with_a_device_plugin_discards_what_was_learned():
+def test_node_with_a_device_plugin_replaces_what_was_learned():
     store = restarted(described())
 
-    store.learn(described(), (), node(others={GPU: 1}))
+    learn(store, described(), node(others={GPU: 4}))
 
-    assert store.encode() is None
+    template = store.describe(described(), ()).template
+    assert (template.device_slices, dict(template.allocatable)[GPU].value()) == ((), 4)
 
 
 def test_node_whose_driver_restarts_leaves_what_was_learned():
@@ -99,8 +105,8 @@ def test_node_whose_driver_restarts_leaves_what_was_learned():
     text = store.encode()
     incomplete = replace(SEEN.device_slices[0], devices=(), slice_count=2)
 
-    store.learn(described(), (), replace(SEEN, device_slices=(incomplete,)))
-    store.learn(described(), (), node())
+    learn(store, described(), replace(SEEN, device_slices=(incomplete,)))
+    learn(store, described(), node())
 
     assert store.encode() == text
 

@@ -23,8 +23,12 @@ from springtide.model.node_labels import (
 )
 from tests.support.builders.pools import (
     GPU,
+    L4,
     added,
+    aks,
     custom,
+    eks,
+    gke,
     node,
     node_groups,
     node_pool,
@@ -40,44 +44,9 @@ GOOGLE = "cloud.google.com/"
 ACCELERATOR = "cloud.google.com/gke-accelerator"
 ANY_TAINT = [{"operator": "Exists"}]
 GKE_CLUSTER = {"currentMasterVersion": "1.33.4-gke.1"}
-L4 = {"acceleratorType": "nvidia-l4", "acceleratorCount": "1"}
 GKE_NODE = node("system", {GKE_POOL: "system", ZONE: "a"}, gpus=0, cpu=1)
 AKS_NODE = node("system", {AKS_POOL: "system", REGION: "eastus", ZONE: "0"}, gpus=0, cpu=1)
 EKS_NODE = node("system", {EKS_POOL: "system", ZONE: "us-east-1a"}, gpus=0, cpu=1)
-
-
-def gke(machine="g2-standard-8", zones="a", config=(), **fields):
-    accelerators = [L4] if machine.startswith("g2") else []
-    return {
-        "name": "gpu",
-        "config": {"machineType": machine, "accelerators": accelerators, **dict(config)},
-        "autoscaling": {"enabled": True, "maxNodeCount": 2},
-        "locations": list(zones),
-        **fields,
-    }
-
-
-def aks(**fields):
-    return {
-        "name": "gpu",
-        "vmSize": "standard_nc4as_t4_v3",
-        "provisioningState": "Succeeded",
-        "enableAutoScaling": True,
-        "maxCount": 2,
-        "nodeTaints": None,
-        **fields,
-    }
-
-
-def eks(**fields):
-    group = {
-        "nodegroupName": "gpu",
-        "nodegroupArn": "arn:aws:eks:us-east-1:111122223333:nodegroup/prod/gpu/1",
-        "scalingConfig": {"minSize": 0, "maxSize": 2, "desiredSize": 0},
-        "instanceTypes": ["g5.xlarge"],
-        "amiType": "AL2023_x86_64_NVIDIA",
-    }
-    return {"nodegroup": group | fields}
 
 
 def compute_class(*priorities, name="ml", **spec):
@@ -606,7 +575,7 @@ def test_pool_that_gke_created_for_a_class_stands_for_its_rule(groups):
     result = groups(created, compute_class(*rules))
     assert {name: group.get("instanceType") for name, group in result.items()} == {
         "ml": "g2-standard-8",
-        "nap-1": None,
+        "nap-1": "g2-standard-4",
     }
     assert list(groups(created, compute_class(rules[0]))) == ["nap-1"]
 

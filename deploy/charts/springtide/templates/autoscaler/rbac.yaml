@@ -58,8 +58,14 @@
   # The kind of a machine template depends on the infrastructure provider.
   - {apiGroups: [infrastructure.cluster.x-k8s.io], resources: ["*"], verbs: [get]}
   {{- else if eq .cloudProvider "karpenter" }}
-  - {apiGroups: [karpenter.sh], resources: [nodepools], verbs: [list]}
+  - {apiGroups: [karpenter.sh], resources: [nodepools, nodeoverlays], verbs: [list]}
+  - {apiGroups: [karpenter.k8s.aws], resources: [ec2nodeclasses], verbs: [list]}
+  - {apiGroups: [karpenter.azure.com], resources: [aksnodeclasses], verbs: [list]}
+  - {apiGroups: [karpenter.k8s.gcp], resources: [gcenodeclasses], verbs: [list]}
   - {apiGroups: [karpenter.sh], resources: [nodeclaims], verbs: [list, create, delete]}
+  {{- else if eq .cloudProvider "placeholder" }}
+  # For Cluster Autoscaler's pools, limits and backoffs.
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [cluster-autoscaler-status], verbs: [get]}
   {{- else if eq .cloudProvider "kwok" }}
   - {apiGroups: [""], resources: [nodes], verbs: [create, delete]}
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
@@ -71,5 +77,7 @@
   - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ quote $status }}], verbs: [get, patch]}
   {{- if eq .cloudProvider "placeholder" }}
   - {apiGroups: [""], resources: [pods], verbs: [create, delete]}
+  # To see that Cluster Autoscaler refuses a placeholder.
+  - {apiGroups: [""], resources: [events], verbs: [list]}
   {{- end }}
 {{- end }}
