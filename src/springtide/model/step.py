@@ -65,6 +65,9 @@ class Stall(msgspec.Struct, frozen=True, kw_only=True):
     The step has been due for `waited_s` seconds, `since_s`; both are 0 if that is unknown.
     `word` is a clause with what the actor has said, or with the root cause. `remedy` is a sentence.
     `pod` is the key of the bound pod that it concerns, if any.
+
+    An autoscaler `needs_companion` if it does not see the cards. Its refusal `is_predicted` until it
+    reports one.
     """
 
     step: Step
@@ -75,6 +78,8 @@ class Stall(msgspec.Struct, frozen=True, kw_only=True):
     remedy: str = ""
     has_failed: bool = False
     pod: str = ""
+    needs_companion: bool = False
+    is_predicted: bool = False
 
     def describe(self) -> str:
         """Return a clause."""

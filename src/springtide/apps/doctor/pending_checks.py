@@ -11,6 +11,7 @@ from springtide.apps.why.report import PodWhy, State
 from springtide.apps.why.run import WhyRequest, evaluate_input, explain
 from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.apps.why.wording.advice import pod_advice
+from springtide.apps.why.wording.pod_status import karpenter_refusal
 from springtide.base.clock import Clock
 from springtide.base.formatting import join_truncated, pluralize
 from springtide.base.timestamps import format_timestamp
@@ -82,9 +83,14 @@ def check_pending(
 
 
 def _is_stuck(entry: PodWhy) -> bool:
-    """Return whether neither a new node nor the end of other pods would start these."""
+    """Return whether neither a new node nor the end of other pods would start these.
+
+    Pods for which Karpenter would launch a node, if it saw the cards, count too.
+    """
     if entry.state is not State.WAITING:
         return entry.state is State.DENIED
+    if karpenter_refusal(entry):
+        return True
     has_room = any(verdict.fits for verdict in entry.verdicts)
     if entry.obstacle and entry.obstacle.kind is ObstacleKind.IN_USE:
         return False

@@ -29,13 +29,14 @@ def resolve_groups(decoded: DecodedInput, *, label: str = "") -> DecodedInput:
             problems=(*decoded.problems, *discovery.problems),
         )
     elif decoded.pool_objects:
+        from springtide.apps.groups.karpenter import with_companion  # noqa: PLC0415
         from springtide.apps.groups.pool_status import block_unready_groups  # noqa: PLC0415
 
         # An autoscaler's status defines no pool, and is applied to any groups.
         kinds = ", ".join(sorted({kind for kind, _, _ in decoded.pool_objects} - {"ConfigMap"}))
         note = f"The NodeGroups in the input override its other pool definitions ({kinds})."
         notes = (*decoded.notes, note) if kinds else decoded.notes
-        decoded = block_unready_groups(replace(decoded, notes=notes))
+        decoded = block_unready_groups(with_companion(replace(decoded, notes=notes)))
     from springtide.apps.groups.scale_ups import with_scale_ups  # noqa: PLC0415
 
     decoded = with_scale_ups(decoded)

@@ -241,7 +241,7 @@ class DocumentBuilder:
 
     def _add_node_pool(self, spec: PoolSpec) -> str:
         """Add Karpenter's rules for a pool and return their name, or '' if none apply."""
-        if not spec.follows_pods or karpenter.has_own_autoscaler(self._decoded):
+        if not spec.follows_pods or karpenter.has_companion(self._decoded, spec.name):
             return ""
         types = self._offerings.allowed_types(spec) if spec.min_values and spec.cloud else ()
         names = [instance.name for instance in types]

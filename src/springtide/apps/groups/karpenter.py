@@ -3,18 +3,21 @@
 from collections.abc import Iterable, Mapping
 from typing import Final
 
+from msgspec.structs import replace
+
 from springtide.apps.groups.variants import Variant
 from springtide.base.selectors import Operator
 from springtide.model.accelerators import plain_accelerators
 from springtide.model.node_labels import (
     INSTANCE_TYPE,
     KARPENTER_CAPACITY_TYPE,
+    KARPENTER_POOL,
     RESERVED,
     ZONE,
 )
+from springtide.state.companion import find_companion
 from springtide.wire.config.nodegroups import MinValuesEntry, NodePoolEntry
 from springtide.wire.documents import DecodedInput
-from springtide.wire.k8s.pool_kinds import COMPANION_STATUS_CONFIG_MAP
 from springtide.wire.pools.spec import PoolSpec
 
 _DRA_DRIVERS: Final = "karpenter.sh/requested-dra-drivers"
@@ -35,12 +38,20 @@ def node_pool_entry(
     )
 
 
-def has_own_autoscaler(decoded: DecodedInput) -> bool:
-    """Return whether Springtide's autoscaler runs, which asks Karpenter for nodes by itself."""
-    return any(
-        kind == "ConfigMap" and value["metadata"]["name"] == COMPANION_STATUS_CONFIG_MAP
-        for kind, value, _ in decoded.pool_objects
-    )
+def has_companion(decoded: DecodedInput, pool: str) -> bool:
+    """Return whether Springtide's autoscaler asks Karpenter for the nodes of a NodePool by itself."""
+    return find_companion(decoded).scales_pool(KARPENTER_POOL, pool)
+
+
+def with_companion(decoded: DecodedInput) -> DecodedInput:
+    """Return the input without Karpenter's rules in those of the user's groups that a companion scales."""
+    pools = {group.node_pool.name for group in decoded.groups if group.node_pool}
+    scaled = {pool for pool in pools if has_companion(decoded, pool)}
+    groups = list(decoded.groups)
+    for index, group in enumerate(groups):
+        if group.node_pool and group.node_pool.name in scaled:
+            groups[index] = replace(group, node_pool=None, expected_capacity=())
+    return replace(decoded, groups=tuple(groups))
 
 
 def expected_capacity(spec: PoolSpec, variant: Variant) -> dict[str, str | int | float]:

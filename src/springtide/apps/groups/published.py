@@ -141,6 +141,8 @@ def _read(published: PublishedGroups, decoded: DecodedInput, source: str) -> Aut
         ]
         limits = [*document.get("limits", ()), *discovery.document.get("limits", ())]
         document |= {"groups": [*entries, *others], "limits": limits}
+        if node_pools := discovery.document.get("nodePools"):
+            document["nodePools"] = node_pools
         notes += discovery.notes if others else ()
         assumptions |= discovery.assumptions
         problems = discovery.problems

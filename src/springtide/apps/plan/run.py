@@ -221,7 +221,7 @@ def report_and_plan(
         )
     plan, solver, snapshot = solved.plan, solved.solver, state.snapshot
     log_plan(plan, snapshot, reporter.tell)
-    failures, findings = held_up(evaluation, plan)
+    failures, findings, caveat = held_up(evaluation, plan)
     outcome = evaluation.conclude(
         problems=(
             *_check(evaluation, plan),
@@ -254,6 +254,8 @@ def report_and_plan(
         scored=solver.scored,
     )
     report = with_prices(replace(report, optimization=solver.optimization), prices)
+    if caveat:
+        report = replace(report, summary=f"{report.summary} {caveat}")
     # The extenders' connections are closed, and they have not been asked about running pods.
     if request.calls is None and (plan.steps or plan.obstacles):
         reporter.progress.begin("Looking for nodes to empty")

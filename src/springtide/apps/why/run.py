@@ -40,6 +40,7 @@ from springtide.apps.why.wording.pod_status import (
     with_blocker,
     with_events,
     with_hold,
+    with_karpenter_refusal,
     with_stall,
 )
 from springtide.base.clock import Clock
@@ -382,7 +383,7 @@ def _explain_pods(
     """Return each pod's entry by its name. Those that a verdict has `covered` get no search."""
     decoded, state = evaluation.decoded, evaluation.state
     explainer.prepare(selected.pod for selected in pods if selected.state in _EVALUATED_STATES)
-    owners, events, entries = PodOwners(decoded), evaluation.steps.events, {}
+    owners, entries = PodOwners(decoded), {}
     for number, selected in enumerate(pods, start=1):
         reporter.progress.begin(f"Explaining pod {number:,} of {len(pods):,}")
         pod = selected.pod
@@ -396,7 +397,9 @@ def _explain_pods(
         if state.holds(pod):
             entries[pod.key] = with_hold(entry, state.admissions[pod.uid])
         else:
-            entries[pod.key] = with_events(entry, events.of(pod))
+            entries[pod.key] = with_events(
+                with_karpenter_refusal(entry), evaluation.steps.news(pod)
+            )
     return entries
 
 

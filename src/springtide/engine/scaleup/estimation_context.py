@@ -230,11 +230,15 @@ def _rejection(context: EstimationContext, pod_class: PodClass, row: int) -> Rej
     """
     result = context.tables.place(pod_class, row)
     template, spec = context.template, pod_class.info.spec
+    hami_resources: set[str] = set()
+    if template.group.node_pool:
+        for request in pod_class.device_requests:
+            hami_resources |= context.tables.families[request.family].resource_names()
     if not isinstance(result, Rejection):
-        return launch.launch_rejection(template, spec)
+        return launch.launch_rejection(template, spec, hami_resources)
     is_open = result.rule in _TEMPLATE_RULES or launch.needs_request(template)
     may_fit = is_open and launch.may_fit_once_registered(template, spec)
-    rejection = launch.launch_rejection(template, spec) if may_fit else None
+    rejection = launch.launch_rejection(template, spec, hami_resources) if may_fit else None
     return rejection or _with_detail(context, pod_class, row, result)
 
 

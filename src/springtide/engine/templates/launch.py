@@ -5,7 +5,7 @@ it knows before the launch. A rejection's reason is the cause, and its detail th
 """
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from typing import Final
 
 from msgspec.structs import replace
@@ -59,8 +59,13 @@ _QUEUED: Final = Toleration(key=GKE_QUEUED, operator="Exists")
 _NEGATIONS: Final = frozenset({"NotIn", "DoesNotExist"})
 
 
-def launch_rejection(template: NodeTemplate, spec: PodSpec) -> Rejection | None:
-    """Return why no node that could run the pod is launched for it, or None."""
+def launch_rejection(
+    template: NodeTemplate, spec: PodSpec, hami_resources: Container[str] = ()
+) -> Rejection | None:
+    """Return why no node that could run the pod is launched for it, or None.
+
+    `hami_resources` change only the remedy.
+    """
     group, pool = template.group, template.group.node_pool
     rejection = None
     if needs_request(template) and not spec.has_request:
@@ -71,7 +76,7 @@ def launch_rejection(template: NodeTemplate, spec: PodSpec) -> Rejection | None:
     elif pool:
         rejection = (
             pool_rejection(pool, spec, template.node.labels)
-            or _unexpected_resource(pool, template, spec)
+            or _unexpected_resource(pool, template, spec, hami_resources)
             or _too_few_values(pool, template, spec)
         )
     if rejection or not group.missing_device_plugin:
@@ -79,6 +84,15 @@ def launch_rejection(template: NodeTemplate, spec: PodSpec) -> Rejection | None:
     resource = next(filter(accelerator_family, pod_requests(spec)), "")
     reason = f"a new node would advertise no {resource}, as {group.missing_device_plugin}"
     return _rejection(reason, "run the device plugin on the pool's nodes") if resource else None
+
+
+def companion_remedy(*, is_karpenter: bool) -> str:
+    """Return the remedy for an autoscaler that does not see HAMi's cards, as a clause."""
+    provider = "karpenter" if is_karpenter else "placeholder"
+    return (
+        "run Springtide's autoscaler in companion mode "
+        f'(chart value autoscaler.cloudProvider={provider}; see the guide "Autoscale HAMi")'
+    )
 
 
 def needs_request(template: NodeTemplate) -> bool:
@@ -198,7 +212,7 @@ def _undefined_labels(
 
 
 def _unexpected_resource(
-    pool: KarpenterPool, template: NodeTemplate, spec: PodSpec
+    pool: KarpenterPool, template: NodeTemplate, spec: PodSpec, hami_resources: Container[str]
 ) -> Rejection | None:
     """Reject a pod that needs time slices, partitions or other resources that a plugin adds."""
     expected = amounts(template.group.expected_capacity)
@@ -206,10 +220,14 @@ def _unexpected_resource(
         if name not in expected and _is_known_resource(name):
             continue
         if requested > (amount := expected.get(name, 0)):
+            remedy = f"add a NodeOverlay with the capacity of {name} for NodePool {pool.name}"
+            # Karpenter never initializes a node that does not advertise an overlay's resource.
+            if name in hami_resources and (template.inventories or not _is_known_resource(name)):
+                remedy = companion_remedy(is_karpenter=True)
             return _rejection(
                 f"Karpenter launches no node, as it expects {format_amount(name, amount)} {name} "
                 f"there and the pod requests {format_amount(name, requested)}",
-                f"add a NodeOverlay with the capacity of {name} for NodePool {pool.name}",
+                remedy,
             )
     return None
 

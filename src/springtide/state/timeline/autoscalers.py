@@ -4,6 +4,8 @@ from collections.abc import Sequence
 from functools import cache, cached_property
 from typing import TYPE_CHECKING, Final
 
+from msgspec.structs import replace
+
 from springtide.base.annotations import BOOKING_LABEL
 from springtide.base.formatting import format_age
 from springtide.base.timestamps import parse_timestamp
@@ -19,7 +21,7 @@ from springtide.model.scale_up_status import ScaleUpStatus
 from springtide.model.step import Delay, Stall, Step
 from springtide.model.timeline import Fact, Mark, Stage, Timeline, due
 from springtide.state.autoscaler_statuses import autoscaler_statuses, has_status
-from springtide.state.snapshot import ClusterSnapshot
+from springtide.state.cluster_state import ClusterState
 from springtide.state.timeline.actors import Actors
 from springtide.state.timeline.containers import REPEATS_MIN
 from springtide.state.timeline.device_plugins import plugin_warnings
@@ -27,6 +29,7 @@ from springtide.state.timeline.events import FAILED_SCALE_UP
 from springtide.state.timeline.facts import Timelines
 from springtide.state.timeline.names import AUTOSCALER, KARPENTER
 from springtide.state.timeline.room import node_facts
+from springtide.state.timeline.stock_autoscalers import StockAutoscalers
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.pool_kinds import AKS_NODE_POOL, GKE_NODE_POOL
 
@@ -46,14 +49,15 @@ _PODS: Final = {
 
 class AutoscalerSteps:
     def __init__(
-        self, decoded: DecodedInput, snapshot: ClusterSnapshot, timelines: Timelines, actors: Actors
+        self, decoded: DecodedInput, state: ClusterState, timelines: Timelines, actors: Actors
     ) -> None:
         self._decoded = decoded
-        self._snapshot = snapshot
+        self._snapshot = snapshot = state.snapshot
         self._timelines = timelines
         self._actors = actors
         self._groups = {item.group.name: item for item in snapshot.groups}
         self._usable_nodes = cache(self._usable_in)
+        self.stock = StockAutoscalers(decoded, state, actors)
 
     def actor(self, group: str) -> str:
         """Return who scales a group, or '' if the input shows no autoscaler."""
@@ -68,12 +72,31 @@ class AutoscalerSteps:
             return self._status_problem
         return self._actors.outage(_PODS[actor])
 
-    def requested(self, pod: Pod, group: str) -> Stall | Delay | None:
+    def requested(self, pod: Pod, group: str, apparent_room: str | None) -> Stall | Delay | None:
         """Return the step for a pod that needs a new node of a group, which may be unknown."""
         status = self._decoded.scale_ups.get(group, ScaleUpStatus())
         actor, timeline = self._timeline(pod, group)
         if not actor:
             return None
+        step = self._reported(pod, group, actor, timeline, status)
+        # A companion would not help while the autoscaler or its cloud does not work.
+        if status.failure or self.outage(actor):
+            return step
+        word = self.stock.obstacle(pod, group, timeline, apparent_room)
+        if not word:
+            return step
+        remedy = self.stock.remedy(actor, group)
+        stall = self._judge(
+            Step.ADD_NODE, actor, timeline, word=word, has_failed=True, remedy=remedy
+        )
+        assert isinstance(stall, Stall)
+        is_reported = isinstance(step, Stall) and step.has_failed
+        return replace(stall, needs_companion=True, is_predicted=not is_reported)
+
+    def _reported(
+        self, pod: Pod, group: str, actor: str, timeline: Timeline, status: ScaleUpStatus
+    ) -> Stall | Delay | None:
+        """Return the step by what the autoscaler has done and said."""
         if refused := self._refused(actor, timeline, group, status):
             return refused
         if attempts := timeline.attempts(Stage.NODE):
@@ -205,7 +228,13 @@ class AutoscalerSteps:
         is_shown = self._has_node_pools if actor == KARPENTER else bool(actor)
         if heard and actor not in heard and not is_shown:
             actor = heard[-1]
-        facts = [fact for fact in whole.facts if fact.actor == actor or fact.actor not in _PODS]
+        facts = whole.facts
+        if self.stock.has_companion(pod, group):
+            # The other autoscaler goes on refusing the pod while ours gets a node for it.
+            facts = [f for f in facts if not self.stock.is_other_refusal(f.reason, f.message)]
+            if actor == KARPENTER and AUTOSCALER in heard and not self.outage(KARPENTER):
+                actor = AUTOSCALER
+        facts = [fact for fact in facts if fact.actor == actor or fact.actor not in _PODS]
         if pod.scheduled_reason != "Unschedulable":
             # Nothing is due before the scheduler has found no node.
             return actor, Timeline((f for f in facts if f.mark is not Mark.DONE), whole.now_s)

@@ -9,6 +9,7 @@ import msgspec
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.model.capacity_request import virtual_owner
+from springtide.model.event import InputEvent
 from springtide.model.gang import GangApi
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
@@ -34,11 +35,13 @@ class Prediction(msgspec.Struct, frozen=True, kw_only=True):
     """Where an unscheduled pod would go: it `fits` an existing node, or needs one of a `group`.
 
     That node is requested already if it `is_upcoming`. A group that is unknown is ''.
+    `apparent_room` describes a node whose totals seem to hold the pod; it is None without a plan.
     """
 
     fits: bool = False
     group: str | None = None
     is_upcoming: bool = False
+    apparent_room: str | None = None
 
 
 class Steps:
@@ -54,7 +57,7 @@ class Steps:
         self.timelines = timelines = Timelines(decoded, owners, events)
         self.actors = actors = Actors(decoded, timelines)
         self._queues = QueueSteps(decoded, owners, timelines, actors)
-        self.autoscalers = AutoscalerSteps(decoded, state.snapshot, timelines, actors)
+        self.autoscalers = AutoscalerSteps(decoded, state, timelines, actors)
         self.scheduler = SchedulerSteps(
             decoded, state, timelines, actors, events=events, is_blocked=is_blocked
         )
@@ -67,6 +70,15 @@ class Steps:
         from springtide.state.timeline.workloads import WorkloadSteps  # noqa: PLC0415 - slow to load
 
         return WorkloadSteps(self._owners, self.timelines, self.actors, self.own_pods)
+
+    def news(self, pod: Pod) -> list[tuple[str, InputEvent]]:
+        """Return a pod's events without the refusals that our companion makes up for."""
+        events, stock = self.events.of(pod), self.autoscalers.stock
+        if not (events and stock.has_companion(pod, "")):
+            return events
+        return [
+            (label, e) for label, e in events if not stock.is_other_refusal(e.reason, e.message)
+        ]
 
     def stall(self, pod: Pod, prediction: Prediction) -> Stall | None:
         """Return the pod's next step, if that is overdue or has failed."""
@@ -117,11 +129,10 @@ class Steps:
         volume = self.scheduler.volume(pod, is_stored=not is_new)
         # 3. An autoscaler that does not work also holds up a pod that does not exist yet.
         node = None
-        if prediction.group is not None:
-            find = (
-                self.autoscalers.delivered if prediction.is_upcoming else self.autoscalers.requested
-            )
-            node = find(pod, prediction.group)
+        if prediction.group is not None and prediction.is_upcoming:
+            node = self.autoscalers.delivered(pod, prediction.group)
+        elif prediction.group is not None:
+            node = self.autoscalers.requested(pod, prediction.group, prediction.apparent_room)
         stalls = (item for item in (step, volume, node) if isinstance(item, Stall))
         return next(stalls, step or volume or node)
 

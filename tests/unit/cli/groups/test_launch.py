@@ -13,6 +13,7 @@ from springtide.model.node_labels import (
     ZONE,
 )
 from tests.support.builders.pools import GPU, added, custom, node, node_pool, pods, problems
+from tests.support.builders.shared_cards import KARPENTER, companion_status
 
 PRODUCT = "nvidia.com/gpu.product"
 HOSTNAME = "kubernetes.io/hostname"
@@ -185,7 +186,7 @@ def test_karpenter_knows_other_resources_only_from_an_overlay(plan):
 
 
 def test_karpenter_is_not_asked_if_our_autoscaler_runs(report):
-    status = custom("v1", "ConfigMap", "springtide-autoscaler-status", {}, namespace="kube-system")
+    status = companion_status(pool()["metadata"]["name"], label=KARPENTER)
     assert added(report("plan", [pool(), *full_node(24), *pods(1, {GPU: "4"}), status]))
 
 

@@ -183,7 +183,16 @@ class JobPlan:
     def prediction(self, pod: Pod) -> Prediction:
         group, node = self.new_nodes.get(pod.key, ("", ""))
         is_upcoming = node in self._upcoming
-        return Prediction(fits=pod.key in self.now, group=group or None, is_upcoming=is_upcoming)
+        return Prediction(
+            fits=pod.key in self.now,
+            group=group or None,
+            is_upcoming=is_upcoming,
+            apparent_room=self._apparent_room.get(pod.key, ""),
+        )
+
+    @cached_property
+    def _apparent_room(self) -> Mapping[str, str]:
+        return self._evaluation.steps.autoscalers.stock.apparent_room(self.plan)
 
     def needing_scale_up(self, pods: Sequence[Pod]) -> list[Pod]:
         """Return the pods on nodes that are still to be requested."""

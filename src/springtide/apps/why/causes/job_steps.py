@@ -123,7 +123,7 @@ class JobSteps:
             return ""
         # A controller may be refused its other pods by design, until those that exist have a node.
         stored = [pod for pod in pending if not self._owners.is_manifest(pod)]
-        events = next(filter(None, map(self._steps.events.of, stored or pending)), ())
+        events = next(filter(None, map(self._steps.news, stored or pending)), ())
         news = describe_news(events, knows_scale_up=cause.knows_scale_up)
         if cluster := self._awaited_cluster(job):
             return f"It runs on RayCluster {cluster}, whose pods count here. {news}".rstrip()

@@ -7,10 +7,12 @@ from msgspec.structs import replace
 
 from springtide.apps.why.report import OverdueStep, PodWhy, State
 from springtide.apps.why.selection.pod_selection import SelectedPod
+from springtide.apps.why.wording.advice import sentence
 from springtide.base.annotations import NODE
 from springtide.base.timestamps import format_timestamp
 from springtide.engine.explain import ChangeKind
 from springtide.engine.explain.units import format_memory, join_truncated
+from springtide.engine.templates.launch import companion_remedy
 from springtide.model.admission import Admission
 from springtide.model.device import Allocation
 from springtide.model.event import InputEvent
@@ -23,6 +25,7 @@ from springtide.state.checks.pods import has_hidden_request
 from springtide.state.cluster_state import ClusterState
 from springtide.state.pod_owners import PodOwners
 from springtide.state.queues.admission import describe_hold
+from springtide.state.reporting.sections import GroupVerdict
 from springtide.state.timeline.containers import pod_failure
 from springtide.state.timeline.scheduler import SCHEDULER_ERROR
 from springtide.state.timeline.scheduler_activity import is_untried
@@ -90,6 +93,25 @@ def with_blocker(entry: PodWhy, gap: Gap | None) -> PodWhy:
     text = f"It cannot start: {gap.message}"
     entry = replace(entry, fits=False, verdicts=(), changes=(), groups=(), remedy=gap.remedy)
     return replace(entry, answer=text, chain=f"{text} {gap.remedy}")
+
+
+def karpenter_refusal(entry: PodWhy) -> GroupVerdict | None:
+    """Return the verdict of a NodePool that only a companion would scale, if no group adds a node."""
+    if not entry.obstacle or any(item.kind is ChangeKind.ADD_NODE for item in entry.changes):
+        return None
+    remedy = companion_remedy(is_karpenter=True)
+    return next((item for item in entry.groups if item.detail == remedy), None)
+
+
+def with_karpenter_refusal(entry: PodWhy) -> PodWhy:
+    """Return the entry of a pod with that verdict and its remedy, if it has one."""
+    refusal = karpenter_refusal(entry)
+    if refusal is None:
+        return entry
+    answer, remedy = entry.answer, sentence(refusal.detail)
+    if refusal.reason not in answer:
+        answer = f"{answer.removesuffix('.')}, and {refusal.reason}."
+    return replace(entry, answer=answer, chain=f"{answer} {remedy}", remedy=remedy)
 
 
 def with_events(entry: PodWhy, events: Events) -> PodWhy:
