@@ -23,9 +23,10 @@ REPLICA_SETS = "/apis/apps/v1/namespaces/default/replicasets"
 SETTLE_S = 3
 """Several scans of both autoscalers."""
 # A cloud's template has the GPU, but a node advertises none until its device plugin runs.
-WITHOUT_GPU = """has(object.status.capacity) && 'nvidia.com/gpu' in object.status.capacity ? [
-  JSONPatch{op: 'remove', path: '/status/capacity/nvidia.com~1gpu'},
-  JSONPatch{op: 'remove', path: '/status/allocatable/nvidia.com~1gpu'}
+# The capacity is replaced because Karpenter's kwok provider puts the claim's requests there.
+WITHOUT_GPU = """'nvidia.com/gpu' in object.status.?allocatable.orValue({}) ? [
+  JSONPatch{op: 'remove', path: '/status/allocatable/nvidia.com~1gpu'},
+  JSONPatch{op: 'copy', from: '/status/allocatable', path: '/status/capacity'}
 ] : []"""
 
 
