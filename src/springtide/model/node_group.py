@@ -85,6 +85,8 @@ class NodeGroup(msgspec.Struct, frozen=True, kw_only=True):
     node_pool: KarpenterPool | None = None
     expected_capacity: Resources = ()
     missing_device_plugin: str = ""
+    missing_hami_plugin: str = ""
+    """Why HAMi's device plugin would not run on a new node, although another one may."""
     stated: Node | None = None
     """The part of `template` that was written out, without defaults and the instance type's part."""
     dra_driver: str = ""

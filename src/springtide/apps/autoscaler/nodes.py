@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from springtide.apps.autoscaler.settings import AutoscalerSettings
 from springtide.apps.autoscaler.stored_templates import TemplateStore
 from springtide.apps.groups.catalog_devices import CatalogDevices
+from springtide.apps.groups.device_plugins import DevicePlugins
 from springtide.base.taints import DELETION_TAINT, Taint
 from springtide.engine.autoscaler.readiness import (
     DeviceCheck,
@@ -343,7 +344,7 @@ class NodeTracker:
     def _estimate(self, group: NodeGroup, catalog: CatalogDevices | None) -> NodeGroup:
         """Give a group that has never had a node the HAMi devices that `plan` assumes."""
         estimated = catalog.add(group) if catalog else group
-        if estimated is not group:
+        if estimated.template is not group.template:
             self._estimated.add(group.name)
         return estimated
 
@@ -406,8 +407,10 @@ class NodeTracker:
                 families=cache.families,
                 optional=self._optional(group),
             )
-            if profile is None and group in self._estimated:
-                check = replace(check, mismatch="")  # The first node corrects the estimate.
+            if check.missing:
+                check = DeviceCheck(missing=check.missing + self._label_hint(node, sized.template))
+            elif profile is None and group in self._estimated:
+                check = DeviceCheck()  # The first node corrects the estimate.
         if profile is not None and (ready_s := unix_s(node.ready_since)):
             deadline_s = min(deadline_s, ready_s + profile.registration_timeout_s)
         taint = self._taint_problem(node, sized) if is_new else ""
@@ -437,6 +440,13 @@ class NodeTracker:
             "Check its driver and device plugin, and the group's device profile.",
         )
         return StartupProblem(node=node, group=group, failure=failure, is_fatal=is_fatal)
+
+    def _label_hint(self, node: Node, template: NodeTemplate) -> str:
+        plugins = DevicePlugins(self._cache.objects)
+        for family, _ in template.inventories:
+            if reason := plugins.unselected(node, family):
+                return f" ({reason}; set that label on the pool)"
+        return ""
 
     def _optional(self, group: str) -> set[str]:
         """Return the resources and DRA drivers of its template that a new node need not have."""

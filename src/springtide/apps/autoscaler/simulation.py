@@ -35,6 +35,7 @@ from springtide.engine.autoscaler.provisioning import Verdict
 from springtide.engine.autoscaler.request_limits import never_fits
 from springtide.engine.autoscaler.scale_up_check import CheckInput, ScaleUpChecker, StartedNode
 from springtide.engine.autoscaler.trial_node import await_trial_nodes
+from springtide.engine.devices.reasons import NODE_UNREGISTERED
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.profiles.node_status import unix_s
 from springtide.engine.scaledown import (
@@ -802,6 +803,14 @@ def _unused(result: ScaleUpPlan, groups: Sequence[SizedGroup]) -> dict[str, int]
     return +unused
 
 
+def _hints(rejections: Sequence[tuple[str, Rejection]], groups: Sequence[SizedGroup]) -> str:
+    unregistered = {name for name, item in rejections if NODE_UNREGISTERED in item.reasons}
+    for group in (sized.group for sized in groups if sized.group.name in unregistered):
+        if group.missing_hami_plugin:
+            return f". HAMi would not manage a node of {group.name}, as {group.missing_hami_plugin}"
+    return _driver_hint(rejections, groups)
+
+
 def _driver_hint(rejections: Iterable[tuple[str, Rejection]], groups: Sequence[SizedGroup]) -> str:
     """Name the empty groups that reject a claim because their GPUs count as a device plugin's."""
     rejecting = {name for name, rejection in rejections if rejection.rule == DynamicResources.name}
@@ -825,7 +834,7 @@ def _unhelped(result: ScaleUpPlan, groups: Sequence[SizedGroup]) -> Reasons:
         (
             stuck.pods,
             not_triggered_message(rejection for _, rejection in stuck.on_groups)
-            + _driver_hint(stuck.on_groups, groups)
+            + _hints(stuck.on_groups, groups)
             if stuck.on_nodes or stuck.on_groups
             else f"pod didn't trigger scale-up: {stuck.message}",
         )
@@ -838,7 +847,7 @@ def _unhelped(result: ScaleUpPlan, groups: Sequence[SizedGroup]) -> Reasons:
         if outcome.obstacle is not None:
             message = not_triggered_message(
                 rejection for _, rejection in outcome.obstacle.on_groups
-            ) + _driver_hint(outcome.obstacle.on_groups, groups)
+            ) + _hints(outcome.obstacle.on_groups, groups)
         gang = outcome.gang
         unhelped.append(
             (gang.pods, f"{message} (gang {gang.key} needs {gang.minimum} pods at once)")

@@ -33,7 +33,6 @@ from springtide.wire.hami import register
 _DEFAULT_SLOTS: Final = 10
 _ESTIMATED: Final = "Node resources are estimated from the instance catalog"
 _SHARED: Final = "HAMi is assumed to manage the GPUs (a DeviceProfile gives exact values)"
-_NOT_SHARED: Final = "HAMi would not manage the GPUs of a new node, as {}"
 
 
 def add_catalog_devices(decoded: DecodedInput) -> DecodedInput:
@@ -82,26 +81,21 @@ class CatalogDevices:
         is_known = REGISTER in template.annotations or accelerator_slices(template.device_slices)
         if not is_nvidia or is_known or profile is not None:
             return group
+        plugins = self._plugins.of_hami(FAMILY_NAME)
+        obstacle = min((self._plugins.obstacle(d, instance, template) for d in plugins), default="")
         if members:
             # The template stands in for them while all are cordoned or stopped.
             is_shared = any(REGISTER in node.annotations for node in members)
-        elif is_shared := self._is_shared(group.name, instance, template):
+        elif obstacle and not group.missing_device_plugin:
+            # With no plugin at all, the rule on launches rejects every pod for that reason.
+            return replace(group, missing_hami_plugin=obstacle)
+        elif is_shared := bool(plugins) or self._is_likely_shared(template):
             self.assumptions.add(_SHARED, instance.name)
         if not is_shared:
             return group
         return replace(group, template=_register(template, _devices(instance, self._samples)))
 
-    def obstacle(self, instance: catalog.InstanceType, template: Node) -> str:
-        """Return what keeps HAMi's device plugin off a new node, or ''."""
-        plugins = self._plugins.of_hami(FAMILY_NAME)
-        return min((self._plugins.obstacle(d, instance, template) for d in plugins), default="")
-
-    def _is_shared(self, name: str, instance: catalog.InstanceType, template: Node) -> bool:
-        if obstacle := self.obstacle(instance, template):
-            self.assumptions.add(_NOT_SHARED.format(obstacle), name)
-            return False
-        if self._plugins.of_hami(FAMILY_NAME):
-            return True
+    def _is_likely_shared(self, template: Node) -> bool:
         is_labelled = template.labels.get("gpu") == "on"
         # A server sees every DaemonSet, so a pod's request alone does not show it a plugin.
         if not is_labelled and self._decoded.has_all_kinds and not self._samples:

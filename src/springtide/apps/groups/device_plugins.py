@@ -4,6 +4,8 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
+from msgspec.structs import replace
+
 from springtide.apps.groups.membership import DiscoveredPool
 from springtide.apps.groups.variants import Variant
 from springtide.base.taints import Taint, first_untolerated
@@ -77,14 +79,17 @@ class DevicePlugins:
 
     def unset_label(self, spec: PoolSpec, node: Node, family: str) -> str:
         """Return why HAMi's plugin, which runs on this node, would not run on the pool's next, or ''."""
-        labels = _without_manual_labels(spec, node)
-        reason = ""
-        for daemon in self.of_hami(family):
-            if may_select(daemon.spec, labels, lambda _: False):
-                return ""
-            if may_select(daemon.spec, node.labels, lambda _: False):
-                reason = f"{_requirement(daemon, labels)}, which pool {spec.name} does not set"
-        return reason
+        if self.unselected(node, family):
+            return ""  # Something else has registered its devices.
+        reason = self.unselected(replace(node, labels=_without_manual_labels(spec, node)), family)
+        return reason and f"{reason}, which pool {spec.name} does not set"
+
+    def unselected(self, node: Node, family: str) -> str:
+        """Return which labels a running node lacks for HAMi's plugin, or ''."""
+        plugins = self.of_hami(family)
+        if not plugins or any(may_select(d.spec, node.labels, lambda _: False) for d in plugins):
+            return ""
+        return _requirement(plugins[0], node.labels)
 
     def runs_stock_plugin(self, spec: PoolSpec, node: Node, family: str) -> bool:
         """Return whether the vendor's own plugin would run on the next node like this one."""

@@ -301,6 +301,8 @@ def _no_devices(
         )
         verb = "has registered" if len(members) > 1 else "has not registered"
         detail = f"{nodes} {verb} devices of {family}"
+    elif group.missing_hami_plugin:
+        detail = f"HAMi would not manage a new node, as {group.missing_hami_plugin}"
     else:
         detail = "no node of the group is up, and no device profile matches it"
     return unregistered(family, detail=detail)

@@ -1,0 +1,218 @@
+"""Companion mode in virtual time, beside stand-ins for Cluster Autoscaler and Karpenter."""
+
+import itertools
+from dataclasses import dataclass, field
+
+import msgspec
+
+from springtide.apps.autoscaler.providers import ProviderSettings, open_provider
+from springtide.base.taints import SHUTDOWN_TAINT
+from springtide.edge.cluster import ALL_OBJECTS, ForbiddenError
+from springtide.model.node import HOSTNAME_LABEL
+from springtide.model.node_labels import KARPENTER_INITIALIZED, ZONE
+from tests.support.builders.pools import GPU, node, yaml_status
+from tests.support.fakes.cloud import timestamp
+from tests.support.fakes.object_store import matches
+from tests.support.harness.autoscaler import (
+    CARD_MIB,
+    NODE_KIND,
+    POD_KIND,
+    AutoscaledCluster,
+    FlakyCluster,
+)
+
+BOOT_S, DRIVER_S = 60, 30
+SYSTEM = "kube-system"
+CONFIG_MAPS, EVENTS = ("", "configmaps"), ("", "events")
+NODE_POOLS, CLAIMS = ("karpenter.sh", "nodepools"), ("karpenter.sh", "nodeclaims")
+HAMI_PLUGIN = {
+    "apiVersion": "apps/v1",
+    "kind": "DaemonSet",
+    "metadata": {"name": "hami-device-plugin", "namespace": SYSTEM},
+    "spec": {
+        "selector": {"matchLabels": {"app": "plugin"}},
+        "template": {
+            "metadata": {"labels": {"app": "plugin"}},
+            "spec": {
+                "nodeSelector": {"gpu": "on"},
+                "tolerations": [{"operator": "Exists"}],
+                "containers": [{"name": "plugin", "image": "hami"}],
+            },
+        },
+    },
+}
+
+
+@dataclass
+class ScalingGroup:
+    """Cluster Autoscaler reports `max_size`, and refuses to go beyond `quota` too."""
+
+    name: str
+    labels: dict
+    prefix: str = "node"
+    zones: tuple = ("eastus-1",)
+    max_size: int = 8
+    quota: int = 99
+    booting: list = field(default_factory=list)
+
+
+class ListingCluster(FlakyCluster):
+    def __init__(self, store):
+        super().__init__(store)
+        self.forbidden, self._numbers = set(), itertools.count(100)
+
+    async def list_objects(self, resource, schema, scope=ALL_OBJECTS):
+        if resource.plural in self.forbidden:
+            raise ForbiddenError(f"{resource.plural} is forbidden")
+        return [
+            msgspec.convert(obj, schema)
+            for obj in self.store.list_objects((resource.group, resource.plural))
+            if scope.namespace in {"", obj["metadata"].get("namespace")}
+            and matches(scope.labels, scope.fields, obj)
+        ]
+
+    async def create(self, resource, body, *, namespace=""):
+        name = f"{body['metadata']['generateName']}{next(self._numbers)}"
+        named = body | {"metadata": body["metadata"] | {"name": name}}
+        self.store.create((resource.group, resource.plural), namespace, named)
+        return name
+
+
+class CompanionCluster(AutoscaledCluster):
+    """`bought` has the labels of each node that was launched or started again for a request."""
+
+    def __init__(self, *groups, node_pool=None):
+        super().__init__()
+        self.groups, self.documents, self.bought = list(groups), [], []
+        self.cluster, self.cloud = ListingCluster(self.store), self
+        self._provider = "karpenter" if node_pool else "placeholder"
+        self._due = []
+        self.store.objects |= {("apps", "daemonsets"): {}, NODE_POOLS: {}, CLAIMS: {}}
+        self.add_watched(HAMI_PLUGIN)
+        if node_pool:
+            self.store.create(NODE_POOLS, "", node_pool)
+        else:
+            self.store.create(CONFIG_MAPS, SYSTEM, yaml_status({}))
+            self.write_status()
+
+    def open_provider(self, files, log):
+        return open_provider(ProviderSettings(name=self._provider), self.cluster, files, log)
+
+    def write_status(self, **fields):
+        status = yaml_status({group.name: group.max_size for group in self.groups}, **fields)
+        self.store.merge(CONFIG_MAPS, SYSTEM, status["metadata"]["name"], status)
+
+    @property
+    def placeholders(self):
+        pods = self.store.list_objects(POD_KIND)
+        return [pod for pod in pods if pod["metadata"]["namespace"] == SYSTEM]
+
+    def add_node(self, labels, prefix="node", *, is_new=False, name=""):
+        """A new node with HAMi's label registers its card after a while."""
+        name = name or f"{prefix}-{next(self._numbers)}"
+        labels = labels | {HOSTNAME_LABEL: name}
+        joining = node(name, labels, providerID=f"vm://{name}")
+        joining["metadata"]["creationTimestamp"] = timestamp(self._now_s - (0 if is_new else 9000))
+        joining["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
+        del joining["status"]["capacity"][GPU]
+        self.store.create(NODE_KIND, "", joining)
+
+        def register():
+            if labels.get("gpu") == "on":
+                self.store.merge(NODE_KIND, "", name, node(name, labels, hami_mib=CARD_MIB))
+
+        if is_new:
+            self._due.append((self._now_s + DRIVER_S, register))
+        else:
+            register()
+        return name
+
+    def set_stopped(self, name, *, is_stopped):
+        taints = [{"key": SHUTDOWN_TAINT, "effect": "NoSchedule"}] if is_stopped else None
+        ready = {"type": "Ready", "status": "Unknown" if is_stopped else "True"}
+        patch = {"spec": {"taints": taints}, "status": {"conditions": [ready]}}
+        self.store.merge(NODE_KIND, "", name, patch)
+
+    def remove_nodes(self):
+        for kind in (NODE_KIND, CLAIMS):
+            for obj in self.store.list_objects(kind):
+                self.store.delete(kind, "", obj["metadata"]["name"], {})
+
+    def tick(self):
+        due = [action for at_s, action in self._due if at_s <= self._now_s]
+        self._due = [item for item in self._due if item[0] > self._now_s]
+        for action in due:
+            action()
+        for group in self.groups:
+            self._scale(group)
+        for claim in self.store.list_objects(CLAIMS):
+            if "status" not in claim:
+                self._launch(claim)
+
+    @property
+    def _now_s(self):
+        return self.wall_clock.unix_s()
+
+    def _members(self, group):
+        nodes = (obj["metadata"] for obj in self.store.list_objects(NODE_KIND))
+        return [meta["name"] for meta in nodes if group.labels.items() <= meta["labels"].items()]
+
+    def _scale(self, group):
+        while group.booting and group.booting[0][0] <= self._now_s:
+            _, labels = group.booting.pop(0)
+            if stopped := self.tainted.intersection(self._members(group)):
+                self.set_stopped(min(stopped), is_stopped=False)
+            else:
+                self.add_node(labels, group.prefix, is_new=True)
+        template = group.labels | {ZONE: group.zones[0]}
+        waiting = [
+            pod
+            for pod in self.placeholders
+            if pod["spec"]["nodeSelector"].items() <= template.items() and not self._bind(pod)
+        ]
+        for pod in waiting[len(group.booting) :]:
+            size = len(set(self._members(group)) - self.tainted) + len(group.booting)
+            if size < min(group.max_size, group.quota):
+                self.bought.append(group.labels | {ZONE: group.zones[size % len(group.zones)]})
+                group.booting.append((self._now_s + BOOT_S, self.bought[-1]))
+            else:
+                self.record(pod, "NotTriggerScaleUp", "1 exceeded quota")
+
+    def record(self, pod, reason, message=""):
+        event = {
+            "metadata": {"name": f"event-{next(self._numbers)}"},
+            "involvedObject": {"uid": pod["metadata"]["uid"]},
+            "lastTimestamp": timestamp(self._now_s),
+        }
+        self.store.create(EVENTS, SYSTEM, event | {"reason": reason, "message": message})
+
+    def _bind(self, pod):
+        """Return whether a placeholder has a node."""
+        spec = pod["spec"]
+        if "nodeName" in spec:
+            return True
+        taken = {other["spec"].get("nodeName") for other in self.placeholders}
+        if not any(t.get("key") in {None, SHUTDOWN_TAINT} for t in spec["tolerations"]):
+            taken |= self.tainted
+        for meta in (obj["metadata"] for obj in self.store.list_objects(NODE_KIND)):
+            is_free = meta["name"] not in taken and repr(meta["name"]) not in repr(spec["affinity"])
+            if is_free and spec["nodeSelector"].items() <= meta["labels"].items():
+                bound = {"spec": {"nodeName": meta["name"]}}
+                self.store.merge(POD_KIND, SYSTEM, pod["metadata"]["name"], bound)
+                return True
+        return False
+
+    def _launch(self, claim):
+        """Of the allowed values of each label, take the last."""
+        name, terms = claim["metadata"]["name"], claim["spec"]["requirements"]
+        labels = {term["key"]: term["values"][-1] for term in terms if term["operator"] == "In"}
+        labels |= claim["metadata"]["labels"]
+        self.bought.append(labels)
+        launched = {"metadata": {"labels": labels}, "status": {"providerID": f"vm://{name}"}}
+        self.store.merge(CLAIMS, "", name, launched)
+
+        def join():
+            self.add_node(labels | {KARPENTER_INITIALIZED: "true"}, is_new=True, name=name)
+            self.store.merge(CLAIMS, "", name, {"status": {"nodeName": name}})
+
+        self._due.append((self._now_s + BOOT_S, join))
