@@ -242,7 +242,7 @@ def test_only_the_named_instance_is_ever_deleted(driver):
 
 
 @pytest.mark.exhaustive
-@providers("externalgrpc", "aws", "placeholder")
+@providers("externalgrpc", "aws")
 def test_an_unfulfilled_request_can_be_cancelled(driver):
     if hasattr(driver, "asg"):
         driver.asg.launch_s = 60
@@ -704,6 +704,19 @@ def test_placeholders_count_once_and_stay_until_each_has_its_own_node(placeholde
         placeholder.restart()
         placeholder.protect()
         assert (placeholder.group().target, len(by_name(plane, pods))) == (3, remaining)
+
+
+@e2e
+def test_waiting_placeholder_can_be_deleted_but_no_node(placeholder, plane, name):
+    add_node(plane, name, "old")
+    placeholder.call("increase_size", 2)
+    node, first, second = (instance.id for instance in placeholder.group().instances)
+
+    placeholder.call("delete_instances", [second])
+
+    assert placeholder.group().alive == {node, first}
+    with pytest.raises(ProviderError, match="Only the other autoscaler"):
+        placeholder.call("delete_instances", [node])
 
 
 @e2e

@@ -82,6 +82,9 @@ _PLUGIN_PATTERN: Final = (
 )
 _NUMBER: Final = re.compile(r"[0-9]{1,9}")
 _NVIDIA_GPU: Final = "nvidia.com/gpu"
+_MIG_CONFIG: Final = "nvidia.com/mig.config"
+_NO_MIG: Final = "all-disabled"
+_PLUGIN_CONFIG: Final = "nvidia.com/device-plugin.config"
 _COUNT_LABELS: Final = ("nvidia.com/gpu.count", "karpenter.k8s.aws/instance-gpu-count")
 _HAMI_NAMES: Final = {"Neuron": "AWSNeuron"}
 _CLOUD_PRODUCT_LABELS: Final = (
@@ -217,10 +220,22 @@ def has_mig(node: Node) -> bool:
     labels = node.labels
     return (
         "MIG" in labels.get(f"{_NVIDIA_GPU}.product", "")
-        or labels.get("nvidia.com/mig.config", "all-disabled") != "all-disabled"
+        or labels.get(_MIG_CONFIG, _NO_MIG) != _NO_MIG
         or bool(labels.get(_GKE_PARTITION_LABEL))
         or any("/mig-" in name and units.nano for name, units in node.allocatable)
     )
+
+
+def dividing_label(labels: Mapping[str, str]) -> str:
+    """Return the label that tells NVIDIA's agents to partition or time-slice a node's GPUs, or ''.
+
+    Its value only names a configuration. Once they have applied it, they add a count.
+    """
+    if f"{_NVIDIA_GPU}.count" in labels:
+        return ""
+    if labels.get(_MIG_CONFIG, _NO_MIG) != _NO_MIG:
+        return f"{_MIG_CONFIG}={labels[_MIG_CONFIG]}"
+    return f"{_PLUGIN_CONFIG}={labels[_PLUGIN_CONFIG]}" if _PLUGIN_CONFIG in labels else ""
 
 
 def is_device_plugin(pod: Pod, family: str) -> bool:

@@ -36,6 +36,8 @@ class PublishedGroups(
 
     version: int
     is_companion: bool = False
+    follows_node_pools: bool = False
+    """The companion makes further groups of Karpenter's NodePools when pods need them."""
     expanders: tuple[str, ...] = ()
     objects: tuple[dict[str, Any], ...] = ()
     scale_down: dict[str, ScaleDownSettings] = {}

@@ -5,6 +5,7 @@ import json
 
 import pytest
 
+from springtide.apps.groups.published import with_published_groups
 from springtide.model.node_labels import (
     AKS_POOL,
     EKS_POOL,
@@ -14,8 +15,8 @@ from springtide.model.node_labels import (
     REGION,
     ZONE,
 )
-from tests.support.builders.node_groups import node_group, node_groups
-from tests.support.builders.pools import added, aks, eks, gke, node_pool
+from tests.support.builders.node_groups import decoded, node_group, node_groups
+from tests.support.builders.pools import added, aks, eks, gke, node_pool, pods
 from tests.support.harness.autoscaler import NODE_KIND, POD_KIND
 from tests.support.harness.companion import (
     CLAIMS,
@@ -114,16 +115,22 @@ async def test_companion_buys_what_plan_adds(reports, cloud, state, file):
         cluster.documents = [EXPORTS[cloud]]
     await serve(cluster, 7, seconds=5)
     seen = [*objects(cluster), *cluster.documents]
-    planned = sum(added(reports.json("plan", seen)[1]).values())
+    printed = reports.json("groups", seen)[1]
     if file == "groups":
-        cluster.documents = [reports.json("groups", seen)[1]]
+        cluster.documents = [printed]
+    if cloud == "karpenter":
+        # With Karpenter's own rules, a plan adds nothing for these pods.
+        seen.append(printed | {"groups": [group | {"nodePool": ""} for group in printed["groups"]]})
+    planned = sum(added(reports.json("plan", seen)[1]).values())
 
     cluster.start()
     await cluster.run(200)
 
     assert planned == (4 if state == "empty" else 3)
     assert outcome(cluster) == (planned, 0, 0)
-    assert not cluster.events("DeviceProfileMismatch")
+    warnings = [entry["message"] for entry in cluster.logs if entry.get("level") == "warning"]
+    # Nothing ties that Auto Scaling group to its nodes, so the file has it without a selector.
+    assert [text for text in warnings if "my-asg" not in text] == []
 
 
 @pytest.mark.parametrize("cloud", [*EXPORTS, "unlabelled"])
@@ -192,6 +199,7 @@ async def test_pool_that_was_never_seen_is_named_with_the_remedy():
     await serve(cluster, 1, seconds=60)
 
     assert outcome(cluster) == (0, 1, 0)
+    assert not cluster.problems
     assert "pass its export" in cluster.status.pending_pods[0].message
 
 
@@ -207,6 +215,22 @@ async def test_empty_pool_is_forgotten_only_if_the_status_lists_others(left, kno
     await cluster.run(60)
 
     assert [group.name for group in cluster.status.node_groups] == known
+
+
+async def test_dry_run_writes_nothing_and_says_once_which_pods_get_no_node():
+    cluster = warm(cluster_on("aks"))
+    cluster.deploy("large", 1, 80_000)
+    await serve(cluster, 3, seconds=10)
+    version = cluster.store.version
+
+    cluster.start(is_dry_run=True)
+    await cluster.run(200)
+
+    assert cluster.store.version == version
+    assert [entry["event"] for entry in cluster.logs if "would" in entry["event"]] == [
+        "would_not_scale_up",
+        "would_scale_up",
+    ]
 
 
 async def test_pool_without_devices_is_left_alone():
@@ -241,10 +265,13 @@ async def test_pool_in_the_backoff_of_cluster_autoscaler_gets_no_placeholder_unt
     assert outcome(cluster) == (1, 0, 0)
 
 
-@pytest.mark.parametrize("has_file", [False, True])
-async def test_pool_of_three_zones_buys_three_nodes(reports, has_file):
+@pytest.mark.parametrize("in_file", [0, 1, 3])
+async def test_pool_of_three_zones_buys_three_nodes(reports, in_file):
     cluster = warm(CompanionCluster(aks_pool(zones=("eastus-1", "eastus-2", "eastus-3"))))
-    cluster.documents = [reports.json("groups", objects(cluster))[1]] if has_file else []
+    if in_file:
+        zonal = pods(1, nodeSelector={ZONE: "eastus-2"}) if in_file == 3 else []
+        cluster.documents = [reports.json("groups", [*objects(cluster), *zonal])[1]]
+        assert len(cluster.documents[0]["groups"]) == in_file
     cluster.start()
     await serve(cluster, 12, seconds=300)
 
@@ -300,8 +327,8 @@ async def test_placeholders_that_no_pod_needs_are_deleted_without_a_backoff():
     cluster.groups.clear()  # Cluster Autoscaler is down.
     cluster.start()
     counts = []
-    for pods in (8, 4, 2, 6):
-        await serve(cluster, pods, seconds=40)
+    for count in (8, 4, 2, 6):
+        await serve(cluster, count, seconds=40)
         counts.append(len(cluster.placeholders))
 
     assert counts == [3, 1, 0, 2]
@@ -381,3 +408,38 @@ async def test_changed_node_pool_launches_new_nodes_beside_its_outdated_ones():
     await cluster.run(200)
 
     assert outcome(cluster) == (2, 0, 0)
+
+
+@pytest.mark.parametrize(("config", "first"), [("all-1g.12gb", 1), ("all-disabled", 3)])
+async def test_empty_pool_whose_label_divides_its_gpus_gets_one_node_first(config, first):
+    labels = ON | {"nvidia.com/mig.config": config}
+    cluster = CompanionCluster(aks_pool(labels=labels))
+    cluster.documents = [aks(vmSize=A10, nodeLabels=labels)]
+    cluster.start()
+    await serve(cluster, 6, seconds=80)
+    assert len(cluster.bought) == first
+
+    await cluster.run(200)
+
+    assert outcome(cluster) == (3, 0, 0)
+
+
+@pytest.mark.parametrize(
+    ("selector", "names"),
+    [
+        ({}, {"gpu-g5.xlarge", "gpu-m5.xlarge"}),
+        ({ZONE: "b"}, {f"gpu-{kind}.xlarge-{zone}" for kind in ("g5", "m5") for zone in "ab"}),
+    ],
+)
+async def test_reports_still_see_what_the_companion_has_not_published_of_a_node_pool(
+    selector, names
+):
+    cluster = CompanionCluster(node_pool=karpenter_pool(types=("g5.xlarge", "m5.xlarge")))
+    cluster.start()
+    await cluster.run(30)
+    status = {"apiVersion": "v1", "kind": "ConfigMap", **objects(cluster)[-1]}
+    seen = decoded(*objects(cluster)[:-1], status, *pods(1, nodeSelector=selector))
+
+    groups = with_published_groups(seen, "kube-system", cluster.wall_clock.unix_s()).groups
+
+    assert {group.name for group in groups} == names

@@ -63,6 +63,9 @@ PAUSE_S_MAX: Final = 60.0
 """A longer pause restarts the scale-down timers. If each did, a throttled API would keep all nodes."""
 TEMPLATE_MISMATCH: Final = "TemplateMismatch"
 
+_UNSEEN: Final = (
+    "no node of {} has been seen; start one, or pass its export or template with --filename"
+)
 _BACKOFF: Final = Rejection(rule=LIMIT, reasons=("in backoff after failed scale-up",))
 _FROZEN: Final = Rejection(rule=LIMIT, reasons=("cannot be read from the provider",))
 _UNHEALTHY: Final = Rejection(rule=LIMIT, reasons=("not ready for scale-up",))
@@ -358,12 +361,16 @@ class AutoscalerController:
     async def _simulate(self, inputs: SimulationInput) -> None:
         now_s = self._now_s()
         if inputs != self._input or now_s >= self._simulation.expires_s:
+            reported = {message for _, message in self._simulation.unhelped}
             self._simulation = await self._context.offload(
                 partial(self._simulator.run, inputs, now_s)
             )
             self._input = inputs
             for pods, message in self._simulation.unhelped:
                 self._events.record_pods(NOT_TRIGGERED, message, pods)
+                # A dry run writes neither events nor a status.
+                if self._settings.is_dry_run and message not in reported:
+                    self._context.log("would_not_scale_up", pod=pods[0].key, message=message)
         reports = self._simulator.checker.reports
         while reports:
             mismatch, pods = reports.pop()
@@ -430,6 +437,9 @@ class AutoscalerController:
 def _with_template_cause(sized: SizedGroup, provided: ProviderGroup) -> SizedGroup:
     """Let the pods' events name the provider's error that has left a group without a template."""
     cause = provided.template_error
+    if provided.group.is_discovered:
+        # This is no error of the group: the pool may well have no devices.
+        cause = _UNSEEN.format(provided.name)
     if provided.is_frozen and provided.problems:
         cause = provided.problems[0].message
     if not (cause and isinstance(sized.template, Rejection)):

@@ -19,6 +19,7 @@ from springtide.engine.templates.sanitize import TRANSIENT_TAINTS
 from springtide.model.device_profile import DeviceProfile
 from springtide.model.disruption import ScaleDownSettings
 from springtide.model.node import HOSTNAME_LABEL, Node
+from springtide.model.node_labels import KARPENTER_POOL
 from springtide.model.template_devices import accelerator_slices
 from springtide.wire.config import nodegroups
 from springtide.wire.config.profile_encoder import (
@@ -45,7 +46,9 @@ class GroupPublisher:
         """Return the value to publish, or None while the autoscaler plans nothing."""
         if inputs is None or not self._settings.writes_status:
             return None
-        inputs = replace(inputs, groups=tuple(simulation.groups))
+        # Of such a pool only the name is known, and a report may know more.
+        groups = (g for g in simulation.groups if not (g.group.is_discovered and _is_unknown(g)))
+        inputs = replace(inputs, groups=tuple(groups))
         scale_down = self._scale_down(inputs)
         state = inputs.groups, inputs.group_of, self._cache.objects.profiles, scale_down
         if state != self._state:
@@ -53,6 +56,7 @@ class GroupPublisher:
             published = PublishedGroups(
                 version=DRA_VERSION if any(node.device_slices for node in nodes) else VERSION,
                 is_companion=self._is_companion,
+                follows_node_pools=any(map(_is_from_node_pool, inputs.groups)),
                 expanders=self._settings.expanders,
                 scale_down=scale_down,
             )
@@ -146,6 +150,15 @@ class GroupPublisher:
                 homogeneity=profile.homogeneity,
                 on_mismatch=profile.on_mismatch,
             )
+
+
+def _is_unknown(sized: SizedGroup) -> bool:
+    return not (sized.size or isinstance(sized.template, NodeTemplate))
+
+
+def _is_from_node_pool(sized: SizedGroup) -> bool:
+    node = _template_node(sized)
+    return sized.group.is_discovered and node is not None and KARPENTER_POOL in node.labels
 
 
 def _template_node(sized: SizedGroup) -> Node | None:

@@ -21,7 +21,7 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from springtide.apps.autoscaler.companion_groups import listed_groups
+from springtide.apps.autoscaler.listed_groups import listed_groups
 from springtide.apps.autoscaler.simulated_plugins import (
     SimulatedDevices,
     SimulatedPlugins,

@@ -721,8 +721,8 @@ class Simulator:
         warnings = {f"{problem.object}: {problem.message}" for problem in problems}
         groups, entries = state.snapshot.groups, self._cache.objects.groups
         if self._is_companion:
-            # Its provider has said why it leaves out an entry.
-            entries = tuple(entry for entry in entries if entry.name in inputs.provided)
+            # Its groups are these entries, and its provider has said what it changes.
+            entries = tuple(sized.group for sized in groups)
         if not groups:
             warnings.add(_NO_POOLS if self._is_companion else _NO_GROUPS)
         warnings.update(_group_warnings(groups, entries))

@@ -13,6 +13,7 @@ from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.scheduler.framework.requests import resource_names
 from springtide.engine.templates.builder import group_nodes
 from springtide.engine.templates.device_profiles import profile_of
+from springtide.model.accelerators import HAMI_DRIVER
 from springtide.model.device import Device, Inventory
 from springtide.model.device_profile import with_unknown_numa
 from springtide.model.node import Node
@@ -96,6 +97,8 @@ class CatalogDevices:
         return replace(group, template=_register(template, _devices(instance, self._samples)))
 
     def _is_likely_shared(self, template: Node) -> bool:
+        if HAMI_DRIVER in self._decoded.device_objects.classes and not self._samples:
+            return False  # HAMi-DRA registers nothing.
         is_labelled = template.labels.get("gpu") == "on"
         # A server sees every DaemonSet, so a pod's request alone does not show it a plugin.
         if not is_labelled and self._decoded.has_all_kinds and not self._samples:

@@ -6,7 +6,6 @@ request can name, and is described as if it were empty.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -37,11 +36,6 @@ from springtide.wire.documents import DecodedInput
 from springtide.wire.pools.autoscaler_status import GroupStatus
 from springtide.wire.pools.definitions import PoolDefinitions
 from springtide.wire.pools.spec import PoolSpec
-
-_UNSEEN: Final = "no node of the pool has been seen; pass its export with --filename, or start one"
-_UNKNOWN_TYPE: Final = (
-    "the instance type is not in the catalog, and none of its nodes has been seen"
-)
 
 
 def discover_companion_groups(
@@ -81,9 +75,8 @@ class _CompanionBuilder(DocumentBuilder):
 
     def companion(self, group: NodeGroup) -> CompanionGroup:
         """Return a group of the built document with its nodes, and the labels to request."""
-        unknown = _UNKNOWN_TYPE if self._for_karpenter else _UNSEEN
         if group.name not in self._origins:
-            return CompanionGroup(group, {}, template_error=unknown)
+            return CompanionGroup(group, {})
         pool, variant = self._origins[group.name]
         assert pool.spec.label is not None
         names = frozenset(node.name for node in variant.nodes) - self._gone
@@ -97,7 +90,6 @@ class _CompanionBuilder(DocumentBuilder):
             {pool.spec.label[0]: pool.spec.label[1], **variant.labels},
             absent=() if pool.is_managed else POOL_LABELS,
             variants=self._other_zones(pool, variant, template),
-            template_error=unknown,
         )
 
     def _pools(

@@ -64,7 +64,7 @@ class DiscoveredGroups(msgspec.Struct, frozen=True, kw_only=True):
 def discover(decoded: DecodedInput, *, label: str = "", for_file: bool = False) -> DiscoveredGroups:
     """Discover node groups, by `label` first. Raises `InvalidInputError` if no node has it.
 
-    Groups `for_file` also serve when today's nodes and pods have gone.
+    Groups `for_file` also serve when today's nodes have gone.
     """
     if label and not any(node.labels.get(label) for node in decoded.nodes):
         close = closest_match(
@@ -183,8 +183,22 @@ class DocumentBuilder:
 
     def _running(self, pool: DiscoveredPool) -> list[Variant]:
         # A pod that needs a certain zone may well get it, after some tries.
-        by_zone = not pool.chooses_zone or ZONE in self._selected
+        by_zone = not pool.chooses_zone or self._do_zones_matter
         return running_variants(pool, self._families, by_zone=by_zone)
+
+    @cached_property
+    def _do_zones_matter(self) -> bool:
+        """Return whether a pending pod depends on zones, or a queue or a topology may make it."""
+        decoded = self._decoded
+        if ZONE in self._selected or any(group.topology for group in decoded.pod_groups):
+            return True
+        kueue = decoded.kueue
+        if kueue and any(ZONE in dict(flavor.node_labels) for flavor in kueue.flavors.values()):
+            return True
+        if kueue and any(ZONE in levels for levels in kueue.topologies.values()):
+            return True
+        pods = (*decoded.pods, *decoded.manifests)
+        return any(ZONE in pod.annotations.values() for pod in pods if not pod.node_name)
 
     def _variants(self, pool: DiscoveredPool) -> list[Variant]:
         spec, variants = pool.spec, self._running(pool)
@@ -346,7 +360,7 @@ class _FileBuilder(DocumentBuilder):
     def _running(self, pool: DiscoveredPool) -> list[Variant]:
         return [
             self._offerings.described(pool.spec, v, has_hami=any(map(self._hami_family, v.nodes)))
-            for v in running_variants(pool, self._families, by_zone=not pool.chooses_zone)
+            for v in super()._running(pool)
         ]
 
 

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from springtide.model.assumption import Assumption
 from springtide.model.disruption import ScaleDownSettings
 from springtide.model.node_group import NodeGroup
-from springtide.model.node_labels import POOL_LABELS
+from springtide.model.node_labels import KARPENTER_CAPACITY_TYPE, POOL_LABELS, ZONE
 from springtide.model.problem import InputProblem
 from springtide.wire import autoscaler_status, published_groups
 from springtide.wire.config import nodegroups
@@ -131,13 +131,17 @@ def _read(published: PublishedGroups, decoded: DecodedInput, source: str) -> Aut
     problems: tuple[InputProblem, ...] = ()
     if published.is_companion:
         from springtide.apps.groups.discovery import discover  # noqa: PLC0415 - slow to import
+        from springtide.apps.groups.variants import selected_labels  # noqa: PLC0415
 
+        by_type = published.follows_node_pools
+        if by_type and selected_labels(decoded).keys() & {ZONE, KARPENTER_CAPACITY_TYPE}:
+            entries, groups = [], ()  # For such pods it would split its groups as discovery does.
         # The other autoscaler has the remaining pools.
         discovery = discover(decoded)
         others = [
             entry
             for entry, group in zip(discovery.document["groups"], discovery.groups(), strict=True)
-            if not _overlaps(group, groups, decoded)
+            if not _overlaps(group, groups, decoded, by_type=by_type)
         ]
         limits = [*document.get("limits", ()), *discovery.document.get("limits", ())]
         document |= {"groups": [*entries, *others], "limits": limits}
@@ -175,16 +179,25 @@ def _growing(groups: Sequence[NodeGroup]) -> Iterator[str]:
             yield f"{group.name} ({len(group.node_names)} → {group.size})"
 
 
-def _overlaps(group: NodeGroup, published: Sequence[NodeGroup], decoded: DecodedInput) -> bool:
+def _overlaps(
+    group: NodeGroup, published: Sequence[NodeGroup], decoded: DecodedInput, *, by_type: bool
+) -> bool:
     """Return whether a discovered group has the name, a node or the empty pool of a published one."""
     from springtide.engine.templates.builder import group_nodes  # noqa: PLC0415 - slow to import
 
     members = {node.name for node in group_nodes(group, decoded.nodes)}
     pools = set() if members else _pools(group)
-    return any(
-        other.name == group.name or members & other.node_names or pools & _pools(other)
-        for other in published
-    )
+    for other in published:
+        if other.name == group.name or members & other.node_names:
+            return True
+        if pools & _pools(other) and (not by_type or _is_same_kind(group, other)):
+            return True
+    return False
+
+
+def _is_same_kind(group: NodeGroup, published: NodeGroup) -> bool:
+    labels = published.template.labels if published.template else {}
+    return group.selector is not None and group.selector.matches(labels)
 
 
 def _pools(group: NodeGroup) -> set[tuple[str, str]]:

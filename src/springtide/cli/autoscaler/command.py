@@ -135,7 +135,7 @@ class _AutoscalerGroup(SuggestingGroup):
     "--filename",
     multiple=True,
     metavar="PATH",
-    help="NodeGroups, DeviceProfiles, priorities or a device configuration. May be repeated.",
+    help="NodeGroups, DeviceProfiles, priorities or a device configuration; in companion mode, also what az, gcloud or aws prints of the pools. May be repeated.",
 )
 @_option(
     "--scheduler-config-file",

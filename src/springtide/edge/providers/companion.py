@@ -30,14 +30,13 @@ _NODE: Final = TypedResource(NODES, msgspec.json.Decoder(LiveObject).decode)
 class CompanionGroup(msgspec.Struct, frozen=True):
     """A group, and the `labels` that a requested node must have and the `absent` ones that it must not.
 
-    A pool of which only the name is known has no labels. The last two fields are `ProviderGroup`'s.
+    A pool of which only the name is known has no labels. `variants` are `ProviderGroup`'s.
     """
 
     group: NodeGroup
     labels: Mapping[str, str]
     absent: tuple[str, ...] = ()
     variants: tuple[Mapping[str, str], ...] = ()
-    template_error: str = ""
 
     def selects(self, labels: Mapping[str, str]) -> bool:
         is_match = bool(self.labels) and self.labels.items() <= labels.items()

@@ -167,7 +167,6 @@ class KarpenterProvider:
             group = replace(group, max_size=min(group.max_size, len(alive) + self._headroom(name)))
         return ProviderGroup(
             group=group,
-            template_error=self.managed[name].template_error,
             target=len(alive),
             instances=tuple(instances.values()),
             is_configured=True,

@@ -147,7 +147,6 @@ class PlaceholderProvider:
                     target=sum(item.state is not InstanceState.DELETING for item in instances),
                     instances=tuple(instances),
                     variants=companion.variants,
-                    template_error=companion.template_error,
                     is_configured=True,
                 )
             )

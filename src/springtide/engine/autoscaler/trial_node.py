@@ -1,7 +1,8 @@
 """Limits a scale-up to one node while it relies on something that only one node has shown.
 
 A label or resource on one node of a group may come from an add-on, so that every new node gets it, or
-may have been put there by hand. The next node settles that.
+may have been put there by hand. The next node settles that. It also shows what MIG or time
+slicing makes of the GPUs of a group that has never had a node.
 """
 
 from collections import Counter, defaultdict
@@ -15,6 +16,7 @@ from springtide.engine.scaleup.estimation_context import prepare_estimate
 from springtide.engine.scaleup.estimator import NewNode
 from springtide.engine.scaleup.plan_types import ScaleUpPlan
 from springtide.engine.templates.builder import NodeTemplate
+from springtide.engine.templates.suitability import unmodelled_division
 from springtide.model.accelerators import accelerator_family
 from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.pod import Pod
@@ -33,9 +35,13 @@ def await_trial_nodes(
         sized = inputs.groups[name]
         template, described = sized.template, sized.group.template
         samples = [existing[node] for node in sized.group.node_names if node in existing]
+        assert isinstance(template, NodeTemplate)
+        if label := unmodelled_division(template):
+            later = [pod for node in nodes[1:] for pod in node.pods if not pod.gang_links]
+            if later:
+                yield later, f"{label} divides the GPUs of {name}; one new node is tried first"
         if not (described and samples):
             continue
-        assert isinstance(template, NodeTemplate)
         pods = [pod for node in nodes for pod in node.pods if not pod.gang_links]
         classes = [inputs.classifier.classify(pod) for pod in pods]
         certain = replace(template, node=_confirmed(template.node, described, samples))

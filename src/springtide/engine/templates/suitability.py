@@ -10,7 +10,12 @@ from springtide.base.taints import first_untolerated
 from springtide.engine.scheduler.dra.cards import idle_cards
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates.builder import NodeTemplate
-from springtide.model.accelerators import DRIVER_RESOURCES
+from springtide.model.accelerators import (
+    DRIVER_RESOURCES,
+    accelerator_family,
+    dividing_label,
+    has_accelerators,
+)
 from springtide.model.node import Node
 from springtide.model.pod import PodSpec
 from springtide.model.resources import amounts
@@ -73,3 +78,13 @@ def may_match(term: NodeSelectorTerm, labels: Mapping[str, str], is_unknown: Key
     if not (known or term.fields):
         return bool(term.expressions)
     return term_matches(replace(term, expressions=known), labels, name="")
+
+
+def unmodelled_division(template: NodeTemplate) -> str:
+    """Return the label by which the GPUs of a new node differ from the catalog's, or ''."""
+    group = template.group
+    if template.origin or group.profile or not group.instance_type:
+        return ""
+    if group.stated and any(accelerator_family(name) for name, _ in group.stated.capacity):
+        return ""
+    return dividing_label(template.node.labels) if has_accelerators(template.node) else ""

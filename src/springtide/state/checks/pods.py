@@ -15,6 +15,7 @@ from springtide.base.kueue_keys import HARD_ANNOTATIONS, PREFERRED, UNCONSTRAINE
 from springtide.engine.devices.unknown_registrations import UNKNOWN, UnknownRegistrations
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates.builder import NodeTemplate
+from springtide.model.accelerators import DRIVER_RESOURCES, HAMI_DRIVER, NVIDIA_DRIVER
 from springtide.model.admission import AdmissionState
 from springtide.model.gang import GangApi
 from springtide.model.node import Node
@@ -29,6 +30,7 @@ from springtide.state.pod_owners import PodOwners
 from springtide.state.pods import template_key
 from springtide.state.queues.admission import AdmittedState, describe_hold
 from springtide.state.timeline.scheduler_activity import SchedulerActivity
+from springtide.vendors.nvidia.codec import REGISTER
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION
 from springtide.wire.k8s.unevaluated import CLAIM_VOLUMES, RESOURCE_CLAIMS
@@ -178,6 +180,7 @@ class PodChecks:
         if pod.spec.volumes and not pod.node_name:
             yield from self._volumes.gaps(pod)
         yield from self.sharing_gaps(pod)
+        yield from self._hami_dra_gaps(pod)
         yield from self._multi_share_gaps(pod)
         yield from self._scheduler_gaps(pod)
         yield from self._admission_gaps(pod)
@@ -185,6 +188,23 @@ class PodChecks:
         yield from self._gang_gaps(pod)
         yield from self._topology_gaps(pod)
         yield from self._namespace_selector_gaps(pod)
+
+    def _hami_dra_gaps(self, pod: Pod) -> Iterator[Gap]:
+        """A stored pod that HAMi-DRA's webhook has seen has its claim, and no longer the request."""
+        if HAMI_DRIVER not in self._decoded.device_objects.classes or not self._owners.is_manifest(
+            pod
+        ):
+            return
+        resource = DRIVER_RESOURCES[NVIDIA_DRIVER]
+        if pod_requests(pod.spec).get(resource) and not self._has_hami_gpus:
+            yield Gap(
+                f"HAMi-DRA turns its request for {resource} into a ResourceClaim, which is not modelled.",
+                remedy="Ask again once the pod exists, or write the claim into the manifest.",
+            )
+
+    @cached_property
+    def _has_hami_gpus(self) -> bool:
+        return any(REGISTER in node.annotations for node in self._decoded.nodes)
 
     def _multi_share_gaps(self, pod: Pod) -> Iterator[Gap]:
         """Yield a gap if the pod may land where a device plugin grants one share per container."""

@@ -27,6 +27,7 @@ from springtide.engine.templates.suitability import (
     may_select,
     required_values,
     shortages,
+    unmodelled_division,
 )
 from springtide.model.accelerators import (
     accelerator_evidence,
@@ -45,6 +46,7 @@ from springtide.model.node_labels import (
 )
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.problem import InputProblem
+from springtide.model.rejection import Rejection
 from springtide.model.resources import lookup
 from springtide.model.template_devices import is_estimated
 from springtide.model.volumes import ClaimVolume
@@ -82,7 +84,9 @@ def pool_problems(
     """
     for item in snapshot.groups:
         if item.group.name in scaled_up and (
-            message := _renamed_devices(item, decoded.nodes) or _reserved_capacity(item)
+            message := _renamed_devices(item, decoded.nodes)
+            or _reserved_capacity(item)
+            or _divided_devices(item.template)
         ):
             yield InputProblem(source="", object="", message=message, is_blocking=True)
     if message := _excluded_launch(snapshot, scaled_up):
@@ -124,6 +128,16 @@ def _renamed_devices(item: SizedGroup, nodes: Sequence[Node]) -> str:
                 "set template.capacity in the output of `springtide groups`."
             )
     return ""
+
+
+def _divided_devices(template: NodeTemplate | Rejection) -> str:
+    if isinstance(template, Rejection) or not (label := unmodelled_division(template)):
+        return ""
+    return (
+        f"Group {template.group.name} has the label {label}, so how many devices a new node "
+        "offers is unknown. Start one node, or set template.capacity in the output of "
+        "`springtide groups`."
+    )
 
 
 def _excluded_launch(snapshot: ClusterSnapshot, scaled_up: Collection[str]) -> str:
@@ -401,6 +415,10 @@ def _catalog_gap(template: NodeTemplate, spec: PodSpec) -> str:
     group, node = template.group, template.node
     if not group.instance_type:
         return ""
+    devices = list(filter(accelerator_family, shortages(template, spec)))
+    divided = _divided_devices(template) if devices else ""
+    if divided and is_suitable(template, spec, unknown_resources=devices):
+        return divided
     from springtide.wire import catalog  # noqa: PLC0415 - rarely needed
 
     instance = catalog.instance_type(group.instance_type)
@@ -438,6 +456,8 @@ def _catalog_gap(template: NodeTemplate, spec: PodSpec) -> str:
             f"the disk of {subject} is unknown, and {instance.default_disk_gib} GiB was assumed. "
             f"{remedy} template.capacity in the output of `springtide groups`."
         )
+    if group.missing_hami_plugin and any(name.startswith(catalog.GPU) for name in lacking):
+        return f"HAMi would not manage {subject}, as {group.missing_hami_plugin}."
     fact, field = (
         (f"how much {join_words(lacking)}", "capacity")
         if lacking
