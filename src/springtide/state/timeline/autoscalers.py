@@ -93,6 +93,24 @@ class AutoscalerSteps:
         is_reported = isinstance(step, Stall) and step.has_failed
         return replace(stall, needs_companion=True, is_predicted=not is_reported)
 
+    def unseen_pool(self, pod: Pod) -> Stall | None:
+        """Return the refusal of a pod on HAMi's cards that only a pool of unknown size may fit."""
+        if not self.stock.has_unknown_pool:
+            return None
+        actor, timeline = self._timeline(pod, "")
+        fact = timeline.word(Stage.NODE)
+        if not (fact and self._is_refusal(fact)):
+            return None
+        word = self.stock.reported_obstacle(pod, fact.message)
+        if not word:
+            return None
+        remedy = self.stock.remedy(actor, "the empty pool")
+        stall = self._judge(
+            Step.ADD_NODE, actor, timeline, word=word, has_failed=True, remedy=remedy
+        )
+        assert isinstance(stall, Stall)
+        return replace(stall, needs_companion=True)
+
     def _reported(
         self, pod: Pod, group: str, actor: str, timeline: Timeline, status: ScaleUpStatus
     ) -> Stall | Delay | None:

@@ -133,6 +133,8 @@ class Steps:
             node = self.autoscalers.delivered(pod, prediction.group)
         elif prediction.group is not None:
             node = self.autoscalers.requested(pod, prediction.group, prediction.apparent_room)
+        elif not prediction.fits:
+            node = self.autoscalers.unseen_pool(pod)
         stalls = (item for item in (step, volume, node) if isinstance(item, Stall))
         return next(stalls, step or volume or node)
 

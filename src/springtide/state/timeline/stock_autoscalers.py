@@ -43,6 +43,10 @@ class StockAutoscalers:
             for item in state.snapshot.groups
             if isinstance(item.template, NodeTemplate)
         }
+        self.has_unknown_pool = any(
+            item.group.name not in self._templates and item.size < item.group.max_size
+            for item in state.snapshot.groups
+        )
         self._fitting = cache(self._groups_that_fit)
         self._missing = cache(self._missing_resources)
 
@@ -73,6 +77,13 @@ class StockAutoscalers:
         return (
             f"it sees only a node's totals, by which {apparent_room} has room, though no card has"
         )
+
+    def reported_obstacle(self, pod: Pod, refusal: str) -> str:
+        """Return that clause for a pod that fits no known group, by the autoscaler's own words."""
+        names = [n for n in self._shares(self._class_of(pod)) if f"Insufficient {n}" in refusal]
+        if not names or self._may_be_ours or self._companion.is_working:
+            return ""
+        return f"it sees only a node's totals, and expects too little {join_words(names)} on a new node"
 
     def remedy(self, actor: str, group: str) -> str:
         if self._companion.is_working:
@@ -121,20 +132,24 @@ class StockAutoscalers:
 
     def _missing_resources(self, pod_class: PodClass, group: str) -> Sequence[str]:
         """Return HAMi's resources that a pod requests, and that a group's autoscaler expects none of."""
-        template, requested = self._templates[group], dict(pod_class.amounts)
+        template = self._templates[group]
         expected = {
             **amounts(template.node.allocatable),
             **amounts(template.group.expected_capacity),
         }
+        missing = [name for name in self._shares(pod_class) if not expected.get(name)]
+        if template.origin:
+            return missing
+        return [name for name in missing if not self._is_tagged(name)]
+
+    def _shares(self, pod_class: PodClass) -> list[str]:
+        """Return the resources by which a pod requests a part of a card."""
         names: set[str] = set()
         for request in pod_class.device_requests:
             family = self._state.families[request.family]
             # Every node advertises the count, even if a template with a device profile omits it.
             names |= family.resource_names() - {kind.count for kind in family.registrations()}
-        missing = [name for name in sorted(names) if requested.get(name) and not expected.get(name)]
-        if template.origin:
-            return missing
-        return [name for name in missing if not self._is_tagged(name)]
+        return sorted(name for name, amount in pod_class.amounts if amount and name in names)
 
     def _is_tagged(self, resource: str) -> bool:
         """Cluster Autoscaler reads the resources of an empty pool from its tags. Azure's have no slash."""

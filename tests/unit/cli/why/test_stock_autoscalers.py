@@ -8,6 +8,7 @@ from springtide.apps.doctor.pending_checks import check_pending
 from springtide.base.timestamps import parse_timestamp
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
+from tests.support.builders.pools import node
 from tests.support.builders.queued_jobs import api_object, batch_job, gpu_node, gpu_pool
 from tests.support.builders.shared_cards import (
     CARD_MIB,
@@ -57,7 +58,12 @@ def system_pod(name):
 
 
 SERVICE = system_pod("springtide-simulation-0")
+AT_ZERO = stock_status(
+    nodeGroups=[{"name": "t4", "health": {"cloudProviderTarget": 0, "minSize": 0, "maxSize": 8}}]
+)
+CPU_NODE = node("system", {}, gpus=0)
 UNSERVED = {
+    "only the name of the pool is known": ([CPU_NODE, AT_ZERO, POD, stock_refusal(POD)], MEMORY),
     "memory is not advertised": ([*FULL, STOCK, JOB], MEMORY),
     "the webhook adds cores": ([*FULL, STOCK, shared_job({})], CORES),
     "empty pool": ([EMPTY_POOL, JOB], MEMORY),
@@ -236,3 +242,17 @@ def test_doctor_names_companion_mode_only_if_no_node_is_added(objects, is_found)
         )
     ]
     assert ["companion mode" in remedy for remedy in remedies] == ([True] if is_found else [])
+
+
+@pytest.mark.parametrize(
+    "objects",
+    [
+        [STOCK, stock_refusal(POD)],
+        [AT_ZERO, normal_event(POD, "NotTriggerScaleUp", "1 max node group size reached")],
+    ],
+    ids=["no pool", "another reason"],
+)
+def test_companion_is_not_advised_for_a_refusal_that_it_would_not_mend(tmp_path, capsys, objects):
+    code, text = Reports(tmp_path, capsys).text("why", [CPU_NODE, POD, *objects])
+
+    assert (code, "companion" in text) == (1, False)
