@@ -12,11 +12,12 @@ from springtide.model.node_labels import (
     GKE_POOL,
     INSTANCE_TYPE,
     KARPENTER_CAPACITY_TYPE,
+    KARPENTER_POOL,
     REGION,
     ZONE,
 )
-from tests.support.builders.node_groups import decoded, node_group, node_groups
-from tests.support.builders.pools import added, aks, eks, gke, node_pool, pods
+from tests.support.builders.node_groups import decoded, device_profile, node_group, node_groups
+from tests.support.builders.pools import GPU, added, aks, eks, gke, node_pool, pods
 from tests.support.harness.autoscaler import NODE_KIND, POD_KIND
 from tests.support.harness.companion import (
     CLAIMS,
@@ -86,6 +87,14 @@ async def restart(cluster):
     cluster.start()
 
 
+async def restart_at_zero(cluster):
+    cluster.start()
+    await cluster.run(60)
+    cluster.remove_nodes()
+    await cluster.run(60)
+    await restart(cluster)
+
+
 def outcome(cluster):
     return len(cluster.bought), len(cluster.pending), len(cluster.placeholders)
 
@@ -136,12 +145,8 @@ async def test_companion_buys_what_plan_adds(reports, cloud, state, file):
 @pytest.mark.parametrize("cloud", [*EXPORTS, "unlabelled"])
 async def test_pool_without_a_definition_scales_from_zero_after_a_restart(cloud):
     cluster = warm(cluster_on(cloud))
-    cluster.start()
-    await cluster.run(60)
-    cluster.remove_nodes()
-    await cluster.run(60)
+    await restart_at_zero(cluster)
 
-    await restart(cluster)
     await serve(cluster, 8, seconds=75)
     await restart(cluster)  # The nodes have joined, but have no cards yet.
     await cluster.run(120)
@@ -150,8 +155,10 @@ async def test_pool_without_a_definition_scales_from_zero_after_a_restart(cloud)
     assert cluster.status.node_groups[0].health.max_size == (1004 if cloud == "unlabelled" else 8)
 
 
-@pytest.mark.parametrize("cloud", ["aks", "karpenter"])
-async def test_real_card_replaces_that_of_the_catalog_also_after_a_restart(cloud):
+@pytest.mark.parametrize(
+    ("cloud", "selector"), [("eks", {}), ("karpenter", {}), ("karpenter", {ZONE: "a"})]
+)
+async def test_real_card_replaces_that_of_the_catalog_also_after_a_restart(cloud, selector):
     cluster = cluster_on(cloud)
     cluster.documents = [EXPORTS[cloud]] if cloud in EXPORTS else []
     cluster.start()
@@ -161,7 +168,7 @@ async def test_real_card_replaces_that_of_the_catalog_also_after_a_restart(cloud
     await cluster.run(60)
 
     await restart(cluster)
-    cluster.deploy("whole", 1, 24_576)
+    cluster.deploy("whole", 1, 24_576, nodeSelector=selector)
     await cluster.run(200)
 
     assert outcome(cluster) == (2, 0, 0)
@@ -281,7 +288,6 @@ async def test_pool_of_three_zones_buys_three_nodes(reports, in_file):
 @pytest.mark.parametrize(("zones", "bought"), [(["1"], 1), (["1", "2"], 0)])
 async def test_pod_that_needs_a_zone_gets_no_node_that_may_start_in_another(zones, bought):
     cluster = cluster_on("aks")
-    cluster.add_node({AKS_POOL: "system", REGION: "eastus"})
     cluster.documents = [EXPORTS["aks"] | {"availabilityZones": zones}]
     cluster.start()
     await serve(cluster, 1, seconds=30, nodeSelector={ZONE: "eastus-1"})
@@ -374,6 +380,9 @@ async def test_without_a_definition_the_label_is_named_once_a_node_has_joined_wi
     await serve(cluster, 3)
 
     assert "requires gpu=on" in cluster.status.node_groups[0].scale_up.waiting_for
+    await cluster.run(2400)
+    assert len(cluster.bought) == 1
+    assert "requires gpu=on" in cluster.status.pending_pods[0].message
 
 
 async def test_karpenter_chooses_zone_and_capacity_type_unless_a_pod_selects_them():
@@ -443,3 +452,98 @@ async def test_reports_still_see_what_the_companion_has_not_published_of_a_node_
     groups = with_published_groups(seen, "kube-system", cluster.wall_clock.unix_s()).groups
 
     assert {group.name for group in groups} == names
+
+
+async def test_reserved_nodes_count_as_upcoming_until_they_have_their_cards():
+    pool = karpenter_pool((KARPENTER_CAPACITY_TYPE, "In", "on-demand", "reserved"))
+    cluster = CompanionCluster(node_pool=pool)
+    cluster.start()
+    await serve(cluster, 6, seconds=300)
+
+    assert outcome(cluster) == (3, 0, 0)
+
+
+async def test_type_outside_the_catalog_is_remembered_while_a_pod_splits_its_pool():
+    cluster = CompanionCluster(node_pool=karpenter_pool(types=("g99.xlarge",)))
+    labels = ON | {KARPENTER_POOL: "gpu", INSTANCE_TYPE: "g99.xlarge", ZONE: "b"}
+    claim = {"metadata": {"name": "first", "labels": labels}, "spec": {"requirements": []}}
+    cluster.store.create(CLAIMS, "", claim)
+    await cluster.run(100)
+    await restart_at_zero(cluster)
+    cluster.deploy("zonal", 1, 900_000, nodeSelector={ZONE: "a"})
+    await cluster.run(40)
+
+    cluster.deploy("zonal", 0)
+    await serve(cluster, 2)
+
+    assert outcome(cluster) == (2, 0, 0)
+
+
+async def test_profile_counts_for_more_than_a_stored_card():
+    labels = {"pool": "gpu"}
+    cluster = CompanionCluster(aks_pool(labels=ON | labels))
+    cluster.documents = [node_groups(node_group("gpu", labels)), device_profile("gpu")]
+    cluster.add_node(cluster.groups[0].labels, mib=MIB - 1)
+    await restart_at_zero(cluster)
+
+    await serve(cluster, 2)
+
+    assert outcome(cluster) == (1, 0, 0)
+
+
+@pytest.mark.parametrize("is_exported", [True, False])
+async def test_pool_whose_last_node_predates_hami_is_estimated_or_named(is_exported):
+    cluster = cluster_on("aks")
+    cluster.documents = [EXPORTS["aks"]] if is_exported else []
+    plain = {"status": {"capacity": {GPU: "1"}, "allocatable": {GPU: "1"}}}
+    cluster.store.merge(NODE_KIND, "", cluster.add_node(aks_pool(labels={}).labels), plain)
+    await restart_at_zero(cluster)
+
+    await serve(cluster, 2)
+
+    assert len(cluster.bought) == is_exported
+    assert ("start one node" in str(cluster.status.pending_pods)) != is_exported
+
+
+async def test_label_that_only_the_stored_node_had_buys_one_node_first():
+    cluster = cluster_on("aks")
+    cluster.documents = [EXPORTS["aks"]]
+    cluster.add_node(cluster.groups[0].labels | {"debug": "yes"})
+    await restart_at_zero(cluster)
+
+    await serve(cluster, 6, seconds=80, nodeSelector={"debug": "yes"})
+
+    assert len(cluster.bought) == 1
+
+
+async def test_label_that_a_launch_template_may_set_is_only_a_warning(reports):
+    cluster = warm(cluster_on("eks"))
+    cluster.documents = [eks(launchTemplate={"name": "gpu"})]
+    await serve(cluster, 4, seconds=5)
+    code, text = reports.text("plan", [*objects(cluster), *cluster.documents])
+
+    cluster.start()
+    await cluster.run(200)
+
+    assert (code, outcome(cluster)) == (0, (1, 0, 0))
+    assert "requires gpu=on" in text
+    assert "requires gpu=on" in str(cluster.logs)
+
+
+async def test_pool_that_cluster_autoscaler_does_not_list_gets_no_placeholder():
+    cluster = warm(CompanionCluster(aks_pool(max_size=1)))
+    cluster.add_node(aks_pool("fixed").labels)
+    cluster.start()
+    await serve(cluster, 5, seconds=30)
+
+    assert outcome(cluster) == (0, 1, 0)
+    assert "turn on its autoscaling" in cluster.status.pending_pods[0].message
+
+
+async def test_listed_group_does_not_get_the_maximum_of_a_pool_that_only_has_its_name():
+    cluster = warm(CompanionCluster(aks_pool(max_size=1), aks_pool("big", ON | {"team": "ml"})))
+    cluster.documents = [node_groups(node_group("gpu", {"team": "ml"}))]
+    cluster.start()
+    await serve(cluster, 6)
+
+    assert outcome(cluster) == (1, 0, 0)

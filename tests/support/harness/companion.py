@@ -9,7 +9,7 @@ from springtide.apps.autoscaler.providers import ProviderSettings, open_provider
 from springtide.base.taints import SHUTDOWN_TAINT
 from springtide.edge.cluster import ALL_OBJECTS, ForbiddenError
 from springtide.model.node import HOSTNAME_LABEL
-from springtide.model.node_labels import KARPENTER_INITIALIZED, ZONE
+from springtide.model.node_labels import KARPENTER_INITIALIZED, REGION, ZONE
 from tests.support.builders.pools import GPU, node, yaml_status
 from tests.support.fakes.cloud import timestamp
 from tests.support.fakes.object_store import matches
@@ -89,6 +89,7 @@ class CompanionCluster(AutoscaledCluster):
         self._due = []
         self.store.objects |= {("apps", "daemonsets"): {}, NODE_POOLS: {}, CLAIMS: {}}
         self.add_watched(HAMI_PLUGIN)
+        self.add_node({REGION: "eastus"}, name="system")
         if node_pool:
             self.store.create(NODE_POOLS, "", node_pool)
         else:
@@ -107,7 +108,7 @@ class CompanionCluster(AutoscaledCluster):
         pods = self.store.list_objects(POD_KIND)
         return [pod for pod in pods if pod["metadata"]["namespace"] == SYSTEM]
 
-    def add_node(self, labels, prefix="node", *, is_new=False, name=""):
+    def add_node(self, labels, prefix="node", *, is_new=False, name="", mib=CARD_MIB):
         """A new node with HAMi's label registers its card after a while."""
         name = name or f"{prefix}-{next(self._numbers)}"
         labels = labels | {HOSTNAME_LABEL: name}
@@ -119,7 +120,7 @@ class CompanionCluster(AutoscaledCluster):
 
         def register():
             if labels.get("gpu") == "on":
-                self.store.merge(NODE_KIND, "", name, node(name, labels, hami_mib=CARD_MIB))
+                self.store.merge(NODE_KIND, "", name, node(name, labels, hami_mib=mib))
 
         if is_new:
             self._due.append((self._now_s + DRIVER_S, register))
@@ -136,7 +137,8 @@ class CompanionCluster(AutoscaledCluster):
     def remove_nodes(self):
         for kind in (NODE_KIND, CLAIMS):
             for obj in self.store.list_objects(kind):
-                self.store.delete(kind, "", obj["metadata"]["name"], {})
+                if obj["metadata"]["name"] != "system":
+                    self.store.delete(kind, "", obj["metadata"]["name"], {})
 
     def tick(self):
         due = [action for at_s, action in self._due if at_s <= self._now_s]

@@ -64,7 +64,7 @@ PAUSE_S_MAX: Final = 60.0
 TEMPLATE_MISMATCH: Final = "TemplateMismatch"
 
 _UNSEEN: Final = (
-    "no node of {} has been seen; start one, or pass its export or template with --filename"
+    "no node is known to be of {}; start one, or pass its export or template with --filename"
 )
 _BACKOFF: Final = Rejection(rule=LIMIT, reasons=("in backoff after failed scale-up",))
 _FROZEN: Final = Rejection(rule=LIMIT, reasons=("cannot be read from the provider",))
@@ -348,7 +348,7 @@ class AutoscalerController:
     def _sized_group(self, name: str) -> SizedGroup:
         registry, now_s = self._registry, self._now_s()
         state = registry.groups[name]
-        closed = self._nodes.groups[name].blocked_by if registry.is_healthy(name) else _UNHEALTHY
+        closed = self._nodes.blocker(name, now_s) if registry.is_healthy(name) else _UNHEALTHY
         closed = _FROZEN if state.provider_group.is_frozen else closed
         return replace(
             _with_template_cause(self._nodes.groups[name], state.provider_group),

@@ -10,7 +10,16 @@ from springtide.base.selectors import Operator
 from springtide.edge.providers.companion import CompanionGroup
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
-from springtide.model.node_labels import GKE_POOL, INSTANCE_TYPE, KARPENTER_POOL, POOL_LABELS, ZONE
+from springtide.model.node_labels import (
+    AKS_POOL,
+    EKS_POOL,
+    EKSCTL_POOL,
+    GKE_POOL,
+    INSTANCE_TYPE,
+    KARPENTER_POOL,
+    POOL_LABELS,
+    ZONE,
+)
 from springtide.state.inputs import InvalidInputError
 from springtide.wire.documents import DecodedInput
 from springtide.wire.pools.autoscaler_status import GroupStatus
@@ -50,9 +59,8 @@ def _merge_zones(groups: dict[str, CompanionGroup]) -> list[str]:
     alike: dict[frozenset[tuple[str, str]], list[CompanionGroup]] = {}
     for companion in groups.values():
         labels = {key: value for key, value in companion.labels.items() if key != ZONE}
-        label = next(((key, labels[key]) for key in POOL_LABELS if key in labels), None)
-        pool = DiscoveredPool(PoolSpec(name="", source="", label=label))
-        if label and ZONE in companion.labels and pool.chooses_zone:
+        # Only these labels are sure to stand for one scaling group.
+        if ZONE in companion.labels and labels.keys() & {AKS_POOL, EKS_POOL, EKSCTL_POOL}:
             alike.setdefault(frozenset(labels.items()), []).append(companion)
     messages = []
     for pairs, (first, *others) in alike.items():
@@ -86,6 +94,8 @@ def _listed_group(group: NodeGroup, *, for_karpenter: bool) -> CompanionGroup | 
     if not (labels and is_simple):
         return "select its nodes with nodeSelector.matchLabels only."
     if for_karpenter:
+        if KARPENTER_POOL not in {*labels, *described} and labels.keys() & POOL_LABELS:
+            return "its nodes are not Karpenter's."
         for key in (KARPENTER_POOL, INSTANCE_TYPE):
             if not labels.setdefault(key, described.get(key, "")):
                 return f"add {key} to nodeSelector.matchLabels."
@@ -100,12 +110,12 @@ def within_limits(
 ) -> CompanionGroup:
     """Apply Cluster Autoscaler's maximum and backoff to a group of the file."""
     group, labels = companion.group, companion.labels
-    name = next((labels[key] for key in POOL_LABELS if key in labels), group.name)
+    name = next((labels[key] for key in POOL_LABELS if key in labels), "")
     pool = DiscoveredPool(PoolSpec(name=name, source=""))
     # On GKE, nodes lead only to the status of their own zone.
     if ZONE in labels:
         pool.nodes = [node for node in nodes.values() if companion.selects(node.labels)]
-    own = pool_statuses(pool, statuses)
+    own = pool_statuses(pool, statuses) if name else [s for s in statuses if s.name == group.name]
     if not own:
         return companion
     group = replace(

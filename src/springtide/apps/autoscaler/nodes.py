@@ -27,16 +27,19 @@ from springtide.engine.autoscaler.registry import DEVICE_TIMEOUT, NodeStatus
 from springtide.engine.autoscaler.stored_hashes import own_profile
 from springtide.engine.profiles.node_status import unix_s
 from springtide.engine.scaleup.plan_types import SizedGroup
+from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.engine.scheduler.dra.node_copy import slices_by_node
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.engine.templates.consensus import with_variants
 from springtide.engine.templates.device_profiles import profile_of
 from springtide.engine.templates.sanitize import TRANSIENT_TAINTS
 from springtide.model.accelerators import accelerator_family
+from springtide.model.device import Inventory
 from springtide.model.device_profile import DeviceProfile, OnMismatch
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.provider import InstanceState, ProviderGroup, ScaleUpFailure
+from springtide.model.rejection import Rejection
 from springtide.model.resource_slices import ResourceSlice
 from springtide.state.cache import ClusterCache
 from springtide.state.node_groups import with_whole_slices
@@ -99,6 +102,7 @@ class NodeTracker:
         self._inputs: object = None
         self._verified: set[str] = set()
         self._new: set[str] = set()
+        self._unlabelled: dict[str, tuple[str, float]] = {}
         self._estimated: set[str] = set()
         self._failed: set[str] = set()
         self._initial_taints: dict[str, Sequence[Taint]] = {}
@@ -144,6 +148,13 @@ class NodeTracker:
         self._increases[group.name] = _Increase(
             target=group.target + count, known=known, time_s=now_s
         )
+
+    def blocker(self, group: str, now_s: float) -> Rejection | None:
+        """Return why a group gets no node. A missing label does not pass as soon as a backoff."""
+        reason, until_s = self._unlabelled.get(group, ("", 0.0))
+        if now_s < until_s:
+            return Rejection(rule=LIMIT, reasons=(reason,))
+        return self.groups[group].blocked_by
 
     def failed_nodes(self) -> frozenset[str]:
         """Return the names of the nodes that have started without the right devices."""
@@ -279,9 +290,7 @@ class NodeTracker:
                 del self._learned[provided.name]
             # A frozen group may lack its description, which would discard its stored template.
             known = group if provided.is_frozen else self.stored.describe(group, objects.profiles)
-            if group.instance_type and not (
-                group.name in self.stored or group.name in self._learned
-            ):
+            if group.instance_type and group.name not in self._learned:
                 known = self._estimate(known, catalog())
             usable = (
                 node
@@ -332,18 +341,24 @@ class NodeTracker:
         cache = self._cache
         if FAMILY_NAME not in cache.families:
             return None
-        decoded = replace(
-            cache.objects, nodes=tuple(cache.nodes.values()), pods=tuple(cache.unbound.values())
-        )
-        return CatalogDevices(
-            decoded,
-            cache.families[FAMILY_NAME],
-            lambda node: cache.registered[node.name].get(FAMILY_NAME),
-        )
+        family = cache.families[FAMILY_NAME]
+
+        def inventory(node: Node) -> Inventory | Rejection | None:
+            if cache.nodes.get(node.name) is node:
+                return cache.registered[node.name].get(FAMILY_NAME)
+            return family.inventory(node)
+
+        # The last node of another group may have shown the same card.
+        nodes = (*cache.nodes.values(), *self.stored.nodes())
+        decoded = replace(cache.objects, nodes=nodes, pods=tuple(cache.unbound.values()))
+        return CatalogDevices(decoded, family, inventory)
 
     def _estimate(self, group: NodeGroup, catalog: CatalogDevices | None) -> NodeGroup:
-        """Give a group that has never had a node the HAMi devices that `plan` assumes."""
-        estimated = catalog.add(group) if catalog else group
+        """Give a group the HAMi devices that `plan` assumes, unless its own are known."""
+        # Only HAMi's plugin, installed since, speaks against a last node that had plain GPUs.
+        if catalog is None or (group.name in self.stored and not catalog.hami_plugins):
+            return group
+        estimated = catalog.add(group)
         if estimated.template is not group.template:
             self._estimated.add(group.name)
         return estimated
@@ -394,23 +409,7 @@ class NodeTracker:
         is_accepted = not (is_new or node.uid in self._failed) and bool(
             registered or slices or _has_accelerators(node)
         )
-        check, profile = DeviceCheck(), None
-        if not is_accepted and isinstance(sized.template, NodeTemplate):
-            resolved = profile_of(node, cache.objects.profiles, group_profile=sized.group.profile)
-            profile = resolved if isinstance(resolved, DeviceProfile) else None
-            check = check_devices(
-                node,
-                registered,
-                slices,
-                template=sized.template,
-                profile=profile,
-                families=cache.families,
-                optional=self._optional(group),
-            )
-            if check.missing:
-                check = DeviceCheck(missing=check.missing + self._label_hint(node, sized.template))
-            elif profile is None and group in self._estimated:
-                check = DeviceCheck()  # The first node corrects the estimate.
+        check, profile = (DeviceCheck(), None) if is_accepted else self._check(node, sized, slices)
         if profile is not None and (ready_s := unix_s(node.ready_since)):
             deadline_s = min(deadline_s, ready_s + profile.registration_timeout_s)
         taint = self._taint_problem(node, sized) if is_new else ""
@@ -425,9 +424,8 @@ class NodeTracker:
         quarantines = profile is not None and profile.on_mismatch is OnMismatch.QUARANTINE
         is_fatal = bool(check.missing or (check.mismatch and quarantines))
         (self._failed if is_fatal else self._verified).add(node.uid)
-        if check.missing and group not in self._learned and _has_accelerators(node):
-            # Another plugin serves the node, so the stored devices are those of an earlier set-up.
-            self.stored.forget(group)
+        if is_new:
+            self._learn_from_start(node, sized, check, now_s)
         if taint and not is_fatal:
             message = f"Node {node.name} of group {group} is unused: {taint}. Declare the taint."
             failure = ScaleUpFailure(code=UNEXPECTED_TAINT, message=message)
@@ -441,11 +439,51 @@ class NodeTracker:
         )
         return StartupProblem(node=node, group=group, failure=failure, is_fatal=is_fatal)
 
-    def _label_hint(self, node: Node, template: NodeTemplate) -> str:
+    def _check(
+        self, node: Node, sized: SizedGroup, slices: Sequence[ResourceSlice]
+    ) -> tuple[DeviceCheck, DeviceProfile | None]:
+        """Compare a node's devices with its group's, and return its profile too."""
+        cache, group = self._cache, sized.group
+        if not isinstance(sized.template, NodeTemplate):
+            return DeviceCheck(), None
+        resolved = profile_of(node, cache.objects.profiles, group_profile=group.profile)
+        profile = resolved if isinstance(resolved, DeviceProfile) else None
+        check = check_devices(
+            node,
+            cache.registered[node.name],
+            slices,
+            template=sized.template,
+            profile=profile,
+            families=cache.families,
+            optional=self._optional(group.name),
+        )
+        if check.missing and (label := self._missing_label(node, sized)):
+            check = DeviceCheck(missing=f"{check.missing} ({label})")
+        elif check.mismatch and profile is None and group.name in self._estimated:
+            check = DeviceCheck()  # The first node corrects the estimate.
+        return check, profile
+
+    def _learn_from_start(
+        self, node: Node, sized: SizedGroup, check: DeviceCheck, now_s: float
+    ) -> None:
+        """Note what a new node, which has had its time, says about the next one."""
+        name = sized.group.name
+        if not check.missing:
+            self._unlabelled.pop(name, None)
+        elif label := self._missing_label(node, sized):
+            reason = f"{node.name} got no device plugin, as {label}, then restart the autoscaler"
+            self._unlabelled[name] = reason, now_s + self._settings.registry.backoff_reset_s
+        elif name not in self._learned and _has_accelerators(node):
+            # Another plugin serves the node, so the stored devices are those of an earlier set-up.
+            self.stored.forget(name)
+
+    def _missing_label(self, node: Node, sized: SizedGroup) -> str:
+        """Return the label that a node lacks for HAMi's plugin, with the remedy; or ''."""
+        assert isinstance(sized.template, NodeTemplate)
         plugins = DevicePlugins(self._cache.objects)
-        for family, _ in template.inventories:
+        for family, _ in sized.template.inventories:
             if reason := plugins.unselected(node, family):
-                return f" ({reason}; set that label on the pool)"
+                return f"{reason}; set that on the pool"
         return ""
 
     def _optional(self, group: str) -> set[str]:

@@ -52,6 +52,7 @@ from springtide.engine.scaleup.events import not_triggered_message
 from springtide.engine.scaleup.expander import Expander
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, SizedGroup
 from springtide.engine.scaleup.planner import plan
+from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.engine.scheduler.framework.dynamic_resources import DynamicResources
 from springtide.engine.templates.builder import NodeTemplate, TemplateSource
 from springtide.model.accelerators import has_accelerators
@@ -808,6 +809,19 @@ def _hints(rejections: Sequence[tuple[str, Rejection]], groups: Sequence[SizedGr
     for group in (sized.group for sized in groups if sized.group.name in unregistered):
         if group.missing_hami_plugin:
             return f". HAMi would not manage a node of {group.name}, as {group.missing_hami_plugin}"
+    unsuitable = {name for name, item in rejections if item.rule != LIMIT}
+    remembered = [
+        sized.group.name
+        for sized in groups
+        if sized.group.name in unsuitable
+        and isinstance(sized.template, NodeTemplate)
+        and not (sized.size or sized.group.template)
+    ]
+    if remembered:
+        return (
+            f". Only a node that has left describes {join_truncated(remembered)}; "
+            "if the pool has changed, start one node"
+        )
     return _driver_hint(rejections, groups)
 
 

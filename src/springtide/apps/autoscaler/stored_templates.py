@@ -10,7 +10,11 @@ from msgspec.structs import replace
 
 from springtide.base.resource_names import CPU
 from springtide.engine.autoscaler.readiness import extended_resources
-from springtide.engine.autoscaler.stored_hashes import is_template_source, template_source
+from springtide.engine.autoscaler.stored_hashes import (
+    is_template_source,
+    own_profile,
+    template_source,
+)
 from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.scheduler.dra.node_copy import are_complete
 from springtide.engine.templates.builder import NodeTemplate
@@ -66,6 +70,11 @@ class TemplateStore:
             node = replace(stored.node, name=f"template-{group.name}")
         elif accelerator_slices(slices):
             node = with_dra_accelerators(node, slices)
+        elif (
+            own_profile(group, profiles) or node.annotations.keys() & stored.node.annotations.keys()
+        ):
+            # What the user has written counts for more than a node that has left.
+            node = replace(node, device_slices=slices or node.device_slices)
         else:
             node = _with_plugin_devices(node, stored.node)
         return replace(group, template=node)
@@ -125,8 +134,8 @@ def _with_plugin_devices(described: Node, learned: Node) -> Node:
     """Return the description with what device plugins and other agents have added to a node."""
 
     def merged(own: Resources, other: Resources) -> Resources:
-        amounts = {name: amount for name, amount in own if not accelerator_family(name)}
-        amounts |= {name: amount for name, amount in other if accelerator_family(name)}
+        amounts = {name: amount for name, amount in other if "/" in name}
+        amounts |= {name: amount for name, amount in own if not accelerator_family(name)}
         return tuple(sorted(amounts.items()))
 
     return replace(

@@ -31,6 +31,7 @@ OTHER_CLUSTER: Final = (
     "Ignored, because no node in the input belongs to the same Cluster API cluster"
 )
 UNGROUPED: Final = "Nodes without a pool label are in no group (see --group-by-label)"
+FROM_TEMPLATE: Final = "{}; its launch template is assumed to set it"
 BLOCKED: Final = "Cannot scale up, because {}"
 DRIFTED: Final = "Cannot scale up, because the NodePool no longer allows such nodes"
 

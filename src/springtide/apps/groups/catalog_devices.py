@@ -60,6 +60,7 @@ class CatalogDevices:
         self._decoded = decoded
         self._family = family
         self._plugins = DevicePlugins(decoded)
+        self.hami_plugins = self._plugins.of_hami(FAMILY_NAME)
         self._samples: dict[str, Device] = {}
         self._has_plain_gpus = False
         for node in sorted(decoded.nodes, key=lambda node: node.name):
@@ -82,7 +83,7 @@ class CatalogDevices:
         is_known = REGISTER in template.annotations or accelerator_slices(template.device_slices)
         if not is_nvidia or is_known or profile is not None:
             return group
-        plugins = self._plugins.of_hami(FAMILY_NAME)
+        plugins = self.hami_plugins
         obstacle = min((self._plugins.obstacle(d, instance, template) for d in plugins), default="")
         if members:
             # The template stands in for them while all are cordoned or stopped.

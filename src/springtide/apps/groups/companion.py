@@ -6,15 +6,17 @@ request can name, and is described as if it were empty.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.apps.groups.assumptions import Assumptions
+from springtide.apps.groups.assumptions import ASSUMED_GROWTH, Assumptions
 from springtide.apps.groups.discovery import DocumentBuilder, is_closed
 from springtide.apps.groups.membership import DiscoveredPool, assign_nodes
 from springtide.apps.groups.offerings import Offerings
 from springtide.apps.groups.pool_status import pool_statuses
 from springtide.apps.groups.variants import Variant, variant_keys
+from springtide.base.selectors import Operator
 from springtide.edge.providers.companion import CompanionGroup
 from springtide.engine.scheduler.dra.node_copy import slices_by_node
 from springtide.model.accelerators import accelerator_family, has_accelerators
@@ -36,6 +38,9 @@ from springtide.wire.documents import DecodedInput
 from springtide.wire.pools.autoscaler_status import GroupStatus
 from springtide.wire.pools.definitions import PoolDefinitions
 from springtide.wire.pools.spec import PoolSpec
+
+_CHOICES: Final = frozenset({Operator.IN, Operator.NOT_IN, Operator.EXISTS})
+_UNLISTED: Final = "Cluster Autoscaler does not list the pool; turn on its autoscaling"
 
 
 def discover_companion_groups(
@@ -80,7 +85,13 @@ class _CompanionBuilder(DocumentBuilder):
         pool, variant = self._origins[group.name]
         assert pool.spec.label is not None
         names = frozenset(node.name for node in variant.nodes) - self._gone
+        if variant.labels and not self._is_requestable(pool, variant):
+            names = frozenset()  # They are in the groups that it has been split into.
         template = group.template if variant.template else None
+        if template and pool.is_karpenter and ZONE not in variant.labels:
+            # That zone is some other node's, and a change of it would discard what was learned.
+            labels = {k: v for k, v in template.labels.items() if not k.endswith("/zone")}
+            template = replace(template, labels=labels)
         if template is None and variant.nodes and all(node.is_stopped for node in variant.nodes):
             template = replace(variant.nodes[0], name=f"template-{group.name}")
         # The other autoscaler maintains the minimum size.
@@ -101,7 +112,10 @@ class _CompanionBuilder(DocumentBuilder):
         kept = []
         for pool in pools:
             is_remembered = pool.spec not in specs and all(n.name in self._gone for n in pool.nodes)
-            is_deleted = is_remembered and are_all_matched and not pool_statuses(pool, statuses)
+            is_unlisted = are_all_matched and not pool_statuses(pool, statuses)
+            is_deleted = is_remembered and is_unlisted
+            if is_unlisted and not pool.spec.blocked_by:
+                pool.spec = replace(pool.spec, blocked_by=_UNLISTED)
             if self._for_karpenter:
                 is_ours = pool.spec.follows_pods
             else:
@@ -115,7 +129,7 @@ class _CompanionBuilder(DocumentBuilder):
         spec, keys = pool.spec, self._requested_keys(pool)
         members, closed = [], []
         for node in pool.nodes:
-            if not _is_outdated(node, spec):
+            if not self._is_outdated(node, spec):
                 members.append(node)
             elif node.name not in self._gone:
                 closed.append(node)
@@ -127,7 +141,7 @@ class _CompanionBuilder(DocumentBuilder):
         variants = _merged([*wanted, *offered], members, keys)
         if keys != [INSTANCE_TYPE]:
             # What was requested before a pod needed more labels is still on its way.
-            variants += [replace(v, nodes=()) for v in _merged(offered, members, [INSTANCE_TYPE])]
+            variants += _merged(offered, members, [INSTANCE_TYPE])
         if closed:
             variants.append(Variant(labels={}, nodes=closed))
         return variants
@@ -137,7 +151,10 @@ class _CompanionBuilder(DocumentBuilder):
         if pool.is_karpenter:
             # What no pod depends on is left to Karpenter, which knows the prices and the stock.
             fixed = {INSTANCE_TYPE, *pool.spec.template.labels}
-            free = {ZONE, KARPENTER_CAPACITY_TYPE, *(term.key for term in pool.spec.requirements)}
+            free = {ZONE, KARPENTER_CAPACITY_TYPE}
+            free.update(
+                t.key for t in pool.spec.requirements if t.operator in _CHOICES and all(t.values)
+            )
             keys = (key for key in variant_keys(pool) if key in self._selected)
             return [INSTANCE_TYPE, *(key for key in keys if key in free - fixed)]
         is_gke = pool.spec.label is not None and pool.spec.label[0] == GKE_POOL
@@ -162,13 +179,20 @@ class _CompanionBuilder(DocumentBuilder):
             return True
         if variant.template and any(map(accelerator_family, variant.template.capacity)):
             return True
-        return any(
-            node.name in self._gone
-            or node.name in self._with_slices
-            or has_accelerators(node)
-            or self._hami_family(node)
-            for node in variant.nodes
-        )
+        return any(map(self._shows_devices, variant.nodes))
+
+    def _shows_devices(self, node: Node) -> bool:
+        if node.name in self._gone or node.name in self._with_slices:
+            return True
+        return has_accelerators(node) or bool(self._hami_family(node))
+
+    def _is_outdated(self, node: Node, spec: PoolSpec) -> bool:
+        """A starting node stays in the group that has asked for it, or another would be bought."""
+        has_started = KARPENTER_INITIALIZED in node.labels and self._shows_devices(node)
+        return has_started and is_closed(Variant(labels={}, nodes=[node]), spec)
+
+    def _is_requestable(self, pool: DiscoveredPool, variant: Variant) -> bool:
+        return len(variant.labels) == len(self._requested_keys(pool))
 
     def _names(
         self, pool: DiscoveredPool, variants: Sequence[Variant]
@@ -179,6 +203,12 @@ class _CompanionBuilder(DocumentBuilder):
                 name += "-outdated"
             yield variant, dict(variant.labels), name
 
+    def _selector(
+        self, labels: dict[str, str], _variant: Variant, _nodes: Sequence[Node], /
+    ) -> NodeSelectorEntry:
+        """It need not be exact, because `companion` lists the members by name."""
+        return NodeSelectorEntry(labels)
+
     def _entry(
         self,
         name: str,
@@ -187,12 +217,12 @@ class _CompanionBuilder(DocumentBuilder):
         selector: NodeSelectorEntry | None,
         statuses: Sequence[GroupStatus],
     ) -> GroupEntry:
-        assert pool.spec.label is not None
         self._origins[name] = pool, variant
-        own = NodeSelectorEntry(dict([pool.spec.label]))
-        entry = super()._entry(name, pool, variant, own, statuses)
-        if len(variant.labels) < len(self._requested_keys(pool)):
-            entry = replace(entry, max_size=0)
+        entry = super()._entry(name, pool, variant, selector, statuses)
+        if pool.is_karpenter:
+            # The provider applies the NodePool's limits.
+            size_max = len(variant.nodes) + ASSUMED_GROWTH
+            entry = replace(entry, max_size=size_max if self._is_requestable(pool, variant) else 0)
         return replace(entry, ignored_taints=pool.spec.startup_taints)
 
     def _add_node_pool(self, spec: PoolSpec) -> str:
@@ -201,7 +231,10 @@ class _CompanionBuilder(DocumentBuilder):
 
     def _unset_label(self, pool: DiscoveredPool, node: Node, family: str) -> str:
         """The pods that another plugin could serve get their nodes from the other autoscaler."""
-        return self._plugins.unset_label(pool.spec, node, family)
+        reason = self._plugins.unset_label(pool.spec, node, family)
+        if reason and pool.spec.has_unknown_labels:
+            self.warnings.append(f"{reason}. Check that its launch template does.")
+        return reason
 
     def _other_zones(
         self, pool: DiscoveredPool, variant: Variant, template: Node | None
@@ -234,12 +267,6 @@ def _merged(
         for values in dict.fromkeys((*first, *members))
         if all(values)
     ]
-
-
-def _is_outdated(node: Node, spec: PoolSpec) -> bool:
-    """Karpenter gives a node its labels and taints only after it has joined."""
-    is_complete = KARPENTER_INITIALIZED in node.labels
-    return is_complete and is_closed(Variant(labels={}, nodes=[node]), spec)
 
 
 def _instance_type(variant: Variant) -> str:

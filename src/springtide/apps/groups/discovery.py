@@ -103,7 +103,10 @@ def _selected_pools(specs: Sequence[PoolSpec], decoded: DecodedInput) -> list[Po
 
 
 class DocumentBuilder:
-    """Turns each pool into node groups and the limits that they share."""
+    """Turns each pool into node groups and the limits that they share.
+
+    Subclasses choose other pools, variants and names. Sizes, limits and blockers are common to all.
+    """
 
     def __init__(
         self, decoded: DecodedInput, label: str, limits: Sequence[LimitEntry] = ()
@@ -212,6 +215,11 @@ class DocumentBuilder:
     ) -> Iterator[tuple[Variant, dict[str, str], str]]:
         return _name_variants(pool.spec.name, variants)
 
+    def _selector(
+        self, labels: dict[str, str], variant: Variant, nodes: Sequence[Node], /
+    ) -> NodeSelectorEntry | None:
+        return exact_selector(labels, variant.nodes, nodes)
+
     def _add_pool(
         self, pool: DiscoveredPool, variants: Sequence[Variant], statuses: Sequence[GroupStatus]
     ) -> None:
@@ -223,7 +231,7 @@ class DocumentBuilder:
         labeled = [node for node in self._nodes if base.items() <= node.labels.items()]
         zones = Counter(variant.labels.get(ZONE) for variant in variants)
         for variant, labels, name in self._names(pool, variants):
-            selector = exact_selector(base | labels, variant.nodes, labeled) if base else None
+            selector = self._selector(base | labels, variant, labeled) if base else None
             entry = self._entry(self._unique(name), pool, variant, selector, statuses)
             expected = karpenter.expected_capacity(spec, variant) if node_pool else {}
             entry = replace(entry, node_pool=node_pool, expected_capacity=expected)
@@ -325,7 +333,11 @@ class DocumentBuilder:
         if pool.spec.label and pool.spec.label in pool.spec.template.labels.items():
             for node in variant.nodes or pool.nodes:
                 if family := self._hami_family(node):
-                    return self._unset_label(pool, node, family)
+                    reason = self._unset_label(pool, node, family)
+                    if not (reason and pool.spec.has_unknown_labels):
+                        return reason
+                    self._assumptions.add(assumptions.FROM_TEMPLATE.format(reason), pool.spec.name)
+                    return ""
         if variant.instance_type and not variant.nodes:
             return self._plugins.missing(pool, variant)
         return ""

@@ -61,6 +61,7 @@ class KarpenterProvider:
         self._warn = warn
         self._pools: dict[str, Any] = {}
         self._claims: dict[str, list[NodeClaim]] = {}
+        self._used: dict[str, Counter[str]] = {}
         self._launching: dict[str, str] = {}
         """The group of each of our unlaunched claims. On a stock-out, a claim just disappears."""
 
@@ -142,7 +143,7 @@ class KarpenterProvider:
     async def _refresh(self) -> None:
         pools = await self._cluster.list_objects(_POOLS, dict)
         self._pools = {pool["metadata"]["name"]: pool for pool in pools}
-        self._claims = defaultdict(list)
+        self._claims, self._used = defaultdict(list), {}
         owners = {node: name for name, g in self.managed.items() for node in g.group.node_names}
         for claim in await self._cluster.list_objects(_CLAIMS, NodeClaim):
             metadata = claim.metadata
@@ -180,15 +181,21 @@ class KarpenterProvider:
             self._warn(f"Group {name} is not scaled up: NodePool {pool_name} {problem}.")
             return 0
         limits = _nanos(self._pools[pool_name]["spec"].get("limits", {}))
-        used: Counter[str] = Counter()
-        for owner, claims in self._claims.items() if limits else ():
-            typical = self._node_size(owner)
-            for claim in claims:
-                if claim.metadata.labels.get(KARPENTER_POOL) == pool_name:
-                    used.update(typical | _nanos(claim.status.capacity))
+        used = self._used_by(pool_name) if limits else Counter()
         size = self._node_size(name)
         counts = (max(0, limits[key] - used[key]) // size[key] for key in limits if size.get(key))
         return min(counts, default=group.group.max_size)
+
+    def _used_by(self, pool: str) -> Counter[str]:
+        """A pool may have hundreds of groups, so its claims are added up once for each listing."""
+        if pool not in self._used:
+            used = self._used[pool] = Counter()
+            for owner, claims in self._claims.items():
+                typical = self._node_size(owner)
+                for claim in claims:
+                    if claim.metadata.labels.get(KARPENTER_POOL) == pool:
+                        used.update(typical | _nanos(claim.status.capacity))
+        return self._used[pool]
 
     def _node_size(self, name: str) -> dict[str, int]:
         size = _nanos({"nodes": 1})

@@ -40,7 +40,7 @@ def await_trial_nodes(
             later = [pod for node in nodes[1:] for pod in node.pods if not pod.gang_links]
             if later:
                 yield later, f"{label} divides the GPUs of {name}; one new node is tried first"
-        if not (described and samples):
+        if not (described and (samples or _is_remembered(template, described))):
             continue
         pods = [pod for node in nodes for pod in node.pods if not pod.gang_links]
         classes = [inputs.classifier.classify(pod) for pod in pods]
@@ -54,7 +54,16 @@ def await_trial_nodes(
         # A node that comes anyway is the trial. Room for a pod that may not fit would add another.
         is_tried = sized.upcoming or len(reliant) < len(pods)
         if waiting := reliant if is_tried else reliant[1:]:
-            yield waiting, f"it needs what only {template.origin} has; one new node is tried first"
+            source = f"{template.origin} has" if template.origin else f"the last node of {name} had"
+            yield waiting, f"it needs what only {source}; one new node is tried first"
+
+
+def _is_remembered(template: NodeTemplate, described: Node) -> bool:
+    """Return whether a stored template has added labels or resources to the description."""
+    completed = template.group.template
+    return (
+        not template.origin and completed is not None and bool(_keys(completed) - _keys(described))
+    )
 
 
 def _confirmed(node: Node, described: Node, samples: Sequence[Node]) -> Node:

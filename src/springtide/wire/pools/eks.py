@@ -64,6 +64,7 @@ class Nodegroup(Schema, frozen=True):
     labels: dict[str, str] = msgspec.field(default_factory=dict)
     taints: tuple[CloudTaint, ...] = ()
     tags: dict[str, str] = msgspec.field(default_factory=dict)
+    launch_template: dict[str, object] | None = None
     resources: _Resources = _Resources()
     health: _Health = _Health()
 
@@ -97,6 +98,8 @@ def to_pool(group: Nodegroup, origin: Origin) -> PoolSpec:
         template=with_template_tags(_template(group, instance), group.tags, origin),
         # The subnets decide the zones, and the output has only their IDs.
         has_unknown_zones=True,
+        # Its user data may pass labels to the kubelet.
+        has_unknown_labels=group.launch_template is not None,
         requirements=allowing({node_labels.INSTANCE_TYPE: (instance.name,) if instance else ()}),
         cloud=catalog.AWS if instance else "",
         assumptions=tuple(assumptions),

@@ -80,6 +80,7 @@ class PoolSpec(msgspec.Struct, frozen=True, kw_only=True):
     zone_sizes: tuple[int, int] | None = None
     zone_numbers: tuple[str, ...] = ()
     has_unknown_zones: bool = False
+    has_unknown_labels: bool = False
     chooses_type: bool = False
     candidate_types: tuple[str, ...] = ()
     rules: tuple["PoolSpec", ...] = ()
