@@ -43,6 +43,7 @@ nav:
       - reference/extender-api.md
       - reference/simulation-api.md
   - Autoscaler:
+      - guides/autoscale-hami.md
       - guides/autoscaler.md
       - guides/autoscaler-providers.md
       - concepts/autoscaler.md
