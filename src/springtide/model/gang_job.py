@@ -20,6 +20,8 @@ PULL_S_MAX: Final = 3600
 """A pull of images that takes longer counts as failed."""
 NO_RANK: Final = -1
 DEFAULT_QUEUE: Final = "default"
+EVICTED_FOR: Final = "evicted for "
+"""Starts the message of a job that waits after an eviction. The other job's key and `; ` follow."""
 
 
 class ResourceLevel(msgspec.Struct, frozen=True, gc=False):
@@ -57,6 +59,7 @@ class GangConfig(msgspec.Struct, frozen=True, kw_only=True):
     bind_timeout_s: float = 600
     pull_bytes_per_s: int = 50_000_000
     image_disk_bytes: int = 0
+    eviction_delay_s: float = 0
 
 
 class Task(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -152,7 +155,10 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
 class GangInput(msgspec.Struct, frozen=True, kw_only=True):
     """What a cycle reads besides the ledger. `grants` are the chips of bound pods, by uid.
 
-    `node_pods` has the pods of every scheduler, by the name of their node.
+    `node_pods` has the pods of every scheduler, by the name of their node. `nominations` has the
+    `nominatedNodeName` of pending pods by uid, which the ledger must not count. `scale_ups` has what
+    an autoscaler did about pending pods, by uid: the time at which it first requested a node, or
+    None if its last answer was a refusal.
     """
 
     config: GangConfig = GangConfig()
@@ -163,6 +169,8 @@ class GangInput(msgspec.Struct, frozen=True, kw_only=True):
     budgets: tuple[DisruptionBudget, ...] = ()
     problems: tuple[InputProblem, ...] = ()
     node_pods: Mapping[str, Sequence[Pod]] = {}
+    nominations: Mapping[str, str] = {}
+    scale_ups: Mapping[str, float | None] = {}
 
 
 class MissReason(StrEnum):

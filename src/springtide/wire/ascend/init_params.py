@@ -108,6 +108,7 @@ _PARAMETERS: Final[Mapping[str, tuple[str, Callable[[str, str], object]]]] = {
     "pull-bandwidth": ("pull_bytes_per_s", parse_bandwidth),
     "image-disk-size": ("image_disk_bytes", parse_disk_size),
     "steer-scale-in": ("steers_scale_in", _boolean),
+    "eviction-delay": ("eviction_delay_s", parse_seconds),
     "min-run-time": ("min_run_s", parse_seconds),
     "starvation-timeout": ("starvation_s", parse_seconds),
     "partial-gang-timeout": ("partial_gang_s", parse_seconds),
