@@ -14,13 +14,17 @@ from springtide.model.pod import Owner, Pod, PodSpec
 from springtide.model.resources import AmountList
 from springtide.model.topology import GroupTopology, TopologyBlock
 
-HELD_REASONS: Final = frozenset(
-    {"WaitingForPreemption", "WaitingForPreviousNode", "Restarting", "WaitingForPodGroup"}
-)
+PROMISED_REASONS: Final = frozenset({"WaitingForPreemption", "WaitingForPreviousNode"})
+"""PodScheduled reasons of pods that wait for certain nodes, and would not use a new one."""
+
+HELD_REASONS: Final = PROMISED_REASONS | {"Restarting", "WaitingForPodGroup"}
 """PodScheduled reasons of the gang scheduler that cannot be derived from the cluster's objects."""
 
 GANG_SCHEDULER: Final = "springtide-gang"
 """The default name of `gang run`, and the one by which the reports recognize its pods."""
+
+GANG_CONFIG_MAP: Final = "springtide-gang"
+"""The chart's ConfigMap with the settings of `gang run`, whatever the scheduler's name."""
 
 VOLCANO_GENERATED_PREFIX = "podgroup-"
 """Starts the names of the groups that Volcano generates for pods without one."""

@@ -29,6 +29,7 @@ from springtide.state.checks.pods import PodChecks, has_hidden_request
 from springtide.state.checks.pools import pool_problems
 from springtide.state.cluster_state import ClusterState, ConnectExtenders, build_cluster_state
 from springtide.state.extenders.clients import assume_extenders_agree
+from springtide.state.gang_forecast import GangForecast, needs_cycle, without_promised
 from springtide.state.inputs import input_report
 from springtide.state.queues.admission import (
     AdmittedState,
@@ -249,7 +250,7 @@ class Evaluation:
     @cached_property
     def plannable(self) -> AdmittedState:
         """Return the state with only the pending pods to which a node may be promised."""
-        state = self.released
+        state = replace(self.released, snapshot=without_promised(self.released.snapshot))
         if not self.unevaluated:
             return state
         uids = {pod.uid for pod in self.unevaluated}
@@ -261,6 +262,21 @@ class Evaluation:
         from springtide.state.preemption import Preemptions  # noqa: PLC0415 - only plans need it
 
         return Preemptions(self.plannable)
+
+    @cached_property
+    def gang_forecast(self) -> GangForecast:
+        """Return what the gang scheduler does next with its pods."""
+        if not needs_cycle(self.state.snapshot, self.decoded.pods):
+            return GangForecast()
+        from springtide.state.gang_forecaster import forecast_gangs  # noqa: PLC0415 - slow to load
+
+        return forecast_gangs(self.decoded, self.policies)
+
+    @cached_property
+    def victims(self) -> dict[str, Sequence[Pod]]:
+        """Return `Preemptions.victims` with those of the gang scheduler."""
+        forecasts = self.gang_forecast.pods.items()
+        return self.preemptions.victims | {uid: f.victims for uid, f in forecasts if f.victims}
 
     @cached_property
     def after_evictions(self) -> "Evaluation":

@@ -52,7 +52,7 @@ def unblocked_jobs(
         return {}
     # Gang policies have rules that the trials do not know, and a preemptor starts anyway.
     policies = find_policy_jobs(evaluation.decoded, evaluation.state)
-    by_preemption = evaluation.preemptions.victims
+    by_preemption = evaluation.victims
     sure = set()
     for name in names:
         pods = reclaimer.jobs[name]

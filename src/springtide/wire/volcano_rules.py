@@ -10,7 +10,7 @@ from springtide.base.resource_names import CPU, MEMORY, PODS
 from springtide.model.config_map import ConfigMap
 from springtide.model.queue import Queue
 from springtide.wire import yaml
-from springtide.wire.ascend.keys import VOLCANO_CONFIG_KEY
+from springtide.wire.ascend.keys import VOLCANO_CONFIG_KEY, configures_gang_run
 from springtide.wire.errors import DocumentError
 
 _OVERCOMMIT_FACTOR: Final = 1.2
@@ -100,7 +100,9 @@ class _Config(msgspec.Struct):
 def volcano_rules(config_maps: Iterable[ConfigMap]) -> VolcanoRules:
     """Return the rules of the configuration among these ConfigMaps, or the default ones."""
     texts = (
-        item.data[VOLCANO_CONFIG_KEY] for item in config_maps if VOLCANO_CONFIG_KEY in item.data
+        item.data[VOLCANO_CONFIG_KEY]
+        for item in config_maps
+        if VOLCANO_CONFIG_KEY in item.data and not configures_gang_run(item)
     )
     rules = set(filter(None, map(read_rules, texts)))
     if len(rules) > 1:

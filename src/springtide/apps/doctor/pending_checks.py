@@ -50,7 +50,9 @@ def check_pending(
     request = WhyRequest(names=PodSelection(with_pending=True))
     evaluation = evaluate_input(decoded, request)
     report = explain(evaluation, request, clock=clock)
-    entries = [entry for entry in report.pods if entry.state in _UNSCHEDULED]
+    forecasts = evaluation.gang_forecast.pods
+    by_cycle = {pod.key for pod in (*pods, *decoded.manifests) if pod.uid in forecasts}
+    entries = [e for e in report.pods if e.state in _UNSCHEDULED or e.pods[0] in by_cycle]
     problems = {item.object: item.message for item in report.problems if item.is_blocking}
     held = any(entry.state is not State.WAITING for entry in entries)
     rejected = _rejected_by_queues(decoded, evaluation.state.admissions) if held else set()
@@ -63,6 +65,8 @@ def check_pending(
         is_wanted = entry.state is State.QUEUED or not decoded.suspended_pods.issuperset(entry.pods)
         is_blocked = (
             _is_stuck(entry)
+            # A pod for which the gang scheduler keeps or frees room has no obstacle.
+            and (entry.obstacle is not None or entry.pods[0] not in by_cycle)
             and not _awaits_retry(entry, decoded)
             and not (first and waits_for_quota(decoded.quotas, first, denials.get(first.key, "")))
         )

@@ -1,28 +1,42 @@
 """Runs one gang scheduling cycle on decoded input and reports its decisions."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain
 
 from msgspec.structs import replace
 
 from springtide.apps.gang.report import EvictionReport, GangPlanReport, JobReport, RankReport
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.engine.gang_scheduler.fair_share import FairShare
+from springtide.base.formatting import format_age
 from springtide.engine.gang_scheduler.policy import InvalidJobError
 from springtide.model.gang import GANG_SCHEDULER
-from springtide.model.gang_job import NO_RANK, Assignment, Eviction, Job, Waiting, WaitReason
+from springtide.model.gang_job import (
+    NO_RANK,
+    Assignment,
+    Eviction,
+    GangInput,
+    Job,
+    Waiting,
+    WaitReason,
+)
 from springtide.model.problem import InputProblem
-from springtide.policies.gang.registry import policy_for, policy_name
+from springtide.policies.gang.registry import policy_name
 from springtide.state.checks.completeness import (
     denied_pods,
     unplanned_pods,
 )
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.evaluation import Demand, evaluate
+from springtide.state.gang_cycle import (
+    EARLIER_QUEUES,
+    Cycle,
+    next_cycle,
+    split_nominations,
+)
 from springtide.state.gang_policies.fatal_evictions import fatal_evictions
 from springtide.state.gang_policies.gang_input import build_gang_input
-from springtide.state.queues.admission import AdmittedState, Queues
+from springtide.state.gang_policies.gang_settings import read_settings
+from springtide.state.queues.admission import AdmittedState
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import DecodedInput
 
@@ -34,44 +48,59 @@ def plan_gangs(
 
     `now_s` is the Unix time, which tells how long pods have run.
     """
-    decoded = _without_nominations(decoded)
-    action = FairShare()
-    scheduler = GangScheduler(policy_for, (action,))
-    # The scheduler knows no bookings, and applies Volcano's queues itself, with their evictions.
+    decoded, nominations = split_nominations(decoded)
+    # The scheduler knows no bookings.
     evaluation = evaluate(
         decoded,
         policies,
         scope=None,
         demand=Demand.NONE,
-        queues=Queues.KUEUE | Queues.VOLCANO_SCHEDULER,
+        queues=EARLIER_QUEUES,
         with_preferences=True,
     )
     state, queued = evaluation.released, evaluation.queued
-    gang_input = build_gang_input(decoded, state)
     earlier = build_cluster_state(previous, policies=policies)
-    scheduler.history.observe(build_gang_input(previous, earlier, config=gang_input.config), now_s)
-    result = scheduler.run_cycle(gang_input, state.tables, state.classifier, now_s=now_s)
-    placed: dict[str, list[Assignment]] = defaultdict(list)
-    for assignment in chain(result.assignments, *action.reservations.plans.values()):
-        placed[assignment.job].append(assignment)
     holds = {pod.uid: Waiting(WaitReason.QUEUE, f"it {reason}") for pod, reason in queued}
-    jobs = []
-    for job in gang_input.jobs:
-        held = [holds[task.pod.uid] for task in job.tasks if task.pod.uid in holds]
-        if job.pending or held:
-            waiting = result.waiting.get(job.key) or next(iter(held), None)
-            jobs.append(_job_report(job, len(job.pending) + len(held), placed[job.key], waiting))
+    placed: list[Assignment] = []
+    evictions: list[Eviction] = []
+    problems: list[InputProblem] = []
+    reports: list[tuple[Job, JobReport]] = []
+    notes = []
+    # A scheduler evicts only its own pods, so each has its own cycle.
+    for name in _scheduler_names(decoded, state):
+        gang_input = build_gang_input(decoded, state, scheduler_name=name)
+        settings = read_settings(decoded.config_maps, is_volcano=name == "volcano")
+        cycle = next_cycle(
+            replace(gang_input, nominations=nominations),
+            state,
+            settings,
+            now_s=now_s,
+            earlier=build_gang_input(previous, earlier, config=gang_input.config),
+            taken=placed,
+        )
+        placed += (*cycle.result.assignments, *cycle.reserved)
+        evictions += cycle.result.evictions
+        problems += gang_input.problems
+        reports += _job_reports(gang_input, cycle, holds)
+        evicts = any(eviction.preemptor for eviction in cycle.result.evictions)
+        if name == GANG_SCHEDULER and settings.assumption and (evicts or decoded.is_live):
+            notes.append(settings.assumption)
+        if evicts and (delay_s := gang_input.config.eviction_delay_s):
+            notes.append(f"A job waits {format_age(delay_s)} for new nodes before it evicts.")
+    reports.sort(key=lambda entry: (entry[0].created, entry[0].key))
+    jobs = [report for _, report in reports]
     snapshot = state.snapshot
     outcome = evaluation.conclude(
-        started=snapshot.pending if any(placed.values()) else (),
+        started=snapshot.pending if placed else (),
+        notes=notes,
         problems=(
             *previous.problems,
-            *gang_input.problems,
+            *problems,
             *unplanned_pods(snapshot.blocked),
             *denied_pods(snapshot.denied),
             *evaluation.check((*snapshot.pending, *(pod for pod, _ in queued))),
             *_kueue_topologies(state),
-            *_eviction_warnings(decoded, result.evictions),
+            *_eviction_warnings(decoded, evictions),
         ),
         is_met=all(len(job.ranks) == job.pending for job in jobs),
     )
@@ -85,22 +114,32 @@ def plan_gangs(
                 reason=eviction.reason,
                 message=eviction.message,
             )
-            for eviction in result.evictions
+            for eviction in evictions
         ),
         problems=outcome.problems,
         input=outcome.input,
     )
 
 
-def _without_nominations(decoded: DecodedInput) -> DecodedInput:
-    """Make the scheduler's own nominated pods pending again, as the live scheduler does."""
-    pods = tuple(
-        replace(pod, nominated_node="")
-        if pod.nominated_node and pod.spec.scheduler_name in ("volcano", GANG_SCHEDULER)
-        else pod
-        for pod in decoded.pods
-    )
-    return replace(decoded, pods=pods)
+def _scheduler_names(decoded: DecodedInput, state: AdmittedState) -> list[str]:
+    """Return the schedulers of all pods, first the one whose pending pod has the highest priority."""
+    pending = sorted(state.snapshot.pending, key=lambda pod: -pod.spec.priority)
+    pods = (*pending, *decoded.pods, *decoded.manifests)
+    return list(dict.fromkeys(pod.spec.scheduler_name for pod in pods)) or [GANG_SCHEDULER]
+
+
+def _job_reports(
+    gang_input: GangInput, cycle: Cycle, holds: Mapping[str, Waiting]
+) -> Iterator[tuple[Job, JobReport]]:
+    """Yield the jobs that have pods which are pending, or which a queue `holds`, by UID."""
+    placed: dict[str, list[Assignment]] = defaultdict(list)
+    for assignment in (*cycle.result.assignments, *cycle.reserved):
+        placed[assignment.job].append(assignment)
+    for job in gang_input.jobs:
+        held = [holds[task.pod.uid] for task in job.tasks if task.pod.uid in holds]
+        if job.pending or held:
+            waiting = cycle.result.waiting.get(job.key) or next(iter(held), None)
+            yield job, _job_report(job, len(job.pending) + len(held), placed[job.key], waiting)
 
 
 def _kueue_topologies(state: AdmittedState) -> Iterator[InputProblem]:

@@ -35,6 +35,7 @@ from springtide.model.timeline import quote
 from springtide.state.checks.pods import has_hidden_request
 from springtide.state.checks.scale_ups import failed_groups
 from springtide.state.evaluation import Evaluation, Outcome
+from springtide.state.gang_forecast import promised_pods
 from springtide.state.pod_owners import workload_name
 from springtide.state.queues.admission import HoldExplainer
 from springtide.state.reporting.sections import (
@@ -87,8 +88,11 @@ def compose(
     queued = tuple(_queued_pods(evaluation))
     pending, denied = len(snapshot.pending), len(snapshot.denied)
     opening = summary(plan, pending, is_reliable=is_reliable, queued=len(queued), denied=denied)
-    if not (pending or denied or queued or plan.steps or outcome.is_complete):
-        opening = "No pending pod was evaluated."
+    if not (pending or denied or queued or plan.steps):
+        if not outcome.is_complete:
+            opening = "No pending pod was evaluated."
+        elif promised_pods(pod for pod, _ in snapshot.blocked):
+            opening = "No pending pod needs a new node."
     return PlanReport(
         summary=" ".join(
             [

@@ -269,9 +269,10 @@ def report_and_plan(
 
 
 def _preemption_notes(evaluation: Evaluation) -> Iterator[str]:
-    victims, pending = evaluation.preemptions.victims, evaluation.plannable.snapshot.pending
+    victims, pending = evaluation.victims, evaluation.plannable.snapshot.pending
     if jobs := {workload_name(pod): None for pod in pending if victims.get(pod.uid)}:
         yield f"Unless nodes are added first, running pods are preempted for {join_truncated([*jobs])}."
+        yield from evaluation.gang_forecast.notes(pending)
 
 
 def _check(evaluation: Evaluation, plan: ScaleUpPlan) -> Iterator[InputProblem]:

@@ -99,7 +99,7 @@ def _describe_job(job: Diagnosis) -> str:
         later = "" if explains_all(job.stall) else cause.describe_later(job)
         if job.stall.step is Step.START and job.pending:
             later = f"That is its pod {job.pod.partition('/')[2]}." if job.pod else ""
-        return f"{describe_stall(job.stall)} {later}".rstrip()
+        return " ".join(filter(None, (describe_stall(job.stall), later, job.eviction)))
     finding = cause.describe_doubted(job, job.doubt) if job.doubt else cause.describe(job)
     sentences = [f"{finding}{_unless_evicting(job)}."]
     if job.starting and cause.counts_starting():
@@ -114,7 +114,7 @@ def _describe_job(job: Diagnosis) -> str:
         more = join_truncated([name.partition("/")[2] for name in victims.race.victims])
         sentences.append(f"Depending on Kueue's timing, {more} may have to go too.")
     sentences += describe_wait(job.wait, cause.queue_hold.behind if cause.queue_hold else "")
-    sentences += filter(None, [job.share])
+    sentences += filter(None, [job.eviction, job.share])
     if job.surplus:
         size = job.size
         sentences.append(f"Kueue lowers its parallelism from {size + job.surplus} to {size}.")

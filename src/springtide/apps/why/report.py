@@ -307,7 +307,7 @@ class JobWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     `answer` states it, and `remedy` is the smallest change or what is unknown. Of the job's
     `pending` pods, `starting` start now. `provisional` is the verdict that an unknown one would be
     if nothing were missing. `behind` is the job that blocks its queue. `victims` are preempted for
-    it by `preemptedBy`: Kueue or kube-scheduler.
+    it by `preemptedBy`: Kueue, kube-scheduler or the gang scheduler.
 
     The pending pods, the first of which was `created` then, have these `wants`, and `scheduled`
     others have a node. `evidence` supports the `cause`, and `advice` is in the order to try it.

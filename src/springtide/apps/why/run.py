@@ -1,6 +1,6 @@
 """Computes the `why` report. Pending pods are evaluated one by one, and new pods also together."""
 
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -197,6 +197,8 @@ def explain(
         entries |= planner.corrected(entries, [*(job.pods for job in jobs), *others])
         for own in others:
             of_others += planner.plan_for(own).problems_of(own)
+    forecast = evaluation.gang_forecast
+    entries |= _with_forecast(evaluation, evaluated, entries)
 
     # 4. Find what these answers rest on without knowing it, which no verdict may rely on either.
     pod_problems = list(_check(evaluation, evaluated, entries, judged))
@@ -218,7 +220,8 @@ def explain(
     # A brief list shows nothing of a pod that its queue holds, and has failed with it anyway.
     is_listed = request.is_brief and bool(queue)
     shown = [item for item in pods if not (is_listed and state.holds(item.pod))]
-    if stalled := _stalled_pods(evaluation, shown, entries, verdicts):
+    waits_for_room = partial(_waiting_for_room, evaluation, request, clock, explainer)
+    if stalled := _stalled_pods(evaluation, shown, entries, verdicts, waits_for_room):
         # Their answers quote what speaks against them.
         pod_problems = list(_check(evaluation, evaluated, entries, judged, overdue=stalled))
         entries |= stalled
@@ -245,6 +248,7 @@ def explain(
         subject=subject,
         problems=(
             *of_policies,
+            *forecast.problems,
             *of_others,
             *pod_problems,
             *job_problems,
@@ -252,6 +256,7 @@ def explain(
         ),
         notes=(
             *_contention_notes(merged, others=rivals),
+            *forecast.notes(evaluated),
             *sorted(planner.notes(judged) if planner else ()),
         ),
         scheduled=evaluated,
@@ -403,22 +408,65 @@ def _explain_pods(
     return entries
 
 
+def _with_forecast(
+    evaluation: Evaluation, pods: Sequence[Pod], entries: Mapping[str, PodWhy]
+) -> dict[str, PodWhy]:
+    """Return the entries of the gang scheduler's pods, as its own cycle decides."""
+    forecast = evaluation.gang_forecast
+    if not (forecast.pods or forecast.evicted_for):
+        return {}
+    from springtide.apps.why.causes.gang_forecast import with_forecast  # noqa: PLC0415 - slow to load
+
+    unblocked = (pod for pod in pods if not evaluation.blocker(pod))
+    return {pod.key: with_forecast(entries[pod.key], pod, forecast) for pod in unblocked}
+
+
+def _waiting_for_room(
+    evaluation: Evaluation,
+    request: WhyRequest,
+    clock: Clock,
+    explainer: PodExplainer,
+    pods: Sequence[Pod],
+) -> Iterator[Pod]:
+    """Yield those pods whose job starts once others have left, and not by new nodes alone."""
+    # Imported late to keep start-up fast.
+    from springtide.apps.why.causes.cluster import JobCluster  # noqa: PLC0415
+    from springtide.apps.why.causes.precedence import JobCauses  # noqa: PLC0415
+
+    decoded, labels = evaluation.decoded, set(map(workload_name, pods))
+    unscheduled = unscheduled_jobs((*decoded.pods, *decoded.manifests))
+    jobs = with_scheduled([job for job in unscheduled if job.label in labels], decoded.pods)
+    planner = _planner(evaluation, request, clock)
+    cluster = JobCluster(evaluation, jobs, clock, planner, explainer, advises=False)
+    waiting = {
+        job.label for job in jobs if JobCauses(cluster, job).first().cause.awaits_leaving_pods
+    }
+    yield from (pod for pod in pods if workload_name(pod) in waiting)
+
+
 def _stalled_pods(
     evaluation: Evaluation,
     pods: Sequence[SelectedPod],
     entries: Mapping[str, PodWhy],
     verdicts: Sequence[JobWhy],
+    waits_for_room: Callable[[Sequence[Pod]], Iterable[Pod]],
 ) -> dict[str, PodWhy]:
     """Return the entries of the pods whose next step is overdue, by their job's verdict if it has one."""
     on_time = {pod for job in verdicts if not job.overdue for pod in job.pending}
-    stalled = {}
+    stalled, refused = {}, []
     for pod in (item.pod for item in pods if item.pod.key not in on_time):
         entry, steps = entries[pod.key], evaluation.steps
         stall = steps.stall(pod, _prediction(entry, evaluation.decoded.scale_ups))
-        if stall is None and entry.obstacle and not _needs_node(entry):
+        forecast = evaluation.gang_forecast.pods.get(pod.uid)
+        if stall is None and (_is_unplaced(entry) or (forecast and forecast.is_promised)):
             stall = steps.leaving([pod])
         if stall:
             stalled[pod.key] = with_stall(entry, stall)
+            if stall.step is Step.ADD_NODE and pod.gang_links:
+                refused.append(pod)
+    # An autoscaler is right to refuse a node to one pod of a gang that it cannot complete.
+    for pod in waits_for_room(refused) if refused else ():
+        del stalled[pod.key]
     return stalled
 
 
@@ -551,10 +599,6 @@ def _check(
         with_certain=False,
         overdue=overdue,
     )
-
-
-def _needs_node(entry: PodWhy) -> bool:
-    return entry.obstacle is not None and not _is_unplaced(entry)
 
 
 def _is_unplaced(entry: PodWhy) -> bool:

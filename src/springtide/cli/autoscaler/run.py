@@ -43,6 +43,7 @@ from springtide.wire import priorities
 from springtide.wire.documents import DecodedInput, decode
 from springtide.wire.k8s.api_resources import (
     CAPACITY_BUFFERS,
+    GANG_SETTINGS,
     JOBS,
     KUEUE_RESOURCES,
     PROVISIONING_REQUESTS,
@@ -120,6 +121,7 @@ async def _serve(
 def _resources(settings: AutoscalerSettings, provider: ProviderSettings) -> Iterator[ApiResource]:
     yield from watched_resources()
     yield from KUEUE_RESOURCES
+    yield GANG_SETTINGS
     is_companion = provider.name in {"karpenter", "placeholder"}
     if settings.scales_down and (settings.consolidates or not is_companion):
         yield JOBS

@@ -13,7 +13,7 @@ from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.flags import ConnectionFlags, Flags
 from springtide.cli.serving import ServerLogger, read_config_document, run_server
 from springtide.edge import kube
-from springtide.edge.json_log import Log
+from springtide.edge.json_log import JsonLogger, Log
 from springtide.edge.machine import (
     MachineClock,
     MachineWallClock,
@@ -23,7 +23,7 @@ from springtide.model.gang_job import GangConfig
 from springtide.runtime.leader_election import LeaderElectionConfig
 from springtide.runtime.service import Service, open_listeners, serve, shutdown_event
 from springtide.state.informers import ClusterInformers
-from springtide.wire.ascend.init_params import read_volcano_config
+from springtide.wire.ascend.init_params import near_misses, read_volcano_config
 
 
 class ServerFlags(Flags, frozen=True):
@@ -96,9 +96,12 @@ def _read_config(path: str) -> GangConfig:
             "`configurations`.",
             USAGE,
         )
-    config, errors = read_volcano_config(msgspec.json.encode(value).decode())
+    text = msgspec.json.encode(value).decode()
+    config, errors = read_volcano_config(text)
     if errors:
         raise CommandError(f"{path}: {errors[0]}", USAGE)
+    for miss in near_misses(text):
+        JsonLogger(MachineWallClock())("configuration", level="warning", message=f"{path}: {miss}")
     return config
 
 

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from springtide.base.formatting import pluralize
 from springtide.engine.scheduler.framework.volume_claims import held_claims
 from springtide.model.admission import Admission, AdmissionState
+from springtide.model.gang import PROMISED_REASONS
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.state.checks.devices import webhook_remedy
@@ -164,6 +165,7 @@ def unplanned_pods(blocked: Iterable[tuple[Pod, str]]) -> Iterator[InputProblem]
         (pod, reason)
         for pod, reason in blocked
         if not (pod.is_terminating or pod.is_daemon or pod.nominated_node)
+        and pod.scheduled_reason not in PROMISED_REASONS
     ]
     for pod, reason in unplanned[:1]:
         others = (

@@ -17,7 +17,7 @@ from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gangs.definition import with_excess_resources
 from springtide.state.reporting.sections import GangPlaces
-from springtide.wire.ascend.keys import MINIMUM_ANNOTATION, names_policy
+from springtide.wire.ascend.keys import MINIMUM_ANNOTATION, configures_gang_run, names_policy
 from springtide.wire.documents import DecodedInput
 
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 def uses_policies(decoded: DecodedInput, state: ClusterState) -> bool:
     return bool(
-        decoded.config_maps
+        not all(map(configures_gang_run, decoded.config_maps))
         or with_excess_resources(state.snapshot.pending, decoded.pod_groups)
         or any(pod.scheduled_reason in HELD_REASONS for pod in state.snapshot.pending)
         or any(_needs_policy(group.annotations) for group in decoded.pod_groups)

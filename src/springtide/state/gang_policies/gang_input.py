@@ -1,13 +1,13 @@
 """Builds the input of a gang scheduling cycle. A malformed node or job affects only itself."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
 import msgspec
 from msgspec.structs import replace
 
 from springtide.base.generations import GenerationCache
-from springtide.model.config_map import ConfigMap
+from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.gang_job import GangConfig, GangInput, Job
 from springtide.model.node import Node
 from springtide.model.npu import NPU_CORE, ChipGrant, NpuNode, chip_mask, free_mask
@@ -16,11 +16,10 @@ from springtide.model.problem import InputProblem
 from springtide.model.resources import amounts
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.gang_jobs import accelerator_request, collect_jobs
+from springtide.state.gang_policies.gang_settings import read_settings
 from springtide.state.gang_policies.volcano_settings import ignored_settings
 from springtide.state.pods import with_unique_uids
 from springtide.wire.ascend.health import HealthReports, NodeReports
-from springtide.wire.ascend.init_params import read_volcano_config
-from springtide.wire.ascend.keys import VOLCANO_CONFIG_KEY
 from springtide.wire.ascend.nodes import chip_resource, read_npu_node
 from springtide.wire.ascend.pods import read_grant
 from springtide.wire.documents import DecodedInput
@@ -71,7 +70,12 @@ class GangInputBuilder:
         pods that name it form jobs; the chips of all pods count.
         """
         problems: list[InputProblem] = []
-        config = config or _read_config(decoded.config_maps, problems)
+        if config is None:
+            settings = read_settings(
+                decoded.config_maps, is_volcano=_is_volcano(scheduler_name, state)
+            )
+            config = settings.config or GangConfig()
+            problems += settings.problems
         pods_by_node: dict[str, list[Pod]] = defaultdict(list)
         managed = []
         for pod in decoded.pods:
@@ -120,17 +124,12 @@ class GangInputBuilder:
         )
 
 
-def _read_config(config_maps: Iterable[ConfigMap], problems: list[InputProblem]) -> GangConfig:
-    config = None
-    for config_map in config_maps:
-        if VOLCANO_CONFIG_KEY in config_map.data:
-            name = f"ConfigMap/{config_map.namespace}/{config_map.name}"
-            parsed, errors = read_volcano_config(config_map.data[VOLCANO_CONFIG_KEY])
-            config = config or parsed
-            if parsed != config:
-                errors = [MalformedObjectError("", "an earlier Volcano configuration differs.")]
-            problems.extend(_problem(name, error, "It is ignored.") for error in errors)
-    return config or GangConfig()
+def _is_volcano(scheduler_name: str, state: ClusterState) -> bool:
+    """Return whether Volcano's settings apply. Without a scheduler's name, the pending pods decide."""
+    if scheduler_name:
+        return scheduler_name == "volcano"
+    names = {pod.spec.scheduler_name for pod in state.snapshot.pending}
+    return "volcano" in names and GANG_SCHEDULER not in names
 
 
 def _node_entry(

@@ -6,7 +6,7 @@ from functools import cached_property
 from typing import Final
 
 from springtide.base.timestamps import parse_timestamp
-from springtide.model.gang import PodGroup
+from springtide.model.gang import GANG_SCHEDULER, PodGroup
 from springtide.model.pod import Pod
 from springtide.model.step import Delay, Stall, Step
 from springtide.model.storage import WAIT_FOR_FIRST_CONSUMER, VolumeClaim
@@ -49,12 +49,16 @@ class SchedulerSteps:
     def schedule(self, pod: Pod, *, fits: bool) -> Stall | Delay | None:
         """Return the step for a stored pod that its queue has released."""
         is_error = pod.scheduled_reason == SCHEDULER_ERROR
-        if self.awaited_claim(pod) or not (is_error or pod.key in self.pending):
+        # The gang scheduler also has to evict for a pod that does not fit, and to end a hold.
+        is_abandoned = pod.spec.scheduler_name == GANG_SCHEDULER and bool(
+            pod.scheduled_message and self._actors.outage(_scheduler_pods(GANG_SCHEDULER))
+        )
+        if self.awaited_claim(pod) or not (is_error or is_abandoned or pod.key in self.pending):
             return None
         if pod.scheduled_reason == GATED:
             return self._ungated(pod, fits=fits)
         if pod.scheduled_message:
-            return self._retry(pod) if is_error or fits else None
+            return self._retry(pod) if is_error or is_abandoned or fits else None
         name, word, remedy = pod.spec.scheduler_name, "", ""
         group = self.pod_group(pod)
         if is_untried(pod) and not self._activity.has_trace(name):
@@ -228,4 +232,6 @@ def _scheduler_pods(name: str) -> str:
     """Return the expression for the names of a scheduler's own pods."""
     if name == DEFAULT_SCHEDULER:
         return "^kube-scheduler"
+    if name == GANG_SCHEDULER:
+        return f"^{GANG_SCHEDULER}"
     return re.escape(name if "scheduler" in name else f"{name}-scheduler")

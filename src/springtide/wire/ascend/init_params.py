@@ -1,6 +1,6 @@
 """The `init-params` section of a Volcano scheduler configuration."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Annotated, Any, Final
 
@@ -23,6 +23,8 @@ from springtide.wire.errors import DocumentError, MalformedObjectError
 
 LEVELS_MAX: Final = 10
 _UNUSED: Final = ("nslb-version", "shared-tor-num", "forceEnqueue")
+_SECTION: Final = "init-params"
+_MISSPELT_SIMILARITY: Final = 0.75
 
 
 class _Section(msgspec.Struct):
@@ -45,11 +47,41 @@ def read_volcano_config(text: str) -> tuple[GangConfig, list[MalformedObjectErro
     try:
         for document in yaml.load_documents(text.encode(), VOLCANO_CONFIG_KEY):
             for section in msgspec.convert(document.value, _VolcanoConfig).configurations or ():
-                if section.name == "init-params":
+                if section.name == _SECTION:
                     arguments |= section.arguments or {}
     except (DocumentError, msgspec.ValidationError) as error:
         return GangConfig(), [MalformedObjectError(f'data["{VOLCANO_CONFIG_KEY}"]', f"{error}.")]
     return read_init_params(arguments)
+
+
+def near_misses(text: str) -> list[MalformedObjectError]:
+    """Return what seems meant as settings in `volcano-scheduler.conf`, but is not read as such."""
+    misses: list[MalformedObjectError] = []
+    try:
+        for document in yaml.load_documents(text.encode(), VOLCANO_CONFIG_KEY):
+            content = msgspec.convert(document.value, dict[str, Any])
+            misses += _misspelt(content, "configurations")
+            sections = msgspec.convert(content.get("configurations") or [], list[dict[str, Any]])
+            for section in sections:
+                misses += _section_misses(section)
+    except (DocumentError, msgspec.ValidationError):
+        return []  # `read_volcano_config` reports it.
+    return misses
+
+
+def _section_misses(section: Mapping[str, object]) -> list[MalformedObjectError]:
+    if section.get("name") != _SECTION:
+        return [*_misspelt(section, "name"), *_misspelt([str(section.get("name"))], _SECTION)]
+    misses = list(_misspelt(section, "arguments"))
+    if misses or section.get("arguments") is not None:
+        return misses
+    return [MalformedObjectError(_SECTION, "it has no arguments; put the settings under that key.")]
+
+
+def _misspelt(names: Iterable[str], right: str) -> Iterator[MalformedObjectError]:
+    for name in names:
+        if name != right and closest_match(name, [right], _MISSPELT_SIMILARITY):
+            yield MalformedObjectError(name, f"the name is unknown; did you mean {right}?")
 
 
 def read_init_params(

@@ -10,6 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.base import kueue_keys
+from springtide.model.gang import GANG_CONFIG_MAP
 from springtide.wire.k8s.kinds import API_KINDS, ApiKind
 from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAPS
 
@@ -64,7 +65,7 @@ def resources_of(kind: ApiKind) -> tuple[ApiResource, ...]:
     if kind.name != "ConfigMap":
         return (resource,)
     labels = (HAMI_SELECTOR, *MINDCLUSTER_SELECTORS)
-    names = (*STATUS_CONFIG_MAPS, VOLCANO_CONFIG_MAP, kueue_keys.CONFIG_MAP)
+    names = (*STATUS_CONFIG_MAPS, VOLCANO_CONFIG_MAP, GANG_CONFIG_MAP, kueue_keys.CONFIG_MAP)
     return (
         *(replace(resource, selector=label) for label in labels),
         *(replace(resource, field_selector=f"metadata.name={name}") for name in names),
@@ -89,6 +90,10 @@ KUEUE_RESOURCES: Final = tuple(
     or resource.field_selector.endswith(f"={kueue_keys.CONFIG_MAP}")
 )
 """Kueue's objects and configuration, which the autoscaler watches as well."""
+GANG_SETTINGS: Final = next(
+    api for api in RESOURCES if api.field_selector.endswith(f"={GANG_CONFIG_MAP}")
+)
+"""The autoscaler watches these to place a job as the gang scheduler will."""
 JOBS: Final = next(api for api in QUEUED_WORKLOADS if (api.group, api.kind) == ("batch", "Job"))
 """The autoscaler watches these to know which pods it may evict."""
 _BY_KIND: Final = {resource.kind: resource for resource in REPORT_RESOURCES}

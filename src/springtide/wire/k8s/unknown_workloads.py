@@ -44,8 +44,10 @@ def misspelling(group: str, kind: str) -> MalformedObjectError | None:
     if is_list or (kind and not (kind.isascii() and kind.replace("-", "").isalnum())):
         reason = f'"{kind}" is not a valid kind; check its case and characters.'
         return MalformedObjectError("kind", reason)
+    # A ConfigMap without a known configuration is unknown too, but not misspelt.
+    config_map = set() if kind == "ConfigMap" else {("", "ConfigMap")}
     for known_group, name in sorted(
-        supported_kinds() | POOL_KINDS, key=lambda pair: (pair[0] != group, pair)
+        supported_kinds() | POOL_KINDS | config_map, key=lambda pair: (pair[0] != group, pair)
     ):
         if ("." in group and group != known_group) or abs(len(kind) - len(name)) > _TYPOS_MAX:
             continue

@@ -10,9 +10,14 @@ from typing import Any, Final
 
 import msgspec
 
+from springtide.model.gang import GANG_CONFIG_MAP
 from springtide.model.prices import CAPACITY_LABELS
 from springtide.wire import catalog, priorities, snapshot_marker, yaml
-from springtide.wire.ascend.keys import VOLCANO_CONFIG_KEY, is_gang_config_map
+from springtide.wire.ascend.keys import (
+    EVICTION_FLAGS,
+    VOLCANO_CONFIG_KEY,
+    is_gang_config_map,
+)
 from springtide.wire.catalog.prices import list_price
 from springtide.wire.configurations import DEVICE_CONFIG_KEY
 from springtide.wire.errors import DocumentError, MalformedObjectError
@@ -25,7 +30,7 @@ from springtide.wire.snapshot import annotation_rules, fields, npu_reports, npu_
 from springtide.wire.snapshot.expressions import ExpressionAnonymizer
 from springtide.wire.snapshot.objects import Object
 from springtide.wire.snapshot.pseudonyms import Pseudonyms
-from springtide.wire.snapshot.survey import Survey
+from springtide.wire.snapshot.survey import Survey, texts
 from springtide.wire.snapshot.words import is_amount, is_key_known
 
 _QUOTA_PREFIX: Final = re.compile(r"((?:limits\.|requests\.)?)(.*)", re.DOTALL)
@@ -309,7 +314,12 @@ class _Anonymizer:
         data = value.get("data")
         result["data"] = entries = {}
         for position, (key, text) in enumerate(data.items() if isinstance(data, dict) else ()):
+            if key in EVICTION_FLAGS and text in ("true", "false"):
+                entries[key] = text
+                continue
             if key == VOLCANO_CONFIG_KEY:
+                if texts(value, "metadata", "name") == [GANG_CONFIG_MAP]:
+                    result["metadata"]["name"] = GANG_CONFIG_MAP
                 entries[key] = npu_reports.anonymize_volcano_config(
                     str(text), self._pseudonyms, self._labels.key
                 )

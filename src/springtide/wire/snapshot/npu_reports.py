@@ -31,7 +31,7 @@ _PARAMETERS: Final = word_set(f"""
     prefer-previous-node previous-node-ttl return-wait return-hold starvation-timeout min-run-time
     partial-gang-timeout reservation-timeout grace-over-time super-pod-size reserve-nodes
     pod-group-timeout presetVirtualDevice useClusterInfoManager self-maintain-available-card {_LEVELS}
-    bind-timeout return-hold-tolerance steer-scale-in pull-bandwidth image-disk-size
+    bind-timeout return-hold-tolerance steer-scale-in pull-bandwidth image-disk-size eviction-delay
 """)
 
 

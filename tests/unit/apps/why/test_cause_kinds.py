@@ -6,7 +6,8 @@ from springtide.apps.why.causes.base import Cause
 ABSTRACT = {Cause, never.Never, room.LacksRoom}
 RELEASED = """
     AssignedNodes BufferNotReady ChipHoldersUnknown Constraint Deleted Failed Finished HasRoom
-    ManagedElsewhere NamespaceQuota NodesInUse NodesStarting NotEvaluated NotLaunched OwnPods Paused
+    ManagedElsewhere NamespaceQuota NodesHeld
+    NodesInUse NodesStarting NotEvaluated NotLaunched OwnPods Paused
     PodBlocked PodDenied PodFitsNowhere PodNotEvaluated Preemption Queue Rejected RequestEnded
     Rollout ScaleUp ScaleUpFailed Scheduled Suspended TooLarge
 """

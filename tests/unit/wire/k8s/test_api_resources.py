@@ -33,6 +33,7 @@ def test_config_maps_are_chosen_by_their_label_or_name() -> None:
         "metadata.name=springtide-autoscaler-status",
         "metadata.name=cluster-autoscaler-status",
         "metadata.name=volcano-scheduler-configmap",
+        "metadata.name=springtide-gang",
         "metadata.name=kueue-manager-config",
     ]
 

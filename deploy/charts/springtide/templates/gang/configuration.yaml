@@ -4,4 +4,7 @@ kind: ConfigMap
 {{ include "springtide.metadata" . }}
 data:
   volcano-scheduler.conf: {{ quote .volcanoConfig }}
+  {{- /* The scheduler gets these as flags. The reports read them here. */}}
+  preempt: {{ quote .preempt }}
+  reclaim: {{ quote .reclaim }}
 {{- end }}

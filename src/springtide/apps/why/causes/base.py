@@ -18,7 +18,7 @@ from springtide.apps.why.report import (
     WastedDevices,
 )
 from springtide.apps.why.wording.advice import sentence
-from springtide.base.formatting import pluralize
+from springtide.base.formatting import format_age, pluralize
 from springtide.model.admission import Admission, AdmissionState, Race, Wait
 from springtide.model.capacity_request import CapacityBuffer, Condition, ProvisioningRequest
 from springtide.model.pod import Pod
@@ -48,13 +48,30 @@ def quoted_remedy(text: str) -> tuple[Remedy, ...]:
 
 
 class Victims(msgspec.Struct, frozen=True, kw_only=True):
-    """The `jobs` that are preempted `by` Kueue or a scheduler, and the `race` for what they free."""
+    """The `jobs` that are preempted `by` Kueue or a scheduler, and the `race` for what they free.
+
+    They `are_leaving` already, or are evicted once the job has waited for `delay_s`.
+    """
 
     by: str
     jobs: tuple[Victim, ...]
     race: Race | None = None
+    are_leaving: bool = False
+    delay_s: float = 0
 
     def describe(self) -> str:
+        return f"{self.by} preempts {self._names()}"
+
+    def describe_start(self) -> str:
+        """Return what follows "It" for a job that needs nothing else."""
+        if self.are_leaving:
+            return f"starts once the evicted pods of {self._names()} have left"
+        if self.delay_s:
+            delay = format_age(self.delay_s)
+            return f"starts after {self.describe()}, once it has waited {delay} (eviction-delay)"
+        return f"starts after {self.describe()}"
+
+    def _names(self) -> str:
         names = []
         for victim in self.jobs[:VICTIMS_NAMED_MAX]:
             devices = f", {pluralize(victim.devices, 'device')}" if victim.devices else ""
@@ -63,7 +80,7 @@ class Victims(msgspec.Struct, frozen=True, kw_only=True):
             )
         if others := len(self.jobs) - len(names):
             names.append(f"{others} more")
-        return f"{self.by} preempts {join_words(names)}"
+        return join_words(names)
 
 
 class Stage(Enum):
@@ -188,6 +205,7 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     - `stall` is the step that is overdue. It comes before the cause, which is a prediction.
     - `pod` is the key of the bound pod that it waits for, and `failure` says what does not work.
     - `news` has the sentences on events that add to the answer.
+    - `eviction` is a sentence on who took its place.
     - `share` is a sentence on how often the plan held, if one of its pods was left pending.
     - `wait` is its place in Kueue's queue, and `reused` are the nodes that moves would give it.
     - `wasted` are the devices that do no work, and on which it would start.
@@ -208,6 +226,7 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     pod: str = ""
     failure: str = ""
     news: str = ""
+    eviction: str = ""
     share: str = ""
     wait: Wait | None = None
     reused: tuple[ReusedNode, ...] = ()

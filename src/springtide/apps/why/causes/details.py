@@ -16,6 +16,7 @@ from springtide.apps.why.report import PodWhy, State
 from springtide.apps.why.selection.pod_selection import SelectedPod
 from springtide.apps.why.wording.victims import describe_outlook
 from springtide.model.admission import Wait
+from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.pod import Pod
 from springtide.state.gang_policies.gang_jobs import accelerator_request
 from springtide.state.preemption import is_predictable
@@ -86,7 +87,14 @@ class CauseDetails:
         decoded, state = self._evaluation.decoded, self._evaluation.state
         if not pod.spec.may_preempt or is_predictable(pod, state):
             return ""
+        scheduler = pod.spec.scheduler_name
+        if scheduler == GANG_SCHEDULER:
+            return ""
+        # The extender never evicts a member of a gang.
+        spares_gangs = scheduler != "volcano" and state.classifier.classify(pod).device_requests
         for other in decoded.pods:
+            if spares_gangs and (other.gang_links or other.is_daemon or other.is_mirror):
+                continue
             if (
                 other.node_name
                 and not other.is_finished

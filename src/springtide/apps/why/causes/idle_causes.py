@@ -22,6 +22,7 @@ from springtide.apps.why.selection.pod_selection import SelectedPod
 from springtide.engine.explain.changes import ChangeKind, ObstacleKind
 from springtide.model.pod import Pod
 from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE, accelerator_request
+from springtide.wire.ascend.keys import is_health_config_map
 
 
 def never_cause(
@@ -36,7 +37,8 @@ def never_cause(
     if _runs_in_turns(idle, job, unplaced):
         return None
     resource, _ = accelerator_request(unplaced[0].spec)
-    if idle.decoded.config_maps and NPU_RESOURCE.fullmatch(resource):
+    has_reports = any(is_health_config_map(c.namespace, c.name) for c in idle.decoded.config_maps)
+    if has_reports and NPU_RESOURCE.fullmatch(resource):
         return ChipHoldersUnknown(left_out=planned.left_out(unplaced[0]))
     for pod in unplaced:
         if pod.key in idle.denied:

@@ -9,10 +9,11 @@ from msgspec.structs import replace
 from springtide.apps.why.causes.base import Cause, Victims
 from springtide.apps.why.causes.cluster import JobCluster
 from springtide.apps.why.causes.details import CauseDetails
+from springtide.apps.why.causes.gang_forecast import describe_wait, gang_victims
 from springtide.apps.why.causes.idle_causes import never_cause
 from springtide.apps.why.causes.job_plan import JobPlan, JobPlanner
 from springtide.apps.why.causes.quota import NamespaceQuota, Queue
-from springtide.apps.why.causes.room import NodesInUse, ScaleUp, ScaleUpFailed
+from springtide.apps.why.causes.room import NodesHeld, NodesInUse, ScaleUp, ScaleUpFailed
 from springtide.apps.why.causes.starting import HasRoom, NodesStarting, Preemption
 from springtide.apps.why.causes.workload import (
     BufferNotReady,
@@ -33,12 +34,14 @@ from springtide.model.capacity_request import (
     Condition,
     ProvisioningRequest,
 )
+from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.timeline import quote
 from springtide.state.autoscaler_statuses import has_status
 from springtide.state.checks.pools import pool_problems
 from springtide.state.checks.scale_ups import enqueue_problems, failed_groups
+from springtide.state.gang_forecast import PodForecast, promised_pods
 from springtide.state.timeline.events import FAILED_SCALE_UP
 
 _ENDED: Final = ("Failed", "CapacityRevoked", "BookingExpired")
@@ -92,10 +95,13 @@ class JobCauses:
             # 3. No room would help.
             self._pod_blocked,
             self._queue_refuses,
+            self._promised,
             self._pod_not_evaluated,
             self._pod_denied,
-            # 4. The plan has a place for each pod, which may not be enough.
+            # 4. The plan has a place for each pod, which may not be enough. For its own pods, the
+            # gang scheduler's cycle overrules the plan.
             self._kueue_finds_no_room,
+            self._gang_cycle,
             self._nominated,
             self._volume_in_use,
             self._has_room,
@@ -128,6 +134,14 @@ class JobCauses:
             return None
         return kueue.wait_of(self.admissions[0], self._evaluation.steps.events.now_s)
 
+    @cached_property
+    def forecasts(self) -> list[PodForecast]:
+        """Return what the gang scheduler does with the pending pods, if it decides on them all."""
+        by_uid = self._evaluation.gang_forecast.pods
+        if any(pod.uid not in by_uid for pod in self.pending):
+            return []
+        return [by_uid[pod.uid] for pod in self.pending]
+
     @property
     def _plan(self) -> JobPlan:
         assert self.planned is not None
@@ -154,11 +168,19 @@ class JobCauses:
         """Return why the job would not fit even if nothing else ran, if it would not."""
         if not self._unplaced:
             return None
+        # The gang scheduler holds nodes only for a job that has run or can run.
+        if self.forecasts and any(pod.nominated_node for pod in self.pending):
+            return None
         return never_cause(self._cluster, self._plan, self._details, self.kept)
 
     @cached_property
     def _victims(self) -> Victims | None:
-        """Return whom kube-scheduler preempts for any of the pods."""
+        """Return whom the scheduler preempts for any of the pods."""
+        by_uid = self._evaluation.gang_forecast.pods
+        if evicted := gang_victims(by_uid[pod.uid] for pod in self.pending if pod.uid in by_uid):
+            # The delay is the time in which an autoscaler can request the nodes instead.
+            is_bought = evicted.delay_s and not (self._unplaced or self._fits_now)
+            return None if is_bought else evicted
         by_pod = self._evaluation.preemptions.victims
         victims = {pod.uid: pod for own in self.pending for pod in by_pod.get(own.uid, ())}
         jobs = by_workload(pod for pod in victims.values() if not pod.is_terminating)
@@ -217,9 +239,39 @@ class JobCauses:
                 return self._held(hold)
         return None
 
+    def _promised(self) -> Finding | None:
+        """The gang scheduler has chosen the nodes, and waits for other pods to leave them."""
+        waiting = [item for item in self.forecasts if not item.node]
+        if not waiting or not all(item.is_promised for item in waiting):
+            return None
+        if self._victims:
+            return Finding(Preemption(victims=self._victims))
+        return Finding(NodesHeld(text=describe_wait(waiting[0].wait)))
+
+    def _gang_cycle(self) -> Finding | None:
+        if not self.forecasts or any(map(self._evaluation.blocker, self.pending)):
+            return None
+        waiting = [item for item in self.forecasts if not item.node]
+        if not waiting:
+            return None if self._holds or self._has_rival() else self._placed(HasRoom())
+        unserved = [item for item in waiting if not item.victims]
+        if not unserved:
+            return Finding(Preemption(victims=self._victims)) if self._victims else None
+        if self._fits_now:
+            return Finding(self._with_victims(NodesHeld(text=describe_wait(unserved[0].wait))))
+        return None
+
+    def _has_rival(self) -> bool:
+        """Return whether the plan puts a pod that the cycle does not know on one of its nodes."""
+        nodes = {item.node for item in self.forecasts}
+        return any(
+            node in nodes and pod.spec.scheduler_name != GANG_SCHEDULER
+            for pod, node in self._plan.plan.on_existing
+        )
+
     def _pod_not_evaluated(self) -> Finding | None:
         for pod in self._unplaced:
-            if pod.key in self._plan.blocked:
+            if pod.key in self._plan.blocked and not promised_pods([pod]):
                 return Finding(PodNotEvaluated(pod=pod.name, obstacle=self._plan.blocked[pod.key]))
         return None
 

@@ -278,6 +278,25 @@ class NodesInUse(LacksRoom, frozen=True, kw_only=True):
         return iter(advice or [WAIT])
 
 
+class NodesHeld(Cause, frozen=True, kw_only=True):
+    """The gang scheduler keeps the job waiting, whatever room seems free. `text` says why."""
+
+    verdict: Verdict = Verdict.WAITS_FOR_NODES
+    text: str
+    kind: ClassVar[str] = "NodesHeld"
+    awaits_leaving_pods: ClassVar[bool] = True
+    awaits_own_pods: ClassVar[bool] = True
+
+    def describe(self, _job: Diagnosis) -> str:
+        return f"waits for nodes: {self.text}"
+
+    def reason(self, _job: Diagnosis) -> str:
+        return self.text
+
+    def pod_prediction(self, _planned: Prediction) -> Prediction:
+        return Prediction()
+
+
 class ChipHoldersUnknown(Cause, frozen=True, kw_only=True):
     verdict: Verdict = Verdict.UNKNOWN
     left_out: LeftOut

@@ -98,6 +98,9 @@ class HasRoom(Cause, frozen=True, kw_only=True):
     def describe_later(self, _job: Diagnosis) -> str:
         return "There is room for it."
 
+    def pod_prediction(self, _planned: Prediction) -> Prediction:
+        return Prediction(fits=True)
+
     def describe_doubted(self, job: Diagnosis, _doubt: InputProblem) -> str:
         return f"has room now, but may not start: {job.doubt_clause}"
 
@@ -133,7 +136,7 @@ class Preemption(Cause, frozen=True, kw_only=True):
 
     def describe(self, _job: Diagnosis) -> str:
         assert self.victims is not None
-        return f"starts after {self.victims.describe()}"
+        return self.victims.describe_start()
 
     def pod_prediction(self, _planned: Prediction) -> Prediction:
         # The plan does not preempt.

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from springtide.apps.plan.report import ReusedNode
 from springtide.apps.why.causes.base import Cause, Diagnosis, Victims
 from springtide.apps.why.causes.cluster import JobCluster, explainer_in
+from springtide.apps.why.causes.gang_forecast import describe_eviction
 from springtide.apps.why.causes.job_plan import JobPlanner
 from springtide.apps.why.causes.job_steps import JobSteps
 from springtide.apps.why.causes.precedence import Finding, JobCauses, quoted_status
@@ -76,6 +77,7 @@ class JobEvaluator:
             news=observed.news,
             status=quoted_status(causes.capacity_object) if causes.capacity_object else None,
             wait=wait,
+            eviction=describe_eviction(pending, self._evaluation.gang_forecast),
             share=planned.solved.caveat_of(pending) if planned else "",
             reused=self._moves(causes, found),
             wasted=self._wasted_devices(job, cause, observed.stall, pending),
@@ -176,7 +178,8 @@ def _starting(causes: JobCauses, found: Finding) -> int:
     """Count the pods that start now. A nominated one may still wait for its victims."""
     if causes.planned is None:
         return 0
-    placed = [pod for pod in causes.pending if pod.key in causes.planned.now]
     if found.cause.verdict is Verdict.STARTS_NOW:
-        return len(placed)
-    return sum(not pod.nominated_node for pod in placed)
+        return len(causes.pending)
+    if causes.forecasts:
+        return sum(bool(item.node) for item in causes.forecasts)
+    return sum(pod.key in causes.planned.now and not pod.nominated_node for pod in causes.pending)

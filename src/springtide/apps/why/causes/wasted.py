@@ -57,7 +57,7 @@ class WastedRoom:
         job = next(iter(unscheduled_jobs(pods)), None)
         wasted = self.advice(job, job.pods) if job else None
         # A job that preempts others starts anyway.
-        if wasted and all(pod.uid in evaluation.preemptions.victims for pod in pods):
+        if wasted and all(pod.uid in evaluation.victims for pod in pods):
             return None
         return wasted
 

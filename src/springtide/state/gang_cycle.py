@@ -1,0 +1,73 @@
+"""Runs the cycle that the gang scheduler would run next, for `gang plan` and the other reports."""
+
+from collections.abc import Container, Sequence
+from itertools import chain
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from springtide.engine.gang_scheduler.cycle import GangScheduler
+from springtide.engine.gang_scheduler.fair_share import FairShare
+from springtide.engine.gang_scheduler.session import Session
+from springtide.model.gang_job import Assignment, CycleResult, EvictionReason, GangInput
+from springtide.policies.gang.registry import policy_for
+from springtide.state.cluster_state import ClusterState
+from springtide.state.gang_policies.gang_settings import SchedulerSettings
+from springtide.state.preemption import OWN_PREEMPTION
+from springtide.state.queues.admission import Queues
+from springtide.wire.documents import DecodedInput
+
+EARLIER_QUEUES: Final = Queues.KUEUE | Queues.VOLCANO_SCHEDULER
+"""These decide before a cycle, which applies Volcano's queues itself, with their evictions."""
+
+
+class Cycle(NamedTuple):
+    """A cycle's decisions, and the places that are `reserved` until their victims have left."""
+
+    result: CycleResult
+    reserved: tuple[Assignment, ...]
+
+
+def split_nominations(decoded: DecodedInput) -> tuple[DecodedInput, dict[str, str]]:
+    """Make the scheduler's nominated pods pending again, and return their nodes by UID."""
+    nodes = {
+        pod.uid: pod.nominated_node
+        for pod in decoded.pods
+        if pod.nominated_node and pod.spec.scheduler_name in OWN_PREEMPTION
+    }
+    pods = (replace(pod, nominated_node="") if pod.uid in nodes else pod for pod in decoded.pods)
+    return replace(decoded, pods=tuple(pods)), nodes
+
+
+def next_cycle(
+    gang_input: GangInput,
+    state: ClusterState,
+    settings: SchedulerSettings,
+    *,
+    now_s: float,
+    earlier: GangInput | None = None,
+    taken: Sequence[Assignment] = (),
+    without_victims: Container[str] = (),
+) -> Cycle:
+    """Return the decisions once `eviction-delay` has passed. The ledger is unchanged.
+
+    An `earlier` input shows where ranks ran. Other schedulers have `taken` some places.
+    The jobs `without_victims` are known to evict nothing.
+    """
+
+    def occupy_taken(session: Session) -> None:
+        for assignment in taken:
+            session.occupy(assignment.holding, assignment.grant)
+
+    action = FairShare(
+        preempts=settings.allows(EvictionReason.PREEMPT),
+        reclaims=settings.allows(EvictionReason.RECLAIM),
+    )
+    allowed = action.evicts_for
+    action.evicts_for = lambda job: () if job.key in without_victims else allowed(job)
+    scheduler = GangScheduler(policy_for, (occupy_taken, action))
+    if earlier:
+        scheduler.history.observe(earlier, now_s)
+    gang_input = replace(gang_input, config=replace(gang_input.config, eviction_delay_s=0))
+    result = scheduler.run_cycle(gang_input, state.tables, state.classifier, now_s=now_s)
+    return Cycle(result, tuple(chain(*action.reservations.plans.values())))

@@ -1,0 +1,81 @@
+"""What the gang scheduler does next with its unbound pods. This module does not load the scheduler."""
+
+from collections.abc import Iterable, Mapping, Sequence
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.model.gang import GANG_SCHEDULER, PROMISED_REASONS
+from springtide.model.pod import Pod
+from springtide.model.problem import InputProblem
+from springtide.state.pod_owners import workload_name
+from springtide.state.snapshot import ClusterSnapshot
+
+
+class PodForecast(msgspec.Struct, frozen=True, kw_only=True):
+    """A pod is bound to a `node` now, starts after its job's `victims`, or has a reason to `wait`.
+
+    One that `is_promised` its room would not use a new node. Another evicts after `delay_s`.
+    """
+
+    node: str = ""
+    takes_held_room: bool = False
+    victims: Sequence[Pod] = ()
+    wait: str = ""
+    is_promised: bool = False
+    delay_s: float = 0
+
+
+class GangForecast(msgspec.Struct, frozen=True, kw_only=True):
+    """The `pods` by UID. Those that wait for something other than room are left out.
+
+    `evicted_for` names, by UID, the workload that took the place of a pod's job.
+    """
+
+    pods: Mapping[str, PodForecast] = {}
+    evicted_for: Mapping[str, str] = {}
+    assumption: str = ""
+    problems: tuple[InputProblem, ...] = ()
+
+    def notes(self, pods: Iterable[Pod]) -> list[str]:
+        """Return the assumption about the settings, if the evictions for these pods rest on it."""
+        for pod in pods if self.assumption else ():
+            forecast = self.pods.get(pod.uid)
+            if forecast and forecast.victims and not forecast.is_promised:
+                return [self.assumption]
+        return []
+
+
+def needs_cycle(snapshot: ClusterSnapshot, stored: Iterable[Pod]) -> bool:
+    """Return whether pods of the gang scheduler wait, and it has placed or reported on any."""
+    unbound = (*snapshot.pending, *(pod for pod, _ in snapshot.blocked if pod.nominated_node))
+    if not any(pod.spec.scheduler_name == GANG_SCHEDULER for pod in unbound):
+        return False
+    return any(
+        pod.node_name or pod.nominated_node or pod.scheduled_message
+        for pod in stored
+        if pod.spec.scheduler_name == GANG_SCHEDULER
+    )
+
+
+def promised_pods(pods: Iterable[Pod]) -> list[Pod]:
+    """Return the unbound pods that the gang scheduler has told to wait for certain nodes."""
+    marked = [
+        pod
+        for pod in pods
+        if pod.scheduled_reason in PROMISED_REASONS and pod.spec.scheduler_name == GANG_SCHEDULER
+    ]
+    # All pods of a job get the same reason, even if there is room for only some.
+    nominated = {workload_name(pod) for pod in marked if pod.nominated_node}
+    return [pod for pod in marked if pod.nominated_node or workload_name(pod) not in nominated]
+
+
+def without_promised(snapshot: ClusterSnapshot) -> ClusterSnapshot:
+    """Return the snapshot in which no promised pod is planned for, even if it names no node."""
+    promised = promised_pods((*snapshot.pending, *(pod for pod, _ in snapshot.blocked)))
+    uids = {pod.uid for pod in promised}
+    if not uids:
+        return snapshot
+    reason = f"waits for room that {GANG_SCHEDULER} keeps for it"
+    blocked = [(pod, reason) for pod in snapshot.pending if pod.uid in uids]
+    return replace(snapshot.without_pending(uids), blocked=(*snapshot.blocked, *blocked))

@@ -1,0 +1,143 @@
+"""Makes the forecast from the gang scheduler's next cycle, and from what it has written on its pods."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.model.capacity_request import virtual_owner
+from springtide.model.gang import GANG_SCHEDULER
+from springtide.model.gang_job import EVICTED_FOR, GangInput, Job, WaitReason
+from springtide.model.pod import Pod
+from springtide.state.cluster_state import build_cluster_state
+from springtide.state.gang_cycle import (
+    EARLIER_QUEUES,
+    Cycle,
+    next_cycle,
+    split_nominations,
+)
+from springtide.state.gang_forecast import GangForecast, PodForecast, promised_pods
+from springtide.state.gang_policies.gang_input import build_gang_input
+from springtide.state.gang_policies.gang_settings import read_settings
+from springtide.state.pod_owners import workload_name
+from springtide.state.present import present_s
+from springtide.state.queues.admission import apply_queues
+from springtide.state.registry import PlacementPolicies
+from springtide.wire.documents import DecodedInput
+
+_ABOUT_ROOM: Final = frozenset(
+    {WaitReason.RESOURCES, WaitReason.TOPOLOGY, WaitReason.PREEMPTION, WaitReason.RETURN_WAIT}
+)
+_REJECTIONS: Final = frozenset({"Unschedulable", WaitReason.QUEUE})
+
+
+def forecast_gangs(decoded: DecodedInput, policies: PlacementPolicies) -> GangForecast:
+    promised = promised_pods(pod for pod in decoded.pods if not pod.node_name)
+    # The scheduler knows no bookings or buffers.
+    manifests = tuple(pod for pod in decoded.manifests if not virtual_owner(pod))
+    decoded, nominations = split_nominations(replace(decoded, manifests=manifests))
+    submitted = build_cluster_state(decoded, policies=policies, with_preferences=True)
+    state = apply_queues(decoded, submitted, EARLIER_QUEUES).released()
+    gang_input = build_gang_input(decoded, state, scheduler_name=GANG_SCHEDULER)
+    gang_input = replace(gang_input, nominations=nominations)
+    settings = read_settings(decoded.config_maps, is_volcano=False)
+    # A scheduler that has rejected a job has found no victims, which outweighs assumed settings.
+    rejected = set()
+    if settings.assumption and not gang_input.config.eviction_delay_s:
+        rejected = {job.key for job in gang_input.jobs if _is_rejected(job)}
+    cycle = next_cycle(
+        gang_input, state, settings, now_s=present_s(decoded), without_victims=rejected
+    )
+    forecaster = _Forecaster(gang_input, cycle, promised)
+    return GangForecast(
+        pods={uid: item for job in gang_input.jobs for uid, item in forecaster.of_job(job)},
+        evicted_for=dict(forecaster.evicted()),
+        assumption=settings.assumption,
+        problems=tuple(
+            replace(problem, source=decoded.sources.get(problem.object, ""))
+            for problem in settings.problems
+        ),
+    )
+
+
+def _is_rejected(job: Job) -> bool:
+    pods = (task.pod for task in job.pending)
+    return all(pod.scheduled_message and pod.scheduled_reason in _REJECTIONS for pod in pods)
+
+
+def _split_message(pod: Pod) -> tuple[str, str]:
+    """Return the job for which a pod's job was evicted, if it was, and why the pod waits."""
+    if not pod.scheduled_message.startswith(EVICTED_FOR):
+        return "", pod.scheduled_message
+    preemptor, _, wait = pod.scheduled_message.removeprefix(EVICTED_FOR).partition("; ")
+    return preemptor, wait
+
+
+class _Forecaster:
+    def __init__(self, gang_input: GangInput, cycle: Cycle, promised: Sequence[Pod]) -> None:
+        self._input = gang_input
+        self._jobs = {job.key: job for job in gang_input.jobs}
+        self._waiting = cycle.result.waiting
+        self._held = set(gang_input.nominations.values())
+        self._promised = {pod.uid for pod in promised}
+        self._assigned = {item.task.pod.uid: item.node for item in cycle.result.assignments}
+        self._reserved = {item.task.pod.uid: item.node for item in cycle.reserved}
+        # The pods that are evicted or terminating, by the key of their job.
+        self._leaving = {job.key: [task.pod for task in job.terminating] for job in gang_input.jobs}
+        self._victims_for: dict[str, set[str]] = defaultdict(set)
+        self._victims_on: dict[str, set[str]] = defaultdict(set)
+        for eviction in cycle.result.evictions:
+            if eviction.preemptor:
+                self._leaving[eviction.job].append(eviction.task.pod)
+                self._victims_for[eviction.preemptor].add(eviction.job)
+                self._victims_on[eviction.task.pod.node_name].add(eviction.job)
+
+    def of_job(self, job: Job) -> Iterator[tuple[str, PodForecast]]:
+        """Yield the forecast for each pending pod that has one, with its UID."""
+        victims, waiting = self._victims(job), self._waiting.get(job.key)
+        for pod in (task.pod for task in job.pending):
+            node = self._assigned.get(pod.uid, "")
+            # A cycle without the scheduler's memory may place a pod that it keeps waiting.
+            if pod.uid in self._promised and not self._has_promised_room(pod):
+                wait = _split_message(pod)[1] or pod.scheduled_reason
+                yield pod.uid, PodForecast(victims=victims, wait=wait, is_promised=True)
+            elif node:
+                is_held = node in self._held and pod.uid not in self._input.nominations
+                yield pod.uid, PodForecast(node=node, takes_held_room=is_held)
+            elif pod.uid in self._reserved and victims:
+                delay_s = self._input.config.eviction_delay_s
+                yield pod.uid, PodForecast(victims=victims, delay_s=delay_s)
+            elif waiting and waiting.reason in _ABOUT_ROOM:
+                is_freeing = waiting.reason is WaitReason.PREEMPTION and not victims
+                # Of independent pods, the room that becomes free may hold only some.
+                is_whole = len(job.pending) <= job.minimum
+                yield (
+                    pod.uid,
+                    PodForecast(wait=waiting.message, is_promised=is_freeing and is_whole),
+                )
+
+    def evicted(self) -> Iterator[tuple[str, str]]:
+        """Yield the UID of each pod of an evicted job, and the name of the preemptor."""
+        for job in self._input.jobs:
+            for task in job.pending:
+                name, _ = _split_message(task.pod)
+                if (preemptor := self._jobs.get(name)) and preemptor.tasks:
+                    name = workload_name(preemptor.tasks[0].pod).replace("/", " ", 1)
+                if name:
+                    yield task.pod.uid, name
+
+    def _has_promised_room(self, pod: Pod) -> bool:
+        node = self._input.nominations.get(pod.uid)
+        return node is not None and self._assigned.get(pod.uid) == node
+
+    def _victims(self, job: Job) -> tuple[Pod, ...]:
+        """Return the pods that leave for a job, or for another whose spare room it gets."""
+        keys = set(self._victims_for.get(job.key, ()))
+        for pod in (task.pod for task in job.pending):
+            keys.update(self._victims_on.get(self._reserved.get(pod.uid, ""), ()))
+            # Only the message tells the pods that were evicted from those that end by themselves.
+            if pod.scheduled_reason == WaitReason.PREEMPTION:
+                words = _split_message(pod)[1].replace(",", " ").split()
+                keys.update(word for word in words if word in self._jobs)
+        return tuple(pod for key in sorted(keys) for pod in self._leaving[key])
