@@ -14,12 +14,17 @@ class DeviceModel(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc
     resources even if its profile leaves them to an extender. `per_node` pairs resources with their
     device family: HAMi's rules apply on that family's HAMi nodes, and all other nodes only count.
     With `needs_plugin`, those must advertise the resource: an extender does not see DRA devices.
+
+    One scheduler allocates the devices of a node. So the gang scheduler's pods stay off the HAMi
+    nodes of the `foreign` families, and one that `lacks_hami` asks for what only HAMi provides.
     """
 
     is_plain: bool = False
     counted: frozenset[str] = frozenset()
     per_node: tuple[tuple[str, str], ...] = ()
     needs_plugin: bool = False
+    foreign: tuple[str, ...] = ()
+    lacks_hami: bool = False
 
     @property
     def requires_hami(self) -> bool:

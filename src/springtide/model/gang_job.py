@@ -155,10 +155,10 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
 class GangInput(msgspec.Struct, frozen=True, kw_only=True):
     """What a cycle reads besides the ledger. `grants` are the chips of bound pods, by uid.
 
-    `node_pods` has the pods of every scheduler, by the name of their node. `nominations` has the
-    `nominatedNodeName` of pending pods by uid, which the ledger must not count. `scale_ups` has what
-    an autoscaler did about pending pods, by uid: the time at which it first requested a node, or
-    None if its last answer was a refusal.
+    `node_pods` has the pods of every scheduler, by the name of their node. A first cycle takes over
+    the holds in `nominations`: the `nominatedNodeName` of pending pods by uid, which the ledger must
+    not count. `scale_ups` has what an autoscaler did about pending pods, by uid: the time at which it
+    first requested a node, or None if its last answer was a refusal.
     """
 
     config: GangConfig = GangConfig()
@@ -235,6 +235,10 @@ class WaitReason(StrEnum):
     POD_GROUP = "WaitingForPodGroup"
 
 
+NODE_SHORTAGES: Final = frozenset({WaitReason.RESOURCES, WaitReason.TOPOLOGY})
+"""The reasons that a new node may end. Pods show them as `Unschedulable`."""
+
+
 class Waiting(msgspec.Struct, frozen=True, gc=False):
     """The reason why a job waits, and a message with the details."""
 
@@ -246,9 +250,11 @@ class CycleResult(msgspec.Struct, frozen=True, kw_only=True):
     """The decisions of one cycle.
 
     `external_faults` are faulty tasks, with the fault type, that another controller restarts.
+    `nominations` has the nodes that are held or reserved for waiting pods, by uid.
     """
 
     assignments: tuple[Assignment, ...] = ()
     evictions: tuple[Eviction, ...] = ()
     waiting: Mapping[str, Waiting] = {}
     external_faults: tuple[tuple[Task, str], ...] = ()
+    nominations: Mapping[str, str] = {}

@@ -16,6 +16,8 @@ from springtide.model.resources import Resources
 from springtide.model.volumes import Volume
 
 MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
+UNSCHEDULABLE = "Unschedulable"
+"""The reason of a pod for which autoscalers add nodes."""
 _ALLOCATION_FAILED = "UnexpectedAdmissionError"
 
 
@@ -106,6 +108,7 @@ class GangLink(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     Each `replica` is a separate gang of the same name. `minimum` is the unparsed gang size from the
     pod's annotation, if any. A pod that `is_deferred` is created only after another member runs.
     `workload` is set, as `Kind.group`, if the gang is defined by a workload that was not found.
+    A link that `is_mark` repeats what the gang scheduler has derived from the workload.
     """
 
     api: str
@@ -115,6 +118,7 @@ class GangLink(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     minimum: str = ""
     is_deferred: bool = False
     workload: str = ""
+    is_mark: bool = False
 
     @property
     def has_minimum(self) -> bool:

@@ -24,7 +24,7 @@ from springtide.engine.scheduler.preemption import EvictablePods, PodsByNode
 from springtide.engine.templates.builder import TemplateInputs
 from springtide.model.device import Inventory
 from springtide.model.disruption import ReplacementPolicy
-from springtide.model.gang import PodGroup
+from springtide.model.gang import GANG_SCHEDULER, PodGroup
 from springtide.model.ledger import Holding, Ledger
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
@@ -60,6 +60,7 @@ class ClusterCache:
 
     `registered` holds each node's devices. `raws` holds the JSON that HTTP extenders are sent.
     `new_storage` holds what would be created with a virtual pod, by its key, until the pod goes.
+    `nominations` has those of the pods that this process schedules, by uid. They take no capacity.
     """
 
     def __init__(
@@ -70,6 +71,8 @@ class ClusterCache:
         self.nodes: dict[str, Node] = {}
         self.pods: dict[str, Pod] = {}
         self.unbound: dict[str, Pod] = {}
+        self.nominations: dict[str, str] = {}
+        self._own_scheduler = ""
         self.registered: dict[str, Registered] = {}
         self.job_policies: dict[tuple[str, str, str], ReplacementPolicy] = {}
         self.raws: dict[str, msgspec.Raw] = {}
@@ -153,9 +156,26 @@ class ClusterCache:
             self._unload(name)
         self.nodes[name] = node
 
+    def schedule_as(self, name: str) -> None:
+        """Make this the cache of the gang scheduler with this name."""
+        self._own_scheduler = name
+        for pod in [pod for pod in self.unbound.values() if pod.nominated_node]:
+            self.set_pod(pod.key, pod)
+
+    def _without_nomination(self, old: Pod | None, pod: Pod | None) -> Pod | None:
+        if old is not None and self.nominations.pop(old.uid, ""):
+            self.version += 1
+        is_nominated = pod and pod.nominated_node and not pod.node_name
+        if not (pod and is_nominated and pod.spec.scheduler_name == self._own_scheduler):
+            return pod
+        self.version += 1
+        self.nominations[pod.uid] = pod.nominated_node
+        return replace(pod, nominated_node="")
+
     def set_pod(self, key: str, pod: Pod | None) -> None:
         """Add or update a pod, or remove it with None."""
         old = self.pods.get(key)
+        pod = self._without_nomination(old, pod) if self._own_scheduler else pod
         if pod == old:
             return
         self.version += 1
@@ -234,7 +254,9 @@ class ClusterCache:
                 return stack.enter_context(clients)
 
             try:
-                builder = StateBuilder(described, self._policies)
+                builder = StateBuilder(
+                    described, self._policies, self._own_scheduler or GANG_SCHEDULER
+                )
                 spread = builder.frameworks.default_spread_schedulers
                 state = builder.build(
                     self._snapshot(groups, spread, builder.device_models), connect

@@ -13,6 +13,7 @@ from springtide.engine.devices.order import has_token
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.placement.policy import PolicyTable
 from springtide.engine.placement.tables import ClassTables
+from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
@@ -106,7 +107,12 @@ class StateBuilder:
     Raises `InvalidInputError` or `InvalidDocumentError` for an invalid device or scheduler configuration.
     """
 
-    def __init__(self, decoded: DecodedInput, policies: PlacementPolicies) -> None:
+    def __init__(
+        self,
+        decoded: DecodedInput,
+        policies: PlacementPolicies,
+        gang_scheduler: str = GANG_SCHEDULER,
+    ) -> None:
         self._decoded = decoded
         self._policies = policies
         self._selectors = CelEvaluator()
@@ -115,7 +121,9 @@ class StateBuilder:
         )
         self.families = families_of(decoded, policies)
         self.frameworks = build_schedulers(decoded.scheduler, self.families, claim_objects)
-        self.device_models = DeviceModelSelector(decoded, self.families, policies.device_model)
+        self.device_models = DeviceModelSelector(
+            decoded, self.families, policies.device_model, gang_scheduler
+        )
 
     def build(
         self, snapshot: ClusterSnapshot, connect: ConnectExtenders, *, namespace: str = ""

@@ -13,8 +13,9 @@ from typing import Final
 import numpy as np
 
 from springtide.base.formatting import format_age
+from springtide.engine.gang_planning.allocation import allocate_gangs
+from springtide.engine.gang_planning.target import ExistingNodes
 from springtide.engine.placement.classes import held_amounts
-from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.scaledown import (
     ScaleDownInput,
     ScaleDownOptions,
@@ -27,6 +28,7 @@ from springtide.engine.scaledown.inputs import Manager
 from springtide.engine.scaledown.rescheduler import classify_replacements
 from springtide.engine.scaledown.results import BlockingReason, Rule
 from springtide.engine.scaleup.device_causes import DeviceCauses
+from springtide.engine.scaleup.held_room import hold_room
 from springtide.engine.scheduler.framework.interface import select_rows
 from springtide.engine.scheduler.framework.node_affinity import NodeAffinity
 from springtide.model.accelerators import accelerator_evidence, accelerator_family, driver_family
@@ -101,9 +103,11 @@ class NodeHolds:
         unevaluated = {pod.uid: pod for cause in pending for pod in cause.pods}
         evaluated = [pod for pod in released if pod.uid not in unevaluated]
         needed = list(filterfalse(is_spare, evaluated))
-        filled = fill_nodes(needed, state.tables, overlay, state.classifier)
-        self.unplaced = filled.unplaced
-        self.placed = len(needed) - len(filled.unplaced)
+        gangs = state.snapshot.without_pending({*self.queued, *unevaluated}).gangs
+        allocate_gangs(needed, gangs, ExistingNodes(state.tables, overlay, state.classifier))
+        self.unplaced = tuple(pod for pod in needed if pod.uid not in self._ledger.holdings)
+        self.placed = len(needed) - len(self.unplaced)
+        hold_room(self.unplaced, overlay)
         if spare := list(filter(is_spare, evaluated)):
             pack_spare(
                 spare,
@@ -113,7 +117,7 @@ class NodeHolds:
                 state.classifier,
             )
         self._waiting_for_devices = dict(
-            self._missing_devices((*filled.unplaced, *unevaluated.values()))
+            self._missing_devices((*self.unplaced, *unevaluated.values()))
         )
 
     def of(self, name: str, lifted: Rule | None = None) -> Unremovable | None:

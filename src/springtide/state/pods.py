@@ -14,8 +14,9 @@ from springtide.engine.scheduler.dra.pod_claims import resolve_claims
 from springtide.engine.scheduler.framework.scheduling_gates import pre_enqueue
 from springtide.engine.scheduler.framework.volume_claims import held_claims, named_disks
 from springtide.model.device import DeviceShare
+from springtide.model.gang import GANG_SCHEDULER, HELD_REASONS
 from springtide.model.ledger import Ledger
-from springtide.model.pod import Pod, PodClaim, PodSpec
+from springtide.model.pod import UNSCHEDULABLE, Pod, PodClaim, PodSpec
 from springtide.model.problem import InputProblem
 from springtide.model.rejection import Rejection
 from springtide.model.resource_claims import DraObjects
@@ -220,9 +221,10 @@ def partition_pods(
             pod.spec.device_claims and missing_claim_reason(pod, devices)
         ):
             blocked.append((pod, reason))
-        elif (node_name := pod.nominated_node) in rows:
+        elif (node_name := _awaited_node(pod)) in rows:
             placed.append((pod, node_name))
-            blocked.append((pod, f"is nominated to node {node_name}"))
+            cause = f": {pod.scheduled_message}" if pod.scheduled_reason in HELD_REASONS else ""
+            blocked.append((pod, f"is nominated to node {node_name}{cause}"))
         else:
             pending.append(pod)
     return placed, pending, blocked
@@ -232,7 +234,13 @@ def occupied_node(pod: Pod) -> str:
     """Return the node whose capacity a pod holds or has reserved, or an empty string."""
     if pod.is_finished:
         return ""
-    return assigned_node(pod) or ("" if _blocked_reason(pod) else pod.nominated_node)
+    return assigned_node(pod) or ("" if _blocked_reason(pod) else _awaited_node(pod))
+
+
+def _awaited_node(pod: Pod) -> str:
+    """Return the nominated node, unless the gang scheduler says that a new one would do too."""
+    is_open = pod.scheduled_reason == UNSCHEDULABLE and pod.spec.scheduler_name == GANG_SCHEDULER
+    return "" if is_open else pod.nominated_node
 
 
 def assigned_node(pod: Pod) -> str:
@@ -244,7 +252,7 @@ def assigned_node(pod: Pod) -> str:
     if pod.node_name:
         return pod.node_name
     is_requeued = (
-        pod.scheduled_reason == "Unschedulable"
+        pod.scheduled_reason == UNSCHEDULABLE
         or pod.annotations.get(keys.BIND_PHASE) == keys.BIND_FAILED
     )
     return "" if is_requeued else pod.annotations.get(keys.NODE, "")

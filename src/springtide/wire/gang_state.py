@@ -49,12 +49,17 @@ class GangStatus(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class CacheEntry(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The nodes of one owner by rank, the Unix time at which it was last seen, and its name."""
+    """The nodes of one owner by rank, the Unix time at which it was last seen, and its name.
+
+    An owner that has not run since it was `evicted`, at that Unix time, has the key of its `preemptor`.
+    """
 
     owner: str
     seen: float
     nodes: dict[int, str]
     name: str = ""
+    evicted: float = 0
+    preemptor: str = ""
 
 
 def config_map_name(scheduler_name: str, key: str) -> str:
@@ -63,12 +68,21 @@ def config_map_name(scheduler_name: str, key: str) -> str:
 
 
 def encode_cache(
-    nodes: Mapping[str, dict[int, str]], seen_s: Mapping[str, float], names: Mapping[str, str]
+    nodes: Mapping[str, dict[int, str]],
+    seen_s: Mapping[str, float],
+    names: Mapping[str, str],
+    evictions: Mapping[str, tuple[float, str]],
 ) -> str:
     """Return the most recently seen owners that fit into a ConfigMap."""
     # Times are rounded up to ten minutes, so that a quiet cluster rarely causes a write.
     entries = [
-        CacheEntry(owner, -(-seen_s[owner] // 600) * 600, nodes[owner], names.get(owner, ""))
+        CacheEntry(
+            owner,
+            -(-seen_s[owner] // 600) * 600,
+            nodes[owner],
+            names.get(owner, ""),
+            *evictions.get(owner, (0, "")),
+        )
         for owner in nodes
     ]
     parts, size = [], 0

@@ -244,7 +244,7 @@ def _pairs(selector: str) -> list[tuple[str, str]]:
 
 def _field(obj: Object, path: str) -> Any:
     value: Any = obj
-    for key in path.split("."):
+    for key in {"source": "source.component"}.get(path, path).split("."):
         value = value.get(key, {})
     return value
 

@@ -43,7 +43,7 @@ from springtide.edge.providers.port import (
     classify,
 )
 from springtide.engine.autoscaler.registry import ClusterRegistry
-from springtide.engine.scaleup.events import NOT_TRIGGERED
+from springtide.engine.scaleup.events import NOT_TRIGGERED, TRIGGERED
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.model.capacity_request import consumed_request
@@ -366,6 +366,8 @@ class AutoscalerController:
                 partial(self._simulator.run, inputs, now_s)
             )
             self._input = inputs
+            for pods, message in self._simulation.awaiting:
+                self._events.record_pods(TRIGGERED, message, pods)
             for pods, message in self._simulation.unhelped:
                 self._events.record_pods(NOT_TRIGGERED, message, pods)
                 # A dry run writes neither events nor a status.

@@ -34,14 +34,13 @@ from springtide.model.capacity_request import (
 from springtide.model.gang import Gang, GangMember
 from springtide.model.kueue import Workload
 from springtide.model.overlay import Overlay
-from springtide.model.pod import Pod
+from springtide.model.pod import UNSCHEDULABLE, Pod
 from springtide.state.cache import ClusterCache
 from springtide.state.checks.pods import PodChecks
 from springtide.state.cluster_state import ClusterState
 from springtide.state.queues.admission import Queues, apply_queues
 from springtide.state.quota_admission import denied_by_quota
 
-UNSCHEDULABLE: Final = "Unschedulable"
 RETRY_S: Final = 30.0
 """Requests without capacity are not planned again for each pod that comes or goes."""
 

@@ -20,7 +20,6 @@ from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.marks import MarkChange, MarkPlanner, follow_pods
 from springtide.apps.autoscaler.nodes import SAMPLES_MAX, is_used
 from springtide.apps.autoscaler.request_planner import (
-    UNSCHEDULABLE,
     OpenRequest,
     RequestMemory,
     RequestPlanner,
@@ -50,6 +49,7 @@ from springtide.engine.scaleup.apply import ApplyContext
 from springtide.engine.scaleup.estimation_context import prepare_estimates
 from springtide.engine.scaleup.events import not_triggered_message
 from springtide.engine.scaleup.expander import Expander
+from springtide.engine.scaleup.held_room import hold_room, plan_around_holds
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, SizedGroup
 from springtide.engine.scaleup.planner import plan
 from springtide.engine.scaleup.unschedulable import LIMIT
@@ -57,11 +57,11 @@ from springtide.engine.scheduler.framework.dynamic_resources import DynamicResou
 from springtide.engine.templates.builder import NodeTemplate, TemplateSource
 from springtide.model.accelerators import has_accelerators
 from springtide.model.capacity_request import virtual_owner
-from springtide.model.gang import Gang
+from springtide.model.gang import GANG_SCHEDULER, Gang
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.overlay import Overlay
-from springtide.model.pod import Pod
+from springtide.model.pod import UNSCHEDULABLE, Pod
 from springtide.model.problem import InputProblem
 from springtide.model.provider import ProviderGroup
 from springtide.model.rejection import Rejection
@@ -135,6 +135,8 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     unused: Mapping[str, int] = {}
     """How many upcoming nodes of each group the plan leaves empty."""
     unhelped: Reasons = ()
+    awaiting: Reasons = ()
+    """The gang scheduler's pods that fit nodes which were requested before. They must not evict."""
     hints: Sequence[tuple[Pod, str | None]] = ()
     unneeded: Mapping[str, str] = {}
     unremovable: Mapping[str, int] = {}
@@ -354,6 +356,7 @@ class Simulator:
             # A pod that is held back may be waiting for just such a node.
             unused={} if loop.held else _unused(result, loop.inputs.groups),
             unhelped=[entry for entry in unhelped if not virtual_owner(entry[0][0])],
+            awaiting=_awaiting(result),
             stranded=_stranded(displaced, loop.state),
             expires_s=min(loop.expires_s, self.checker.deadline_s),
             waiting_gangs=set(map(gang_id, snapshot.gangs)),
@@ -535,7 +538,8 @@ class Simulator:
         with self._plan_input(state, inputs, overlay) as empty:
             plan_input = replace(empty, pending=pending, gangs=gangs)
             chain = build_expanders(settings.expanders, prices=prices, rng=self._context.rng)
-            return self._apply_policies(state, plan_input, partial(self._solve, chain))
+            solve = partial(self._apply_policies, state, solve=partial(self._solve, chain))
+            return plan_around_holds(plan_input, solve)
 
     def _plan_corrections(self, loop: _Loop) -> Sequence[Correction]:
         late = {name: group.late for name, group in loop.inputs.provided.items() if group.late}
@@ -634,6 +638,7 @@ class Simulator:
         ]
         for pod, _ in hold_nominated(members, state.tables, overlay, state.classifier):
             del arriving[pod.uid]
+        hold_room((pod for pod in state.snapshot.pending if pod.uid not in arriving), overlay)
         unhinted = [pod for uid, pod in arriving.items() if uid not in self._hints.hints]
         unhinted += map(as_pending, sorted(displaced, key=pod_size, reverse=True))
         cutoff = self._context.settings.priority_cutoff
@@ -641,7 +646,7 @@ class Simulator:
         # The plan chose any node for a pod that the scheduler has yet to try.
         free = {pod.uid for pod, _ in placed if not (pod.scheduled_reason or pod.gang_links)}
         planned = (pair for pair in result.on_existing if pair[0].uid not in free)
-        nominated = (pod.nominated_node for pod, _ in state.snapshot.blocked if pod.nominated_node)
+        nominees = state.snapshot.nominees()
         return ScaleDownInput(
             tables=state.tables,
             classifier=state.classifier,
@@ -656,7 +661,7 @@ class Simulator:
             deleting=inputs.draining | inputs.deleted,
             excluded=inputs.starting.union(self._hints.placeholders),
             failed=inputs.failed,
-            kept=frozenset(name for _, name in (*planned, *placed)).union(nominated),
+            kept=frozenset(name for _, name in (*planned, *placed)).union(nominees),
             scoring=scoring_input(self._cache.objects, state),
             replacements=self._cache.job_policies,
             catalog_gpu=catalog_gpu,
@@ -665,6 +670,7 @@ class Simulator:
             virtual=[
                 *(pod for request in inputs.requests for pod in request.gang.pods),
                 *(pod for buffer in inputs.buffers for pod in buffer.pods),
+                *(pod for pod in nominees.values() if pod.spec.scheduler_name == GANG_SCHEDULER),
             ],
         )
 
@@ -794,6 +800,18 @@ def _increases(result: ScaleUpPlan) -> list[GroupIncrease]:
             gangs=sorted({gang_of[p.uid] for p in served if p.uid in gang_of}) if gang_of else [],
         )
         for name, served in pods.items()
+    ]
+
+
+def _awaiting(result: ScaleUpPlan) -> Reasons:
+    sizes = {name: before for name, before, _ in result.sizes}
+    return [
+        (
+            [p for n in step.nodes for p in n.pods if p.spec.scheduler_name == GANG_SCHEDULER],
+            f"pod waits for a node of {step.group.name} that is starting",
+        )
+        for step in result.steps
+        if step.size_after <= sizes[step.group.name]
     ]
 
 

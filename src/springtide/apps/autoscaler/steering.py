@@ -21,6 +21,7 @@ from springtide.edge.cluster import (
     ObjectRef,
     pod_ref,
 )
+from springtide.engine.autoscaler.nominations import is_steerable
 from springtide.model.placement_hint import HINT_ANNOTATION
 from springtide.model.pod import Pod
 
@@ -92,7 +93,7 @@ class Nominator:
             if (node := pod.nominated_node)
             # kube-scheduler's own nominations wait for victims, or for the bind.
             and pod.scheduled_reason
-            and not pod.gang_links
+            and is_steerable(pod)
             and not any(other.is_terminating for other in self._cache.pods_on(node))
         }
         self._nominations |= adopted

@@ -12,11 +12,10 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import PROJECTED_SUFFIX, AutoscalerContext, is_projected
-from springtide.apps.autoscaler.request_planner import UNSCHEDULABLE
 from springtide.base.errors import SpringtideError
 from springtide.edge.cluster import NotFoundError, NotServedError, TypedResource
 from springtide.model.gang import GangApi, PodGroup
-from springtide.model.pod import GangLink, Owner, Pod
+from springtide.model.pod import UNSCHEDULABLE, GangLink, Owner, Pod
 from springtide.state.quota_admission import denied_by_quota
 from springtide.state.resource_tolerations import tolerate_extended_resources
 from springtide.wire.documents import decode

@@ -101,9 +101,10 @@ class Removals:
         return self.pending.without_reused(result), moved
 
     def with_holders(self, result: Consolidation) -> Consolidation:
-        """Return the result in which a node that is in use by a request or a buffer names that."""
-        manifests, ledger = self.evaluation.decoded.manifests, self.cluster.tables.ledger
-        held = held_nodes(result.unremovable, manifests, ledger)
+        """Return the result in which a node that is held for a request, buffer or gang names that."""
+        nominees = self.evaluation.state.snapshot.nominees().values()
+        pods = (*self.evaluation.decoded.manifests, *nominees)
+        held = held_nodes(result.unremovable, pods, self.cluster.tables.ledger)
         return replace(result, unremovable={**result.unremovable, **held})
 
     def group_of(self, name: str) -> NodeGroup | None:

@@ -14,6 +14,7 @@ from springtide.apps.doctor.probes import CORE_PERMISSIONS, HAMI_WEBHOOK, Cluste
 from springtide.apps.doctor.replicas_checks import check_member_policies, check_metrics_apis
 from springtide.apps.doctor.report import DoctorReport, Finding
 from springtide.apps.doctor.scale_up_checks import check_scale_ups, check_status
+from springtide.apps.doctor.scheduler_checks import check_schedulers
 from springtide.base.clock import Clock
 from springtide.state.inputs import InvalidInputError, families_of
 from springtide.state.registry import PlacementPolicies
@@ -48,6 +49,7 @@ async def diagnose(
         try:
             probes.findings += check_plugin_pods(cluster, now_s, notes)
             probes.findings += check_scale_ups(cluster)
+            probes.findings += check_schedulers(cluster)
             probes.findings += check_pending(cluster, now_s=now_s, clock=clock, notes=notes)
         except (DocumentError, InvalidInputError) as invalid:
             error = invalid

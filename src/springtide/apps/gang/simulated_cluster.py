@@ -154,8 +154,9 @@ class SimulatedCluster:
             }
             if not self._run_cycle(now_s, cycle):
                 break
-        if self._config.starvation_s and self._pending() - self._waited:
-            self._timeouts_s.add(now_s + cycle + self._config.starvation_s)
+        for timeout_s in (self._config.starvation_s, self._config.eviction_delay_s):
+            if timeout_s and self._pending() - self._waited:
+                self._timeouts_s.add(now_s + cycle + timeout_s)
         for key, pod in self._pods.items():
             if patch := cost_patch(pod.annotations, self._lookahead.deletion_costs.get(pod.uid)):
                 merged = {**pod.annotations, **patch}

@@ -15,21 +15,19 @@ from springtide.apps.gang_scheduler.state_store import MESSAGE_CHARS_MAX
 from springtide.base.timestamps import format_timestamp
 from springtide.edge.cluster import NotFoundError, NotServedError, ObjectRef, TypedResource
 from springtide.model.gang import GangApi, PodGroup
-from springtide.model.gang_job import Job, Waiting, WaitReason
-from springtide.model.pod import Pod
+from springtide.model.gang_job import NODE_SHORTAGES, Job, Waiting, WaitReason
+from springtide.model.pod import UNSCHEDULABLE, Pod
 from springtide.wire.k8s.api_resources import RESOURCES
 
 Status = dict[str, Any]
 
 _GROUPS: Final = {resource.group: resource for resource in RESOURCES if resource.kind == "PodGroup"}
 _INITIALLY_SCHEDULED: Final = "PodGroupInitiallyScheduled"
-_UNSCHEDULABLE: Final = "Unschedulable"
 
 
 def pod_condition(waiting: Waiting) -> dict[str, str]:
     """Return the PodScheduled condition. Autoscalers add nodes only for `Unschedulable`."""
-    needs_nodes = waiting.reason in {WaitReason.RESOURCES, WaitReason.TOPOLOGY}
-    reason = _UNSCHEDULABLE if needs_nodes else waiting.reason.value
+    reason = UNSCHEDULABLE if waiting.reason in NODE_SHORTAGES else waiting.reason.value
     return _condition("PodScheduled", reason, waiting.message, is_true=False)
 
 
@@ -43,7 +41,7 @@ def group_status(job: Job, api: str, waiting: Waiting | None) -> Status | None:
     else:
         return None
     if api == GangApi.WORKLOAD:
-        reason = reason if is_scheduled else _UNSCHEDULABLE
+        reason = reason if is_scheduled else UNSCHEDULABLE
         return {
             "conditions": [_condition(_INITIALLY_SCHEDULED, reason, message, is_true=is_scheduled)]
         }
@@ -56,7 +54,7 @@ def group_status(job: Job, api: str, waiting: Waiting | None) -> Status | None:
     phase = ("Running" if job.tasks else "Completed") if is_scheduled else "Inqueue"
     conditions = [
         _condition("Scheduled", reason, message, is_true=is_scheduled),
-        _condition(_UNSCHEDULABLE, reason, message, is_true=not is_scheduled),
+        _condition(UNSCHEDULABLE, reason, message, is_true=not is_scheduled),
     ]
     return {**counts, "phase": phase, "conditions": conditions}
 
@@ -65,13 +63,16 @@ def enqueue_status(problem: str) -> Status:
     """Return the status of a new Volcano PodGroup, which is admitted unless it has a problem."""
     if not problem:
         return {"phase": "Inqueue"}
-    condition = _condition(_UNSCHEDULABLE, WaitReason.QUEUE.value, problem, is_true=True)
+    condition = _condition(UNSCHEDULABLE, WaitReason.QUEUE.value, problem, is_true=True)
     return {"phase": "Pending", "conditions": [condition]}
 
 
-async def write_pod_condition(context: GangContext, pod: Pod, condition: Mapping[str, str]) -> None:
-    """Set a condition of a pod unless it is bound."""
-    await _update(context, ref_of(pod), {"conditions": [condition]})
+async def write_pod_status(
+    context: GangContext, pod: Pod, condition: Mapping[str, str] | None, nominated: str | None
+) -> None:
+    """Set a condition of a pod, if any, and set or clear its nomination, unless it is bound."""
+    status: Status = {"conditions": [condition]} if condition else {}
+    await _update(context, ref_of(pod), status | {"nominatedNodeName": nominated})
 
 
 async def write_group_status(context: GangContext, group: PodGroup, status: Status) -> None:
@@ -108,7 +109,7 @@ async def _update(context: GangContext, target: ObjectRef, status: Status) -> bo
         conditions[condition["type"]] = before | condition
     if conditions:
         status = status | {"conditions": list(conditions.values())}
-    if old | status != old and context.is_leader():
+    if any(old.get(key) != value for key, value in status.items()) and context.is_leader():
         target = replace(target, version=current["metadata"]["resourceVersion"])
         if target.resource.group == GangApi.VOLCANO:
             await context.cluster.patch_inline_status(target, status)

@@ -20,6 +20,7 @@ from springtide.apps.gang_scheduler.fault_store import FaultStore
 from springtide.apps.gang_scheduler.owners import read_owner
 from springtide.apps.gang_scheduler.planner import Decisions, GangPlanner, PlannedBind
 from springtide.apps.gang_scheduler.pre_pulls import PrePuller
+from springtide.apps.gang_scheduler.scale_up_events import ScaleUpEvents
 from springtide.apps.gang_scheduler.start_times import StartTimes
 from springtide.apps.gang_scheduler.state_store import StateStore
 from springtide.edge.cluster import ClusterError, ConflictError, MetadataPatch, NotFoundError
@@ -31,6 +32,7 @@ from springtide.model.gang import GangApi
 from springtide.model.gang_job import Eviction, Job
 from springtide.model.pod import Pod
 from springtide.runtime.events import BACKLOG_MAX, EventRecorder
+from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.fatal_evictions import fatal_evictions
 from springtide.wire.ascend.keys import FAULT_ANNOTATION
 from springtide.wire.documents import decode
@@ -54,7 +56,8 @@ class GangController(ABC):
         self.decisions = Decisions()
         self.unconfirmed: dict[str, PlannedBind] = {}
         self.requests = asyncio.Semaphore(REQUESTS_MAX)
-        self._store = StateStore(context, self.planner.scheduler.cache)
+        self._store = StateStore(context, self.planner.scheduler.history)
+        self._events = ScaleUpEvents(context)
         self._faults = FaultStore(context, self.planner.scheduler.history)
         self._recorder = EventRecorder(
             context.cluster, context.wall_clock, component=context.settings.scheduler_name
@@ -68,7 +71,7 @@ class GangController(ABC):
         self._planned = (-1, 0.0)
 
     @abstractmethod
-    def prepare(self, job: Job) -> Job:
+    def prepare(self, job: Job, state: ClusterState, /) -> Job:
         """Return a pending job as the engine should see it. Runs in the cycle's thread."""
 
     @abstractmethod
@@ -88,6 +91,7 @@ class GangController(ABC):
         await self._store.restore_cache()
         await self._faults.restore()
         async with self._group:
+            await self._events.start(self._group)
             while True:
                 spent_s = PERIOD_S
                 try:
@@ -186,7 +190,8 @@ class GangController(ABC):
         for kind, seconds in self._start_times.finished(cache.pods, now_s):
             context.metrics.time_to_run.labels(kind).observe(seconds)
         # 4. Plan in a thread, so that the lease, the probes and running writes go on.
-        plan = partial(self.planner.plan, list(self.unconfirmed.values()), now_s)
+        unconfirmed = list(self.unconfirmed.values())
+        plan = partial(self.planner.plan, unconfirmed, self._events.scale_ups(), now_s)
         thread = asyncio.ensure_future(context.offload(plan))
         try:
             self.decisions = await asyncio.shield(thread)
@@ -223,8 +228,8 @@ class GangController(ABC):
             self.start("pre_pull", key, write)
 
     def _publish(self) -> None:
-        for key, text in self._store.changes(self.decisions).items():
-            self.start("config_map", key, partial(self._store.write, key, text))
+        for key in self._store.changes(self.decisions, self._events.problems):
+            self.start("config_map", key, partial(self._store.write, key))
         if self._faults.is_outdated:
             self.start("config_map", "faults", self._faults.write)
 
@@ -255,6 +260,8 @@ class GangController(ABC):
         context, failure = self.context, None
         self.record(job, evictions[0].reason.value, f"Evicting pods: {evictions[0].message}")
         if evictions[0].preemptor:
+            if job.minimum > 1:
+                await self._store.save_preemptions()
             try:  # First, because the eviction changes the owner's count of failures.
                 await self._warn_if_fatal(job, evictions)
             except ClusterError as error:

@@ -2,6 +2,8 @@
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from math import inf
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -23,15 +25,29 @@ from springtide.engine.gang_scheduler.queues import QueueAccount
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.scheduler.scoring.image_locality import has_all_images
 from springtide.model.columns import Bool
-from springtide.model.gang_job import Assignment, CycleResult, GangInput, Job, Task
-from springtide.model.npu import CHIP_RESOURCES, NpuNode
+from springtide.model.gang import GangApi
+from springtide.model.gang_job import (
+    EVICTED_FOR,
+    Assignment,
+    CycleResult,
+    GangInput,
+    Job,
+    Task,
+    Waiting,
+    WaitReason,
+)
+from springtide.model.npu import NpuNode
 from springtide.policies.gang.registry import policy_for
 from springtide.state.cluster_state import ClusterState
+from springtide.state.gang_policies.contested_nodes import find_contests
 from springtide.state.gang_policies.gang_input import GangInputBuilder
 from springtide.wire.ascend.keys import IN_PLACE_ANNOTATION
 from springtide.wire.ascend.pods import pod_annotations
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.gangs import all_groups, link_pods
+from springtide.wire.k8s.gang_links import GANG_MARK, format_gang_mark
+
+_CONTESTS_S: Final = 30.0
 
 
 class PlannedBind(msgspec.Struct, frozen=True):
@@ -62,27 +78,32 @@ class Decisions(msgspec.Struct, frozen=True, kw_only=True):
 class GangPlanner:
     """Keeps the engine's state for one term as the leader. `prepare` adjusts each pending job."""
 
-    def __init__(self, context: GangContext, prepare: Callable[[Job], Job]) -> None:
+    def __init__(self, context: GangContext, prepare: Callable[[Job, ClusterState], Job]) -> None:
         self._context = context
         self._prepare = prepare
         self._inputs = GangInputBuilder()
         self._unconfirmed: Sequence[PlannedBind] = ()
         self._partial_gangs = PartialGangs()
+        self._is_first = True
+        self._contests: list[str] = []
+        self._contests_s = -inf
         settings = context.settings
+        context.informers.cache.schedule_as(settings.scheduler_name)
         self.pod_group_wait = PodGroupWait(settings.config.pod_group_s)
         self.fair_share = FairShare(preempts=settings.preempts, reclaims=settings.reclaims)
         self.lookahead = Lookahead()
         actions = (self._hold_unconfirmed, self._partial_gangs, self.fair_share, self.lookahead)
         self.scheduler = GangScheduler(policy_for, actions)
 
-    def plan(self, unconfirmed: Sequence[PlannedBind], now_s: float) -> Decisions:
+    def plan(
+        self,
+        unconfirmed: Sequence[PlannedBind],
+        scale_ups: Mapping[str, float | None],
+        now_s: float,
+    ) -> Decisions:
         """Run a cycle. `unconfirmed` binds keep their chips, although their pods look pending."""
         cache, settings = self._context.informers.cache, self._context.settings
         self._unconfirmed = unconfirmed
-        # Reservations take the place of the nominations that Volcano writes.
-        for pod in list(cache.unbound.values()):
-            if pod.nominated_node and pod.spec.scheduler_name == settings.scheduler_name:
-                cache.set_pod(pod.key, replace(pod, nominated_node=""))
         with cache.open(clock=self._context.clock, groups=()) as state:
             gang_input = self._inputs.build(
                 self._input(), state, config=settings.config, scheduler_name=settings.scheduler_name
@@ -94,15 +115,25 @@ class GangPlanner:
             if self._context.informers.is_served(VOLCANO_POD_GROUPS):
                 held = self.pod_group_wait.waiting(list(jobs.values()), now_s)
             planned = jobs | {key: replace(jobs[key], pending=()) for key in held}
-            gang_input = replace(gang_input, jobs=tuple(planned.values()))
+            gang_input = replace(gang_input, jobs=tuple(planned.values()), scale_ups=scale_ups)
+            # Behind Volcano, the nominations are Volcano's.
+            if self._is_first and self._context.informers.gang_scheduler:
+                gang_input = replace(gang_input, nominations=cache.nominations)
+            self._is_first = False
             result = self.scheduler.run_cycle(
                 gang_input, state.tables, state.classifier, now_s=now_s
             )
+            # It reads every pod, so it waits for a cycle that delays no bind.
+            if now_s >= self._contests_s + _CONTESTS_S and not result.assignments:
+                contests = find_contests(cache.pods.values(), state, settings.scheduler_name)
+                self._contests = [f"{item.message} {item.remedy}" for item in contests]
+                self._contests_s = now_s
             has_images = {
                 images: has_all_images(images, state.tables.ledger)
                 for images in {item.task.pod.preferences.images for item in result.assignments}
             }
-        result = replace(result, waiting={**result.waiting, **held})
+        waiting = {key: self._with_preemptor(jobs[key], w) for key, w in result.waiting.items()}
+        result = replace(result, waiting=waiting | held)
         plans = self.fair_share.reservations.plans.values()
         placed = defaultdict(list)
         for assignment in result.assignments:
@@ -118,7 +149,10 @@ class GangPlanner:
             },
             reserved={a.task.pod.uid: a.node for plan in plans for a in plan},
             accounts=self.fair_share.accounts,
-            problems=tuple(f"{e.object}: {e.field}: {e.message}" for e in gang_input.problems),
+            problems=(
+                *self._contests,
+                *(f"{e.object}: {e.field}: {e.message}" for e in gang_input.problems),
+            ),
             is_idle=not (is_busy or unconfirmed) and self._partial_gangs.is_idle,
             outdated_marks=self._partial_gangs.outdated,
             npu_nodes=gang_input.npu_nodes,
@@ -144,12 +178,18 @@ class GangPlanner:
         )
 
     def _adjust(self, job: Job, state: ClusterState) -> Job:
-        job = self._prepare(_without_hami(job, state))
+        job = self._prepare(job, state)
         unknown = [
             (frozenset({node}), f"{name} cannot be decoded and may hold devices")
             for name, node in self._context.informers.unreadable_pods.items()
         ]
         return replace(job, excluded=(*job.excluded, *unknown)) if unknown and job.resource else job
+
+    def _with_preemptor(self, job: Job, waiting: Waiting) -> Waiting:
+        record = self.scheduler.history.preempted.get(job.owner)
+        if record is None or waiting.reason is WaitReason.RESTARTING:
+            return waiting
+        return replace(waiting, message=f"{EVICTED_FOR}{record.preemptor}; {waiting.message}")
 
     def _hold_unconfirmed(self, session: Session) -> None:
         for bind in self._unconfirmed:
@@ -166,11 +206,14 @@ class GangPlanner:
         has_images: Mapping[tuple[str, ...], Bool],
     ) -> Iterator[PlannedBind]:
         marks = first_bind_marks(job, [assignment.task for assignment in assignments])
+        gang = gang_mark(job)
         for assignment in assignments:
             assert not assignment.allocations, "HAMi's devices belong to the extender"
             node = self._context.informers.cache.nodes[assignment.node]
             npu = gang_input.npu_nodes.get(node.name)
             annotations = pod_annotations(job, assignment, npu, node)
+            if gang:
+                annotations[GANG_MARK] = gang
             if marks:
                 annotations[FIRST_BIND_ANNOTATION] = marks[assignment.task.pod.uid]
             if is_restarted_in_place(self.scheduler.history, job, assignment):
@@ -179,14 +222,9 @@ class GangPlanner:
             yield PlannedBind(assignment, annotations, bool(is_warm))
 
 
-def _without_hami(job: Job, state: ClusterState) -> Job:
-    """Keep a job away from the devices that HAMi's scheduler or Springtide's extender allocates."""
-    for task in job.pending:
-        if not state.classifier.classify(task.pod).device_requests:
-            continue
-        if state.device_models.select(task.pod).requires_hami or job.resource in CHIP_RESOURCES:
-            error = "its devices are allocated by HAMi; set schedulerName to HAMi's scheduler"
-            return replace(job, error=job.error or f"pod {task.pod.name}: {error}")
-        nodes = state.tables.ledger.hami_nodes.values()
-        job = replace(job, excluded=tuple((names, "HAMi manages the node") for names in nodes))
-    return job
+def gang_mark(job: Job) -> str | None:
+    """Return `GANG_MARK` for the pods of a job, if only its workload makes it a gang."""
+    group = job.group
+    if group is None or group.api != GangApi.ANNOTATION or not (job.minimum > 1 or group.stages):
+        return None
+    return format_gang_mark(job.key.partition("/")[2], max(job.minimum - job.succeeded, 1))

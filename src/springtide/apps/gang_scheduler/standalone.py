@@ -16,11 +16,11 @@ from springtide.apps.gang_scheduler.context import GangContext, ref_of
 from springtide.apps.gang_scheduler.controller import PERIOD_S, RETRY_S, GangController
 from springtide.apps.gang_scheduler.enqueuer import Enqueuer
 from springtide.apps.gang_scheduler.planner import PlannedBind
+from springtide.apps.gang_scheduler.pod_reports import PodReports
 from springtide.apps.gang_scheduler.prebind import CACHE_POLL_S, AbandonedClaims, PreBind
 from springtide.edge.cluster import (
     AlreadyExistsError,
     ClusterError,
-    ConflictError,
     ForbiddenError,
     InvalidObjectError,
     ObjectRef,
@@ -29,14 +29,13 @@ from springtide.edge.cluster.kinds import VOLCANO_QUEUES
 from springtide.engine.gang_scheduler.allocate import missing_pods
 from springtide.engine.scheduler.dra.extended_resources import classes_by_resource, extended_names
 from springtide.model.gang import PodGroup
-from springtide.model.gang_job import DEFAULT_QUEUE, Job, Waiting, WaitReason
+from springtide.model.gang_job import DEFAULT_QUEUE, Job
 from springtide.model.pod import Pod
 from springtide.model.queue import ROOT_QUEUE
 from springtide.model.resources import amounts
+from springtide.state.cluster_state import ClusterState
 from springtide.wire.ascend.keys import ORDER_ANNOTATION
 
-MESSAGE_REFRESH_S: Final = 30.0
-"""How often the message of a waiting job is updated while the reason stays the same."""
 AVOID_S: Final = 60.0
 """How long a job avoids a node on which its claims failed or its bind was denied."""
 _STATUS_REQUESTS_MAX: Final = 4
@@ -63,10 +62,10 @@ class StandaloneController(GangController):
         self.planner.fair_share.evicts_for = lambda job: (
             () if self._is_denied(job) else evicts_for(job)
         )
-        self._reported: dict[str, tuple[Waiting, float]] = {}
+        self._reports = PodReports(self, self._status_requests)
         self._group_statuses: dict[str, conditions.Status] = {}
 
-    def prepare(self, job: Job) -> Job:
+    def prepare(self, job: Job, _state: ClusterState, /) -> Job:
         """Keep a job from the nodes on which its pods could not be made ready."""
         excluded = [
             (frozenset({node}), reason)
@@ -102,7 +101,9 @@ class StandaloneController(GangController):
             if misses := [a.miss for a in placed if a.previous_node]:
                 message += f"; {misses.count(None)} of {len(misses)} return to their previous node"
             self.record(decisions.jobs[key], "Scheduled", message, is_warning=False)
-        self._report_waiting()
+        if not self.unconfirmed:
+            self._node_locks.clear()
+        self._reports.update()
         self._report_groups()
         if self.context.settings.enqueues:
             self._create_queues()
@@ -258,39 +259,6 @@ class StandaloneController(GangController):
             await self.context.cluster.bind(pod, assignment.node, annotations=annotations)
         return True
 
-    def _report_waiting(self) -> None:
-        before, self._reported = self._reported, {}
-        now_s = self.context.clock.monotonic_s()
-        if not self.unconfirmed:
-            self._node_locks.clear()
-        for key, waiting in self.decisions.result.waiting.items():
-            job, (reported, since_s) = self.decisions.jobs[key], before.get(key, (None, 0))
-            is_outdated = reported != waiting and now_s >= since_s + MESSAGE_REFRESH_S
-            if reported is None or reported.reason is not waiting.reason or is_outdated:
-                reported, since_s = waiting, now_s
-                self.record(job, "FailedScheduling", f"{waiting.reason}: {waiting.message}")
-            self._reported[key] = reported, since_s
-            # Most incomplete gangs are just being created; do not patch each of their pods.
-            is_brief = reported.reason in {WaitReason.NOT_ENOUGH_PODS, WaitReason.POD_GROUP}
-            condition = conditions.pod_condition(reported)
-            pods = [
-                pod
-                for index, pod in enumerate(task.pod for task in job.pending)
-                if (pod.scheduled_reason, pod.scheduled_message)
-                != (condition["reason"], condition["message"])
-                and (not is_brief or not index or pod.scheduled_reason)
-            ]
-            if pods:
-                self.start("pod_status", key, partial(self._mark_pods, key, pods))
-
-    async def _mark_pods(self, key: str, pods: Sequence[Pod]) -> None:
-        async with self._status_requests:
-            for pod in pods:
-                if key in self._reported and pod.uid not in self.unconfirmed:
-                    condition = conditions.pod_condition(self._reported[key][0])
-                    with suppress(ConflictError):  # The next cycle tries again.
-                        await conditions.write_pod_condition(self.context, pod, condition)
-
     def _report_groups(self) -> None:
         desired: dict[str, tuple[PodGroup, conditions.Status]] = {}
         rejected = set()
@@ -300,7 +268,7 @@ class StandaloneController(GangController):
                 rejected.add(group.uid)
         for job in self.decisions.jobs.values():
             if job.group and job.group.uid and (job.running or job.group.uid not in rejected):
-                waiting, _ = self._reported.get(job.key, (None, 0))
+                waiting, _ = self._reports.reported.get(job.key, (None, 0))
                 if status := conditions.group_status(job, job.group.api, waiting):
                     desired[job.group.uid] = job.group, status
         self._group_statuses = {k: v for k, v in self._group_statuses.items() if k in desired}

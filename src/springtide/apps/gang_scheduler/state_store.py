@@ -1,7 +1,10 @@
 """Publishes the scheduler's status, and keeps its affinity cache across restarts."""
 
+import asyncio
 import math
 from collections import Counter
+from collections.abc import Sequence
+from contextlib import suppress
 from itertools import islice
 from typing import Final
 
@@ -12,7 +15,7 @@ from springtide.apps.gang_scheduler.context import GangContext
 from springtide.apps.gang_scheduler.planner import Decisions
 from springtide.base.timestamps import format_timestamp
 from springtide.edge.cluster import CONFIG_MAP, CONFIG_MAPS, ClusterError, NotFoundError, ObjectRef
-from springtide.engine.gang_scheduler.affinity_cache import AffinityCache
+from springtide.engine.gang_scheduler.history import History, Preemption
 from springtide.model.config_map import ConfigMap
 from springtide.model.gang_job import WaitReason
 from springtide.wire.gang_state import (
@@ -34,11 +37,14 @@ _PROBLEMS_MAX: Final = 50
 
 
 class StateStore:
-    """Two ConfigMaps, each written at most every `INTERVAL_S` and only if it has changed."""
+    """Two ConfigMaps, each written if it has changed: every `INTERVAL_S`, or for an eviction."""
 
-    def __init__(self, context: GangContext, cache: AffinityCache) -> None:
+    def __init__(self, context: GangContext, history: History) -> None:
         self._context = context
-        self._cache = cache
+        self._history = history
+        self._cache = history.cache
+        self._preempted: set[str] = set()
+        self._locks = {STATUS_KEY: asyncio.Lock(), CACHE_KEY: asyncio.Lock()}
         self._desired: dict[str, str] = {}
         self._written: dict[str, str] = {}
         self._status = GangStatus()
@@ -59,6 +65,9 @@ class StateStore:
                 self._cache.restore(
                     entry.owner, entry.nodes, last_seen_s=entry.seen, name=entry.name
                 )
+                if entry.preemptor:
+                    record = Preemption(entry.evicted, entry.preemptor, is_inherited=True)
+                    self._history.preempted[entry.owner] = record
         except NotFoundError:
             pass
         except (ClusterError, msgspec.DecodeError, RecursionError) as error:
@@ -68,25 +77,47 @@ class StateStore:
         """Note that a cycle has run."""
         self._is_current = False
 
-    def changes(self, decisions: Decisions) -> dict[str, str]:
-        """Return the texts to write, by key. Must not be called during a cycle."""
+    def changes(self, decisions: Decisions, problems: Sequence[str]) -> list[str]:
+        """Return the keys to write. Must not be called during a cycle."""
         context, now_s = self._context, self._context.clock.monotonic_s()
         if not self._is_current and now_s >= self._built_s + INTERVAL_S:
             self._is_current, self._built_s = True, now_s
-            status = self._build_status(decisions)
+            status = self._build_status(
+                replace(decisions, problems=(*problems, *decisions.problems))
+            )
             self._export(status, decisions)
             if status != self._status or now_s >= self._stamped_s + HEARTBEAT_S:
                 self._status, self._stamped_s = status, now_s
                 stamped = replace(status, time=format_timestamp(context.wall_clock.unix_s()))
                 self._desired[STATUS_KEY] = msgspec.json.encode(stamped).decode()
-            if context.settings.persists_cache:
-                self._desired[CACHE_KEY] = encode_cache(
-                    self._cache.committed, self._cache.last_seen_s, self._cache.names
-                )
-        return dict(self._desired.items() - self._written.items())
+            self._encode_cache()
+        elif not self._preempted.issuperset(self._history.preempted):
+            self._encode_cache()
+        return [key for key, text in self._desired.items() if text != self._written.get(key)]
 
-    async def write(self, key: str, text: str) -> None:
-        """Update or create one ConfigMap."""
+    async def save_preemptions(self) -> None:
+        """Let the next leader finish an eviction and keep its hold. A failure does not stop it."""
+        # The regular write reports the error.
+        with suppress(TimeoutError, ClusterError):
+            async with asyncio.timeout(INTERVAL_S):
+                await self.write(CACHE_KEY)
+
+    async def write(self, key: str) -> None:
+        """Bring one ConfigMap up to date."""
+        async with self._locks[key]:
+            if self._desired.get(key) != self._written.get(key):
+                await self._write(key, self._desired[key])
+
+    def _encode_cache(self) -> None:
+        cache, preempted = self._cache, self._history.preempted
+        self._preempted = set(preempted)
+        if self._context.settings.persists_cache:
+            evictions = {owner: (item.at_s, item.preemptor) for owner, item in preempted.items()}
+            self._desired[CACHE_KEY] = encode_cache(
+                cache.committed, cache.last_seen_s, cache.names, evictions
+            )
+
+    async def _write(self, key: str, text: str) -> None:
         cluster, namespace = self._context.cluster, self._context.settings.namespace
         name, data = config_map_name(self._context.settings.scheduler_name, key), {key: text}
         target = ObjectRef(resource=CONFIG_MAPS, namespace=namespace, name=name)

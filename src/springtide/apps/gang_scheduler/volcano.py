@@ -22,10 +22,13 @@ from springtide.apps.gang_scheduler.controller import GangController
 from springtide.apps.gang_scheduler.planner import PlannedBind
 from springtide.apps.gang_scheduler.pod_group_wait import PROBE_S
 from springtide.edge.cluster import ClusterError, MetadataPatch
+from springtide.engine.devices.rejections import NEEDS_HAMI
 from springtide.engine.gang_scheduler.fair_share import SHORTAGES
 from springtide.model.accelerators import accelerator_family
 from springtide.model.gang_job import EvictionReason, Job, Task, WaitReason
+from springtide.model.npu import CHIP_RESOURCES
 from springtide.model.pod import Pod
+from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE
 from springtide.wire.ascend.keys import IN_PLACE_ANNOTATION, ORDER_ANNOTATION, REAL_CHIPS_ANNOTATION
 from springtide.wire.volcano import (
@@ -46,6 +49,7 @@ BIND_S: Final = 120.0
 """How long Volcano may take to bind a pod after its allocation was accepted."""
 EXCLUSION_S: Final = 300.0
 PLAN_WAIT_S: Final = 1.0
+_MAY_EVICT: Final = {*SHORTAGES, WaitReason.RETURN_WAIT}
 _UNKNOWN_POD: Final = "Springtide has not seen the pod yet"
 
 Response = dict[str, object]
@@ -83,8 +87,13 @@ class VolcanoController(GangController):
         self._cycled = asyncio.Event()
         self._waits_from_s = 0.0
 
-    def prepare(self, job: Job) -> Job:
+    def prepare(self, job: Job, state: ClusterState, /) -> Job:
         """Leave out jobs that Volcano does not ask about, and nodes that it has rejected."""
+        nodes = state.device_models.nodes
+        has_stock = job.resource in nodes.plain_resources and job.resource not in CHIP_RESOURCES
+        if job.resource in nodes.hami_resources and not has_stock:
+            # Volcano has a plugin for some of HAMi's devices, so the job is left to it.
+            job = replace(job, is_npu=False, error=job.error or NEEDS_HAMI.text)
         offer = self._offers.get(job.key)
         if not (job.resource or self._evicts_for(job)) or (offer and offer.is_dormant):
             return replace(job, pending=())
@@ -162,7 +171,7 @@ class VolcanoController(GangController):
         else:
             # Volcano looks for victims only on scored nodes, so a shortage is not an error here.
             waiting = self.decisions.result.waiting.get(job.key)
-            error = waiting.message if waiting and waiting.reason not in SHORTAGES else ""
+            error = waiting.message if waiting and waiting.reason not in _MAY_EVICT else ""
         return {"nodeScore": scores, "errorMessage": error}
 
     async def allocate(self, request: TaskRequest) -> Response:

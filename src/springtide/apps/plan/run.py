@@ -19,6 +19,7 @@ from springtide.base.resource_names import CPU, MEMORY
 from springtide.base.suggestions import closest_match
 from springtide.base.verbosity import LogLevel, VerboseLogger
 from springtide.edge.machine import SeededRng
+from springtide.engine.scaleup.held_room import plan_around_holds
 from springtide.engine.scaleup.inputs import ScaleUpLimits, ScaleUpOptions
 from springtide.engine.scaleup.plan_types import PlanInput, PlanStep, ScaleUpPlan
 from springtide.engine.scaleup.quotas import (
@@ -136,9 +137,11 @@ def solve(
             # Imported late to keep start-up fast.
             from springtide.state.gang_policies.policy_planning import plan_with_policies  # noqa: PLC0415
 
-            plan = plan_with_policies(inputs, solver.solve, jobs)
+            plan = plan_around_holds(
+                inputs, lambda held: plan_with_policies(held, solver.solve, jobs)
+            )
         else:
-            plan = solver.solve(inputs)
+            plan = plan_around_holds(inputs, solver.solve)
     return SolvedPlan(plan=plan, solver=solver, jobs=jobs)
 
 

@@ -12,8 +12,15 @@ from springtide.engine.placement.result import Placement, holding_of
 from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scaleup.plan_types import ScaleUpPlan
 from springtide.model.capacity_request import is_spare
+from springtide.model.gang import GANG_SCHEDULER, HELD_REASONS
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
+
+
+def is_steerable(pod: Pod) -> bool:
+    """Gang schedulers place their pods together, and write their own nominations."""
+    is_ours = pod.spec.scheduler_name == GANG_SCHEDULER or pod.scheduled_reason in HELD_REASONS
+    return not (pod.gang_links or is_ours)
 
 
 def hold_nominated(
@@ -55,10 +62,11 @@ def plan_nominations(
             keys = [
                 pod.key
                 for pod in node.pods
-                # The extender packs its own pods, and gang schedulers place theirs together.
+                # The extender packs its own pods.
                 if (pod_class := classifier.classify(pod)) != smallest
                 and not pod_class.device_requests
-                and not (pod.gang_links or is_spare(pod))
+                and is_steerable(pod)
+                and not is_spare(pod)
             ]
             if name := next((previous[key] for key in keys if previous.get(key) in free), ""):
                 del free[name]

@@ -6,6 +6,17 @@ from springtide.model.rejection import Rejection
 
 PROFILE = "device profile"
 UNSUPPORTED_MODE = "device mode unsupported"
+HAMI_NODE = Rejection(
+    rule="GangScheduler",
+    reasons=("HAMi manages the node",),
+    is_unresolvable=True,
+    detail="the gang scheduler does not use HAMi's devices",
+)
+NEEDS_HAMI = Rejection(
+    rule=HAMI_NODE.rule,
+    reasons=("its devices are allocated by HAMi; set schedulerName to HAMi's scheduler",),
+    is_unresolvable=True,
+)
 STOCK_PLUGIN = "its device plugin has no HAMi registration and serves whole devices only"
 
 

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from springtide.base.resource_names import is_extended_resource
 from springtide.engine.devices.reasons import NODE_UNREGISTERED
 from springtide.engine.devices.reducible_requests import edit_containers, without_resources
+from springtide.engine.devices.rejections import HAMI_NODE
 from springtide.engine.explain.changes import ObstacleKind
 from springtide.engine.explain.tolerations import (
     is_condition_taint,
@@ -184,7 +185,7 @@ def _classified(pod: Pod, trial: PodTrial, causes: DeviceCauses) -> Iterator[Rej
         elif NODE_UNREGISTERED in rejection.text:
             has_fault = causes.describe(rejection, rows)
             kind = ObstacleKind.DEVICE_FAULT if has_fault else ObstacleKind.NOT_OFFERED
-        elif rejection.rule in tables.families and rejection.is_unresolvable:
+        elif rejection.rule in {*tables.families, HAMI_NODE.rule} and rejection.is_unresolvable:
             kind = ObstacleKind.WRONG_DEVICES
         else:
             kind = ObstacleKind.CONSTRAINT if rejection.is_unresolvable else ObstacleKind.CONFLICT

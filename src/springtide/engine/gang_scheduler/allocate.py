@@ -1,7 +1,7 @@
 """The allocate action: gives each job at least its minimum of pods, or nothing."""
 
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from functools import cache, partial
 from typing import Final
 
@@ -141,6 +141,16 @@ def explain_shortage(session: Session, job: Job) -> Waiting:
     return Waiting(WaitReason.RESOURCES, message)
 
 
+def exceeds_tolerance(session: Session, moved: int, total: int) -> bool:
+    """Return whether a held gang waits. That idles the nodes of all ranks, so a few do not pay."""
+    return 100 * moved > session.config.return_tolerance_percent * total
+
+
+def held_for_return(busy: Iterable[str]) -> Waiting:
+    message = f"previous node {min(busy)} is busy, and return-hold has not expired"
+    return Waiting(WaitReason.RETURN_WAIT, message)
+
+
 def _returning_first(session: Session, jobs: Sequence[Job]) -> list[Job]:
     """Among restarting jobs of one priority and queue, move up those whose nodes are all free.
 
@@ -250,9 +260,8 @@ def _wait_for_previous_node(
 ) -> Waiting | None:
     """Delay a placement that misses a busy node, as `return-hold` and `return-wait` allow."""
     busy = [item.previous_node for item in placed if item.miss is MissReason.NODE_BUSY]
-    if job.owner in session.history.evicted_s and _is_worth_waiting(session, placed):
-        message = f"previous node {min(busy)} is busy, and return-hold has not expired"
-        return Waiting(WaitReason.RETURN_WAIT, message)
+    if job.key in session.history.holding and _is_worth_waiting(session, placed):
+        return held_for_return(busy)
     wait_s = session.config.return_wait_s or 0
     for other in session.jobs.values() if busy and wait_s else ():
         for task in other.terminating:
@@ -266,9 +275,8 @@ def _wait_for_previous_node(
 
 
 def _is_worth_waiting(session: Session, placed: Sequence[Assignment]) -> bool:
-    """Waiting idles the nodes of all ranks, so it does not pay for a few of them."""
     moved = [item for item in placed if item.miss is MissReason.NODE_BUSY]
     if session.config.pre_pulls_max:  # Other nodes were prepared so that the gang can use them.
         has_images = cache(partial(has_all_images, ledger=session.ledger))
         moved = [m for m in moved if not has_images(m.task.pod.preferences.images)[m.holding.row]]
-    return 100 * len(moved) > session.config.return_tolerance_percent * len(placed)
+    return exceeds_tolerance(session, len(moved), len(placed))

@@ -36,6 +36,7 @@ class GangScheduler:
                 evictions=tuple(session.evictions),
                 waiting=session.waiting,
                 external_faults=tuple(external_faults),
+                nominations=session.nominations,
             )
 
     @contextmanager

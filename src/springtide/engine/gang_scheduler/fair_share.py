@@ -20,15 +20,18 @@ from springtide.engine.gang_scheduler.allocate import (
 )
 from springtide.engine.gang_scheduler.min_resources import Started, keep, start_job
 from springtide.engine.gang_scheduler.min_run_time import MinRunTime
+from springtide.engine.gang_scheduler.node_wait import NodeWait
 from springtide.engine.gang_scheduler.preemption import PreemptionPlan, VictimSearch, required_count
 from springtide.engine.gang_scheduler.pull_wait import wait_instead_of_pulling
 from springtide.engine.gang_scheduler.queues import QueueAccount, QueueShares
 from springtide.engine.gang_scheduler.reclaim import ReclaimRules
 from springtide.engine.gang_scheduler.reservations import Reservations, unplaced
+from springtide.engine.gang_scheduler.return_hold import nominate_previous_nodes
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.starvation import Hold, Starvation, barred, behind
 from springtide.engine.gang_scheduler.victims import collect_victims
 from springtide.model.gang_job import (
+    NODE_SHORTAGES,
     Assignment,
     Eviction,
     EvictionReason,
@@ -40,7 +43,7 @@ from springtide.model.gang_job import (
 
 EvictionPolicy = Callable[[Job], Sequence[EvictionReason]]
 
-SHORTAGES: Final = {WaitReason.RESOURCES, WaitReason.TOPOLOGY, WaitReason.QUEUE}
+SHORTAGES: Final = {*NODE_SHORTAGES, WaitReason.QUEUE}
 
 
 class FairShare:
@@ -57,15 +60,19 @@ class FairShare:
         self.reservations = Reservations()
         self.starvation = Starvation()
         self._min_run_time = MinRunTime()
+        self._node_wait = NodeWait()
         self.accounts: Sequence[QueueAccount] = ()
 
     def __call__(self, session: Session) -> None:
         """Add this cycle's assignments, evictions and reasons for waiting to the session."""
         self.reservations.observe(session)
         self._min_run_time.observe(session)
-        cycle = _Cycle(session, self.reservations, self.starvation, self.evicts_for)
+        cycle = _Cycle(
+            session, self.reservations, self.starvation, self._node_wait, self.evicts_for
+        )
         cycle.allocate()
         cycle.free_capacity(self._min_run_time.protected)
+        cycle.nominate()
         self.accounts = cycle.shares.accounts[1:]
 
 
@@ -75,11 +82,13 @@ class _Cycle:
         session: Session,
         reservations: Reservations,
         starvation: Starvation,
+        node_wait: NodeWait,
         evicts_for: EvictionPolicy,
     ) -> None:
         self._session = session
         self._reservations = reservations
         self._starvation = starvation
+        self._node_wait = node_wait
         self._evicts_for = evicts_for
         pending = pending_jobs(session)
         self.shares = QueueShares(session, pending)
@@ -91,6 +100,9 @@ class _Cycle:
                 session.waiting[job.key] = Waiting(WaitReason.QUEUE, problem)
             else:
                 self._jobs.append(job)
+        if session.input.nominations:
+            reservations.inherit(session, self._jobs)
+            starvation.inherit(session, self.shares, self._jobs)
         starvation.observe([job for job in self._jobs if job.key not in reservations.plans])
         self._withdrawn: list[str] = []
         self._displaced: set[str] = set()
@@ -132,6 +144,7 @@ class _Cycle:
             if job.key in session.waiting and session.waiting[job.key].reason in SHORTAGES
         ]
         self._starvation.update(session, self.shares, jobs)
+        self._node_wait.update(session, list(filter(self._evicts_for, jobs)))
         if any(map(self._evicts_for, jobs)):
             with session.trial():
                 for uid in reservations.leaving:
@@ -142,7 +155,16 @@ class _Cycle:
             for uid in self._withdrawn:
                 session.release(uid)
         for key, plan in reservations.plans.items():
-            session.waiting[key] = self._describe(plan)
+            self._wait_for(key, plan)
+
+    def nominate(self) -> None:
+        session = self._session
+        for key, waiting in session.waiting.items():
+            is_held = key in session.history.holding and waiting.reason is not WaitReason.PREEMPTION
+            is_returning = is_held or waiting.reason is WaitReason.RETURN_WAIT
+            if is_returning and (job := unplaced(session, session.jobs[key])).pending:
+                nominate_previous_nodes(session, job)
+        self._starvation.nominate(session)
 
     def _in_order(self, jobs: Iterable[Job]) -> Iterator[Job]:
         """Yield the next job of the neediest queue, given what was charged for earlier jobs."""
@@ -248,6 +270,8 @@ class _Cycle:
     def _plan(self, job: Job, search: VictimSearch) -> PreemptionPlan:
         is_freeing = self._reservations.leaving or self._displaced
         best = search.attempt(job) if is_freeing else PreemptionPlan()
+        if waiting := self._node_wait.waiting:
+            job = replace(job, pending=tuple(t for t in job.pending if t.pod.uid not in waiting))
         may_evict = all(task.pod.spec.may_preempt for task in job.pending)
         for reason in self._evicts_for(job) if may_evict else ():
             if len(best.assignments) < len(job.pending):
@@ -302,7 +326,8 @@ class _Cycle:
         kinds = tuple([self._session.evaluate(job, task) for task in job.pending])
         policy = repr(self._session.policy(job)), *self._evicts_for(job)
         size = job.minimum, job.pending[0].pod.spec, job.group and job.group.min_resources
-        return job.queue, job.priority, size, required_count(job), kinds, policy
+        waits = sum(task.pod.uid in self._node_wait.waiting for task in job.pending)
+        return job.queue, job.priority, size, required_count(job), kinds, policy, waits
 
     def _reserve(self, job: Job, plan: PreemptionPlan, search: VictimSearch) -> None:
         session, released = self._session, search.apply(job, plan)
@@ -321,17 +346,19 @@ class _Cycle:
                 self._reservations.evict(session, eviction)
             else:
                 self._withdrawn.append(task.pod.uid)
+                session.nominations.pop(task.pod.uid, None)
                 session.waiting[victim.key] = Waiting(WaitReason.RESOURCES, message)
         # Capacity that frees up by itself is not reserved: a restarting job may want it back.
         if plan.victims or any(item.node in self._victims_on for item in plan.assignments):
             self._starvation.holds.pop(job.key, None)
             self._reservations.reserve(job, plan.assignments, released)
         else:
-            session.waiting[job.key] = self._describe(plan.assignments)
+            self._wait_for(job.key, plan.assignments)
 
-    def _describe(self, plan: Sequence[Assignment]) -> Waiting:
+    def _wait_for(self, key: str, plan: Sequence[Assignment]) -> None:
         nodes = sorted({item.node for item in plan})
         victims = sorted({key for node in nodes for key in self._victims_on.get(node, ())})
         pods = f"the evicted pods of {join_truncated(victims)}" if victims else "other pods"
         message = f"waiting for {pods} to leave {join_truncated(nodes)}"
-        return Waiting(WaitReason.PREEMPTION, message)
+        self._session.waiting[key] = Waiting(WaitReason.PREEMPTION, message)
+        self._session.nominate(plan)

@@ -5,9 +5,10 @@ from typing import Final
 
 import msgspec
 
+from springtide.base.timestamps import parse_timestamp
 from springtide.engine.gang_scheduler.affinity_cache import AffinityCache
 from springtide.engine.gang_scheduler.policy import NO_PREFERENCE, Preference
-from springtide.model.gang_job import GangConfig, GangInput, Job
+from springtide.model.gang_job import EVICTED_FOR, GangConfig, GangInput, Job, WaitReason
 
 _ABSENT_S_MAX: Final = 1200
 """How long the faults of a job are remembered while it has no pods."""
@@ -34,11 +35,20 @@ class FaultRecord(msgspec.Struct, kw_only=True):
     message: str = ""
 
 
+class Preemption(msgspec.Struct, frozen=True):
+    """When a job was evicted, and for which other. An earlier leader did it if it `is_inherited`."""
+
+    at_s: float
+    preemptor: str
+    is_inherited: bool = False
+
+
 class History:
     """The affinity cache and, by job key, fault records and the start of waits for a node.
 
-    `seen_nodes` tells a deleted node from one that was never delivered or decoded. `evicted_s` has
-    the owners that were preempted or reclaimed within `return-hold` and have not run since.
+    `seen_nodes` tells a deleted node from one that was never delivered or decoded. `preempted` has
+    the owners that were preempted or reclaimed and have not run since, and `holding` the keys of
+    those gangs that are within `return-hold`.
     `stored_retries` are those that remained under the previous leader, by pod group and its owner.
     """
 
@@ -47,7 +57,8 @@ class History:
         self.faults: dict[str, FaultRecord] = {}
         self.stored_retries: Mapping[tuple[str, str], int] = {}
         self.return_waits: dict[str, float] = {}
-        self.evicted_s: dict[str, float] = {}
+        self.preempted: dict[str, Preemption] = {}
+        self.holding: set[str] = set()
         self.seen_nodes: set[str] = set()
 
     def observe(self, gang_input: GangInput, now_s: float, nodes: Iterable[str] = ()) -> None:
@@ -67,19 +78,60 @@ class History:
         for key in list(self.return_waits):
             if key not in jobs or not jobs[key].pending:
                 del self.return_waits[key]
-        running = {job.owner for job in jobs.values() if job.running}
-        self.evicted_s = {
-            owner: at_s
-            for owner, at_s in self.evicted_s.items()
-            if now_s - at_s < config.return_hold_s and owner not in running
+        for job in jobs.values() if gang_input.nominations else ():
+            self._inherit_hold(job, gang_input.nominations, now_s)
+        self._update_preempted(gang_input, now_s)
+
+    def _inherit_hold(self, job: Job, nominations: Mapping[str, str], now_s: float) -> None:
+        """Read a hold from its pods, which is all that the reports have."""
+        tasks = [
+            task
+            for task in job.pending
+            if task.pod.uid in nominations and task.pod.scheduled_reason == WaitReason.RETURN_WAIT
+        ]
+        if not tasks:
+            return
+        nodes, pod = {task.rank: nominations[task.pod.uid] for task in tasks}, tasks[0].pod
+        self.cache.restore(job.owner, nodes, last_seen_s=now_s)
+        if pod.scheduled_message.startswith(EVICTED_FOR):
+            preemptor = pod.scheduled_message.removeprefix(EVICTED_FOR).partition("; ")[0]
+            at_s = min(parse_timestamp(pod.created) or now_s, now_s)
+            self.preempted.setdefault(job.owner, Preemption(at_s, preemptor))
+
+    def _update_preempted(self, gang_input: GangInput, now_s: float) -> None:
+        config = gang_input.config
+        jobs = [job for job in gang_input.jobs if job.owner in self.preempted]
+        running = {job.owner for job in jobs if job.running and not self.is_half_evicted(job)}
+        ttl_s = max(config.return_hold_s, config.previous_node_ttl_s)
+        self.preempted = {
+            owner: record
+            for owner, record in self.preempted.items()
+            if now_s - record.at_s < ttl_s and owner not in running
         }
+        self.holding = {
+            job.key
+            for job in jobs
+            if job.minimum > 1
+            and (record := self.preempted.get(job.owner))
+            and max(now_s - record.at_s, 0) < config.return_hold_s
+        }
+
+    def is_half_evicted(self, job: Job) -> bool:
+        """Return whether an earlier leader ended before it had evicted all of a gang."""
+        record = self.preempted.get(job.owner)
+        return (
+            record is not None
+            and record.is_inherited
+            and len(job.running) + job.succeeded < job.minimum
+            and all(parse_timestamp(task.pod.created) < record.at_s for task in job.running)
+        )
 
     def exclude_held(self, jobs: Sequence[Job]) -> Iterator[Job]:
         """Yield the jobs, barred from the nodes that evicted gangs hold against them."""
         holds = [
             (job, frozenset(self.cache.preferred(job.owner).values()))
             for job in jobs
-            if job.pending and job.owner in self.evicted_s
+            if job.pending and job.key in self.holding
         ]
         for job in jobs:
             held = [

@@ -48,6 +48,7 @@ def wait_instead_of_pulling(
         session.release(item.task.pod.uid)
     for item in plan:
         session.hold(item)
+    session.nominate(plan)
     nodes = join_truncated(sorted(busy.intersection(item.node for item in plan)))
     message = f"pods are terminating on {nodes}, which takes less time than a pull elsewhere"
     return plan, Waiting(WaitReason.RETURN_WAIT, message)

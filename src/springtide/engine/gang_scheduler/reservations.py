@@ -13,7 +13,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from springtide.engine.gang_scheduler.allocate import missing_pods
+from springtide.engine.gang_scheduler.allocate import allocate_job, missing_pods
+from springtide.engine.gang_scheduler.history import Preemption
 from springtide.engine.gang_scheduler.services import is_replica
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.victims import Victim, tasks_of
@@ -68,8 +69,8 @@ class Reservations:
         self.since_s.setdefault(uid, session.now_s)
         session.evictions.append(eviction)
         job = session.jobs[eviction.job]
-        if job.minimum > 1 and session.config.return_hold_s:
-            session.history.evicted_s[job.owner] = session.now_s
+        if job.owner:
+            session.history.preempted[job.owner] = Preemption(self.since_s[uid], eviction.preemptor)
         if job.pending:
             session.waiting[eviction.job] = Waiting(WaitReason.RESTARTING, eviction.message)
 
@@ -144,6 +145,20 @@ class Reservations:
                 victim = jobs.get(entry.job)
                 if not (victim and victim.minimum > 1 and entry.job in self._broken):
                     del self.evictions[uid]
+
+    def inherit(self, session: Session, jobs: Sequence[Job]) -> None:
+        """Take over an earlier leader's reservations, as far as they need no further victim."""
+        with session.trial():
+            for uid in self.leaving:
+                session.release(uid)
+            for job in jobs:
+                if nodes := session.inherited_nodes(job, WaitReason.PREEMPTION):
+                    others = frozenset(session.ledger.names) - nodes, "not reserved"
+                    tasks = tuple(t for t in job.pending if t.pod.uid in session.input.nominations)
+                    confined = replace(job, pending=tasks, excluded=(*job.excluded, others))
+                    plan = allocate_job(session, confined, explain=False)
+                    if not isinstance(plan, Waiting):
+                        self.reserve(job, plan, ())
 
     def restore(self, session: Session, jobs: Sequence[Job]) -> None:
         """Assign the reserved pods whose capacity is free, and hold it for the others."""

@@ -4,7 +4,7 @@ A session extends an `Overlay` with NPU chips, assignments and tentative cache e
 them together. Nodes are ledger rows, and none may be added while the session is open.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import cached_property, partial
 from typing import Protocol
@@ -75,7 +75,7 @@ PolicyFactory = Callable[[Job, GangConfig], GangPolicy]
 
 
 class Session:
-    """One cycle. `revert` restores `assignments`, but not `evictions` or `waiting`."""
+    """One cycle. `revert` restores `assignments`, but not the other decisions."""
 
     def __init__(
         self,
@@ -101,6 +101,7 @@ class Session:
         self.held_ranks: dict[str, int] = {}
         self.evictions: list[Eviction] = []
         self.waiting: dict[str, Waiting] = {}
+        self.nominations: dict[str, str] = {}
         self._grants: list[dict[str, ChipGrant]] = [{} for _ in ledger.names]
         for uid, grant in gang_input.grants.items():
             if (holding := ledger.holdings.get(uid)) is not None:
@@ -243,6 +244,16 @@ class Session:
             earlier = self.held_ranks.get(task.pod.uid, task.rank)
             self.held_ranks[task.pod.uid] = task.rank
             self.on_revert(partial(self.held_ranks.__setitem__, task.pod.uid, earlier))
+
+    def nominate(self, plan: Iterable[Assignment]) -> None:
+        """Publish the places that pods wait for."""
+        self.nominations |= {item.task.pod.uid: item.node for item in plan}
+
+    def inherited_nodes(self, job: Job, reason: str) -> frozenset[str]:
+        """Return the nodes to which an earlier leader nominated pods that wait for this reason."""
+        nominations = self.input.nominations
+        pods = (task.pod for task in job.pending if task.pod.uid in nominations)
+        return frozenset(nominations[pod.uid] for pod in pods if pod.scheduled_reason == reason)
 
     def occupy(self, holding: Holding, grant: ChipGrant | None = None) -> None:
         """Occupy capacity without checks."""

@@ -33,6 +33,7 @@ from springtide.engine.gang_scheduler.queues import (
 from springtide.engine.gang_scheduler.services import is_service
 from springtide.engine.gang_scheduler.session import Session
 from springtide.model.gang_job import Job, Task, WaitReason
+from springtide.model.pod import UNSCHEDULABLE
 
 WAITING_TIME: Final = "volcano.sh/sla-waiting-time"
 _RECHECK_S: Final = 30.0
@@ -40,11 +41,15 @@ _CHECKS_PER_CYCLE_MAX: Final = 8
 
 
 class Hold(msgspec.Struct, frozen=True):
-    """What is held for a starved job. If it `is_entitled`, it fits its queue's fair share."""
+    """What is held for a starved job. If it `is_entitled`, it fits its queue's fair share.
+
+    `places` has the node of each pod, by uid.
+    """
 
     job: Job
     nodes: frozenset[str]
     is_entitled: bool
+    places: Mapping[str, str] = {}
 
     @property
     def exclusion(self) -> tuple[frozenset[str], str]:
@@ -64,6 +69,26 @@ class Starvation:
         """Begin a cycle: drop the holds of jobs that no longer wait."""
         jobs = {job.key: job for job in pending} if self.holds else {}
         self.holds = {k: replace(h, job=jobs[k]) for k, h in self.holds.items() if k in jobs}
+
+    def inherit(self, session: Session, shares: QueueShares, jobs: Sequence[Job]) -> None:
+        """Take over an earlier leader's holds. `update` chooses their nodes again."""
+        for job in jobs:
+            nodes = session.inherited_nodes(job, UNSCHEDULABLE)
+            if nodes and job.key not in session.history.holding and _timeout_s(session, job):
+                self.holds[job.key] = Hold(job, nodes, not shares.order(job)[0])
+                self._blocked_s[job.key] = session.now_s - _timeout_s(session, job)
+
+    def nominate(self, session: Session) -> None:
+        """Publish the holds on nodes with free room.
+
+        A full node needs no protection, and stock autoscalers add no node for a nominated pod.
+        """
+        for hold in self.holds.values():
+            job, rows = hold.job, session.ledger.rows
+            free = free_by_row(session, share_resource(job), is_accelerator=bool(job.resource))
+            for uid, node in hold.places.items():
+                if node in rows and free[rows[node]] > 0:
+                    session.nominations.setdefault(uid, node)
 
     def against(self, shares: QueueShares, job: Job) -> tuple[list[Hold], list[Hold]]:
         """Return the holds that bind a job, and those that it only avoids if it can."""
@@ -185,7 +210,8 @@ def _choose(session: Session, shares: QueueShares, job: Job, ahead: Sequence[Hol
         if is_limited:
             return Hold(job, frozenset(), is_entitled)
         count = bisect_left(range(len(rows)), 1, key=lambda n: bool(nodes_after(rows[:n])))
-        return Hold(job, nodes_after(rows[:count]), is_entitled)
+        places = nodes_after(rows[:count])
+        return Hold(job, frozenset(places.values()), is_entitled, places)
 
 
 def _may_end(other: Job, starved: Job) -> bool:
@@ -201,12 +227,12 @@ def _nodes_after(
     job: Job,
     ending: Mapping[int, Sequence[Task]],
     rows: Sequence[int],
-) -> frozenset[str]:
-    """Return the nodes that a job gets once the pods that end on these rows have left."""
+) -> dict[str, str]:
+    """Return, by uid, the nodes that a job gets once the pods that end on these rows have left."""
     with session.trial():
         for row in rows:
             for task in ending[row]:
                 session.release(task.pod.uid)
         placed, _ = start_job(session, shares, job, explain=False)
         holdings = [*(item.holding for item in placed), *kept(session, job)] if placed else []
-        return frozenset(session.ledger.names[holding.row] for holding in holdings)
+        return {holding.uid: session.ledger.names[holding.row] for holding in holdings}

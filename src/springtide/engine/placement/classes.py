@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from springtide.base.resource_names import CPU, PODS, is_extended_resource
 from springtide.engine.devices.family import DeviceFamily, PodDeviceRequest
+from springtide.engine.devices.rejections import NEEDS_HAMI
 from springtide.engine.placement.admission import admit_pod
 from springtide.engine.placement.kubelet import kubelet_amounts, kubelet_resources
 from springtide.engine.placement.quota import is_limited
@@ -236,7 +237,7 @@ class PodClassifier:
         self, pod: Pod, model: DeviceModel
     ) -> tuple[list[PodDeviceRequest], Rejection | None]:
         if model.is_plain:
-            return [], None
+            return [], NEEDS_HAMI if model.lacks_hami else None
         # The webhook's defaults apply on HAMi nodes only, so they are not in the pod's spec.
         if model.per_node and isinstance(mutated := admit_pod(pod, self._families), Pod):
             pod = mutated

@@ -15,7 +15,12 @@ from springtide.engine.devices.fast_filter import FastFilter
 from springtide.engine.devices.stock_plugins import stock_resources
 from springtide.engine.placement.context import PlacementContext
 from springtide.engine.placement.kubelet import exhausted_rows
-from springtide.engine.placement.plain_nodes import counts_only, has_all_families, is_stock
+from springtide.engine.placement.plain_nodes import (
+    counts_only,
+    has_all_families,
+    is_plain,
+    is_stock,
+)
 from springtide.engine.placement.table import (
     CLOSED,
     DEVICES,
@@ -176,6 +181,9 @@ class TableRefresher:
         framework = self._context.framework_of(table.pod_class)
         self._evaluate(table, rows, evaluate=framework.evaluate_node)
         table.permanent[rows] = framework.is_permanent(table.code.take(rows))
+        for family in table.pod_class.info.device_model.foreign:
+            foreign = rows[~(table.permanent.take(rows) | is_plain(self._ledger, family, rows))]
+            table.reject_foreign(foreign)
         table.has_permanent = bool(table.permanent[: self._ledger.count].any())
 
     def _apply_cluster_checks(self, table: ClassTable, prepared: PreFilterState) -> None:

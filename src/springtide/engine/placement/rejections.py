@@ -9,7 +9,7 @@ import numpy as np
 import numpy.typing as npt
 
 from springtide.engine.devices.family import PodDeviceRequest
-from springtide.engine.devices.rejections import STOCK_PLUGIN, unregistered
+from springtide.engine.devices.rejections import HAMI_NODE, STOCK_PLUGIN, unregistered
 from springtide.engine.placement.context import PlacementContext
 from springtide.engine.placement.exact import ExactFit
 from springtide.engine.placement.kubelet import insufficient
@@ -19,6 +19,7 @@ from springtide.engine.placement.table import (
     DEVICES_INEXACT,
     EXACT,
     FITS,
+    FOREIGN,
     INVALID_REQUEST,
     KUBELET,
     UNREGISTERED,
@@ -47,6 +48,8 @@ class RejectionBuilder:
             case _ if code == INVALID_REQUEST:
                 assert table.pod_class.rejection is not None
                 return table.pod_class.rejection
+            case _ if code == FOREIGN:
+                return HAMI_NODE
             case _ if code == KUBELET:
                 return insufficient(table.pod_class.kubelet_amounts[int(table.detail[row])][0])
             case _ if request is not None and code >= UNREGISTERED:

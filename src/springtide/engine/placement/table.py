@@ -22,6 +22,7 @@ from springtide.model.rejection import Rejection
 
 FITS: Final = 0
 # Plugin codes count up from 1; codes of later stages start here.
+FOREIGN: Final = 246
 KUBELET: Final = 247
 UNEXPLAINED: Final = 248
 """Rejected by a refresh that skipped the reasons. `ClassTables.table` never returns this code."""
@@ -127,6 +128,11 @@ class ClassTable:
         self.code[row] = EXACT
         self.exact[row] = rejection
         self.score[row] = _NO_SCORE
+
+    def reject_foreign(self, rows: Rows) -> None:
+        """Rule out the rows whose devices another scheduler allocates."""
+        self.code[rows], self.detail[rows], self.score[rows] = FOREIGN, 0, _NO_SCORE
+        self.permanent[rows] = self.unresolvable[rows] = True
 
     def confirm(self, rows: int | Rows) -> None:
         """Mark rows on which exact placement succeeds."""

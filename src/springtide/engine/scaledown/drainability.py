@@ -378,6 +378,8 @@ class DrainRules:
         One pod's annotation does not settle a minimum: `state.gangs.definition` derives a group from all pods.
         """
         for link in pod.gang_links:
+            if link.is_mark:
+                return True
             if group := self._pod_groups.get((link.api, pod.namespace, link.name)):
                 return (group.minimum or 0) > 1 or group.topology is not None
         return any(

@@ -1,4 +1,4 @@
-"""Names the requests and buffers for whose sake nodes stay."""
+"""Names the requests, buffers and waiting gangs for whose sake nodes stay."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
@@ -7,6 +7,7 @@ from typing import Final
 from springtide.base.formatting import join_truncated
 from springtide.engine.scaledown.results import Unremovable, UnremovableReason
 from springtide.model.capacity_request import virtual_owner
+from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.ledger import Ledger
 from springtide.model.pod import Pod
 
@@ -16,13 +17,20 @@ _IN_USE: Final = frozenset({UnremovableReason.RESERVED, UnremovableReason.NOT_UN
 def held_nodes(
     unremovable: Mapping[str, Unremovable], pods: Iterable[Pod], ledger: Ledger
 ) -> dict[str, Unremovable]:
-    """Return the nodes that stay as being in use, and hold a virtual one of these pods."""
+    """Return the nodes that stay as being in use, and are held for one of these pods."""
+    held: dict[str, Unremovable] = {}
     holders: dict[str, set[str]] = defaultdict(set)
     for pod in pods:
         if (holding := ledger.holdings.get(pod.uid)) and (label := virtual_owner(pod)):
             holders[ledger.names[holding.row]].add(label)
-    return {
+        elif pod.nominated_node and not pod.node_name and pod.spec.scheduler_name == GANG_SCHEDULER:
+            held.setdefault(pod.nominated_node, Unremovable(UnremovableReason.NOMINATED, pod))
+    held |= {
         name: Unremovable(UnremovableReason.HELD, detail=join_truncated(sorted(labels)))
         for name, labels in holders.items()
+    }
+    return {
+        name: entry
+        for name, entry in held.items()
         if name in unremovable and unremovable[name].reason in _IN_USE
     }

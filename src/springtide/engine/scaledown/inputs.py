@@ -80,7 +80,8 @@ class ScaleDownInput(msgspec.Struct, frozen=True, kw_only=True):
     `catalog_gpu` returns the GPU model of an instance type and its memory in MiB.
     Unless a spread constraint `may_honor_taints`, drained nodes need not be tainted, which is faster.
     A node in `node_options` follows those instead of the caller's. `lifted` rules keep no node.
-    The `virtual` pods stand for those of requests and buffers. Removing a `prepaid` node saves nothing.
+    The `virtual` pods hold room for requests, buffers and waiting gangs.
+    Removing a `prepaid` node saves nothing.
     """
 
     tables: ClassTables

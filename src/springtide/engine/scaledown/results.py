@@ -41,6 +41,7 @@ class UnremovableReason(StrEnum):
     TURNED_OFF = "ScaleDownDisabled"
     NOT_TRIED = "NotTried"
     UNREQUESTED_DEVICES = "DevicesUsedWithoutRequest"
+    NOMINATED = "HeldForWaitingPod"
 
 
 class BlockingReason(StrEnum):
@@ -92,6 +93,7 @@ _MESSAGES: Final[dict[Rule, str]] = {
     UnremovableReason.NOT_EVALUATED: "could not be evaluated",
     UnremovableReason.BACKOFF: "it is in backoff after a failed drain",
     UnremovableReason.REUSED: "pending pods start on it after the moves",
+    UnremovableReason.NOMINATED: "waits for it, and the gang scheduler holds it",
     UnremovableReason.WANTED: "waits for a new node of this kind",
     UnremovableReason.CLOSED: "waits, and would fit if the node were restored",
     UnremovableReason.HELD: "it holds capacity for pods that do not exist yet",

@@ -12,6 +12,7 @@ from springtide.engine.devices.stock_plugins import WholeDevices
 from springtide.engine.placement.admission import admit_pod
 from springtide.engine.scheduler.framework.requests import SPEC_CACHE_ENTRIES, resource_names
 from springtide.model.device_model import HAMI_MODEL, DeviceModel, DeviceModelOption
+from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.rejection import Rejection
 from springtide.state.devices.nodes import DeviceNodes
@@ -22,6 +23,7 @@ from springtide.wire.k8s.pod_specs import DEFAULT_SCHEDULER
 HAMI_SCHEDULER: Final = "hami-scheduler"
 WEBHOOK_LABEL: Final = "hami.io/webhook"
 WEBHOOK_IGNORE: Final = "ignore"
+_LACKS_HAMI: Final = DeviceModel(is_plain=True, lacks_hami=True)
 
 
 class DeviceModelSelector:
@@ -36,7 +38,9 @@ class DeviceModelSelector:
         decoded: DecodedInput,
         families: Mapping[str, DeviceFamily],
         option: DeviceModelOption = "auto",
+        gang_scheduler: str = GANG_SCHEDULER,
     ) -> None:
+        self._gang_scheduler = gang_scheduler
         self.option = option
         self.nodes = DeviceNodes(decoded, {} if option == "plain" else families)
         self._families = families
@@ -70,6 +74,8 @@ class DeviceModelSelector:
         model = self._by_spec.get(pod.spec)
         if model is None:
             model = self._by_spec[pod.spec] = self._select_for_spec(pod.spec)
+        if model.foreign and not self._annotations.isdisjoint(pod.annotations):
+            return _LACKS_HAMI
         if self.bypasses_hami(pod):
             return DeviceModel(is_plain=True, counted=resource_names(pod.spec))
         if self._whole and self.calls_hami(pod.spec) and (whole := self._whole.model(pod)):
@@ -117,7 +123,7 @@ class DeviceModelSelector:
         if spec.scheduler_name in self.profiles:
             return not self.managed.isdisjoint(resource_names(spec))
         if self._is_extender_cache:
-            return spec.scheduler_name != DEFAULT_SCHEDULER
+            return spec.scheduler_name not in {DEFAULT_SCHEDULER, self._gang_scheduler}
         return spec.scheduler_name == HAMI_SCHEDULER
 
     def opts_out(self, pod: Pod) -> bool:
@@ -170,6 +176,8 @@ class DeviceModelSelector:
         unsupported = (resource_names(spec) - names) & self.managed
         if self.option == "plain":
             return DeviceModel(is_plain=True, counted=names | unsupported)
+        if names and self.option == "auto" and spec.scheduler_name == self._gang_scheduler:
+            return self._for_gang_scheduler(names, unsupported)
         if not names or self.option == "hami" or self._requires_hami(spec, names):
             return DeviceModel(counted=unsupported)
         if names.isdisjoint(self.nodes.hami_resources):
@@ -178,6 +186,16 @@ class DeviceModelSelector:
             return DeviceModel(is_plain=True, counted=counted)
         per_node = tuple((name, self.nodes.family_of[name]) for name in sorted(names))
         return DeviceModel(counted=names | unsupported, per_node=per_node)
+
+    def _for_gang_scheduler(
+        self, names: frozenset[str], unsupported: frozenset[str]
+    ) -> DeviceModel:
+        """It gives out whole devices on stock nodes, even if no such node exists yet."""
+        nodes = self.nodes
+        if not names <= nodes.family_of.keys():
+            return _LACKS_HAMI
+        foreign = sorted({nodes.family_of[name] for name in names & nodes.hami_resources})
+        return DeviceModel(is_plain=True, counted=names | unsupported, foreign=tuple(foreign))
 
     def _requires_hami(self, spec: PodSpec, names: frozenset[str]) -> bool:
         nodes = self.nodes

@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Sequence
+from itertools import chain
 
 import msgspec
 from msgspec.structs import replace
@@ -17,6 +18,7 @@ from springtide.model.resources import amounts
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.gang_jobs import accelerator_request, collect_jobs
 from springtide.state.gang_policies.gang_settings import read_settings
+from springtide.state.gang_policies.scale_ups import read_scale_ups
 from springtide.state.gang_policies.volcano_settings import ignored_settings
 from springtide.state.pods import with_unique_uids
 from springtide.wire.ascend.health import HealthReports, NodeReports
@@ -46,7 +48,8 @@ def build_gang_input(
     admitted = {pod.uid: pod for pod in state.snapshot.pending}
     pods = with_unique_uids([*decoded.pods, *decoded.manifests], [])
     decoded = replace(decoded, pods=tuple(admitted.get(pod.uid, pod) for pod in pods))
-    return GangInputBuilder().build(decoded, state, config=config, scheduler_name=scheduler_name)
+    built = GangInputBuilder().build(decoded, state, config=config, scheduler_name=scheduler_name)
+    return replace(built, scale_ups=read_scale_ups(chain.from_iterable(decoded.events.values())))
 
 
 class GangInputBuilder:

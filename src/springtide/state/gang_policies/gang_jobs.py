@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from springtide.base.annotations import NODE
 from springtide.base.generations import GenerationCache
+from springtide.engine.devices.rejections import NEEDS_HAMI
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.scheduler.framework.requests import SPEC_CACHE_ENTRIES, pod_requests
 from springtide.model.accelerators import accelerator_family
@@ -36,6 +37,7 @@ class _Members(msgspec.Struct):
     pods: list[Pod] = []
     pending: set[str] = set()
     uses_hami: bool = False
+    error: str = ""
     priority: int | None = None
 
 
@@ -73,7 +75,10 @@ def collect_jobs(
             if pod.uid in schedulable:
                 members.pending.add(pod.uid)
                 # The device model depends on the nodes, so it can change for the same pods.
-                members.uses_hami |= bool(classifier.classify(pod).device_requests)
+                pod_class = classifier.classify(pod)
+                if pod_class.rejection is NEEDS_HAMI:
+                    members.error = members.error or f"pod {pod.name}: {NEEDS_HAMI.text}"
+                members.uses_hami |= bool(pod_class.device_requests or members.error)
     names = Counter(name for name, _ in by_name)
     cache.advance()
     jobs = [
@@ -132,6 +137,7 @@ def _build_job(key: str, members: _Members) -> Job:
         succeeded=len(succeeded_roles),
         is_distributed=gang is not None and len(workers) > 1,
         topology=gang.topology if gang else None,
+        error=members.error,
     )
     if gang and gang.error:
         # No pod of such a gang may be preempted as a surplus.

@@ -215,6 +215,8 @@ def collect_gangs(
 def _resolve_link(pod: Pod, groups: Mapping[Key, PodGroup]) -> tuple[GangLink, PodGroup | None]:
     """Return the first link that has a pod group, or else a minimum, or else the first."""
     for link in pod.gang_links:
+        if link.is_mark:
+            return link, None
         if group := groups.get((link.api, pod.namespace, link.name)):
             return link, group
     return max(pod.gang_links, key=lambda link: link.has_minimum), None
@@ -236,6 +238,10 @@ def _define(
             for pod in members
             if pod.phase != SUCCEEDED or pod.spec.scheduler_name != _KUBE_SCHEDULER
         ]
+    elif linked[0][1].is_mark:
+        members = [pod for pod in members if pod.phase != SUCCEEDED]
+        # The scheduler keeps the minimum current only on the pods that wait.
+        linked = [pair for pair in linked if not pair[0].node_name and is_member(pair[0])] or linked
     problems: list[GangProblem] = []
     if group is not None:
         if group.stages and len(members) < (group.minimum or 0):

@@ -13,6 +13,8 @@ from springtide.wire.k8s import schema
 
 GANG_ANNOTATION: Final = "springtide.io/gang"
 GANG_SIZE_ANNOTATION: Final = "springtide.io/gang-min-size"
+GANG_MARK: Final = "springtide.io/workload-gang"
+"""`v1/MINIMUM/NAME`, written by `gang run`. The minimum is that of the pods that have not ended."""
 COSCHEDULING_LABELS: Final = (
     "scheduling.x-k8s.io/pod-group",
     # Used before Kubernetes 1.25.
@@ -29,7 +31,7 @@ VOLCANO_SIZE_ANNOTATION: Final = "scheduling.volcano.sh/group-min-member"
 QUEUE_ANNOTATION: Final = "scheduling.volcano.sh/queue-name"
 VOLCANO_TASK: Final = "volcano.sh/task-spec"
 SIZE_DIGITS_MAX: Final = 9
-_ANNOTATIONS: Final = (GANG_ANNOTATION, VOLCANO_SIZE_ANNOTATION, *VOLCANO_ANNOTATIONS)
+_ANNOTATIONS: Final = (GANG_ANNOTATION, GANG_MARK, VOLCANO_SIZE_ANNOTATION, *VOLCANO_ANNOTATIONS)
 
 
 def gang_links(
@@ -46,6 +48,7 @@ def gang_links(
     return tuple(
         link
         for link in (
+            *_marked_links(metadata),
             *_workload_links(spec),
             *_coscheduling_links(metadata),
             *_volcano_links(metadata, owner),
@@ -69,6 +72,17 @@ def parse_size(text: str) -> int:
 def inline_name(workload: str, group: str) -> str:
     """Return the name of a pod group defined inline in a Workload."""
     return f"{workload}/{group}"
+
+
+def format_gang_mark(name: str, minimum: int) -> str:
+    return f"v1/{minimum}/{name}"
+
+
+def _marked_links(metadata: schema.Metadata) -> Iterator[GangLink]:
+    if mark := metadata.annotations.get(GANG_MARK):
+        # The minimum of another version does not parse, so its gang is unknown.
+        minimum, _, name = mark.removeprefix("v1/").partition("/")
+        yield GangLink(api=GangApi.ANNOTATION, name=name or mark, minimum=minimum, is_mark=True)
 
 
 def _workload_links(spec: schema.PodSpec) -> Iterator[GangLink]:

@@ -13,6 +13,7 @@ from springtide.base.kueue_keys import SLICE_LAYERS
 from springtide.model.capacity_request import CONSUME_ANNOTATIONS
 from springtide.wire.ascend.keys import BASE_DEVICES_ANNOTATION, ORDER_ANNOTATION
 from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s.gang_links import GANG_MARK
 from springtide.wire.k8s.kueue.topology import SliceLayer, annotated_request
 from springtide.wire.snapshot import npu_words, workloads
 from springtide.wire.snapshot.npu_reports import MALFORMED, anonymize_report
@@ -83,6 +84,11 @@ def _rule(key: str) -> Rewrite | None:
 
 def _name(text: str, pseudonyms: Pseudonyms) -> str:
     return pseudonyms.text(text)
+
+
+def _gang_mark(text: str, pseudonyms: Pseudonyms) -> str:
+    match = re.fullmatch(r"(v1/[0-9]{1,9}/)(.+)", text)
+    return match[1] + pseudonyms.text(match[2]) if match else pseudonyms.text(text)
 
 
 def _label_key(text: str, pseudonyms: Pseudonyms) -> str:
@@ -201,6 +207,7 @@ _RULES: Final[tuple[tuple[re.Pattern[str], Rewrite], ...]] = tuple(
         (r"huawei\.com/.*", _npu_setting),
         (_DEVICE_KEYS, _unknown_format),
         (r"springtide\.io/drain-backoff", _json),
+        (re.escape(GANG_MARK), _gang_mark),
         (r"springtide\.io/.*", _name),
         (r".+/(safe-to-evict-local-volumes|do-not-disrupt|pod-scale-up-delay)", _tokens),
         (r"cluster-autoscaler\.kubernetes\.io/.*", _name),

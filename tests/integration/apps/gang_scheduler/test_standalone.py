@@ -198,8 +198,8 @@ async def test_why_names_the_queue_or_the_preemption():
 
     report = why(decode([InputSource("dump", dump.encode())]), WhyRequest(), clock=context.clock)
 
-    high, limited = sorted(report.pods, key=lambda entry: entry.pods)
-    assert high.gang.constraint == "waiting for the evicted pods of default/low to leave a, b"
+    high, *_, limited = sorted(report.pods, key=lambda entry: entry.pods)
+    assert "waiting for the evicted pods of default/low to leave a, b" in high.answer
     assert f"needs 8 {ASCEND_910} at once, and queue small is limited to 4" in limited.answer
 
 

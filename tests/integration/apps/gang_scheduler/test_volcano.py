@@ -11,6 +11,7 @@ import pytest
 from springtide.model.npu import ASCEND_910
 from springtide.state.informers import watched_resources
 from springtide.wire import yaml
+from springtide.wire.k8s.api_resources import EVENTS
 from tests.support.harness.gang_cluster import GangCluster
 from tests.support.harness.gang_service import RESOURCES, LiveGangs
 
@@ -264,7 +265,9 @@ def test_the_example_role_allows_every_watch():
         for name in rule["resources"]
     }
 
-    assert allowed == {(resource.group, resource.plural) for resource in watched_resources()}
+    assert allowed == {
+        (resource.group, resource.plural) for resource in (*watched_resources(), EVENTS)
+    }
 
 
 @pytest.mark.virtual_time

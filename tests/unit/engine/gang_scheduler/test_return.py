@@ -53,7 +53,7 @@ def test_a_job_with_a_new_uid_returns_if_it_has_the_same_name(name, nodes):
     cluster.cycle()
     cluster.delete_pods("train")
     cache, cluster.scheduler = cluster.scheduler.cache, GangScheduler(policy_for)
-    stored = encode_cache(cache.committed, cache.last_seen_s, cache.names)
+    stored = encode_cache(cache.committed, cache.last_seen_s, cache.names, {})
     for entry in msgspec.json.decode(stored, type=list[CacheEntry]):
         cluster.scheduler.cache.restore(entry.owner, entry.nodes, last_seen_s=0, name=entry.name)
     cluster.add_node("a")

@@ -114,6 +114,7 @@ def _is_modelled(pod_class: PodClass, tables: ClassTables) -> bool:
     return (
         not (pod_class.device_requests or pod_class.rejection or pod_class.extender_key)
         and not (pod_class.disks or info.spec.device_claims or tables.claims_devices(pod_class))
+        and not info.device_model.foreign
         and by_node.isdisjoint(dict(pod_class.amounts))
         and all(
             plugin.name in _MODELLED

@@ -125,7 +125,8 @@ def link_pods(
         links = tuple(link for link in pod.gang_links if not _is_default(link, pod, stated))
         if not links and (link := _workload_link(pod, gangs)):
             links = (link,)
-        if links and links != pod.gang_links:
+        links = links or tuple(link for link in pod.gang_links if not link.is_mark)
+        if links != pod.gang_links:
             yield replace(pod, gang_links=links)
 
 
@@ -184,7 +185,9 @@ def _stage(role: WorkloadRole, count: int) -> GangStage:
 
 
 def _is_default(link: GangLink, pod: Pod, stated: Container[tuple[str, str]]) -> bool:
-    """Return whether the link is to the group without a minimum that Volcano gives any pod."""
+    """Return whether the link yields to the workload: a mark, or the group that Volcano gives any pod."""
+    if link.is_mark:
+        return True
     is_generated = link.name.startswith(VOLCANO_GENERATED_PREFIX) and link.api == GangApi.VOLCANO
     return is_generated and not link.minimum and (pod.namespace, link.name) not in stated
 

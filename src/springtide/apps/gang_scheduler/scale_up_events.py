@@ -1,0 +1,69 @@
+"""Watches what autoscalers say of pods. Unlike the informers, a failure does not stop scheduling."""
+
+import asyncio
+from contextlib import suppress
+from functools import partial
+from typing import Any, Final
+
+from springtide.apps.gang_scheduler.context import GangContext
+from springtide.edge.cluster import (
+    Added,
+    Deleted,
+    InformerEvent,
+    TypedResource,
+    Updated,
+    WatchScope,
+    WatchStatus,
+)
+from springtide.model.event import InputEvent
+from springtide.state.gang_policies.scale_ups import AUTOSCALERS, read_scale_ups
+from springtide.wire.k8s.api_resources import EVENTS
+from springtide.wire.k8s.input_events import read_event
+
+_LIST_S_MAX: Final = 5.0
+
+
+class ScaleUpEvents:
+    """The events of one term as the leader."""
+
+    def __init__(self, context: GangContext) -> None:
+        self._context = context
+        self._events: dict[str, InputEvent] = {}
+        self._statuses = {source: WatchStatus(EVENTS.name) for source in AUTOSCALERS}
+        self._answered = asyncio.Event()
+
+    async def start(self, group: asyncio.TaskGroup) -> None:
+        """Begin to watch, and wait briefly, so that the first cycle knows of earlier requests."""
+        kind = TypedResource[Any](EVENTS, read_event)
+        for source, status in self._statuses.items():
+            scope = WatchScope(fields=f"involvedObject.kind=Pod,source={source}")
+            receive = partial(self._receive, status)
+            group.create_task(self._context.cluster.follow(kind, receive, scope=scope))
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_LIST_S_MAX):
+                await self._answered.wait()
+
+    def scale_ups(self) -> dict[str, float | None]:
+        """Return `GangInput.scale_ups`."""
+        pods = self._context.informers.cache.unbound.values() if self._events else ()
+        uids = {pod.uid for pod in pods}
+        return read_scale_ups(event for event in self._events.values() if event.uid in uids)
+
+    @property
+    def problems(self) -> list[str]:
+        errors = [status.error for status in self._statuses.values() if status.error]
+        return [
+            "Events cannot be watched, so a job may evict while its new node starts. "
+            f"The scheduler needs list and watch on events: {error}"
+            for error in errors[:1]
+        ]
+
+    async def _receive(self, status: WatchStatus, event: InformerEvent[Any]) -> None:
+        if isinstance(event, Deleted):
+            self._events.pop(event.key, None)
+        elif not isinstance(event, Added | Updated):
+            status.update(event)
+            if all(item.is_synced or item.error for item in self._statuses.values()):
+                self._answered.set()
+        elif event.record:
+            self._events[event.key] = event.record[1]

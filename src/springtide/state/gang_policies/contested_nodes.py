@@ -1,0 +1,82 @@
+"""Finds the nodes whose devices both the gang scheduler and another scheduler can give out.
+
+Schedulers do not see each other's decisions until the bind, so the kubelet rejects one of two pods.
+Neither can the gang scheduler evict the other's pods, nor keep them from reserved devices.
+"""
+
+from collections.abc import Hashable, Iterable, Iterator
+from typing import Final, NamedTuple
+
+import numpy as np
+from msgspec.structs import replace
+
+from springtide.base.formatting import join_truncated
+from springtide.model.columns import Bool
+from springtide.model.pod import Pod
+from springtide.state.cluster_state import ClusterState
+from springtide.state.gang_policies.gang_jobs import accelerator_request
+
+TAINT_KEY: Final = "springtide.io/scheduler"
+
+
+class Contest(NamedTuple):
+    """The nodes that `scheduler` shares with one other scheduler, and a pod of that."""
+
+    scheduler: str
+    nodes: list[str]
+    pod: Pod
+
+    @property
+    def message(self) -> str:
+        return (
+            f"Both {self.scheduler} and {self.pod.spec.scheduler_name} (as for {self.pod.key}) can "
+            f"use {join_truncated(self.nodes)}, so a device may be given out twice."
+        )
+
+    @property
+    def remedy(self) -> str:
+        return (
+            f"Give {self.scheduler} its own pools, with the taint "
+            f"{TAINT_KEY}={self.scheduler}:NoSchedule. Its pods must select them, and no other "
+            "scheduler's device pods may tolerate the taint."
+        )
+
+
+def find_contests(pods: Iterable[Pod], state: ClusterState, scheduler: str) -> Iterator[Contest]:
+    """Yield a contest for each other scheduler, judged by the pods that exist."""
+    kinds = _kinds(pods, state)
+    others = [pod for pod in kinds if pod.spec.scheduler_name != scheduler]
+    if len(others) in {0, len(kinds)}:
+        return
+    own = np.any([_usable(p, state) for p in kinds if p.spec.scheduler_name == scheduler], axis=0)
+    shared: dict[str, tuple[Pod, Bool]] = {}
+    for pod in sorted(others, key=lambda pod: pod.key):
+        if (rows := own & _usable(pod, state)).any():
+            first, earlier = shared.get(pod.spec.scheduler_name, (pod, rows))
+            shared[pod.spec.scheduler_name] = first, earlier | rows
+    names = state.tables.ledger.names
+    for pod, rows in shared.values():
+        yield Contest(scheduler, sorted(names[row] for row in np.flatnonzero(rows)), pod)
+
+
+def _kinds(pods: Iterable[Pod], state: ClusterState) -> list[Pod]:
+    """Return one of the pods that can use the same stock nodes."""
+    by_spec = {p.spec: p for p in pods if not (p.is_finished or p.is_daemon or p.is_mirror)}
+    models, kinds = state.device_models, dict[Hashable, Pod]()
+    for spec, pod in by_spec.items():
+        if resource := accelerator_request(spec)[0]:
+            model = models.select(pod)
+            if not (model.lacks_hami or (model.requires_hami and models.device_resources(spec))):
+                place = spec.tolerations, spec.node_selector, spec.required_node_terms
+                kinds.setdefault((spec.scheduler_name, resource, place), pod)
+    return list(kinds.values())
+
+
+def _usable(pod: Pod, state: ClusterState) -> Bool:
+    ledger = state.tables.ledger
+    index = ledger.resources.find(accelerator_request(pod.spec)[0])
+    if index is None:
+        return np.zeros(ledger.count, np.bool_)
+    table = state.tables.table(state.classifier.class_of(replace(pod, node_name="")))
+    offered = ledger.resources.allocatable[index, : ledger.count] > 0
+    return offered & ~table.permanent[: ledger.count]
