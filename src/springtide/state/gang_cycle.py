@@ -2,6 +2,7 @@
 
 from collections.abc import Container, Sequence
 from itertools import chain
+from math import inf
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -68,6 +69,10 @@ def next_cycle(
     scheduler = GangScheduler(policy_for, (occupy_taken, action))
     if earlier:
         scheduler.history.observe(earlier, now_s)
-    gang_input = replace(gang_input, config=replace(gang_input.config, eviction_delay_s=0))
+    config = replace(gang_input.config, eviction_delay_s=0)
+    if settings.config is None and gang_input.nominations:
+        # The defaults would end every hold that the pods show.
+        config = replace(config, starvation_s=inf, return_hold_s=inf)
+    gang_input = replace(gang_input, config=config)
     result = scheduler.run_cycle(gang_input, state.tables, state.classifier, now_s=now_s)
     return Cycle(result, tuple(chain(*action.reservations.plans.values())))

@@ -7,7 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.model.capacity_request import virtual_owner
-from springtide.model.gang import GANG_SCHEDULER
+from springtide.model.gang import GANG_SCHEDULER, PROMISED_REASONS
 from springtide.model.gang_job import EVICTED_FOR, GangInput, Job, WaitReason
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import build_cluster_state
@@ -79,6 +79,7 @@ class _Forecaster:
         self._input = gang_input
         self._jobs = {job.key: job for job in gang_input.jobs}
         self._waiting = cycle.result.waiting
+        self._nominated = cycle.result.nominations
         self._held = set(gang_input.nominations.values())
         self._promised = {pod.uid for pod in promised}
         self._assigned = {item.task.pod.uid: item.node for item in cycle.result.assignments}
@@ -87,6 +88,10 @@ class _Forecaster:
         self._leaving = {job.key: [task.pod for task in job.terminating] for job in gang_input.jobs}
         self._victims_for: dict[str, set[str]] = defaultdict(set)
         self._victims_on: dict[str, set[str]] = defaultdict(set)
+        self._ending_on: dict[str, set[str]] = defaultdict(set)
+        for job in gang_input.jobs:
+            for task in job.terminating:
+                self._ending_on[task.pod.node_name].add(job.key)
         for eviction in cycle.result.evictions:
             if eviction.preemptor:
                 self._leaving[eviction.job].append(eviction.task.pod)
@@ -109,13 +114,8 @@ class _Forecaster:
                 delay_s = self._input.config.eviction_delay_s
                 yield pod.uid, PodForecast(victims=victims, delay_s=delay_s)
             elif waiting and waiting.reason in _ABOUT_ROOM:
-                is_freeing = waiting.reason is WaitReason.PREEMPTION and not victims
-                # Of independent pods, the room that becomes free may hold only some.
-                is_whole = len(job.pending) <= job.minimum
-                yield (
-                    pod.uid,
-                    PodForecast(wait=waiting.message, is_promised=is_freeing and is_whole),
-                )
+                is_promised = waiting.reason in PROMISED_REASONS and pod.uid in self._nominated
+                yield pod.uid, PodForecast(wait=waiting.message, is_promised=is_promised)
 
     def evicted(self) -> Iterator[tuple[str, str]]:
         """Yield the UID of each pod of an evicted job, and the name of the preemptor."""
@@ -139,5 +139,8 @@ class _Forecaster:
             # Only the message tells the pods that were evicted from those that end by themselves.
             if pod.scheduled_reason == WaitReason.PREEMPTION:
                 words = _split_message(pod)[1].replace(",", " ").split()
-                keys.update(word for word in words if word in self._jobs)
+                if named := self._jobs.keys() & words:
+                    # It names only the first few.
+                    node = self._input.nominations.get(pod.uid, "")
+                    keys.update(named, self._ending_on.get(node, ()))
         return tuple(pod for key in sorted(keys) for pod in self._leaving[key])

@@ -418,7 +418,7 @@ def _with_forecast(
     from springtide.apps.why.causes.gang_forecast import with_forecast  # noqa: PLC0415 - slow to load
 
     unblocked = (pod for pod in pods if not evaluation.blocker(pod))
-    return {pod.key: with_forecast(entries[pod.key], pod, forecast) for pod in unblocked}
+    return dict(with_forecast(unblocked, entries, forecast))
 
 
 def _waiting_for_room(

@@ -17,6 +17,7 @@ from tests.support.builders import lives as life
 from tests.support.builders.queued_jobs import GPU, api_object, gpu_pool, pod_spec
 from tests.support.builders.statuses import NOON, at
 from tests.support.fakes.kube_api import ApiReply
+from tests.support.harness.gang_cluster import config_map
 from tests.support.harness.waiting import FORBIDDEN, Wait
 
 JOB = life.job(NOON)
@@ -649,3 +650,33 @@ def test_user_without_any_right_is_denied(wait):
     wait.api.guard = lambda _: FORBIDDEN
     assert wait.run("job/w") == 4
     assert "Nor may you list the pods in ml." in wait.err
+
+
+def of_gang_scheduler(pod, **spec):
+    return with_spec(pod, schedulerName="springtide-gang", **spec)
+
+
+def test_the_wait_outlasts_a_hold_of_the_gang_scheduler(wait):
+    held = of_gang_scheduler(PENDING)
+    held["status"]["nominatedNodeName"] = "n0"
+    message = "evicted for other/holder; its previous nodes are busy"
+    held["status"]["conditions"][0] |= {"reason": "WaitingForPreviousNode", "message": message}
+    wait.put(JOB, held, of_gang_scheduler(HOLDER, priority=9))
+
+    assert wait.run("job/w", script=starts_later(wait, 900), timeout="20m") == 0
+    assert "evicted for Pod other/holder" in " ".join(wait.out.split())
+    assert "held up" not in wait.out
+
+
+@pytest.mark.parametrize("preempt", ["true", "false"])
+def test_the_gang_schedulers_settings_are_read_from_the_cluster(wait, capsys, preempt):
+    data = {"volcano-scheduler.conf": "", "preempt": preempt}
+    settings = config_map("springtide-system", "springtide-gang", data)
+    del settings["metadata"]["labels"]
+    wait.put(settings, of_gang_scheduler(PENDING, priority=9), of_gang_scheduler(HOLDER))
+
+    run(["why", "job/w", "-n", "ml", "--kubeconfig", wait.kubeconfig, "-o", "json"])
+
+    report = json.loads(capsys.readouterr().out)
+    assert bool(report["jobs"][0]["victims"]) == (preempt == "true")
+    assert report["problems"] == []

@@ -9,6 +9,7 @@ from springtide.base.timestamps import parse_timestamp
 from springtide.cli.main import run
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
+from tests.support.builders.gpu_clusters import hami_node
 from tests.support.builders.queued_jobs import (
     GROUP_NAME,
     VOLCANO,
@@ -89,6 +90,7 @@ PEAKS = {
     "held": HELD,
     "held without nominations": peak("abc", ["", ""], "WaitingForPreviousNode", max_size=4),
     "held in a full pool": peak("ab", "ab"),
+    "held with a node removed": peak("a", ["a", ""]),
 }
 
 
@@ -218,9 +220,12 @@ def test_a_held_job_may_start_although_its_pool_is_now_too_small(reports):
     assert job["verdict"] == "WaitsForNodes"
 
 
-@pytest.mark.parametrize(("priority", "verdict"), [(9, "StartsNow")])
-def test_a_hold_yields_only_to_a_higher_priority(reports, priority, verdict):
-    assert reports.job([*HELD, new_job(priority, gpus=8)])["verdict"] == verdict
+@pytest.mark.parametrize(("priority", "verdict"), [(9, "StartsNow"), (0, "StartsAfterScaleUp")])
+@pytest.mark.parametrize("unread", ["", "ConfigMap"])
+def test_a_hold_yields_only_to_a_higher_priority(reports, priority, verdict, unread):
+    objects = [item for item in HELD if item["kind"] != unread]
+
+    assert reports.job([*objects, new_job(priority, gpus=8)])["verdict"] == verdict
 
 
 @pytest.mark.parametrize("scheduler", ["volcano", "default-scheduler"])
@@ -256,3 +261,57 @@ def test_a_near_miss_in_the_settings_is_reported(gang_plan, right, wrong):
     (problem,) = gang_plan([*BUSY, config, new_job()])[1]["problems"]
 
     assert right in problem["message"]
+
+
+def test_gang_run_warns_of_a_near_miss_and_goes_on(tmp_path, capsys):
+    path, kubeconfig = tmp_path / "scheduler.conf", tmp_path / "absent"
+    path.write_text("configurations: [{name: init_params}, {name: enqueue}]")
+
+    run(["gang", "run", f"--config={path}", f"--kubeconfig={kubeconfig}", "--address=127.0.0.1:0"])
+
+    log = capsys.readouterr().err
+    assert log.count("did you mean init-params?") == 1
+    assert str(kubeconfig) in log
+
+
+@pytest.mark.parametrize("is_gang", [False, True])
+def test_the_extender_is_not_said_to_preempt_a_gang(reports, is_gang):
+    running = train({"node": "a"}) if is_gang else [stored_pod("notebook", node="a")]
+    objects = [gpu_node("a"), hami_node("shared-0", 1), gpu_pool(1), *running]
+
+    job = reports.job([*objects, new_job(scheduler="default-scheduler", gpus=8)])
+
+    assert ("may start sooner" in json.dumps(job)) == (not is_gang)
+
+
+def test_victims_that_the_message_leaves_out_are_named_too(reports):
+    other = pod("sweep-0", 0, 1, node="a")
+    other["metadata"]["deletionTimestamp"] = at(1)
+
+    assert len(reports.job([*evicting("a"), other], "job/chat")["victims"]) == 2
+
+
+def test_nothing_is_evicted_while_the_pods_node_is_on_its_way(reports):
+    chat = pod("chat-0", 1, 9)
+    event = warning(chat, "TriggeredScaleUp", "gpu 2->3", component="cluster-autoscaler")
+    objects = [*BUSY, gpu_pool(4), settings(), chat, event | {"type": "Normal"}]
+
+    job = reports.job(objects, "job/chat")
+
+    assert (job["verdict"], job["victims"]) == ("StartsAfterScaleUp", [])
+
+
+@pytest.mark.parametrize("config", [[], [settings({"starvation-timeout": "30m"})]])
+def test_a_later_job_does_not_start_on_the_nodes_of_a_starved_one(reports, config):
+    starved = train({"nominated": "a"}, {"nominated": "b"})
+    objects = [*NODES, gpu_pool(2), *config, pod("chat-0", 8, 9, node="a"), *starved]
+
+    assert reports.job(objects, "job/train")["verdict"] == "WaitsForNodes"
+    assert reports.job([*objects, new_job(priority=1)])["verdict"] == "WaitsForNodes"
+    assert findings(objects) == []
+
+
+def test_a_new_job_waits_for_terminating_pods_rather_than_for_a_new_node(reports):
+    job = reports.job([*evicting("a"), new_job(gpus=8)])
+
+    assert (job["verdict"], job["cause"]["kind"]) == ("WaitsForNodes", "NodesHeld")

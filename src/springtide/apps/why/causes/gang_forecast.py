@@ -1,6 +1,6 @@
 """Words what the gang scheduler does next with a pod, and what it has done to the pod's job."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Mapping
 
 from msgspec.structs import replace
 
@@ -40,24 +40,31 @@ def describe_eviction(pods: Iterable[Pod], forecast: GangForecast) -> str:
     return ""
 
 
-def with_forecast(entry: PodWhy, pod: Pod, forecast: GangForecast) -> PodWhy:
-    """Return the entry of a pod, which the filters alone have explained so far."""
-    own = forecast.pods.get(pod.uid)
-    if own and (text := _answer(entry, own)):
-        entry = replace(entry, answer=text, chain=text, changes=(), groups=(), remedy="")
-        entry = replace(entry, fits=bool(own.node), obstacle=None, message="")
-    if text := describe_eviction([pod], forecast):
-        entry = replace(entry, answer=f"{entry.answer} {text}", chain=f"{entry.chain} {text}")
-    return entry
+def with_forecast(
+    pods: Iterable[Pod], entries: Mapping[str, PodWhy], forecast: GangForecast
+) -> Iterator[tuple[str, PodWhy]]:
+    """Yield the key and entry of each pod, which the filters alone have explained so far."""
+    victims: dict[tuple[int, float], Victims | None] = {}
+    for pod in pods:
+        entry = entries[pod.key]
+        if own := forecast.pods.get(pod.uid):
+            if (key := (id(own.victims), own.delay_s)) not in victims:
+                victims[key] = gang_victims([own])
+            if text := _answer(entry, own, victims[key]):
+                entry = replace(entry, answer=text, chain=text, changes=(), groups=(), remedy="")
+                entry = replace(entry, fits=bool(own.node), obstacle=None, message="")
+        if text := describe_eviction([pod], forecast):
+            entry = replace(entry, answer=f"{entry.answer} {text}", chain=f"{entry.chain} {text}")
+        yield pod.key, entry
 
 
-def _answer(entry: PodWhy, forecast: PodForecast) -> str:
+def _answer(entry: PodWhy, forecast: PodForecast, victims: Victims | None) -> str:
     """Return '' if the entry is right as it is."""
     if forecast.node:
         if entry.fits or not forecast.takes_held_room:
             return ""
         return f"It fits on {forecast.node}, whose hold for another job does not apply to it."
-    if victims := gang_victims([forecast]):
+    if victims:
         may_buy = any(change.kind is ChangeKind.ADD_NODE for change in entry.changes)
         return "" if may_buy and victims.delay_s else f"It {victims.describe_start()}."
     if forecast.is_promised or entry.fits:
