@@ -12,7 +12,8 @@ spec:
         huawei.com/schedule_policy: chip8-node8
         huawei.com/schedule_minAvailable: "1"
     spec:
-      schedulerName: volcano
+      schedulerName: springtide-gang
+      tolerations: [{key: springtide.io/scheduler, value: springtide-gang, effect: NoSchedule}]
       priorityClassName: inference
       containers: [{name: main, image: "chat:1", resources: {limits: {huawei.com/Ascend910: 8}}}]
 ---
@@ -30,6 +31,7 @@ spec:
         huawei.com/schedule_policy: chip8-node8
         huawei.com/schedule_minAvailable: "1"
     spec:
-      schedulerName: volcano
+      schedulerName: springtide-gang
+      tolerations: [{key: springtide.io/scheduler, value: springtide-gang, effect: NoSchedule}]
       priorityClassName: inference
       containers: [{name: main, image: "embed:1", resources: {limits: {huawei.com/Ascend910: 2}}}]

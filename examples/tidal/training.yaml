@@ -10,7 +10,8 @@ spec:
       replicas: 6
       template:
         spec:
-          schedulerName: volcano
+          schedulerName: springtide-gang
+          tolerations: [{key: springtide.io/scheduler, value: springtide-gang, effect: NoSchedule}]
           priorityClassName: training
           containers: [{name: main, image: "pretrain:1", resources: {limits: {huawei.com/Ascend910: 8}}}]
 ---
@@ -26,7 +27,8 @@ spec:
       replicas: 4
       template:
         spec:
-          schedulerName: volcano
+          schedulerName: springtide-gang
+          tolerations: [{key: springtide.io/scheduler, value: springtide-gang, effect: NoSchedule}]
           priorityClassName: training
           containers: [{name: main, image: "finetune:1", resources: {limits: {huawei.com/Ascend910: 8}}}]
 ---
@@ -42,7 +44,8 @@ spec:
       replicas: 2
       template:
         spec:
-          schedulerName: volcano
+          schedulerName: springtide-gang
+          tolerations: [{key: springtide.io/scheduler, value: springtide-gang, effect: NoSchedule}]
           priorityClassName: training
           containers: [{name: main, image: "distill:1", resources: {limits: {huawei.com/Ascend910: 8}}}]
 ---
@@ -58,6 +61,7 @@ spec:
       replicas: 2
       template:
         spec:
-          schedulerName: volcano
+          schedulerName: springtide-gang
+          tolerations: [{key: springtide.io/scheduler, value: springtide-gang, effect: NoSchedule}]
           priorityClassName: training
           containers: [{name: main, image: "evaluate:1", resources: {limits: {huawei.com/Ascend910: 8}}}]
