@@ -178,7 +178,7 @@ operators: controlplane ## Build Kueue, JobSet, LeaderWorkerSet and KubeRay into
 	@$(BIN)/python -m tools.addons.build kueue jobset lws kuberay
 
 .PHONY: sandbox
-sandbox: controlplane ## Run a local cluster with simulated GPU nodes, the extender and the autoscaler (needs Go)
+sandbox: controlplane $(if $(filter tidal,$(ARGS)),kubectl) ## Run a local cluster with simulated GPU nodes, the extender and the autoscaler; ARGS=tidal plays a peak with all servers (needs Go)
 	@$(BIN)/python -m tools.addons.build kwok
 	@command -v kubectl >/dev/null || $(BIN)/python tools/kubectl.py
 	@$(BIN)/python -m tools.sandbox $(ARGS)

@@ -1,7 +1,7 @@
 """Run a local cluster with kwok, the extender and the autoscaler until interrupted.
 
 Run as `make sandbox`. Arguments are passed to `springtide autoscaler`, except that
-`ARGS=tidal` runs the gang scheduler's sandbox instead.
+`ARGS=tidal` plays a peak of inference with all servers instead.
 """
 
 import shlex

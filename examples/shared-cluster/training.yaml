@@ -1,0 +1,26 @@
+# An Indexed Job is a gang without a PodGroup.
+apiVersion: batch/v1
+kind: Job
+metadata: {name: train, namespace: default}
+spec:
+  completionMode: Indexed
+  completions: 2
+  parallelism: 2
+  # An eviction does not count towards backoffLimit.
+  podFailurePolicy:
+    rules:
+      - {action: Ignore, onPodConditions: [{type: DisruptionTarget}]}
+  template:
+    metadata:
+      labels: {app: train}
+    spec:
+      schedulerName: springtide-gang
+      priorityClassName: training
+      tolerations:
+        - {key: springtide.io/scheduler, value: springtide-gang, effect: NoSchedule}
+      restartPolicy: Never
+      containers:
+        - name: main
+          image: train:1
+          resources:
+            limits: {nvidia.com/gpu: 8}

@@ -1,0 +1,42 @@
+# The chart's values for docs/guides/share-a-cluster.md. Set your own provider and Prometheus.
+
+# Places the pods that share cards, outside the gang scheduler's pools.
+extender:
+  enabled: true
+
+# Places training and inference on the pools with the taint
+# springtide.io/scheduler=springtide-gang:NoSchedule.
+gang:
+  enabled: true
+  volcanoConfig: |
+    configurations:
+      - name: init-params
+        arguments:
+          # Give the autoscaler time to request a node before training is evicted.
+          eviction-delay: 1m
+          # Keep an evicted job's nodes, and the data on their disks. Remove this to let empty nodes go.
+          return-hold: 8h
+          starvation-timeout: 30m
+
+autoscaler:
+  enabled: true
+  cloudProvider: clusterapi
+  flags:
+    node-group-auto-discovery: "clusterapi:namespace=prod,clusterName=gpu"
+    # Only a pending pod can hold a node, and a Job takes up to 10 minutes to recreate evicted pods.
+    scale-down-unneeded-time: 15m
+
+# Scales inference to the count that its sidecars ask for.
+replicasExecutor:
+  enabled: true
+  workloads:
+    llm: {namespace: default, bounds: {min: 1, max: 8}}
+  config:
+    source:
+      prometheus: {url: "http://prometheus.monitoring:9090"}
+
+# Refuses a scale-down that would remove a replica before it has drained.
+replicasGuard:
+  enabled: true
+  config:
+    prometheus: {url: "http://prometheus.monitoring:9090"}

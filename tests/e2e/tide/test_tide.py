@@ -1,0 +1,37 @@
+"""A peak of inference comes and goes, with all servers as the chart installs them."""
+
+import os
+
+import pytest
+
+from tests.e2e.support.tide.bed import running_bed
+from tests.e2e.support.tide.narration import print_record
+from tests.e2e.support.tide.runner import play
+from tests.e2e.support.tide.scenario import Scenario, generate
+
+pytestmark = [pytest.mark.linux, pytest.mark.timeout(900)]
+
+MORE_SEEDS = range(2, 1 + int(os.environ.get("TIDE_SEEDS", "5")))
+SEEDS = [1, *(pytest.param(seed, marks=pytest.mark.soak) for seed in MORE_SEEDS)]
+
+
+def broken_promises(scenario, folder):
+    print(f"{scenario}\nThe history and the logs are in {folder}")  # noqa: T201
+    with running_bed(scenario, folder) as bed:
+        result = play(bed, print_record)
+    return {promise: violations for promise, violations in result.items() if violations}
+
+
+@pytest.mark.smoke
+def test_example_evicts_training_at_the_peak_and_returns_it(tmp_path):
+    assert broken_promises(Scenario(can_buy=False), tmp_path) == {}
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_full_pool_evicts_training_once_and_keeps_its_nodes(seed, tmp_path):
+    assert broken_promises(generate(seed, can_buy=False), tmp_path) == {}
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_pool_with_room_buys_nodes_and_evicts_nothing(seed, tmp_path):
+    assert broken_promises(generate(seed, can_buy=True), tmp_path) == {}
