@@ -13,9 +13,8 @@ from typing import Final
 import numpy as np
 
 from springtide.base.formatting import format_age
-from springtide.engine.gang_planning.allocation import allocate_gangs
-from springtide.engine.gang_planning.target import ExistingNodes
 from springtide.engine.placement.classes import held_amounts
+from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.scaledown import (
     ScaleDownInput,
     ScaleDownOptions,
@@ -62,7 +61,8 @@ _TOO_YOUNG: Final = f"it is less than {format_age(Step.JOIN.normal_s)} old"
 class NodeHolds:
     """The holds of one input. Creating it gives pending pods their places, through the `overlay`.
 
-    `queued` are the UIDs of the pods that their queue is known to hold back. They get no place.
+    `queued` are the UIDs of the pods that their queue is known to hold back. They get no place,
+    and neither do the `unmet` pods, whose gang would not start even with new nodes.
     The `unplaced` pods have found none. Unless the caller `removes` the nodes that it empties, no
     room is lost, and so none is kept for workloads whose pods are unknown.
     """
@@ -76,6 +76,7 @@ class NodeHolds:
         overlay: Overlay,
         *,
         removes: bool = True,
+        unmet: Collection[str] = (),
     ) -> None:
         self._decoded = decoded = evaluation.decoded
         self._state = state = evaluation.state
@@ -103,11 +104,13 @@ class NodeHolds:
         unevaluated = {pod.uid: pod for cause in pending for pod in cause.pods}
         evaluated = [pod for pod in released if pod.uid not in unevaluated]
         needed = list(filterfalse(is_spare, evaluated))
-        gangs = state.snapshot.without_pending({*self.queued, *unevaluated}).gangs
-        allocate_gangs(needed, gangs, ExistingNodes(state.tables, overlay, state.classifier))
-        self.unplaced = tuple(pod for pod in needed if pod.uid not in self._ledger.holdings)
-        self.placed = len(needed) - len(self.unplaced)
-        hold_room(self.unplaced, overlay)
+        left_out = [pod for pod in needed if pod.uid in unmet]
+        hold_room(left_out, overlay)
+        needed = [pod for pod in needed if pod.uid not in unmet]
+        filled = fill_nodes(needed, state.tables, overlay, state.classifier)
+        hold_room(filled.unplaced, overlay)
+        self.unplaced = (*filled.unplaced, *left_out)
+        self.placed = len(needed) - len(filled.unplaced)
         if spare := list(filter(is_spare, evaluated)):
             pack_spare(
                 spare,

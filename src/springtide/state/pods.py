@@ -223,8 +223,10 @@ def partition_pods(
             blocked.append((pod, reason))
         elif (node_name := _awaited_node(pod)) in rows:
             placed.append((pod, node_name))
-            cause = f": {pod.scheduled_message}" if pod.scheduled_reason in HELD_REASONS else ""
-            blocked.append((pod, f"is nominated to node {node_name}{cause}"))
+            reason = f"is nominated to node {node_name}"
+            if pod.scheduled_reason in HELD_REASONS and pod.scheduled_message:
+                reason = f"waits for its nominated node: {pod.scheduled_message}"
+            blocked.append((pod, reason))
         else:
             pending.append(pod)
     return placed, pending, blocked

@@ -37,10 +37,10 @@ class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
     defaults: DefaultSelectors | None = None
     evictable: EvictablePods
 
-    def nominees(self) -> dict[str, Pod]:
-        """Return a pod that waits for each nominated node. Such a node must stay."""
+    def nominees(self) -> list[Pod]:
+        """Return the unbound pods that are nominated. Their nodes must stay."""
         pods = (*self.pending, *(pod for pod, _ in self.blocked))
-        return {pod.nominated_node: pod for pod in reversed(pods) if pod.nominated_node}
+        return [pod for pod in pods if pod.nominated_node]
 
     def without_pending(self, uids: Container[str]) -> "ClusterSnapshot":
         """Return the snapshot in which these pods are no longer to be planned for."""

@@ -73,7 +73,7 @@ def workload(kind, spec, *, annotations=None, labels=None, scheduler="default-sc
     }
 
 
-def autoscaler_loop(cluster, *, starting=(), upcoming=None):
+def autoscaler_loop(cluster, *, starting=(), upcoming=None, is_companion=False):
     """Return one simulation. `upcoming` has the requested nodes that have not joined, by group."""
     for pod in cluster.pods.values():
         if not pod["spec"].get("nodeName"):
@@ -114,4 +114,4 @@ def autoscaler_loop(cluster, *, starting=(), upcoming=None):
         deleted=frozenset(),
         draining=frozenset(),
     )
-    return Simulator(context, is_companion=False).run(inputs, now_s=0)
+    return Simulator(context, is_companion=is_companion).run(inputs, now_s=0)

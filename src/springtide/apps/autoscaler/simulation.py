@@ -661,7 +661,9 @@ class Simulator:
             deleting=inputs.draining | inputs.deleted,
             excluded=inputs.starting.union(self._hints.placeholders),
             failed=inputs.failed,
-            kept=frozenset(name for _, name in (*planned, *placed)).union(nominees),
+            kept=frozenset(name for _, name in (*planned, *placed)).union(
+                pod.nominated_node for pod in nominees
+            ),
             scoring=scoring_input(self._cache.objects, state),
             replacements=self._cache.job_policies,
             catalog_gpu=catalog_gpu,
@@ -670,7 +672,7 @@ class Simulator:
             virtual=[
                 *(pod for request in inputs.requests for pod in request.gang.pods),
                 *(pod for buffer in inputs.buffers for pod in buffer.pods),
-                *(pod for pod in nominees.values() if pod.spec.scheduler_name == GANG_SCHEDULER),
+                *(pod for pod in nominees if pod.spec.scheduler_name == GANG_SCHEDULER),
             ],
         )
 

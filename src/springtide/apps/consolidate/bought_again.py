@@ -14,10 +14,12 @@ from springtide.engine.explain.tolerations import (
     missing_tolerations,
     tolerating_all,
 )
+from springtide.engine.gang_planning.tally import is_met
 from springtide.engine.scaledown import ScaleDownInput, Unremovable, UnremovableReason
 from springtide.engine.scaledown.rescheduler import pod_size
 from springtide.engine.scaledown.reuse import EmptiedNodes, released_claims, workload
 from springtide.engine.scaleup.plan_types import ScaleUpPlan
+from springtide.model.gang import Gang
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState
@@ -56,6 +58,17 @@ def closed_nodes(
                     detail = f"it is {describe_condition(missing)}"
                     needed[name] = Unremovable(UnremovableReason.CLOSED, pod, detail=detail)
     return needed
+
+
+def unmet_gangs(evaluation: Evaluation, clock: Clock) -> list[Gang]:
+    """Return the gangs that have all their pods, and that no scale-up completes."""
+    state, request = evaluation.plannable, PlanRequest(policies=evaluation.policies)
+    uids = (pod.uid for gang in state.snapshot.gangs if is_met(gang, ()) for pod in gang.pods)
+    alone = narrowed(state, uids, {sized.group.name for sized in state.snapshot.groups})
+    solved = solve(
+        evaluation.decoded, alone, request, clock=clock, rng=SeededRng(0), verifies=False
+    )
+    return [outcome.gang for outcome in solved.plan.gangs if not outcome.is_met]
 
 
 class SpareNodes:

@@ -59,6 +59,18 @@ class PendingClaims:
         pods = pluralize(sum(len(node.starting) for node in self.nodes), "pending pod")
         return f" For {pods}, {describe_moves(self.nodes)}, which must stay."
 
+    def unmet(self) -> set[str]:
+        """Return the UIDs of the gangs' pods that neither a purchase nor a move starts."""
+        if not self._evaluation.plannable.snapshot.gangs:
+            return set()
+        from springtide.apps.consolidate.bought_again import unmet_gangs  # noqa: PLC0415 - slow to load
+
+        served = {pod.uid for pods in self._moves.starting.values() for pod in pods}
+        gangs = (
+            {pod.uid for pod in gang.pods} for gang in unmet_gangs(self._evaluation, self._clock)
+        )
+        return {uid for uids in gangs if served.isdisjoint(uids) for uid in uids}
+
     def claim_closed_nodes(self, unplaced: Sequence[Pod]) -> None:
         """Keep the cordoned and broken nodes that pods would fit, unless the moves serve these."""
         served = {pod.uid for pods in self._moves.starting.values() for pod in pods}

@@ -9,10 +9,12 @@ from msgspec.structs import replace
 from springtide.apps.consolidate.pending import PendingClaims
 from springtide.base.clock import Clock
 from springtide.base.progress import ProgressReporter
-from springtide.engine.scaledown import ScaleDownOptions, Unremovable
+from springtide.engine.scaledown import ScaleDownOptions, Unremovable, UnremovableReason
 from springtide.engine.scaledown.consolidation import Consolidation, Extension, consolidate
+from springtide.engine.scaledown.eligibility import EligibilityChecker
 from springtide.engine.scaledown.holders import held_nodes
 from springtide.engine.scaledown.results import BlockingReason, Rule
+from springtide.engine.scaleup.held_room import release_room
 from springtide.model.node_group import NodeGroup
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
@@ -71,7 +73,9 @@ class Removals:
             excluded={*cluster.excluded, *self.pending.cordoned},
             claimed=[node.name for node in self.pending.nodes],
         )
-        self.holds = NodeHolds(evaluation, cluster, self._options, now_s, overlay)
+        self.holds = NodeHolds(
+            evaluation, cluster, self._options, now_s, overlay, unmet=self.pending.unmet()
+        )
         self.pending.claim_closed_nodes(self.holds.unplaced)
         # A Job that is not in the input holds its node, so that it is reported only where it matters.
         self.cluster = replace(cluster, lifted=frozenset({BlockingReason.JOB_UNKNOWN}))
@@ -102,10 +106,18 @@ class Removals:
 
     def with_holders(self, result: Consolidation) -> Consolidation:
         """Return the result in which a node that is held for a request, buffer or gang names that."""
-        nominees = self.evaluation.state.snapshot.nominees().values()
+        nominees = self.evaluation.state.snapshot.nominees()
         pods = (*self.evaluation.decoded.manifests, *nominees)
         held = held_nodes(result.unremovable, pods, self.cluster.tables.ledger)
-        return replace(result, unremovable={**result.unremovable, **held})
+        used = dict(result.utilization)
+        # A gang also holds room that other pods still use, which would count twice.
+        if names := [n for n, item in held.items() if item.reason is UnremovableReason.NOMINATED]:
+            overlay = Overlay(self.cluster.tables.ledger)
+            with overlay.trial():
+                release_room(nominees, overlay)
+                checker = EligibilityChecker(self.cluster, self._options, self.now_s)
+                used |= {name: checker.utilization(name) for name in names}
+        return replace(result, unremovable={**result.unremovable, **held}, utilization=used)
 
     def group_of(self, name: str) -> NodeGroup | None:
         """Return a node's group as it was given, without a list price."""

@@ -25,6 +25,7 @@ from springtide.engine.scaledown.results import (
     Unremovable,
     UnremovableReason,
 )
+from springtide.engine.scaleup.held_room import release_room
 from springtide.engine.scaleup.quotas import ResourceCounts, row_counts
 from springtide.engine.templates.builder import is_node_ready
 from springtide.model.node_group import is_multi_host_tpu
@@ -123,7 +124,7 @@ class ScaleDownPlanner:
         if busy := sorted(held.keys() - self._idle):
             overlay, absent = Overlay(ledger), (*cluster.virtual, *cluster.expendable)
             with overlay.trial():
-                overlay.release_all([pod.uid for pod in absent if pod.uid in ledger.holdings])
+                release_room(absent, overlay)
                 checker = EligibilityChecker(cluster, self._options, now_s)
                 self._idle += checker.idle_device_nodes(busy)
 

@@ -19,7 +19,17 @@ def hold_room(pods: Iterable[Pod], overlay: Overlay) -> None:
     for pod in pods:
         row = ledger.rows.get(pod.nominated_node)
         if row is not None and row not in ledger.vacant and pod.uid not in ledger.holdings:
-            overlay.hold(replace(bound_holding(pod, row), uid=f"held/{pod.uid}"))
+            overlay.hold(replace(bound_holding(pod, row), uid=_room_uid(pod)))
+
+
+def release_room(pods: Iterable[Pod], overlay: Overlay) -> None:
+    """Free what these pods occupy, also through `hold_room`."""
+    uids = (uid for pod in pods for uid in (pod.uid, _room_uid(pod)))
+    overlay.release_all([uid for uid in uids if uid in overlay.ledger.holdings])
+
+
+def _room_uid(pod: Pod) -> str:
+    return f"held/{pod.uid}"
 
 
 def plan_around_holds(inputs: PlanInput, solve: Callable[[PlanInput], ScaleUpPlan]) -> ScaleUpPlan:

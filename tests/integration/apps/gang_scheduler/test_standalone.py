@@ -217,3 +217,23 @@ async def test_an_undecodable_pod_with_devices_closes_its_node_until_it_is_gone(
         await sleep(3)
 
     assert (before, live.placement()["job-0"]) == (node, "a")
+
+
+@pytest.mark.virtual_time
+async def test_a_new_leader_keeps_a_reservation_whose_victim_is_terminating():
+    live = LiveGangs(GangCluster("a", "b"))
+    live.submit("low")
+    live.store.protected.add("low-0")
+    async with live.running():
+        live.submit("high", 2, spec={"priority": 9})
+        await sleep(2)
+    deleted = {"metadata": {"deletionTimestamp": "2030-01-01T00:00:00Z"}}
+    live.store.merge(RESOURCES["Pod"], "default", "low-0", deleted)
+    live.submit("small")
+
+    async with live.running() as context:
+        live.remove("low-0")
+        await sleep(2)
+
+    assert live.placement() == {"high-0": "a", "high-1": "b", "small-0": None}
+    assert not context.metrics.evictions
