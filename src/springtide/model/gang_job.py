@@ -20,8 +20,7 @@ PULL_S_MAX: Final = 3600
 """A pull of images that takes longer counts as failed."""
 NO_RANK: Final = -1
 DEFAULT_QUEUE: Final = "default"
-EVICTED_FOR: Final = "evicted for "
-"""Starts the message of a job that waits after an eviction. The other job's key and `; ` follow."""
+_EVICTED_FOR: Final = "evicted for "
 
 
 class ResourceLevel(msgspec.Struct, frozen=True, gc=False):
@@ -244,6 +243,19 @@ class Waiting(msgspec.Struct, frozen=True, gc=False):
 
     reason: WaitReason
     message: str
+
+
+def after_eviction(waiting: Waiting, preemptor: str) -> Waiting:
+    """Return the reason of an evicted job, which names the job that took its place."""
+    return Waiting(waiting.reason, f"{_EVICTED_FOR}{preemptor}; {waiting.message}")
+
+
+def split_eviction(pod: Pod) -> tuple[str, str]:
+    """Return the job for which a pod's job was evicted, if it was, and why the pod waits."""
+    if not pod.scheduled_message.startswith(_EVICTED_FOR):
+        return "", pod.scheduled_message
+    preemptor, _, wait = pod.scheduled_message.removeprefix(_EVICTED_FOR).partition("; ")
+    return preemptor, wait
 
 
 class CycleResult(msgspec.Struct, frozen=True, kw_only=True):

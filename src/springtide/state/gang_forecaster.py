@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.gang import GANG_SCHEDULER, PROMISED_REASONS
-from springtide.model.gang_job import EVICTED_FOR, GangInput, Job, WaitReason
+from springtide.model.gang_job import GangInput, Job, WaitReason, split_eviction
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_cycle import (
@@ -66,14 +66,6 @@ def _is_rejected(job: Job) -> bool:
     return all(pod.scheduled_message and pod.scheduled_reason in _REJECTIONS for pod in pods)
 
 
-def _split_message(pod: Pod) -> tuple[str, str]:
-    """Return the job for which a pod's job was evicted, if it was, and why the pod waits."""
-    if not pod.scheduled_message.startswith(EVICTED_FOR):
-        return "", pod.scheduled_message
-    preemptor, _, wait = pod.scheduled_message.removeprefix(EVICTED_FOR).partition("; ")
-    return preemptor, wait
-
-
 class _Forecaster:
     def __init__(self, gang_input: GangInput, cycle: Cycle, promised: Sequence[Pod]) -> None:
         self._input = gang_input
@@ -105,7 +97,7 @@ class _Forecaster:
             node = self._assigned.get(pod.uid, "")
             # A cycle without the scheduler's memory may place a pod that it keeps waiting.
             if pod.uid in self._promised and not self._has_promised_room(pod):
-                wait = _split_message(pod)[1] or pod.scheduled_reason
+                wait = split_eviction(pod)[1] or pod.scheduled_reason
                 yield pod.uid, PodForecast(victims=victims, wait=wait, is_promised=True)
             elif node:
                 is_held = node in self._held and pod.uid not in self._input.nominations
@@ -121,7 +113,7 @@ class _Forecaster:
         """Yield the UID of each pod of an evicted job, and the name of the preemptor."""
         for job in self._input.jobs:
             for task in job.pending:
-                name, _ = _split_message(task.pod)
+                name, _ = split_eviction(task.pod)
                 if (preemptor := self._jobs.get(name)) and preemptor.tasks:
                     name = workload_name(preemptor.tasks[0].pod).replace("/", " ", 1)
                 if name:
@@ -138,7 +130,7 @@ class _Forecaster:
             keys.update(self._victims_on.get(self._reserved.get(pod.uid, ""), ()))
             # Only the message tells the pods that were evicted from those that end by themselves.
             if pod.scheduled_reason == WaitReason.PREEMPTION:
-                words = _split_message(pod)[1].replace(",", " ").split()
+                words = split_eviction(pod)[1].replace(",", " ").split()
                 if named := self._jobs.keys() & words:
                     # It names only the first few.
                     node = self._input.nominations.get(pod.uid, "")

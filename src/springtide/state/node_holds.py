@@ -63,7 +63,7 @@ class NodeHolds:
 
     `queued` are the UIDs of the pods that their queue is known to hold back. They get no place,
     and neither do the `unmet` pods, whose gang would not start even with new nodes.
-    The `unplaced` pods have found none. Unless the caller `removes` the nodes that it empties, no
+    The `unplaced` pods fit nowhere. Unless the caller `removes` the nodes that it empties, no
     room is lost, and so none is kept for workloads whose pods are unknown.
     """
 
@@ -105,11 +105,13 @@ class NodeHolds:
         evaluated = [pod for pod in released if pod.uid not in unevaluated]
         needed = list(filterfalse(is_spare, evaluated))
         left_out = [pod for pod in needed if pod.uid in unmet]
+        with overlay.trial():
+            short = fill_nodes(left_out, state.tables, overlay, state.classifier).unplaced
         hold_room(left_out, overlay)
         needed = [pod for pod in needed if pod.uid not in unmet]
         filled = fill_nodes(needed, state.tables, overlay, state.classifier)
         hold_room(filled.unplaced, overlay)
-        self.unplaced = (*filled.unplaced, *left_out)
+        self.unplaced = (*filled.unplaced, *short)
         self.placed = len(needed) - len(filled.unplaced)
         if spare := list(filter(is_spare, evaluated)):
             pack_spare(

@@ -27,7 +27,6 @@ from springtide.engine.scheduler.scoring.image_locality import has_all_images
 from springtide.model.columns import Bool
 from springtide.model.gang import GangApi
 from springtide.model.gang_job import (
-    EVICTED_FOR,
     Assignment,
     CycleResult,
     GangInput,
@@ -35,6 +34,7 @@ from springtide.model.gang_job import (
     Task,
     Waiting,
     WaitReason,
+    after_eviction,
 )
 from springtide.model.npu import NpuNode
 from springtide.policies.gang.registry import policy_for
@@ -189,7 +189,7 @@ class GangPlanner:
         record = self.scheduler.history.preempted.get(job.owner)
         if record is None or waiting.reason is WaitReason.RESTARTING:
             return waiting
-        return replace(waiting, message=f"{EVICTED_FOR}{record.preemptor}; {waiting.message}")
+        return after_eviction(waiting, record.preemptor)
 
     def _hold_unconfirmed(self, session: Session) -> None:
         for bind in self._unconfirmed:

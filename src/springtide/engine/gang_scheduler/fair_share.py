@@ -109,6 +109,10 @@ class _Cycle:
         self._victims_on: dict[str, set[str]] = defaultdict(set)
         for eviction in reservations.evictions.values():
             self._victims_on[eviction.task.pod.node_name].add(eviction.job)
+        for job in session.jobs.values():
+            record = session.history.preempted.get(job.owner) if job.terminating else None
+            for task in job.terminating if record and record.is_inherited else ():
+                self._victims_on[task.pod.node_name].add(job.key)
         for eviction in session.evictions:
             if eviction.preemptor:
                 self.shares.charge(session.jobs[eviction.job], (eviction.task,), -1)
@@ -360,5 +364,8 @@ class _Cycle:
         victims = sorted({key for node in nodes for key in self._victims_on.get(node, ())})
         pods = f"the evicted pods of {join_truncated(victims)}" if victims else "other pods"
         message = f"waiting for {pods} to leave {join_truncated(nodes)}"
-        self._session.waiting[key] = Waiting(WaitReason.PREEMPTION, message)
+        is_held = key in self._session.history.holding and key not in self._reservations.plans
+        is_return = is_held and not any(item.miss for item in plan)
+        reason = WaitReason.RETURN_WAIT if is_return else WaitReason.PREEMPTION
+        self._session.waiting[key] = Waiting(reason, message)
         self._session.nominate(plan)

@@ -8,7 +8,7 @@ import msgspec
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.gang_scheduler.affinity_cache import AffinityCache
 from springtide.engine.gang_scheduler.policy import NO_PREFERENCE, Preference
-from springtide.model.gang_job import EVICTED_FOR, GangConfig, GangInput, Job, WaitReason
+from springtide.model.gang_job import GangConfig, GangInput, Job, WaitReason, split_eviction
 
 _ABSENT_S_MAX: Final = 1200
 """How long the faults of a job are remembered while it has no pods."""
@@ -93,8 +93,7 @@ class History:
             return
         nodes, pod = {task.rank: nominations[task.pod.uid] for task in tasks}, tasks[0].pod
         self.cache.restore(job.owner, nodes, last_seen_s=now_s)
-        if pod.scheduled_message.startswith(EVICTED_FOR):
-            preemptor = pod.scheduled_message.removeprefix(EVICTED_FOR).partition("; ")[0]
+        if preemptor := split_eviction(pod)[0]:
             at_s = min(parse_timestamp(pod.created) or now_s, now_s)
             self.preempted.setdefault(job.owner, Preemption(at_s, preemptor))
 

@@ -232,6 +232,7 @@ async def test_a_new_leader_keeps_a_reservation_whose_victim_is_terminating():
     live.submit("small")
 
     async with live.running() as context:
+        assert "the evicted pods of default/low" in str(live.get("high-0")["status"])
         live.remove("low-0")
         await sleep(2)
 

@@ -42,6 +42,10 @@ async def test_a_return_hold_keeps_its_nodes_and_buys_none(max_size):
             "evicted for default/chat; previous node a-1 is busy, and return-hold has not expired",
         )
         assert "HeldForWaitingPod" in str(cluster.scaled.store.list_objects(("", "configmaps")))
+        deleted = {"metadata": {"deletionTimestamp": "2030-01-01T00:00:00Z"}}
+        cluster.live.store.merge(("", "pods"), "default", "chat-0", deleted)
+        await cluster.run(5)
+        assert cluster.condition("train")[0] == "WaitingForPreviousNode"
         cluster.end("chat")
         await cluster.run(5)
 
