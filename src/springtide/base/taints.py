@@ -17,6 +17,8 @@ BLOCKING_EFFECTS: Final = frozenset({NO_SCHEDULE, NO_EXECUTE})
 DELETION_TAINT: Final = "ToBeDeletedByClusterAutoscaler"
 SHUTDOWN_TAINT: Final = "node.cloudprovider.kubernetes.io/shutdown"
 CANDIDATE_TAINT: Final = "DeletionCandidateOfClusterAutoscaler"
+SCHEDULER_TAINT: Final = "springtide.io/scheduler"
+"""Users set it. Its value names the one scheduler that gives out the node's devices."""
 
 
 class Taint(Struct, frozen=True, kw_only=True, gc=False):

@@ -13,6 +13,7 @@ import msgspec
 
 from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
+from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.pod import Pod
 from springtide.model.pod_selectors import PodSelectors
 from springtide.model.problem import InputProblem
@@ -139,6 +140,7 @@ def scheduler_notes(
         for pod in pods
         if frameworks.by_name and pod.spec.scheduler_name not in frameworks.by_name
     )
+    del unknown[GANG_SCHEDULER]  # It has no profiles, and applies just these plugins.
     notes = [_note(name, count) for name, count in sorted(unknown.items())]
     if (
         frameworks.default_spread_schedulers

@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from springtide.base.taints import Taint, Toleration
+from springtide.base.taints import SCHEDULER_TAINT, Taint, Toleration
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange
 from springtide.engine.explain.trial import PodTrial
 from springtide.engine.scaleup.causes import format_taint, untolerated
@@ -104,15 +104,19 @@ def _with_tolerations(pod: Pod, more: tuple[Toleration, ...]) -> Pod:
 def _change(pod: Pod, group: _TaintGroup, trial: PodTrial) -> SuggestedChange | None:
     taints = sorted(group.missing, key=lambda taint: (taint.key, taint.value, taint.effect))
     changed = _with_tolerations(pod, tuple(map(_toleration, taints)))
+    names = " and ".join(map(format_taint, taints))
+    text = f"tolerate the taint {names}"
+    owner = next((taint.value for taint in taints if taint.key == SCHEDULER_TAINT), "")
+    if owner not in {"", pod.spec.scheduler_name}:
+        text += f", and set schedulerName to {owner}"
     row = next((row for row in group.rows if trial.fits_row(changed, row)), None)
     if row is None:
         return None
-    names = " and ".join(map(format_taint, taints))
     is_condition = _has_condition_taint(group.missing)
     node = trial.name(row)
     return SuggestedChange(
         kind=ChangeKind.RESTORE_NODE if is_condition else ChangeKind.ADD_TOLERATION,
-        text=_restore_message(node, taints) if is_condition else f"tolerate the taint {names}",
+        text=_restore_message(node, taints) if is_condition else text,
         subject=node if is_condition else names,
         node=node,
         pod=changed,

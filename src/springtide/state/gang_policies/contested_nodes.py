@@ -5,18 +5,17 @@ Neither can the gang scheduler evict the other's pods, nor keep them from reserv
 """
 
 from collections.abc import Hashable, Iterable, Iterator
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 import numpy as np
 from msgspec.structs import replace
 
 from springtide.base.formatting import join_truncated
+from springtide.base.taints import SCHEDULER_TAINT
 from springtide.model.columns import Bool
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.gang_jobs import accelerator_request
-
-TAINT_KEY: Final = "springtide.io/scheduler"
 
 
 class Contest(NamedTuple):
@@ -37,7 +36,7 @@ class Contest(NamedTuple):
     def remedy(self) -> str:
         return (
             f"Give {self.scheduler} its own pools, with the taint "
-            f"{TAINT_KEY}={self.scheduler}:NoSchedule. Its pods must select them, and no other "
+            f"{SCHEDULER_TAINT}={self.scheduler}:NoSchedule. Its pods must select them, and no other "
             "scheduler's device pods may tolerate the taint."
         )
 

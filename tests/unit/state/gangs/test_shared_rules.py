@@ -181,3 +181,15 @@ async def test_nodes_that_two_schedulers_can_use_are_reported(taints, limits, sp
 
     assert [item.object for item in findings] == ["Node/a"] * is_contested
     assert status["problems"] == [f"{item.message} {item.remedy}" for item in findings]
+
+
+@pytest.mark.parametrize("scheduler", ["default-scheduler", GANG_SCHEDULER])
+def test_why_invites_no_second_scheduler_to_a_tainted_pool(report, scheduler):
+    cluster = gpu_cluster("a", 8)
+    cluster.nodes["a"]["spec"]["taints"] = [TAINT]
+    cluster.add_pod("chat", spec={"schedulerName": scheduler})
+
+    text = " ".join(report("why", cluster).split())
+
+    assert "Tolerate the taint springtide.io/scheduler" in text
+    assert ("set schedulerName to springtide-gang" in text) == (scheduler != GANG_SCHEDULER)
