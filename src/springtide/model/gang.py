@@ -14,7 +14,8 @@ from springtide.model.pod import Owner, Pod, PodSpec
 from springtide.model.resources import AmountList
 from springtide.model.topology import GroupTopology, TopologyBlock
 
-PROMISED_REASONS: Final = frozenset({"WaitingForPreemption", "WaitingForPreviousNode"})
+RETURN_REASON: Final = "WaitingForPreviousNode"
+PROMISED_REASONS: Final = frozenset({"WaitingForPreemption", RETURN_REASON})
 """PodScheduled reasons of pods that wait for certain nodes, and would not use a new one."""
 
 HELD_REASONS: Final = PROMISED_REASONS | {"Restarting", "WaitingForPodGroup"}

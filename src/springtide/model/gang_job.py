@@ -20,7 +20,7 @@ PULL_S_MAX: Final = 3600
 """A pull of images that takes longer counts as failed."""
 NO_RANK: Final = -1
 DEFAULT_QUEUE: Final = "default"
-_EVICTED_FOR: Final = "evicted for "
+EVICTED_FOR: Final = "evicted for "
 
 
 class ResourceLevel(msgspec.Struct, frozen=True, gc=False):
@@ -247,14 +247,14 @@ class Waiting(msgspec.Struct, frozen=True, gc=False):
 
 def after_eviction(waiting: Waiting, preemptor: str) -> Waiting:
     """Return the reason of an evicted job, which names the job that took its place."""
-    return Waiting(waiting.reason, f"{_EVICTED_FOR}{preemptor}; {waiting.message}")
+    return Waiting(waiting.reason, f"{EVICTED_FOR}{preemptor}; {waiting.message}")
 
 
 def split_eviction(pod: Pod) -> tuple[str, str]:
     """Return the job for which a pod's job was evicted, if it was, and why the pod waits."""
-    if not pod.scheduled_message.startswith(_EVICTED_FOR):
+    if not pod.scheduled_message.startswith(EVICTED_FOR):
         return "", pod.scheduled_message
-    preemptor, _, wait = pod.scheduled_message.removeprefix(_EVICTED_FOR).partition("; ")
+    preemptor, _, wait = pod.scheduled_message.removeprefix(EVICTED_FOR).partition("; ")
     return preemptor, wait
 
 

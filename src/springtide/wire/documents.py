@@ -22,7 +22,7 @@ from springtide.model.config_map import ConfigMap
 from springtide.model.device_profile import DeviceProfile
 from springtide.model.disruption import DisruptionBudget, ScaleDownSettings
 from springtide.model.event import InputEvent
-from springtide.model.gang import PodGroup
+from springtide.model.gang import GANG_CONFIG_MAP, PodGroup
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup, PriorityRules
 from springtide.model.pod import Pod
@@ -513,6 +513,9 @@ class InputDecoder:
             self._pool_objects.append(("ConfigMap", value, origin))
             return True
         name = raw_object_name("ConfigMap", value, origin.field_path)
+        # It is listed by its name in every namespace, so it must configure nothing else.
+        if name.endswith(f"/{GANG_CONFIG_MAP}"):
+            return self._add_gang_config_map(value, name, origin)
         has_config = self._add_priorities(value, name, origin)
         has_config |= self._add_gang_config_map(value, name, origin)
         for key, text in configurations.embedded_configs(value):

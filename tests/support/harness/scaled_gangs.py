@@ -37,8 +37,8 @@ class ScaledGangs:
                 group["template"]["capacity"] = group["template"]["capacity"] | {GPU: "8"}
                 self.scaled.documents.remove(profile)
 
-    def scheduler(self, **config):
-        return self.live.running(name=GANG_SCHEDULER, config=GangConfig(pod_group_s=0, **config))
+    def scheduler(self, name=GANG_SCHEDULER, **config):
+        return self.live.running(name=name, config=GangConfig(pod_group_s=0, **config))
 
     def submit(self, name, size, gpus=8, **spec):
         self.objects.add_job(name, size, gpus, spec={"schedulerName": GANG_SCHEDULER, **spec})

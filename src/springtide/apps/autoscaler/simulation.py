@@ -49,7 +49,7 @@ from springtide.engine.scaleup.apply import ApplyContext
 from springtide.engine.scaleup.estimation_context import prepare_estimates
 from springtide.engine.scaleup.events import not_triggered_message
 from springtide.engine.scaleup.expander import Expander
-from springtide.engine.scaleup.held_room import hold_room, plan_around_holds
+from springtide.engine.scaleup.held_room import hold_room
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, SizedGroup
 from springtide.engine.scaleup.planner import plan
 from springtide.engine.scaleup.unschedulable import LIMIT
@@ -71,6 +71,7 @@ from springtide.policies.expanders.registry import build_expanders
 from springtide.state.cluster_state import ClusterState
 from springtide.state.extenders.call_budget import ExtenderCallOptions
 from springtide.state.gang_policies.gang_fit import find_policy_jobs
+from springtide.state.gang_policies.holds import plan_around_holds
 from springtide.state.gang_policies.policy_planning import plan_with_policies
 from springtide.state.prediction import scoring_input
 from springtide.state.queues.admission import apply_queues
@@ -539,7 +540,7 @@ class Simulator:
             plan_input = replace(empty, pending=pending, gangs=gangs)
             chain = build_expanders(settings.expanders, prices=prices, rng=self._context.rng)
             solve = partial(self._apply_policies, state, solve=partial(self._solve, chain))
-            return plan_around_holds(plan_input, solve)
+            return plan_around_holds(plan_input, solve, state.snapshot, self._cache.objects)
 
     def _plan_corrections(self, loop: _Loop) -> Sequence[Correction]:
         late = {name: group.late for name, group in loop.inputs.provided.items() if group.late}

@@ -9,12 +9,13 @@ from msgspec.structs import replace
 from springtide.apps.consolidate.pending import PendingClaims
 from springtide.base.clock import Clock
 from springtide.base.progress import ProgressReporter
-from springtide.engine.scaledown import ScaleDownOptions, Unremovable, UnremovableReason
+from springtide.engine.scaledown import ScaleDownOptions, Unremovable
 from springtide.engine.scaledown.consolidation import Consolidation, Extension, consolidate
 from springtide.engine.scaledown.eligibility import EligibilityChecker
 from springtide.engine.scaledown.holders import held_nodes
 from springtide.engine.scaledown.results import BlockingReason, Rule
 from springtide.engine.scaleup.held_room import release_room
+from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.node_group import NodeGroup
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
@@ -111,10 +112,11 @@ class Removals:
         held = held_nodes(result.unremovable, pods, self.cluster.tables.ledger)
         used = dict(result.utilization)
         # A gang also holds room that other pods still use, which would count twice.
-        if names := [n for n, item in held.items() if item.reason is UnremovableReason.NOMINATED]:
+        holders = [pod for pod in nominees if pod.spec.scheduler_name == GANG_SCHEDULER]
+        if names := used.keys() & {pod.nominated_node for pod in holders}:
             overlay = Overlay(self.cluster.tables.ledger)
             with overlay.trial():
-                release_room(nominees, overlay)
+                release_room(holders, overlay)
                 checker = EligibilityChecker(self.cluster, self._options, self.now_s)
                 used |= {name: checker.utilization(name) for name in names}
         return replace(result, unremovable={**result.unremovable, **held}, utilization=used)

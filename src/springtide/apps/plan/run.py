@@ -1,6 +1,6 @@
 """Computes the plan report for decoded input."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -19,7 +19,6 @@ from springtide.base.resource_names import CPU, MEMORY
 from springtide.base.suggestions import closest_match
 from springtide.base.verbosity import LogLevel, VerboseLogger
 from springtide.edge.machine import SeededRng
-from springtide.engine.scaleup.held_room import plan_around_holds
 from springtide.engine.scaleup.inputs import ScaleUpLimits, ScaleUpOptions
 from springtide.engine.scaleup.plan_types import PlanInput, PlanStep, ScaleUpPlan
 from springtide.engine.scaleup.quotas import (
@@ -43,6 +42,7 @@ from springtide.state.devices.namespace_quotas import exceeded_quota_notes
 from springtide.state.evaluation import Evaluation, evaluate
 from springtide.state.extenders.call_budget import ExtenderCallOptions
 from springtide.state.gang_policies.gang_fit import find_policy_jobs
+from springtide.state.gang_policies.holds import plan_around_holds
 from springtide.state.inputs import InvalidInputError
 from springtide.state.pod_owners import workload_name
 from springtide.state.registry import PlacementPolicies
@@ -133,15 +133,13 @@ def solve(
     overlay = Overlay(state.snapshot.ledger)
     with overlay.trial():
         overlay.hold_all(reserved)
+        plan_once: Callable[[PlanInput], ScaleUpPlan] = solver.solve
         if jobs := find_policy_jobs(decoded, state):
             # Imported late to keep start-up fast.
             from springtide.state.gang_policies.policy_planning import plan_with_policies  # noqa: PLC0415
 
-            plan = plan_around_holds(
-                inputs, lambda held: plan_with_policies(held, solver.solve, jobs)
-            )
-        else:
-            plan = plan_around_holds(inputs, solver.solve)
+            plan_once = partial(plan_with_policies, solve=solver.solve, policies=jobs)
+        plan = plan_around_holds(inputs, plan_once, state.snapshot, decoded)
     return SolvedPlan(plan=plan, solver=solver, jobs=jobs)
 
 

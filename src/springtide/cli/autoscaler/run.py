@@ -121,7 +121,8 @@ async def _serve(
 def _resources(settings: AutoscalerSettings, provider: ProviderSettings) -> Iterator[ApiResource]:
     yield from watched_resources()
     yield from KUEUE_RESOURCES
-    yield GANG_SETTINGS
+    own = f"{GANG_SETTINGS.field_selector},metadata.namespace={settings.namespace}"
+    yield replace(GANG_SETTINGS, field_selector=own)
     is_companion = provider.name in {"karpenter", "placeholder"}
     if settings.scales_down and (settings.consolidates or not is_companion):
         yield JOBS

@@ -79,23 +79,22 @@ class History:
             if key not in jobs or not jobs[key].pending:
                 del self.return_waits[key]
         for job in jobs.values() if gang_input.nominations else ():
-            self._inherit_hold(job, gang_input.nominations, now_s)
+            self._inherit_hold(job, gang_input, now_s)
         self._update_preempted(gang_input, now_s)
 
-    def _inherit_hold(self, job: Job, nominations: Mapping[str, str], now_s: float) -> None:
+    def _inherit_hold(self, job: Job, gang_input: GangInput, now_s: float) -> None:
         """Read a hold from its pods, which is all that the reports have."""
-        tasks = [
-            task
-            for task in job.pending
-            if task.pod.uid in nominations and task.pod.scheduled_reason == WaitReason.RETURN_WAIT
-        ]
-        if not tasks:
+        nominations = gang_input.nominations
+        tasks = [task for task in job.pending if task.pod.uid in nominations]
+        if not tasks or (pod := tasks[0].pod).scheduled_reason == WaitReason.PREEMPTION:
             return
-        nodes, pod = {task.rank: nominations[task.pod.uid] for task in tasks}, tasks[0].pod
-        self.cache.restore(job.owner, nodes, last_seen_s=now_s)
-        if preemptor := split_eviction(pod)[0]:
-            at_s = min(parse_timestamp(pod.created) or now_s, now_s)
+        preemptor, at_s = split_eviction(pod)[0], min(parse_timestamp(pod.created) or now_s, now_s)
+        is_held = preemptor and now_s - at_s < gang_input.config.return_hold_s
+        if is_held:
             self.preempted.setdefault(job.owner, Preemption(at_s, preemptor))
+        if is_held or pod.scheduled_reason == WaitReason.RETURN_WAIT:
+            nodes = {task.rank: nominations[task.pod.uid] for task in tasks}
+            self.cache.restore(job.owner, nodes, last_seen_s=now_s)
 
     def _update_preempted(self, gang_input: GangInput, now_s: float) -> None:
         config = gang_input.config

@@ -6,9 +6,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.base.timestamps import parse_timestamp
-from springtide.engine.gang_scheduler.allocate import missing_pods
+from springtide.engine.gang_scheduler.allocate import allocate_job, missing_pods
+from springtide.engine.gang_scheduler.queues import min_resources, uncreated
 from springtide.engine.gang_scheduler.session import Session
-from springtide.model.gang_job import NODE_SHORTAGES, Job
+from springtide.model.gang_job import NODE_SHORTAGES, Job, Waiting
 from springtide.model.pod import UNSCHEDULABLE, Pod
 
 PROVISION_S_MAX: Final = 900
@@ -57,4 +58,9 @@ def _with_new_nodes(session: Session, job: Job) -> set[str]:
     times_s = [at_s for task in served if (at_s := answers.get(task.pod.uid))]
     if not times_s or session.now_s - min(times_s) >= PROVISION_S_MAX or missing_pods(job, served):
         return set()
+    # An autoscaler serves only the pods that exist. Once these fit, no further node comes.
+    if any(uncreated(job, resource) for resource in min_resources(job.group)):
+        with session.trial():
+            if not isinstance(allocate_job(session, job, explain=False), Waiting):
+                return set()
     return {task.pod.uid for task in (served if job.minimum == 1 else job.pending)}

@@ -70,7 +70,7 @@ class Reservations:
         session.evictions.append(eviction)
         job = session.jobs[eviction.job]
         if job.owner:
-            session.history.preempted[job.owner] = Preemption(self.since_s[uid], eviction.preemptor)
+            session.history.preempted[job.owner] = Preemption(session.now_s, eviction.preemptor)
         if job.pending:
             session.waiting[eviction.job] = Waiting(WaitReason.RESTARTING, eviction.message)
 

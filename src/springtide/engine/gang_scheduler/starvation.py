@@ -32,6 +32,7 @@ from springtide.engine.gang_scheduler.queues import (
 )
 from springtide.engine.gang_scheduler.services import is_service
 from springtide.engine.gang_scheduler.session import Session
+from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.gang_job import Job, Task, WaitReason
 from springtide.model.pod import UNSCHEDULABLE
 
@@ -82,9 +83,12 @@ class Starvation:
         """Publish the holds on nodes with free room.
 
         A full node needs no protection, and stock autoscalers add no node for a nominated pod.
+        Neither does ours, unless it knows the pod's scheduler by its name.
         """
         for hold in self.holds.values():
             job, rows = hold.job, session.ledger.rows
+            if job.pending[0].pod.spec.scheduler_name != GANG_SCHEDULER:
+                continue
             free = free_by_row(session, share_resource(job), is_accelerator=bool(job.resource))
             for uid, node in hold.places.items():
                 if node in rows and free[rows[node]] > 0:

@@ -50,6 +50,10 @@ def accelerator_request(spec: PodSpec) -> tuple[str, int]:
     return "", 0
 
 
+def queue_of(pod: Pod, group: PodGroup | None) -> str:
+    return (group and group.queue) or pod.annotations.get(QUEUE_ANNOTATION) or DEFAULT_QUEUE
+
+
 def collect_jobs(
     pods: Sequence[Pod],
     groups: Iterable[PodGroup],
@@ -120,7 +124,7 @@ def _build_job(key: str, members: _Members) -> Job:
             (role, max(count - succeeded_roles.count(role), 0))
             for role, count in (group.task_minimums if group else ())
         ),
-        queue=(group and group.queue) or first.annotations.get(QUEUE_ANNOTATION) or DEFAULT_QUEUE,
+        queue=queue_of(first, group),
         priority=priority if members.priority is None else members.priority,
         created=(group and group.created) or min(pod.created for pod in members.pods),
         resource=resource,

@@ -28,5 +28,5 @@ def read_scale_ups(events: Iterable[InputEvent]) -> dict[str, float | None]:
 
 def _is_request(event: InputEvent) -> bool:
     # Karpenter also nominates pods to nodes that exist, and then names the node.
-    is_new_claim = event.reason == "Nominated" and " node/" not in event.message
-    return event.reason == TRIGGERED or is_new_claim
+    is_new_claim = "nodeclaim/" in event.message and " node/" not in event.message
+    return event.reason == TRIGGERED or (event.reason == "Nominated" and is_new_claim)

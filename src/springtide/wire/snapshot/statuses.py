@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable
 from typing import Final
 
-from springtide.model.gang_job import WaitReason
+from springtide.model.gang_job import EVICTED_FOR, WaitReason
 from springtide.wire.snapshot.words import word_set
 
 REASONS: Final = frozenset(WaitReason) | word_set("""
@@ -23,7 +23,8 @@ _PHRASES: Final = re.compile(
 
 def anonymize_message(text: str, rewrite_key: Callable[[str], str]) -> str:
     """Return the standard phrases of a message, which may be none."""
-    return ", ".join(
+    evicted = f"{EVICTED_FOR}another job; " if text.startswith(EVICTED_FOR) else ""
+    return evicted + ", ".join(
         f"Insufficient {rewrite_key(match['resource'])}" if match["resource"] else match[0]
         for match in _PHRASES.finditer(text)
     )

@@ -232,3 +232,54 @@ async def test_the_scheduler_works_without_the_permission_to_watch_events():
     assert "list and watch on events" in str(
         cluster.live.get("springtide-gang-status", "ConfigMap")
     )
+
+
+@pytest.mark.parametrize(
+    ("priority", "queue", "count"), [(5, "default", 1), (0, "other", 1), (0, "default", 3)]
+)
+async def test_a_gang_that_may_take_held_nodes_gets_only_the_rest(priority, queue, count):
+    cluster = await cluster_of(a=stock_pool(3, 9))
+    async with cluster.scheduler(return_hold_s=3600):
+        await peak(cluster, 10)
+        cluster.submit("next", 3, priority=priority, preemptionPolicy="Never")
+        cluster.objects.groups["next"]["spec"]["queue"] = queue
+        await cluster.run(100)
+
+    assert (all(cluster.nodes("next")), cluster.calls) == (True, [("a", count)])
+
+
+async def test_a_starved_gang_gets_a_node_under_another_scheduler_name():
+    cluster = await cluster_of(a=stock_pool(3, 3, min_size=3))
+    async with cluster.scheduler("gangs", starvation_s=10):
+        cluster.submit("first", 1, 5, schedulerName="gangs")
+        cluster.submit("large", 3, schedulerName="gangs")
+        await cluster.run(30)
+        cluster.scaled.cloud.pools["a"].max_size = 9
+        await cluster.run(100)
+
+    assert (all(cluster.nodes("large")), cluster.calls) == (True, [("a", 1)])
+
+
+async def test_a_leader_evicts_for_its_workers_once_its_own_node_has_come():
+    cluster = await cluster_of(a=stock_pool(2, 6))
+    workload, pods = operator_workload("LeaderWorkerSet", 2, 8, startupPolicy="LeaderReady")
+    pods["w-0"]["spec"]["priority"] = 9
+    async with cluster.scheduler():
+        cluster.submit("train", 2)
+        await cluster.run(5)
+        cluster.objects.pods["w-0"] = pods["w-0"]
+        add_objects(cluster.objects, workload)
+        await cluster.run(90)
+
+    assert (all(cluster.nodes("w")), cluster.victims) == (True, {"train"})
+
+
+async def test_a_slow_eviction_does_not_use_up_the_hold():
+    cluster = await cluster_of(a=stock_pool(3, 3))
+    cluster.live.store.protected |= {"train-0", "train-1", "train-2"}
+    async with cluster.scheduler(return_hold_s=30):
+        await peak(cluster, 40)
+        cluster.live.store.protected.clear()
+        await cluster.run(15)
+
+    assert cluster.nominations("train") == HOME

@@ -8,6 +8,8 @@ from springtide.apps.doctor.pending_checks import check_pending
 from springtide.base.timestamps import parse_timestamp
 from springtide.cli.main import run
 from springtide.wire.documents import decode
+from springtide.wire.snapshot.anonymizer import anonymize_objects
+from springtide.wire.snapshot.pseudonyms import Pseudonyms
 from springtide.wire.source import InputSource
 from tests.support.builders.gpu_clusters import hami_node
 from tests.support.builders.queued_jobs import (
@@ -315,3 +317,34 @@ def test_a_new_job_waits_for_terminating_pods_rather_than_for_a_new_node(reports
     job = reports.job([*evicting("a"), new_job(gpus=8)])
 
     assert (job["verdict"], job["cause"]["kind"]) == ("WaitsForNodes", "NodesHeld")
+
+
+@pytest.mark.parametrize("reason", ["Unschedulable", "WaitingForPreviousNode"])
+@pytest.mark.parametrize("is_anonymized", [False, True])
+def test_a_later_job_does_not_start_on_a_held_node(tmp_path, capsys, reason, is_anonymized):
+    objects = peak("ab", "ab", reason)
+    if is_anonymized:
+        objects = anonymize_objects(objects, Pseudonyms(b"key"))
+
+    job = Reports(tmp_path, capsys).job([*objects, new_job(priority=1)], "job/new")
+
+    assert job["verdict"] == "WaitsForNodes"
+
+
+@pytest.mark.parametrize("name", [GANG, "devices"])
+def test_a_config_map_with_the_schedulers_name_configures_nothing_else(name):
+    data = {"device-config.yaml": "nvidia: {resourceCountName: example.com/gpu}"}
+
+    decoded = decode([InputSource("input", json.dumps(config_map("team", name, data)).encode())])
+
+    assert (decoded.device_config is None) == (name == GANG)
+
+
+@pytest.mark.parametrize(("priority", "nodes"), [(5, 1), (1, 2)])
+def test_a_job_that_may_take_a_held_node_needs_one_new_node_less(tmp_path, capsys, priority, nodes):
+    new = batch_job("new", 2, 8, priority=priority, schedulerName=GANG)
+    objects = [*peak("ab", "ab", "WaitingForPreviousNode", max_size=4), new]
+
+    job = Reports(tmp_path, capsys).job(objects, "job/new")
+
+    assert job["scaleUp"] == [{"group": "gpu", "nodes": nodes}]
