@@ -362,7 +362,8 @@ class Ledger:
         self.resources.add_usage(row, holding.amounts, sign=sign)
         self._count_keyed_usage(holding, sign)
         if holding.default_requests is not None:
-            self.default_requests[:, row] += sign * np.array(holding.default_requests, np.int64)
+            for index, amount in enumerate(holding.default_requests):
+                self.default_requests[index, row] += sign * amount
         for family, shares in holding.shares:
             self.device_columns(family).add_usage(row, shares, sign=sign)
         self.changes.append(row)
