@@ -133,7 +133,7 @@ def sized_groups(
         if status := decoded.scale_ups.get(group.name):
             from springtide.state.upcoming_nodes import with_upcoming  # noqa: PLC0415 - rarely needed
 
-            item = with_upcoming(item, status, members, inputs, families)
+            item = with_upcoming(item, status, members, inputs, families, pods=decoded.pods)
         sized.append(with_whole_slices(item))
     _check_forced_nodes(sized, decoded.sources)
     return tuple(sized)

@@ -101,6 +101,15 @@ def test_an_upcoming_node_is_waited_for(reports, evidence, name):
     assert "starting" in job["answer"]
 
 
+@pytest.mark.parametrize(("gpus", "count"), [(8, 1), (0, 0)])
+def test_a_new_node_whose_devices_are_taken_is_no_longer_upcoming(reports, gpus, count):
+    new = node("b", 1)
+    new["spec"]["taints"] = [{"key": "node.kubernetes.io/not-ready", "effect": "NoExecute"}]
+    objects = [*CLUSTER, new, stored_pod("first", gpus, node="b"), batch_job("train", 1)]
+
+    assert added(reports.json("plan", objects)[1]) == count
+
+
 @pytest.mark.exhaustive
 @pytest.mark.parametrize("options", [(), ("--optimize", "cost")])
 @pytest.mark.parametrize("evidence", [entry[0] for entry in UPCOMING.values()], ids=UPCOMING)
