@@ -41,7 +41,7 @@ pytestmark = [
 
 
 @pytest.fixture(scope="module")
-def environ(tmp_path_factory):
+def plane(tmp_path_factory):
     amounts = {"cpu": "8", "memory": "32Gi", "pods": "110", GPU: "4"}
     ready = [{"type": "Ready", "status": "True"}]
     node = {
@@ -50,8 +50,15 @@ def environ(tmp_path_factory):
     }
     with control_plane(assets(), tmp_path_factory.mktemp("control-plane")) as plane:
         plane.create("/api/v1/nodes", node)
-        plane.create(PODS, a_pod("large", limits=({GPU: "64"},)))
-        yield {**os.environ, "KUBECONFIG": plane.kubeconfig("admin")}
+        yield plane
+
+
+@pytest.fixture
+def environ(plane):
+    """Each test has a new pod: the answer changes once no scheduler has tried it for two minutes."""
+    plane.create(PODS, a_pod("large", limits=({GPU: "64"},)))
+    yield {**os.environ, "KUBECONFIG": plane.kubeconfig("admin")}
+    plane.request("DELETE", f"{PODS}/large", {"gracePeriodSeconds": 0})
 
 
 def answers(text):
