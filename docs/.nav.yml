@@ -4,6 +4,7 @@ nav:
   - Getting started:
       - getting-started/install.md
       - getting-started/quickstart.md
+      - concepts/designs.md
       - getting-started/first-shared-pod.md
       - getting-started/first-autoscaled-job.md
       - guides/install.md

@@ -34,3 +34,16 @@ def test_readme_links_resolve():
         for target in re.findall(r"\]\((?!https?:)([^)#\s]+)", page.read_text("utf-8"))
         if not (page.parent / target).exists()
     ]
+
+
+def test_packages_and_files_of_the_designs_exist():
+    text = (ROOT / "docs/concepts/designs.md").read_text("utf-8")
+    paths = re.findall(r"`((?:deploy|src)/[^`]+)`", text)
+    last_cells = re.findall(r"\| (`[^|]+) \|$", text, re.MULTILINE)
+    for cell in last_cells:
+        package, *tests = re.findall(r"`([^`]+)`", cell)
+        paths.append(f"src/springtide/{package.replace('.', '/')}/__init__.py")
+        paths += [f"tests/{test}" for test in tests]
+
+    assert last_cells
+    assert not [path for path in paths if not (ROOT / path).exists()]
