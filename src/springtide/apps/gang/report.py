@@ -70,6 +70,8 @@ class RunTotals(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     `starts` includes first starts, except those at the very beginning, and `warm_starts` needed no pull.
     `pre_pulls` are the images that were pulled in advance. That cannot help the
     `cold_starts_without_wait`, whose pods found room at once and had to pull.
+    `work_seconds` sums the time that pods ran. Nothing is deducted for `evictions`, although a real
+    job loses the work since its last checkpoint.
     """
 
     time_to_run_seconds: int = 0
@@ -87,6 +89,7 @@ class RunTotals(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     pre_pulls: int = 0
     cold_starts_without_wait: int = 0
     node_free: int = 0
+    work_seconds: int = 0
 
 
 class RunComparison(msgspec.Struct, frozen=True, kw_only=True):

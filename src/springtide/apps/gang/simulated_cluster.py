@@ -99,8 +99,10 @@ class SimulatedCluster:
         for pod in self._pods.values():
             if not pod.node_name:
                 self._count(pod, pending_s=STEP_S)
-            elif (left_s := self._running_s[pod.uid] - now_s) > 0:
-                self._count(pod, image_wait_s=round(min(left_s, STEP_S)))
+            else:
+                left_s = max(self._running_s[pod.uid] - now_s, 0)
+                wait_s = round(min(left_s, STEP_S))
+                self._count(pod, image_wait_s=wait_s, work_s=STEP_S - wait_s)
 
     def totals(self, kinds: Container[str], policy: str) -> RunTotals:
         """Return the totals so far of these kinds of workload, with one policy or with any."""
@@ -124,6 +126,7 @@ class SimulatedCluster:
             pre_pulls=counts["pre_pulls"],
             cold_starts_without_wait=counts["cold_starts_without_wait"],
             node_free=counts["node_free"],
+            work_seconds=counts["work_s"],
         )
 
     def never_started(self) -> dict[str, str]:

@@ -19,6 +19,7 @@ _NO_PULL: Final = Metric(
     "No pull", lambda totals: totals.warm_starts / totals.starts if totals.starts else 1, "{:.0%}"
 )
 _PULLS: Final = Metric("Pulls", lambda totals: totals.starts - totals.warm_starts, "{:,.0f}")
+_WORK: Final = Metric("Work", lambda totals: totals.work_seconds / 3600, "{:,.1f} h")
 _MISSES: Final = {
     MissReason.FAULT: "the rank had a fault on {}",
     MissReason.NODE_GONE: "{} left the cluster",
@@ -93,12 +94,7 @@ def _simulation(report: GangSimulationReport, width: int | None) -> Iterator[lis
         width=width,
     )
     rows = [
-        [
-            name,
-            *map(TIME_TO_RUN.text, (runs.preferred, runs.baseline)),
-            _change(runs),
-            _both(IMAGE_WAIT, runs),
-        ]
+        [name, *_compared(TIME_TO_RUN, runs), _both(IMAGE_WAIT, runs)]
         for name, runs in kinds.items()
     ]
     yield table(
@@ -107,11 +103,26 @@ def _simulation(report: GangSimulationReport, width: int | None) -> Iterator[lis
     yield _counts("WORKLOAD", kinds, width)
     if len(report.policies) > 1:
         yield _counts("POLICY", report.policies, width)
+    if "training" in kinds:
+        yield from _training_work(kinds["training"], width)
     yield paragraph(
         "The baseline, also in parentheses, only prefers nodes that have the image. "
         "Compare several --seed values before you rely on a small difference.",
         width=width,
     )
+
+
+def _training_work(runs: RunComparison, width: int | None) -> Iterator[list[str]]:
+    row = ["training", *_compared(_WORK, runs), _both(EVICTIONS, runs)]
+    yield table(("WORKLOAD", "WORK DONE", "BASELINE", "CHANGE", "EVICTIONS"), [row], width=width)
+    added = runs.preferred.evictions - runs.baseline.evictions
+    gain_hours = _WORK.value(runs.preferred) - _WORK.value(runs.baseline)
+    if added > 0 and gain_hours > 0:
+        yield paragraph(
+            "Simulated evictions lose no work. The gain is gone if each evicted pod loses "
+            f"{gain_hours / added:,.1f} hours of work since its last checkpoint.",
+            width=width,
+        )
 
 
 def _counts(title: str, parts: Mapping[str, RunComparison], width: int | None) -> list[str]:
@@ -139,6 +150,8 @@ def _difference(runs: RunComparison) -> str:
     return f"{abs(hours):,.1f} {'more' if hours > 0 else 'fewer'} than" if hours else "as many as"
 
 
-def _change(runs: RunComparison) -> str:
-    before = runs.baseline.time_to_run_seconds
-    return f"{runs.preferred.time_to_run_seconds / before - 1:+.1%}" if before else "-"
+def _compared(metric: Metric, runs: RunComparison) -> tuple[str, str, str]:
+    """Return the cells of a value, its baseline and the change."""
+    before = metric.value(runs.baseline)
+    change = f"{metric.value(runs.preferred) / before - 1:+.1%}" if before else "-"
+    return metric.text(runs.preferred), metric.text(runs.baseline), change

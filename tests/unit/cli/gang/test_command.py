@@ -1,11 +1,16 @@
 """`springtide gang plan` and `springtide gang simulate`."""
 
 import json
+import re
 from pathlib import Path
 from xml.etree import ElementTree as ET
 
+import click
+import msgspec
 import pytest
 
+from springtide.apps.gang.report import GangSimulationReport
+from springtide.cli.gang.table import render
 from springtide.cli.main import run
 from tests.support.harness.gang_cluster import GangCluster
 from tests.support.harness.topology_cluster import TopologyCluster, super_pods
@@ -148,6 +153,8 @@ def test_a_returning_pod_pulls_again_if_the_disk_is_too_small(gang, cached, pull
         "prePulls": 0,
         "coldStartsWithoutWait": 2 + pulls // 3,
         "nodeFree": 6,
+        # Each day, one of the two nodes idles for half an hour of the scale-in.
+        "workSeconds": 95 * 3600 - 600 * (2 + pulls),
     }
 
 
@@ -219,6 +226,36 @@ def test_a_gang_runs_only_when_its_last_rank_has_the_image(gang):
     totals = training_totals(gang, tidal_cluster("0,1,0"), "--cached-images=1")
 
     assert (totals["pulls"], totals["imageWaitSeconds"]) == (1, 2 * 600)
+
+
+def test_training_works_only_while_it_waits_for_neither_nodes_nor_images(gang):
+    totals = training_totals(gang, tidal_cluster(), "--cached-images=1", "--pull-time=7m")
+
+    assert totals["workSeconds"] == 2 * ((24 - 8.5) * 3600 - 420)
+
+
+@pytest.mark.parametrize(
+    ("hours", "evictions", "row", "break_even"),
+    [
+        (110, 8, "110.0 h 100.0 h +10.0% 8 (4)", ["2.5"]),
+        (110, 4, "110.0 h 100.0 h +10.0% 4 (4)", []),
+        (100, 8, "100.0 h 100.0 h +0.0% 8 (4)", []),
+        (90, 2, "90.0 h 100.0 h -10.0% 2 (4)", []),
+    ],
+)
+def test_the_break_even_is_shown_if_more_work_costs_more_evictions(
+    gang, hours, evictions, row, break_even
+):
+    report = json.loads(gang("simulate", tidal_cluster(), "--days=1", "-o", "json")[1])
+    runs = report["workloads"]["training"]
+    runs["preferred"].update(workSeconds=hours * 3600, evictions=evictions)
+    runs["baseline"].update(workSeconds=100 * 3600, evictions=4)
+
+    styled = render(msgspec.convert(report, GangSimulationReport), 80)
+    text = " ".join(click.unstyle(styled).split())
+
+    assert f"WORK DONE BASELINE CHANGE EVICTIONS training {row}" in text
+    assert re.findall(r"each evicted pod loses (\S+) hours", text) == break_even
 
 
 @pytest.mark.exhaustive
