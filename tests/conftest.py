@@ -14,7 +14,7 @@ import pytest
 import trustme
 from hypothesis import HealthCheck, settings
 
-from tests.support.fakes import virtual_time
+from springtide.runtime import virtual_time
 from tests.support.sampling import STRIDE, Sample, exhaustive
 
 HERE = Path(__file__).parent

@@ -35,10 +35,10 @@ from springtide.replicas.store.kubernetes import (
     KubernetesStoreTiming,
 )
 from springtide.replicas.wire.pods import ANNOTATION
+from springtide.runtime.virtual_time import LoopClock, run
 from springtide.wire.k8s.api_resources import ApiResource
 from tests.support.fakes.kube_api import DirectTransport, KubeApi
 from tests.support.fakes.object_store import ObjectStore
-from tests.support.fakes.virtual_time import LoopClock, run
 from tests.support.harness.stores import BackendFactory, BackendTraits
 
 WORKLOAD: Final = "chat"

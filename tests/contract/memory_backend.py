@@ -6,8 +6,8 @@ from pathlib import Path
 
 from springtide.replicas.store import CONFIRM_S, MemoryBackend, MemoryStore, Store
 from springtide.replicas.wire.status import read_status
+from springtide.runtime.virtual_time import LoopClock, run
 from springtide.wire.errors import MalformedObjectError
-from tests.support.fakes.virtual_time import LoopClock, run
 from tests.support.harness.stores import BackendFactory, BackendTraits
 
 

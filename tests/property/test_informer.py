@@ -28,6 +28,7 @@ from springtide.edge.cluster import (
 )
 from springtide.edge.kube import InformerTiming, KubeCluster
 from springtide.edge.machine import SeededRng
+from springtide.runtime.virtual_time import LoopClock, run
 from springtide.wire.errors import MalformedObjectError
 from tests.support.fakes.kube_api import ApiReply, DirectTransport, KubeApi, status
 from tests.support.fakes.object_store import (
@@ -37,7 +38,6 @@ from tests.support.fakes.object_store import (
     ObjectStore,
     matches,
 )
-from tests.support.fakes.virtual_time import LoopClock, run
 
 PLACE: Final = ("", "pods")
 PATH: Final = "/api/v1/pods"

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from springtide.replicas.model.behavior import SAFE, IndexAllocation
-from tests.support.fakes.virtual_time import run
+from springtide.runtime.virtual_time import run
 from tests.support.harness.members import SETTINGS, MemberFleet
 from tests.support.sampling import examples
 

@@ -11,12 +11,12 @@ from springtide.edge.kube import ClusterDump
 from springtide.edge.machine import MachineWallClock
 from springtide.engine.scaledown import ScaleDownOptions
 from springtide.engine.scaleup.inputs import ScaleUpLimits
+from springtide.runtime import virtual_time
 from springtide.wire import published_groups
 from springtide.wire.published_groups import PublishedGroups, decode_groups, encode_groups
 from springtide.wire.source import InputSource
 from tests.support.builders.gpu_clusters import GPU, GPU_MEMORY, node_groups, stored
 from tests.support.builders.scale_down import pod_on_card
-from tests.support.fakes import virtual_time
 from tests.support.fakes.cloud import Pool
 from tests.support.harness.autoscaler import (
     EPOCH_S,

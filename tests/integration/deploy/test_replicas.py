@@ -19,9 +19,9 @@ from springtide.replicas.store.kubernetes import (
     KubernetesStoreConfig,
     KubernetesStoreTiming,
 )
+from springtide.runtime.virtual_time import LoopClock, run
 from tests.support.fakes.kube_api import DirectTransport, KubeApi, ReceivedRequest
 from tests.support.fakes.object_store import ObjectStore
-from tests.support.fakes.virtual_time import LoopClock, run
 from tests.support.harness.deploy_replicas import Permission, granted_permissions
 
 STATUS: Final = ScalingStatus(current=1, expect=2, start_ms=1, end_ms=2, scaling_ms=3, generation=1)

@@ -35,7 +35,7 @@ from springtide.replicas.store import (
     StoreEvent,
     StoreEventHandler,
 )
-from tests.support.fakes.virtual_time import LoopClock
+from springtide.runtime.virtual_time import LoopClock
 
 EPOCH_S: Final = 1_700_000_000.0
 ROOMS: Final = MetricPolicy(

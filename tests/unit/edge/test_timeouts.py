@@ -3,7 +3,7 @@ import asyncio
 import pytest
 
 from springtide.edge.timeouts import SharedTimeout
-from tests.support.fakes import virtual_time
+from springtide.runtime import virtual_time
 
 
 async def expiry(*, after_s, seconds):

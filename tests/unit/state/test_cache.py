@@ -16,6 +16,7 @@ from springtide.edge.cluster import (
     Synced,
 )
 from springtide.edge.machine import MachineClock
+from springtide.runtime import virtual_time
 from springtide.state.cache import REBUILD_AFTER_PODS, ClusterCache
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.informers import ClusterInformers
@@ -24,7 +25,6 @@ from tests.support.builders import profiles
 from tests.support.builders.gpu_clusters import hami_node, stored
 from tests.support.builders.manifests import REQUIRED
 from tests.support.builders.scale_down import decoded, running_pod
-from tests.support.fakes import virtual_time
 from tests.support.fakes.memory_cluster import MemoryCluster
 from tests.support.fakes.object_store import ObjectStore
 

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from tests.support.fakes.virtual_time import VirtualLoop
+from springtide.runtime.virtual_time import VirtualLoop
 
 
 def run_as_test(request, function, marker=None):

@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from springtide.model.device import Device
+from springtide.runtime.virtual_time import LoopClock, run
 from tests.support.fakes.kubernetes.api_objects import FakeNode
 from tests.support.fakes.kubernetes.behavior import (
     ALLOCATES,
@@ -23,7 +24,6 @@ from tests.support.fakes.kubernetes.kubelet_client import MemoryKubeletClient
 from tests.support.fakes.kubernetes.node_worker import NodeTiming
 from tests.support.fakes.memory_cluster import LEASE_RESOURCE, MemoryCluster
 from tests.support.fakes.object_store import Object, ObjectStore
-from tests.support.fakes.virtual_time import LoopClock, run
 
 BEGIN = datetime(2026, 11, 30, 20, tzinfo=UTC)
 NODES, PODS = ("", "nodes"), ("", "pods")

@@ -13,6 +13,7 @@ from springtide.apps.extender import ExtenderClocks, ExtenderServer, ExtenderSet
 from springtide.apps.extender.driver import NodesPassed
 from springtide.edge.cluster import pod_ref
 from springtide.engine.extender import DeviceSchedulerSettings
+from springtide.runtime.virtual_time import LoopClock
 from springtide.wire.extender import BindingArguments, FilterArguments
 from springtide.wire.k8s import DecodeCache, decode_pod
 from tests.support.fakes.kubernetes.behavior import NodeBehavior, PluginBehavior
@@ -23,7 +24,6 @@ from tests.support.fakes.kubernetes.live_fleet import gpu_node
 from tests.support.fakes.kubernetes.node_worker import NodeTiming
 from tests.support.fakes.memory_cluster import MemoryCluster
 from tests.support.fakes.object_store import ObjectStore
-from tests.support.fakes.virtual_time import LoopClock
 from tests.support.harness.extender import PODS, new_scheduler, pod_object
 from tests.support.harness.loopback import CapturedLog
 

@@ -21,9 +21,9 @@ from springtide.apps.simulation.endpoints import ENDPOINTS, FILTER, GET
 from springtide.apps.simulation.settings import AccessPolicy
 from springtide.edge.cluster import ClusterError, ClusterUnreachableError
 from springtide.edge.serving import HttpRequest, HttpResponse, Route
+from springtide.runtime.virtual_time import LoopClock
+from springtide.runtime.virtual_time import run as run_virtually
 from springtide.wire.openapi import Endpoint
-from tests.support.fakes.virtual_time import LoopClock
-from tests.support.fakes.virtual_time import run as run_virtually
 from tests.support.harness.simulation_server import CLIENT, SimulationPki, settings_with, simulator
 from tests.support.harness.simulation_service import A10, body, fitting_nodes, node, pod
 

@@ -25,7 +25,7 @@ from springtide.replicas.model.query_result import (
     Unreachable,
 )
 from springtide.replicas.store import MemoryStore
-from tests.support.fakes.virtual_time import LoopClock
+from springtide.runtime.virtual_time import LoopClock
 from tests.support.harness.members import LoopWallClock
 from tests.support.harness.rooms.executor import SourceKind, VirtualExecutor
 from tests.support.harness.rooms.invariants import (

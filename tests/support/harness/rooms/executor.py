@@ -18,7 +18,7 @@ from springtide.replicas.apps.executor.store_source import StoreSource
 from springtide.replicas.engine.executor import DesiredState, ExecutionRules
 from springtide.replicas.model.execution import InstanceState, MemberInstance, MemberObservation
 from springtide.replicas.store import MemoryStore
-from tests.support.fakes.virtual_time import LoopClock
+from springtide.runtime.virtual_time import LoopClock
 from tests.support.harness.members import LoopWallClock, MemberLog
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from tests.support.fakes.virtual_time import VirtualLoop
+from springtide.runtime.virtual_time import VirtualLoop
 
 OWNER: Final = contextvars.ContextVar("owner", default="")
 """The simulated process of the current context; empty for shared work."""

@@ -13,8 +13,8 @@ from springtide.replicas.store.kubernetes import (
     KubernetesStoreTiming,
 )
 from springtide.replicas.wire.pods import COST
+from springtide.runtime.virtual_time import LoopClock
 from tests.support.fakes.kube_api import DirectTransport
-from tests.support.fakes.virtual_time import LoopClock
 from tests.support.harness.members import LoopWallClock, MemberLog
 
 NAMESPACE: Final = "game"

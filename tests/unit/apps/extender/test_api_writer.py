@@ -22,8 +22,8 @@ from springtide.engine.extender import (
     ReadPod,
 )
 from springtide.model.event import KubeEvent, RecordEvent
+from springtide.runtime import virtual_time
 from springtide.runtime.events import BACKLOG_MAX, WAIT_S
-from tests.support.fakes import virtual_time
 from tests.support.fakes.memory_cluster import MemoryCluster
 from tests.support.fakes.object_store import ObjectStore
 from tests.support.harness.extender import NODES, FakeCluster

@@ -13,11 +13,11 @@ from springtide.apps.profiles.metrics import ProfileCollector
 from springtide.base.taints import Taint
 from springtide.edge.cluster import ApiServerError, ClusterError, ConflictError, ObjectRef
 from springtide.model.event import KubeEvent
+from springtide.runtime.virtual_time import run
 from springtide.state.registry import PlacementPolicies, build_families
 from tests.support.builders.profiles import POOL, document
 from tests.support.fakes.memory_cluster import EVENTS, MemoryCluster
 from tests.support.fakes.object_store import ObjectStore
-from tests.support.fakes.virtual_time import run
 from tests.support.harness.extender import NODES, node_object
 from tests.support.harness.loopback import CapturedLog
 from tests.support.harness.profile_verifier import NOW_S, cards, ready_node

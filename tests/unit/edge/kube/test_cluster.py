@@ -30,12 +30,12 @@ from springtide.edge.cluster import (
 )
 from springtide.edge.kube import InformerTiming, KubeCluster
 from springtide.model.lease import Lease
+from springtide.runtime.virtual_time import LoopClock, run
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.decoders import decode_pod
 from tests.support.fakes.clock import FirstRng
 from tests.support.fakes.kube_api import ApiReply, DirectTransport, KubeApi, ReceivedRequest, status
 from tests.support.fakes.object_store import ApiStatusError, ObjectStore
-from tests.support.fakes.virtual_time import LoopClock, run
 
 POD = pod_ref("t", "p", uid="u", version="7")
 

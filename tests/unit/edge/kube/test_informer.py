@@ -40,11 +40,11 @@ from springtide.edge.kube.informer import (
 )
 from springtide.edge.kube.pagination import RESTARTS_MAX
 from springtide.edge.timeouts import SLACK_S_MAX
+from springtide.runtime.virtual_time import LoopClock, run
 from springtide.wire.k8s.api_resources import ApiResource
 from tests.support.fakes.clock import FirstRng
 from tests.support.fakes.kube_api import ApiReply, DirectTransport, KubeApi, ReceivedRequest, status
 from tests.support.fakes.object_store import ApiStatusError, ObjectStore
-from tests.support.fakes.virtual_time import LoopClock, run
 
 PATH = "/api/v1/pods"
 POD_RESOURCE = ("", "pods")

@@ -21,8 +21,8 @@ from springtide.edge.serving import (
 )
 from springtide.edge.serving.protocol import PEER
 from springtide.edge.serving.responses import CHUNK_BYTES
+from springtide.runtime.virtual_time import run as run_virtually
 from springtide.wire.openapi import Content, Endpoint
-from tests.support.fakes.virtual_time import run as run_virtually
 
 Method = Literal["GET", "POST", "DELETE"]
 

@@ -12,8 +12,8 @@ from springtide.replicas import SpringtideError, start_member
 from springtide.replicas.engine.suggestions import suggest, suggest_truncated
 from springtide.replicas.member.configuration import read_configuration, redact, watch_configuration
 from springtide.replicas.wire.pods import decode_replica_pod
+from springtide.runtime.virtual_time import run
 from tests.support.builders.replica_manifests import configuration, settings
-from tests.support.fakes.virtual_time import run
 from tests.support.harness.members import fleet
 
 URL = "http://127.0.0.1:1"

@@ -17,7 +17,7 @@ from springtide.replicas import (
 from springtide.replicas.engine.phases import RoundPhase
 from springtide.replicas.model.behavior import LEGACY, ControllerMode, ElectionMode
 from springtide.replicas.model.limits import RoundSchedule
-from tests.support.fakes.virtual_time import run
+from springtide.runtime.virtual_time import run
 from tests.support.harness.members import (
     SETTINGS,
     FleetMember,

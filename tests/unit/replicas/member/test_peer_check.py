@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from springtide.replicas.member.peer_check import PeerCheck
 from springtide.replicas.model.member import Member
-from tests.support.fakes.virtual_time import run
+from springtide.runtime.virtual_time import run
 
 MEMBERS = tuple(Member(id=0, name=f"chat-{ordinal}", is_target=True) for ordinal in range(3))
 

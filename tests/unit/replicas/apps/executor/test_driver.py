@@ -19,7 +19,7 @@ from springtide.replicas.executors import (
     ObservationError,
 )
 from springtide.replicas.model.execution import MemberInstance, MemberObservation, ScaleRequest
-from tests.support.fakes.virtual_time import LoopClock, run
+from springtide.runtime.virtual_time import LoopClock, run
 from tests.support.harness.loopback import CapturedLog
 
 FOREVER_S = 10_000.0

@@ -7,7 +7,7 @@ import pytest
 
 from springtide.replicas.apps.executor.store_source import StoreSource
 from springtide.replicas.store import MemoryStore
-from tests.support.fakes.virtual_time import LoopClock
+from springtide.runtime.virtual_time import LoopClock
 from tests.support.harness.members import (
     LoopWallClock,
     MemberFleet,

@@ -15,9 +15,9 @@ from springtide.replicas.store.kubernetes import (
     KubernetesStoreConfig,
     KubernetesStoreTiming,
 )
+from springtide.runtime.virtual_time import LoopClock, run
 from tests.support.fakes.kube_api import ApiReply, DirectTransport, KubeApi, ReceivedRequest, status
 from tests.support.fakes.object_store import ApiStatusError, Object, ObjectStore
-from tests.support.fakes.virtual_time import LoopClock, run
 
 T = TypeVar("T", bound=StoreEvent)
 

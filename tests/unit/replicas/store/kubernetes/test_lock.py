@@ -20,8 +20,8 @@ from springtide.replicas.store import (
     StoreUnreachableError,
 )
 from springtide.replicas.store.kubernetes import KubernetesStore, KubernetesStoreTiming
+from springtide.runtime.virtual_time import LoopClock
 from tests.support.fakes.kube_api import DirectTransport
-from tests.support.fakes.virtual_time import LoopClock
 from tests.unit.replicas.store.kubernetes.harness import (
     CONFIG,
     LEADER,

@@ -10,9 +10,9 @@ from springtide.edge.machine import SeededRng
 from springtide.replicas.model.values import VALUE_BYTES_MAX, ValueFolder, ValueKey
 from springtide.replicas.store import StoreDeniedError, StoreLimitError
 from springtide.replicas.store.kubernetes.values import MAP_BYTES_MAX, ValuesMap, check_owned
+from springtide.runtime.virtual_time import LoopClock
 from tests.support.fakes.kube_api import DirectTransport, KubeApi
 from tests.support.fakes.object_store import ObjectStore
-from tests.support.fakes.virtual_time import LoopClock
 
 pytestmark = pytest.mark.virtual_time
 
