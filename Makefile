@@ -62,7 +62,7 @@ $(INSTALLED): $(LOCKED) pyproject.toml
 	@touch $@
 
 .PHONY: demo
-demo: $(INSTALLED) ## Install the runtime dependencies and show the reports on an example cluster
+demo: $(INSTALLED) ## Install the runtime dependencies and take the tour, without a cluster
 	@$(BIN)/springtide demo $(ARGS)
 
 .PHONY: test

@@ -1,4 +1,4 @@
-"""Springtide: why GPU jobs on Kubernetes wait, and which GPUs are wasted.
+"""Springtide lets a GPU or NPU cluster on Kubernetes follow its load.
 
 Decisions are pure functions over immutable records; files, clocks and sockets are injected. The
 import contracts in `pyproject.toml` enforce the layers.

@@ -1,4 +1,4 @@
-"""`springtide demo`: runs the reports on an example cluster that ships with the package."""
+"""`springtide demo`: runs the three systems and the reports on examples that ship with the package."""
 
 from contextlib import suppress
 from typing import Final
@@ -23,52 +23,54 @@ EXAMPLES: Final = {
     "npu-modules": "Ascend NPU slices and chip pairs",
 }
 _LIST: Final = "\n".join(f"  {name:<17}{text}" for name, text in EXAMPLES.items())
+SYSTEMS: Final = ("scale-up", "return", "replicas")
 
-CLUSTER: Final = "ml-platform"
-_STUCK_JOB: Final = ("-n", "serving-prod", "deploy/qwen-72b-instruct")
+HELP: Final = f"""Try Springtide on simulated clusters. Needs no cluster and no files.
 
-HELP: Final = f"""Try Springtide on a packaged example cluster. Needs no cluster and no files.
+Without NAME, take a short tour: three problems, each without and with Springtide, and one answer of why.
 
-Without NAME, show the waiting jobs, why one of them waits, and the wasted GPUs. 'springtide demo ui' serves the
-same cluster as a page for your browser. Any other NAME runs plan on a smaller example:
+\b
+  scale-up         add the right nodes for pods that share GPUs
+  return           return an evicted training job to its nodes
+  replicas         scale a service down without losing its sessions
+  reports          the waiting jobs, why one waits, and the wasted GPUs
+  ui               the same cluster, as a page for your browser
+
+Any other NAME runs plan on a small example:
 
 \b
 {_LIST}
 
 Exit codes: 0 the example ran, 2 invalid usage.
 """
+_NAMES: Final = (*SYSTEMS, "reports", "ui", *EXAMPLES)
 
 
-@click.command("demo", cls=SectionedCommand, help=HELP, short_help="Try it on an example cluster.")
-@click.argument("name", type=SuggestingChoice(("ui", *EXAMPLES)), required=False, metavar="[NAME]")
+@click.command("demo", cls=SectionedCommand, help=HELP, short_help="Try it without a cluster.")
+@click.argument("name", type=SuggestingChoice(_NAMES), required=False, metavar="[NAME]")
 @click.pass_context
 def demo(ctx: click.Context, *, name: str | None) -> None:
-    """Print each command line, then run it."""
-    if name is None:
-        _run(ctx, why, "-f", _path(CLUSTER))
+    # `springtide --help` loads this module, and must not load the demos.
+    from springtide.cli.tour.examples import CLUSTER, JOB, NAMESPACE, example_path  # noqa: PLC0415
+
+    if name is None or name in SYSTEMS:
+        from springtide.cli.tour.run import print_demo  # noqa: PLC0415
+
+        print_demo(name)
+    elif name == "reports":
+        _run(ctx, why, "-f", example_path(CLUSTER))
         click.echo()
-        _run(ctx, why, *_STUCK_JOB, "-f", _path(CLUSTER))
+        _run(ctx, why, "-n", NAMESPACE, JOB, "-f", example_path(CLUSTER))
         click.echo()
-        _run(ctx, usage, _path(CLUSTER))
+        _run(ctx, usage, example_path(CLUSTER))
     elif name == "ui":
-        _run(ctx, ui, _path(CLUSTER))
+        _run(ctx, ui, example_path(CLUSTER))
     else:
-        _run(ctx, plan, _path(name))
-
-
-def _path(example: str) -> str:
-    from pathlib import Path  # noqa: PLC0415 - not needed at start-up
-
-    package = Path(__file__).parent.parent
-    # An editable installation has the examples at the root of the checkout.
-    root = package if (package / "examples").is_dir() else package.parent.parent
-    path = root / "examples" / example
-    with suppress(ValueError):
-        path = path.relative_to(Path.cwd())
-    return str(path)
+        _run(ctx, plan, example_path(name))
 
 
 def _run(ctx: click.Context, command: click.Command, *arguments: str) -> None:
+    """Print a command line, then run it."""
     import shlex  # noqa: PLC0415 - not needed at start-up
 
     click.echo(f"$ springtide {command.name} {shlex.join(arguments)}", err=True)

@@ -53,8 +53,8 @@ _COMMAND_MODULES: Final = {
     commands=LazyCommands(_COMMAND_MODULES),
     command_sections={
         "Reports": "why usage ui plan headroom consolidate",
-        "Setup and troubleshooting": "demo doctor groups profile snapshot",
         "Components": "autoscaler extender gang replicas",
+        "Setup and troubleshooting": "demo doctor groups profile snapshot",
         "Policy evaluation": "replay bench",
         "Shell": "completion version",
     },
@@ -65,15 +65,17 @@ _COMMAND_MODULES: Final = {
 @click.version_option(__version__, message="springtide %(version)s")
 @click.pass_context
 def springtide(ctx: click.Context) -> None:
-    """Tell why a GPU job on Kubernetes is waiting, and when it will start. Find the GPUs that you pay
-    for and that do no work.
+    """Springtide lets a GPU or NPU cluster on Kubernetes follow its load. It adds the right nodes for
+    pods that share cards (autoscaler, extender), returns evicted training jobs to their nodes (gang),
+    and scales services down without losing their sessions (replicas).
 
-    The reports read your current cluster, as kubectl does, and change nothing.
+    Start with the demo and the reports. The reports read your current cluster, as kubectl does, and
+    change nothing.
 
     \b
+      springtide demo     # see all three work, without a cluster
       springtide why      # which jobs wait, and why?
       springtide usage    # which GPUs are wasted?
-      springtide demo     # try it without a cluster
     """
     # BLAS is unused, and its thread pool is slow to start. `replicas` runs the user's programs,
     # which must not inherit the setting.

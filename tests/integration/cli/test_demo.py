@@ -12,8 +12,9 @@ import httpx2
 import pytest
 from hatchling.builders.wheel import WheelBuilder
 
-from springtide.cli.demo import CLUSTER, EXAMPLES
+from springtide.cli.demo import EXAMPLES
 from springtide.cli.main import run
+from springtide.cli.tour.examples import CLUSTER
 
 
 @pytest.mark.exhaustive
@@ -25,8 +26,8 @@ def test_every_example_runs_from_any_directory(name, tmp_path, monkeypatch, caps
     assert re.match(r"\d+ pods? (is pending|are pending|wait:)", capsys.readouterr().out)
 
 
-def test_the_demo_shows_the_waiting_jobs_one_diagnosis_and_the_waste(capsys):
-    assert run(["demo"]) == 0
+def test_the_reports_show_the_waiting_jobs_one_diagnosis_and_the_waste(capsys):
+    assert run(["demo", "reports"]) == 0
 
     output = capsys.readouterr().out
     assert output.startswith("3 jobs wait for 22 GPUs.")
@@ -38,7 +39,7 @@ def test_the_demo_shows_the_waiting_jobs_one_diagnosis_and_the_waste(capsys):
 @pytest.mark.exhaustive
 def test_the_command_that_the_demo_suggests_reads_the_example(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    run(["demo"])
+    run(["demo", "reports"])
     suggested = re.search(r"name a job:\n  springtide (.*)", capsys.readouterr().out)[1]
 
     assert run(shlex.split(suggested)) == 1
@@ -66,18 +67,21 @@ def test_the_wheel_contains_the_examples(tmp_path):
     with zipfile.ZipFile(wheel) as archive:
         archive.extractall(tmp_path)
 
-    result = subprocess.run(
-        [sys.executable, "-m", "springtide", "demo"],
-        cwd=tmp_path,
-        env={**os.environ, "PYTHONPATH": str(tmp_path)},
-        capture_output=True,
-        text=True,
-        check=True,
-    )
+    def demo(*name):
+        return subprocess.run(
+            [sys.executable, "-m", "springtide", "demo", *name],
+            cwd=tmp_path,
+            env={**os.environ, "PYTHONPATH": str(tmp_path), "PATH": ""},
+            capture_output=True,
+            text=True,
+            check=True,
+        )
 
-    assert {path.name for path in (tmp_path / "springtide/examples").iterdir()} == {
-        CLUSTER,
-        *EXAMPLES,
-    }
-    assert result.stderr.startswith("$ springtide why -f springtide/examples/ml-platform\n")
-    assert "3 jobs wait" in result.stdout
+    reports, tour = demo("reports"), demo()
+
+    packaged = {path.name for path in (tmp_path / "springtide/examples").iterdir()}
+    assert packaged == {CLUSTER, *EXAMPLES, "shared-cards", "one-gang", "tidal"}
+    assert reports.stderr.startswith("$ springtide why -f springtide/examples/ml-platform\n")
+    assert "3 jobs wait" in reports.stdout
+    assert tour.stdout.count("WITH SPRINGTIDE") == 3
+    assert tour.stderr == ""

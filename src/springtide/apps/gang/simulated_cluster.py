@@ -5,10 +5,11 @@ nothing changes. Pulls, and so the times at which pods run, are exact to the sec
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Container, Sequence
+from collections.abc import Callable, Container, Sequence
 from math import inf
 from typing import Final
 
+import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.gang.images import ImageCaches
@@ -38,6 +39,17 @@ SEEDS: Final = 1 << 62
 _CYCLES_PER_STEP_MAX: Final = 20
 
 
+class Restart(msgspec.Struct, frozen=True, kw_only=True):
+    """A rank that ran before is bound again, `at_s` after the simulation began."""
+
+    is_baseline: bool
+    kind: str
+    rank: int
+    at_s: int
+    has_returned: bool
+    has_pulled: bool
+
+
 class SimulatedCluster:
     """`fixed` has the objects and the bound pods that no workload controls. `rng` draws uids."""
 
@@ -48,6 +60,8 @@ class SimulatedCluster:
         workloads: Sequence[Service | Training],
         images: ImageCaches,
         rng: Rng,
+        *,
+        on_restart: Callable[[Restart], None] | None,
     ) -> None:
         groups = [workload.job.group for workload in workloads]
         kept = tuple(group for group in fixed.pod_groups if group not in groups)
@@ -57,6 +71,7 @@ class SimulatedCluster:
         self._workloads = workloads
         self._images = images
         self._rng = rng
+        self._on_restart = on_restart
         self._sources = {pod.key: workload for workload in workloads for pod in workload.pods}
         self._policies = {workload.job.key: policy_name(workload.job) for workload in workloads}
         self._cache = ClusterCache(self._objects, PlacementPolicies(), with_preferences=True)
@@ -246,7 +261,7 @@ class SimulatedCluster:
             self._running_s[assignment.task.pod.uid] = last_s if job.minimum > 1 else at_s
             if assignment.task.count:
                 self._count_start(assignment, round(at_s - now_s), now_s)
-                self._count_return(assignment, round(at_s - now_s), occupied, free)
+                self._count_return(assignment, round(at_s - now_s), now_s, occupied, free)
         if self._config.min_run_s:
             self._timeouts_s.add(now_s + self._config.min_run_s)
 
@@ -269,7 +284,12 @@ class SimulatedCluster:
             self._count(pod, cold_starts_without_wait=pulls and pod.key not in self._waited)
 
     def _count_return(
-        self, assignment: Assignment, pull_s: int, occupied: Container[str], free: dict[str, int]
+        self,
+        assignment: Assignment,
+        pull_s: int,
+        now_s: int,
+        occupied: Container[str],
+        free: dict[str, int],
     ) -> None:
         """Count a rank that ran before, and take what it needs from its previous node in `free`."""
         task, pod, node = assignment.task, assignment.task.pod, assignment.node
@@ -282,6 +302,16 @@ class SimulatedCluster:
             self._count(pod, occupied=previous != node and previous in occupied)
             self._count(pod, node_free=previous == node or free[previous] >= task.count)
             free[previous] -= task.count
+            if self._on_restart:
+                restart = Restart(
+                    is_baseline=not self._config.prefer_previous_node,
+                    kind=workload.kind,
+                    rank=task.rank,
+                    at_s=now_s - START_S,
+                    has_returned=previous == node,
+                    has_pulled=pull_s > 0,
+                )
+                self._on_restart(restart)
         self._last_node[rank] = node
 
     def _pre_pull(self, now_s: float, until_s: float) -> None:

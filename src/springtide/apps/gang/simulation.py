@@ -1,7 +1,7 @@
 """Runs the gang scheduler against changing demand, with and without return to previous nodes."""
 
 import math
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from springtide.apps.gang.demand import background_demand
 from springtide.apps.gang.images import GC_LOW, ImageCaches
 from springtide.apps.gang.report import NEVER_STARTED, GangSimulationReport, RunComparison
-from springtide.apps.gang.simulated_cluster import BACKGROUND, SEEDS, SimulatedCluster
+from springtide.apps.gang.simulated_cluster import BACKGROUND, SEEDS, Restart, SimulatedCluster
 from springtide.apps.gang.workloads import (
     DAY_HOURS,
     HOUR_S,
@@ -64,7 +64,10 @@ class SimulationOptions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def simulate(
-    decoded: DecodedInput, options: SimulationOptions, progress: ProgressReporter
+    decoded: DecodedInput,
+    options: SimulationOptions,
+    progress: ProgressReporter,
+    on_restart: Callable[[Restart], None] | None = None,
 ) -> GangSimulationReport:
     """Return the comparison, or raise `InvalidInputError`. Every accelerator job starts pending."""
     _check_peaks(decoded)
@@ -90,6 +93,7 @@ def simulate(
             jobs,
             ImageCaches(fixed.nodes, disks, sizes, bytes_per_s),
             options,
+            on_restart=on_restart,
         )
         for prefers in (True, False)
     ]
@@ -155,6 +159,8 @@ def _cluster(
     jobs: Sequence[Job],
     images: ImageCaches,
     options: SimulationOptions,
+    *,
+    on_restart: Callable[[Restart], None] | None,
 ) -> SimulatedCluster:
     rng = SeededRng(~options.seed)
     # Each workload draws on its own, so that both runs get the same days and the same jobs.
@@ -172,7 +178,7 @@ def _cluster(
         )
         for job in jobs
     ]
-    return SimulatedCluster(fixed, config, workloads, images, rng)
+    return SimulatedCluster(fixed, config, workloads, images, rng, on_restart=on_restart)
 
 
 def _check_peaks(decoded: DecodedInput) -> None:

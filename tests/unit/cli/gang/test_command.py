@@ -17,7 +17,7 @@ from tests.support.harness.topology_cluster import TopologyCluster, super_pods
 
 EXAMPLES = Path(__file__).parents[4] / "examples"
 POOLS = Path(__file__).with_name("pools")
-ONE_GANG = Path(__file__).parents[4] / "bench/workloads/one-gang.yaml"
+ONE_GANG = Path(__file__).parents[4] / "examples/one-gang/cluster.yaml"
 SAME_DAYS = "--variation=0", "--job-time=0s"
 
 

@@ -1,0 +1,54 @@
+"""What the demo of one system says, and its layout."""
+
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from springtide.cli.output.layout import INDENT, TableStyle, headline, paragraph, table
+
+SIDES: Final = ("WITHOUT SPRINGTIDE", "WITH SPRINGTIDE")
+
+
+class Chapter(msgspec.Struct, frozen=True, kw_only=True):
+    """`outcome` has rows of a label and the two `SIDES`. `limit` keeps them from promising too much.
+
+    The tour shows the fields up to `limit`. Each of the `details` is a block of finished lines.
+    """
+
+    title: str
+    problem: str
+    outcome: Sequence[tuple[str, str, str]]
+    limit: str
+    details: Sequence[list[str]]
+    simulated: str
+    next_step: str
+    command: str = ""
+
+
+def in_short(chapter: Chapter, title: str, style: TableStyle) -> list[list[str]]:
+    """Return the blocks of lines that the tour shows."""
+    return [
+        [*headline(title, style, colour="cyan"), *paragraph(chapter.problem, width=style.width)],
+        indented_table(("", *SIDES), chapter.outcome, style),
+        paragraph(chapter.limit, width=style.width),
+    ]
+
+
+def in_full(chapter: Chapter, style: TableStyle) -> list[list[str]]:
+    next_step = paragraph(f"On your cluster: {chapter.next_step}", width=style.width)
+    if chapter.command:
+        next_step.append(INDENT + chapter.command)
+    return [
+        *in_short(chapter, chapter.title, style),
+        *chapter.details,
+        paragraph(f"Simulated: {chapter.simulated}", width=style.width),
+        next_step,
+    ]
+
+
+def indented_table(
+    headers: Sequence[str], rows: Sequence[Sequence[str]], style: TableStyle
+) -> list[str]:
+    width = style.width and style.width - len(INDENT)
+    return [INDENT + line for line in table(headers, rows, width=width, is_comparison=True)]

@@ -1,0 +1,20 @@
+"""Finds the examples that ship with the package."""
+
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+CLUSTER: Final = "ml-platform"
+NAMESPACE: Final = "serving-prod"
+JOB: Final = "deploy/qwen-72b-instruct"
+"""A job that waits in that cluster."""
+
+
+def example_path(example: str) -> str:
+    package = Path(__file__).parents[2]
+    # An editable installation has the examples at the root of the checkout.
+    root = package if (package / "examples").is_dir() else package.parent.parent
+    path = root / "examples" / example
+    with suppress(ValueError):
+        path = path.relative_to(Path.cwd())
+    return str(path)
