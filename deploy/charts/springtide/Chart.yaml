@@ -1,6 +1,6 @@
 apiVersion: v2
 name: springtide
-description: Device sharing, gang scheduling and autoscaling for GPU and NPU clusters on Kubernetes
+description: Lets a GPU or NPU cluster on Kubernetes follow its load. Adds the right nodes for pods that share cards, returns evicted training jobs to their nodes, and scales services down without losing their sessions.
 type: application
 version: 0.4.0
 appVersion: 0.4.0
