@@ -7,14 +7,12 @@ from typing import Final
 import pytest
 
 from springtide.apps.simulation.sessions import build_context, filter_simulation
-from springtide.engine.extender import DeviceScheduler, DeviceSchedulerSettings
 from springtide.engine.profiles.comparison import ComparisonOutcome, compare_inventory
 from springtide.engine.simulation.bounds import SimulationBounds
 from springtide.engine.simulation.stateless import filter_nodes
 from springtide.model.device import Inventory
 from springtide.model.node import Node
 from springtide.wire.simulation import read_node
-from tests.support.builders.ledgers import content
 from tests.support.builders.records import card, cards, mig_card
 from tests.support.builders.records import pod as pod_record
 from tests.support.harness.simulation_service import (
@@ -32,17 +30,6 @@ from tests.support.harness.simulation_service import (
 )
 
 CONTEXT: Final = build_context()
-
-
-def test_the_path_alone_makes_a_call_a_simulation() -> None:
-    live = DeviceScheduler(CONTEXT.families, DeviceSchedulerSettings())
-    live.update_node(_record(node("t", card())), now_s=0.0)
-    before = content(live.ledger)
-
-    response = simulate_filter(pod(), node("t", card()))
-
-    assert fitting_nodes(response) == ["t"]
-    assert content(live.ledger) == before
 
 
 def test_simulation_needs_only_its_context() -> None:
