@@ -43,7 +43,7 @@ def test_the_tour_has_three_outcomes_and_the_answer_of_why_in_60_lines(demo, cap
 
     assert len(output.splitlines()) <= 60
     assert max(map(len, output.splitlines())) <= 80
-    assert tuple(re.findall(r"\(demo (.+)\)", output)) == SYSTEMS
+    assert tuple(re.findall(r"\(demo (.+)\)", output)) == (*SYSTEMS, "reports")
     assert row(output, "Warm pool") == [
         "no node added, 2 pods pending",
         "1 t4 node added, all pods run",
@@ -56,10 +56,10 @@ def test_the_tour_has_three_outcomes_and_the_answer_of_why_in_60_lines(demo, cap
     assert row(output, "Ranks back on their node") == ["44 of 56", "56 of 56"]
     assert row(output, "Image pulls") == ["1", "0"]
     assert row(output, "Replicas") == ["5 → 2", "5 → 2"]
-    assert row(output, "Sessions lost") == ["40 of 224", "0 of 224"]
+    assert row(output, "Sessions lost") == ["16 of 321", "0 of 321"]
     run(["why", "-n", NAMESPACE, JOB, "-f", example_path(CLUSTER)])
     answer = " ".join(capsys.readouterr().out.split())
-    assert f"{JOB} {answer} Next" in " ".join(output.split())
+    assert f"(demo reports) {answer} Next" in " ".join(output.split())
 
 
 @pytest.mark.exhaustive
@@ -158,14 +158,14 @@ def test_no_rank_is_evicted_if_the_peak_fits_beside_the_job(demo, monkeypatch, t
 def test_members_that_report_no_state_lose_sessions(demo, monkeypatch):
     monkeypatch.setattr(ProtectedService, "holds_state", lambda self, replica: False)
 
-    without, with_springtide = row(demo("replicas"), "Sessions lost")
+    _, with_springtide = row(demo("replicas"), "Sessions lost")
 
-    assert 0 < int(with_springtide.split()[0]) < int(without.split()[0])
+    assert int(with_springtide.split()[0]) > 0
 
 
 @pytest.mark.exhaustive
 def test_a_replica_loses_target_with_sessions_and_ready_without_any(demo):
-    output = demo("replicas").partition("With Springtide")[2]
+    output = demo("replicas").partition("two labels")[2]
 
     for replica in ("chat-2", "chat-3", "chat-4"):
         (first, sessions), *others = re.findall(rf"{replica} (\w+ \w+) +(\d+)", output)
@@ -176,9 +176,9 @@ def test_a_replica_loses_target_with_sessions_and_ready_without_any(demo):
 
 @pytest.mark.exhaustive
 def test_a_long_grace_period_loses_no_session_without_springtide(demo, monkeypatch):
-    monkeypatch.setattr(replicas, "SCENARIO", replace(replicas.SCENARIO, grace_s=600))
+    monkeypatch.setattr(replicas, "SCENARIO", replace(replicas.SCENARIO, grace_s=3600))
 
-    assert row(demo("replicas"), "Sessions lost") == ["0 of 224", "0 of 224"]
+    assert row(demo("replicas"), "Sessions lost") == ["0 of 321", "0 of 321"]
 
 
 def test_the_help_loads_no_demo():

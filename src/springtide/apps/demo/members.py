@@ -6,6 +6,7 @@ from functools import partial
 from typing import Final
 
 from springtide.apps.demo.sessions import SERVICE, PlainService, Replica, SessionScenario
+from springtide.replicas.apps.manifests.options import ScaleDownBehavior
 from springtide.replicas.engine.queries import AGE_ROW, COUNT_ROW, ROW_LABEL, VALUE_ROW
 from springtide.replicas.member.context import Identity
 from springtide.replicas.member.controller import ReplicaController
@@ -30,6 +31,9 @@ _START_S_MAX: Final = 600
 
 class ProtectedService(PlainService):
     """The HPA scales on what the members export, and only Target members get new sessions."""
+
+    hpa_window_s = ScaleDownBehavior().window_s
+    """As in the HPA that `replicas manifest` writes. The members have their own delays."""
 
     def __init__(self, scenario: SessionScenario) -> None:
         super().__init__(scenario)

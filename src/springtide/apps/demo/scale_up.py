@@ -60,7 +60,10 @@ def compare_scale_ups(decoded: DecodedInput) -> ScaleUpComparison:
 
 
 def _by_totals(plan: ScaleUpPlan, stock: StockAutoscalers, unschedulable: int) -> ScaleUpOutcome:
-    """Return the part of a plan that a stock autoscaler carries out, by the rule that `why` uses."""
+    """Return the part of a plan that a stock autoscaler carries out, by the rule that `why` uses.
+
+    That favours the stock autoscaler, which here never buys a node of the wrong group.
+    """
     apparent_room = stock.apparent_room(plan)
     no_events = Timeline((), now_s=0)
     added = Counter[str]()

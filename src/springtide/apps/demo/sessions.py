@@ -5,35 +5,34 @@ run beside it.
 """
 
 import asyncio
+import math
+import random
 from collections import deque
 from decimal import Decimal
 from typing import Final
 
 import msgspec
 
-from springtide.edge.machine import SeededRng
 from springtide.replicas.apps.manifests.hpa import PERIOD_S
-from springtide.replicas.apps.manifests.options import ScaleDownBehavior
 from springtide.replicas.engine.suggestions import suggest
 
 SERVICE: Final = "chat"
-_RECOMMENDATIONS: Final = ScaleDownBehavior().window_s // PERIOD_S + 1
-"""So many of the HPA's recommendations fall into its stabilization window."""
+_PEAK_S: Final = 3600
 
 
 class SessionScenario(msgspec.Struct, frozen=True, kw_only=True):
     """Sessions arrive every `busy_interval_s` until the run begins, and then every `quiet_interval_s`.
 
-    Each lasts for a random time of up to `session_s_max`. `grace_s` is Kubernetes' default.
+    Their lengths are exponential, so a few are very long. `grace_s` is Kubernetes' default.
     """
 
-    busy_interval_s: int = 3
-    quiet_interval_s: int = 10
-    session_s_max: int = 600
-    sessions_per_replica: int = 25
+    busy_interval_s: int = 2
+    quiet_interval_s: int = 8
+    session_mean_s: int = 180
+    sessions_per_replica: int = 20
     replicas_min: int = 2
     grace_s: int = 30
-    run_s: int = 1200
+    run_s: int = 1800
 
 
 class ReplicaEvent(msgspec.Struct, frozen=True, kw_only=True):
@@ -71,10 +70,13 @@ class Replica(msgspec.Struct, kw_only=True):
 class PlainService:
     """The HPA scales on the open sessions, and a deleted pod serves its own until it is killed."""
 
+    hpa_window_s = 300
+    """The HPA's stabilization window for a scale-down. This is Kubernetes' default."""
+
     def __init__(self, scenario: SessionScenario) -> None:
         self.scenario = scenario
         self.replicas: list[Replica] = []
-        self._rng = SeededRng(0)
+        self._rng = random.Random(0)  # noqa: S311 - every run gets the same users
         self._now_s = 0
         self._sessions = 0
         self._lost = 0
@@ -84,7 +86,7 @@ class PlainService:
         self._begin_at_peak()
         await self.start()
         count = replicas_before = len(self.replicas)
-        recommendations = deque([count], maxlen=_RECOMMENDATIONS)
+        recommendations = deque([count], maxlen=self.hpa_window_s // PERIOD_S + 1)
         replica_seconds = 0
         while self._now_s < self.scenario.run_s:
             await asyncio.sleep(1)
@@ -139,10 +141,10 @@ class PlainService:
         return max(count, self.scenario.replicas_min)
 
     def _draw_end_s(self, start_s: int) -> int:
-        return start_s + 1 + self._rng.choice_index(self.scenario.session_s_max)
+        return start_s + math.ceil(self._rng.expovariate(1 / self.scenario.session_mean_s))
 
     def _begin_at_peak(self) -> None:
-        starts_s = range(-self.scenario.session_s_max, 0, self.scenario.busy_interval_s)
+        starts_s = range(-_PEAK_S, 0, self.scenario.busy_interval_s)
         ends_s = [end_s for end_s in map(self._draw_end_s, starts_s) if end_s > 0]
         count = self._count_for(len(ends_s))
         for ordinal in range(count):

@@ -13,28 +13,29 @@ from springtide.runtime import virtual_time
 from springtide.state.reporting.reporter import Reporter
 
 SCENARIO: Final = SessionScenario()
+_LONG_GRACE_S: Final = 600
 
 
 def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
     reporter.progress.begin("Running the replicas")
     plain = virtual_time.run(PlainService(SCENARIO).run())
-    patient = virtual_time.run(
-        PlainService(replace(SCENARIO, grace_s=SCENARIO.session_s_max)).run()
-    )
+    patient = virtual_time.run(PlainService(replace(SCENARIO, grace_s=_LONG_GRACE_S)).run())
     ours = virtual_time.run(ProtectedService(SCENARIO).run())
-    longest = format_age(SCENARIO.session_s_max)
     without = (
-        f"Sessions last up to {longest}. Without Springtide, the HorizontalPodAutoscaler (HPA) "
-        f"deletes a replica as the load falls, and it is killed {format_age(SCENARIO.grace_s)} later:"
+        f"Sessions last {format_age(SCENARIO.session_mean_s)} on average, and have no limit. By "
+        f"default, the HorizontalPodAutoscaler (HPA) waits {format_age(PlainService.hpa_window_s)} "
+        "after the load has fallen, and then deletes a replica whatever it holds:"
     )
     with_us = (
-        "With Springtide, a replica first loses Target, and gets no new session. It stays Ready "
-        "until its last session has ended, and only then can the HPA delete it:"
+        "Springtide gives each replica two labels. Without Target, it gets no new session. It keeps "
+        "Ready until its last session has ended, and only then can the HPA delete it. A "
+        "StatefulSet shrinks from its highest number, so a long session there keeps the others too:"
     )
     alternative = (
-        f"With a grace period of {longest}, the HPA alone loses {pluralize(patient.lost, 'session')}, "
-        f"and uses {_minutes(patient)} replica minutes. Springtide is for sessions without such a "
-        "bound, and lets a draining replica serve again when the load returns."
+        f"With a grace period of {format_age(_LONG_GRACE_S)}, the HPA alone loses "
+        f"{pluralize(patient.lost, 'session')}, and uses {_minutes(patient)} replica minutes. "
+        "Springtide needs no such limit, and lets a draining replica serve again when the load "
+        "returns."
     )
     return Chapter(
         title="Scale a service down without losing its sessions",
@@ -54,8 +55,8 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
             paragraph(alternative, width=style.width),
         ],
         simulated=f"{format_age(SCENARIO.run_s)} on a faster clock, with the users, the "
-        "StatefulSet, the HPA, Prometheus and the store. Each replica runs a real member, which is "
-        "the code of Springtide's sidecar and library.",
+        "StatefulSet, the HPA and Prometheus. Each replica runs the real code of Springtide's "
+        "sidecar and library, and they coordinate in memory instead of through Kubernetes.",
         next_step='the guide "Scale an inference server" (docs/guides/replicas-inference.md) adds '
         "the sidecar to an unmodified server.",
     )

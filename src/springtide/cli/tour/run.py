@@ -26,13 +26,14 @@ _CHAPTERS: Final = {
 }
 _INTRODUCTION: Final = (
     "Springtide lets a GPU or NPU cluster on Kubernetes follow its load. Its own code computes "
-    "all that follows. The clusters, their users and the clock are simulated."
+    "all that follows. Kubernetes, its autoscalers and time are simulated."
 )
-_NEXT: Final = (
-    "springtide demo scale-up  # or return, or replicas: in full, with its guide",
-    "springtide demo reports   # or ui: the example's waiting jobs and wasted GPUs",
-    "springtide why            # on your cluster: which jobs wait, and why?",
-    "springtide usage          # on your cluster: which GPUs are wasted?",
+_WHY: Final = "When a job waits, `springtide why` says why and what helps (demo reports)"
+_NEXT: Final = "Next. These only read, and need nothing installed in a cluster:"
+_COMMANDS: Final = (
+    "springtide demo NAME  # one of the demos above, in full",
+    "springtide why        # which of your jobs wait, and why?",
+    "springtide usage      # which of your GPUs are wasted?",
 )
 
 
@@ -52,19 +53,8 @@ def _tour(style: TableStyle) -> Iterator[list[str]]:
     for number, name in enumerate(_CHAPTERS, start=1):
         chapter = _chapter(name, style)
         yield from in_short(chapter, f"{number}. {chapter.title} (demo {name})", style)
-    yield [
-        *headline(
-            "And when a job waits, ask why. This is an example cluster:", style, colour="cyan"
-        ),
-        f"$ springtide why -n {NAMESPACE} {JOB}",
-        *_why(style),
-    ]
-    yield [
-        *headline(
-            "Next. These only read, and need nothing installed in a cluster:", style, colour="cyan"
-        ),
-        *(INDENT + line for line in _NEXT),
-    ]
+    yield [*headline(_WHY, style, colour="cyan"), *_why(style)]
+    yield [*headline(_NEXT, style, colour="cyan"), *(INDENT + line for line in _COMMANDS)]
 
 
 def _chapter(name: str, style: TableStyle) -> Chapter:

@@ -31,8 +31,10 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
         outcome=outcome,
         limit="These cards are shared through HAMi. Pods on whole GPUs need no such help.",
         details=details,
-        simulated="the cluster, and the stock autoscaler, by the rule with which `springtide why` "
-        "predicts it. The planner is the one that Springtide's autoscaler runs.",
+        simulated="the cluster. The planner is the one that Springtide's autoscaler runs. The stock "
+        "autoscaler is a model, which `springtide why` also uses. By default, it expects no GPU "
+        "memory in an empty pool. If you declare the totals, it can add nodes, but t4 then seems "
+        "to fit too.",
         next_step='the guide "Autoscale HAMi" (docs/guides/autoscale-hami.md) adds Springtide '
         "beside your autoscaler. This command only reads, and shows the nodes that your pending "
         "pods need:",
