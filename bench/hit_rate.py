@@ -145,8 +145,8 @@ def _pulls(counts: Counts, run: str) -> int:
 
 def _files(name: str) -> list[Path]:
     """Return the files of a workload, without the recommended settings."""
-    if name == "tidal":
-        return [path for path in sorted(TIDAL.glob("*.yaml")) if path not in SETTINGS]
+    if (example := TIDAL.with_name(name)).is_dir():
+        return [path for path in sorted(example.glob("*.yaml")) if path not in SETTINGS]
     return [ROOT / f"workloads/{name}.yaml"]
 
 

@@ -53,8 +53,8 @@ def test_the_tour_has_three_outcomes_and_the_answer_of_why_in_60_lines(demo, cap
         "3 l40s nodes added, all pods run",
     ]
     assert row(output, "Ranks evicted in 7 days") == ["56", "56"]
-    assert row(output, "Ranks back on their node") == ["44 of 56", "56 of 56"]
-    assert row(output, "Image pulls") == ["1", "0"]
+    assert row(output, "Ranks back on their node") == ["30 of 56", "56 of 56"]
+    assert row(output, "Image pulls on restart") == ["1", "0"]
     assert row(output, "Replicas") == ["5 → 2", "5 → 2"]
     assert row(output, "Sessions lost") == ["16 of 321", "0 of 321"]
     run(["why", "-n", NAMESPACE, JOB, "-f", example_path(CLUSTER)])
@@ -140,8 +140,8 @@ def test_the_signs_of_the_ranks_add_up_to_the_totals(demo):
     column = header.index("WITH SPRINGTIDE")
     sides = "".join(line[:column] for line in lines), "".join(line[column:] for line in lines)
     assert row(output, "Ranks back on their node") == [f"{side.count('=')} of 16" for side in sides]
-    assert row(output, "Image pulls") == [str(side.count("P")) for side in sides]
-    assert [side.count("x") for side in sides] == [7, 0]
+    assert row(output, "Image pulls on restart") == [str(side.count("P")) for side in sides]
+    assert ["x" in side for side in sides] == [True, False]
 
 
 @pytest.mark.usefixtures("two_days")

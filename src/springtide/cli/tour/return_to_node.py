@@ -17,8 +17,8 @@ from springtide.cli.tour.examples import example_path
 from springtide.state.reporting.reporter import Reporter
 
 INPUT: Final = ("one-gang", "tidal/scheduler.yaml")
-OPTIONS: Final = SimulationOptions(days=7, job_s=0, churn=0, seed=0, cached_images=None, pull_s=600)
-"""A week in which the job does not end, and otherwise the defaults of `gang simulate`."""
+OPTIONS: Final = SimulationOptions(days=7, churn=0, seed=100, cached_images=3, pull_s=600)
+"""Those of the first run in `bench/hit_rate.py`, which the README quotes."""
 
 
 def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
@@ -37,7 +37,7 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
     comparison = (
         "The run without Springtide prefers nodes that have the image, as kube-scheduler does. "
         "That already avoids most pulls, but does not keep a rank with the data that it left on "
-        "its node."
+        "its node. Its share of returns is chance, and varies from week to week."
     )
     return Chapter(
         title="Return an evicted training job to its nodes",
@@ -46,7 +46,7 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
         outcome=[
             (f"Ranks evicted in {days}", str(baseline.evictions), str(ours.evictions)),
             ("Ranks back on their node", _returned(baseline), _returned(ours)),
-            ("Image pulls", str(baseline.pulls), str(ours.pulls)),
+            ("Image pulls on restart", str(baseline.pulls), str(ours.pulls)),
         ],
         limit="This is one job. Several jobs take each other's nodes, and return less often.",
         details=[
@@ -55,7 +55,8 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
             paragraph(comparison, width=style.width),
         ],
         simulated=f"{days} on {pluralize(len(decoded.nodes), 'NPU node')}, with their controllers, "
-        "kubelets and pulls. Springtide's gang scheduler decides both runs: once with the return "
+        "kubelets and pulls. When the job ends, another follows. "
+        "Springtide's gang scheduler decides both runs: once with the return "
         "turned off, and once with the recommended settings.",
         next_step='the guide "Share a cluster between inference and training" '
         "(docs/guides/share-a-cluster.md) installs the scheduler. To make this comparison for your "
