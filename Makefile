@@ -177,6 +177,10 @@ addons: controlplane ## Build kwok, Karpenter and Cluster API into the user's ca
 operators: controlplane ## Build Kueue, JobSet, LeaderWorkerSet and KubeRay into the user's cache (needs Go)
 	@$(BIN)/python -m tools.addons.build kueue jobset lws kuberay
 
+.PHONY: keda
+keda: controlplane ## Build KEDA into the user's cache (needs Go)
+	@$(BIN)/python -m tools.addons.build keda keda-adapter
+
 .PHONY: sandbox
 sandbox: controlplane $(if $(filter tidal,$(ARGS)),kubectl) ## Run a local cluster with simulated GPU nodes, the extender and the autoscaler; ARGS=tidal plays a peak with all servers (needs Go)
 	@$(BIN)/python -m tools.addons.build kwok
@@ -223,7 +227,7 @@ e2e-matrix: controlplane $(MATRIX:%=$(CACHE)/kubernetes-%/bin/kube-apiserver) ##
 	$(PYTEST) --fail-on-skip tests/e2e/extender/test_matrix.py $(ARGS)
 
 .PHONY: soak
-soak: controlplane addons operators kubectl kubelet haproxy llama-server ## Run the long tests: memory growth, mixed versions, long simulations, all examples of properties
+soak: controlplane addons operators keda kubectl kubelet haproxy llama-server ## Run the long tests: memory growth, mixed versions, long simulations, all examples of properties
 	$(PYTEST) --hypothesis-profile=soak -m "soak or exhaustive or hypothesis" $(ARGS)
 
 .PHONY: lock

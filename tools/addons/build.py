@@ -1,8 +1,9 @@
 """Build kwok, Karpenter and Cluster API, or those named as arguments, into the user's cache.
 
-Kueue and the operators (jobset, lws, kuberay) are built only if they are named, because they take
-much longer. They need other Kubernetes libraries, so the Go modules in `kueue/` and `operators/` pin
-them, and the adjacent one pins the others. Each gets a directory with its binary and its own manifests.
+Kueue, KEDA (keda, keda-adapter) and the operators (jobset, lws, kuberay) are built only if they are
+named, because they take much longer. They need other Kubernetes libraries, so the Go modules in
+`kueue/`, `keda/` and `operators/` pin them, and the adjacent one pins the others. Each gets a
+directory with its binary and its own manifests.
 Run as `python -m tools.addons.build`.
 """
 
@@ -39,11 +40,17 @@ ADDONS = {
     "lws": ("cmd", "config/crd/bases/*.yaml", "config/webhook/manifests.yaml"),
     # Its webhooks are optional, and off by default.
     "kuberay": ("", "config/crd/bases/*.yaml"),
+    "keda": ("cmd/operator", "config/crd/bases/*.yaml"),
+    "keda-adapter": ("cmd/adapter",),
 }
 DEFAULTS = ("kwok", "karpenter", "cluster-api")
 OPERATORS = ("jobset", "lws", "kuberay")
+KEDA = ("keda", "keda-adapter")
 # The modules that are not sigs.k8s.io/NAME.
-MODULE_PATHS = {"kuberay": "github.com/ray-project/kuberay/ray-operator"}
+MODULE_PATHS = {
+    "kuberay": "github.com/ray-project/kuberay/ray-operator",
+    **dict.fromkeys(KEDA, "github.com/kedacore/keda/v2"),
+}
 # Manifests of other modules, as the module and a pattern.
 DEPENDENCY_MANIFESTS = {
     "kueue": (("k8s.io/autoscaler/cluster-autoscaler/apis", "config/crd/*.yaml"),),
@@ -90,6 +97,8 @@ def module_path(name: str) -> str:
 def module_dir(name: str) -> Path:
     if name in OPERATORS:
         return MODULE / "operators"
+    if name in KEDA:
+        return MODULE / "keda"
     return MODULE / name if (MODULE / name).is_dir() else MODULE
 
 
