@@ -2,6 +2,7 @@
 
 import ipaddress
 import re
+from collections.abc import Sequence
 from typing import Final, Protocol
 
 from springtide.replicas.wire.config.adapter import (
@@ -12,6 +13,7 @@ from springtide.replicas.wire.config.adapter import (
 )
 from springtide.replicas.wire.config.durations import parse_ms, parse_whole_seconds_ms
 from springtide.wire.config.sections import ClientTlsEntry, Strict
+from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.origin import Origin
 from springtide.wire.validation import FieldPath
 
@@ -22,6 +24,11 @@ MEMBER_MS_MIN: Final = 2_000
 """etcd leases use whole seconds and are renewed three times per TTL."""
 CONFIRM_MS_MIN: Final = 1_000
 _URL_EXAMPLE: Final = "http://127.0.0.1:8080/path"
+_FLAGS: Final = {
+    "application.requests.url": "--metrics-url",
+    "application.requests.gauges": "--gauge",
+    "application.drain": "--drain-url",
+}
 _LABEL: Final = re.compile(r'\s*([A-Za-z_][A-Za-z0-9_]*)\s*=\s*"([^"\\]*)"\s*(?:,|$)')
 
 
@@ -108,6 +115,8 @@ class ApplicationEntry(Strict, frozen=True, kw_only=True):
     """URL of the stateful check."""
     events: str = ""
     """URL that receives events."""
+    drain: str = ""
+    """URL that makes the application take no more work. It receives a POST when the pod stops."""
     timeout: str = "5s"
     """Request timeout. A metrics page that takes longer is late, but is still awaited."""
     token_file: str = ""
@@ -121,7 +130,8 @@ class ApplicationEntry(Strict, frozen=True, kw_only=True):
     def urls(self) -> tuple[str, ...]:
         """Every URL that is set."""
         server = () if self.requests is None else (*self.requests.urls, self.requests.health)
-        return tuple(url for url in (self.ready, self.stateful, self.events, *server) if url)
+        urls = (self.ready, self.stateful, self.events, self.drain, *server)
+        return tuple(url for url in urls if url)
 
 
 class ProcessEntry(Strict, frozen=True, kw_only=True):
@@ -171,6 +181,20 @@ def check_member(entry: MemberSections, origin: Origin) -> None:
         check_headers(entry.prometheus.headers, ("prometheus", "headers"), origin)
 
 
+def application_from_flags(
+    urls: Sequence[str], gauges: Sequence[str], drain_url: str
+) -> ApplicationEntry:
+    """Return the light mode's application. Raise `InvalidDocumentError` for an invalid flag."""
+    requests = RequestsEntry(url=tuple(urls), gauges=tuple(gauges))
+    entry = ApplicationEntry(requests=requests, drain=drain_url)
+    try:
+        _check_application(entry, Origin(source="flags"))
+    except InvalidDocumentError as error:
+        flag = _FLAGS[error.field.partition("[")[0]]
+        raise InvalidDocumentError(flag, line=0, field="", reason=error.reason) from error
+    return entry
+
+
 def check_etcd(entry: EtcdEntry, origin: Origin, path: FieldPath) -> None:
     if not 1 <= len(entry.endpoints) <= ENDPOINTS_MAX:
         reason = f"expected 1 to {ENDPOINTS_MAX} endpoints, got {len(entry.endpoints)}."
@@ -207,6 +231,7 @@ def _check_application(entry: ApplicationEntry, origin: Origin) -> None:
         ("ready", entry.ready),
         ("stateful", entry.stateful),
         ("events", entry.events),
+        ("drain", entry.drain),
     ):
         if url:
             check_address(url, ("application", name), origin, example=_URL_EXAMPLE)
