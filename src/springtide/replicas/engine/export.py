@@ -5,6 +5,7 @@ partitioned member cannot block scaling forever. A member exports its index whil
 zero for long enough to be scraped.
 """
 
+from collections.abc import Iterable
 from typing import Final
 
 import msgspec
@@ -12,11 +13,13 @@ import msgspec
 from springtide.replicas.engine.labels import LabelState
 from springtide.replicas.engine.phases import PHASE_BITS, RoundPhase, exported_replicas, phase
 from springtide.replicas.model.behavior import SAFE, ControllerMode, ScalingBehavior
+from springtide.replicas.model.member import Member
 from springtide.replicas.model.status import ScalingStatus
 
 EXPECT: Final = "hpa_expect_replicas"
 EXPECT_OBSERVED: Final = "hpa_expect_replicas_observed"
 STATEFUL_INDEX: Final = "hpa_stateful_index"
+WORKLOAD_FLOOR: Final = "hpa_workload_floor"
 MEMBER_INDEX: Final = "hpa_member_index"
 LEADER_BIT: Final = 0x1
 ORDINAL_BIT: Final = 0x2
@@ -108,6 +111,20 @@ def has_lingered(rules: ExportRules, member: ExportInput) -> bool:
     """Return whether a stopping member has exported zero long enough to be scraped."""
     has_stopped = member.labels.plan.is_stopping and not member.labels.is_ready
     return has_stopped and member.unready_ms is not None and member.unready_ms >= rules.linger_ms
+
+
+def undrained_members(members: Iterable[Member]) -> list[Member]:
+    """Return the members whose pods the floor must keep, as far as the store shows."""
+    undrained = []
+    for member in members:
+        # A terminating pod is past protecting, and counting it would bring it back.
+        if member.is_stopping and not member.is_alive:
+            continue
+        # The application keeps its sessions while its sidecar is down, or before it has one.
+        is_silent = not member.is_alive or member.started_ms == 0
+        if member.is_ready or member.may_hold_state or is_silent:
+            undrained.append(member)
+    return undrained
 
 
 def _expect(rules: ExportRules, member: ExportInput) -> int | None:

@@ -4,7 +4,13 @@ from typing import Final
 
 import msgspec
 
-from springtide.replicas.engine.export import EXPECT, EXPECT_OBSERVED, MEMBER_INDEX, STATEFUL_INDEX
+from springtide.replicas.engine.export import (
+    EXPECT,
+    EXPECT_OBSERVED,
+    MEMBER_INDEX,
+    STATEFUL_INDEX,
+    WORKLOAD_FLOOR,
+)
 from springtide.replicas.engine.queries import HEARTBEAT
 from springtide.replicas.member import metric_rows
 from springtide.replicas.member.metric_rows import Rows
@@ -45,6 +51,12 @@ MEMBER_METRICS: Final = (
         text="Highest member index known to be Ready or to hold state; 0 if none.",
         rows=metric_rows.single(lambda inputs: inputs.snapshot.stateful_index),
         has_suffix=True,
+    ),
+    MemberMetric(
+        name=WORKLOAD_FLOOR,
+        text="Replicas needed to keep every pod that may hold state, scraped or not; absent "
+        "without a current view of the store.",
+        rows=metric_rows.single(lambda inputs: inputs.snapshot.workload_floor),
     ),
     MemberMetric(
         name=MEMBER_INDEX,

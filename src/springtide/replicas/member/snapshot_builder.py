@@ -8,6 +8,7 @@ from springtide.replicas.engine.export import (
     ExportInput,
     exported_values,
     has_lingered,
+    undrained_members,
 )
 from springtide.replicas.engine.phases import phase
 from springtide.replicas.engine.protection import floor
@@ -88,6 +89,7 @@ class SnapshotBuilder:
             tally=context.counters(wrong_victims=self._coordinator.wrong_victims),
             is_starting=labels.is_starting,
             is_frozen=leader.is_leader and bool(self._coordinator.state.wrong_victims),
+            workload_floor=self._workload_floor(exported, recorded=recorded),
         )
 
     def has_lingered(self) -> bool:
@@ -121,6 +123,23 @@ class SnapshotBuilder:
         if own is None or self._coordinator.is_enabled or not is_fresh:
             return own
         return max(own, recorded)
+
+    def _workload_floor(self, exported: ExportedValues, *, recorded: int) -> int | None:
+        """Return a floor that holds even if no other member is scraped."""
+        context, watcher, own = self._context, self._watcher, exported.stateful_index
+        is_fresh = exported.status_age_ms <= context.settings.pull.status_max_age_ms
+        if own is None or not is_fresh or watcher.outage_reason or not context.synced.is_set():
+            return None
+        undrained = undrained_members(watcher.members)
+        if not self._coordinator.is_enabled:
+            return max(own, recorded, *(member.index or 0 for member in undrained))
+        # An update's surge must not count, or it would raise the count and so surge again.
+        replicas, status = self._coordinator.state.replicas, self._leader.status
+        if replicas is not None:
+            return min(len(undrained), replicas)
+        if status is not None:
+            return min(len(undrained), max(status.current, status.expect))
+        return None
 
     def _next_evaluation_ms(self, now_ms: int) -> int | None:
         due_ms = self._leader.next_evaluation_ms

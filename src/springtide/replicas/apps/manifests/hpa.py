@@ -25,19 +25,20 @@ def build_hpa(settings: ReplicaSettings, options: ManifestOptions) -> Document:
         "kind": "HorizontalPodAutoscaler",
         "metadata": {"name": workload.name, "namespace": options.namespace},
         "spec": {
-            "scaleTargetRef": _reference(settings),
+            "scaleTargetRef": workload_reference(settings),
             "minReplicas": settings.limits.minimum,
             "maxReplicas": settings.limits.maximum,
             "metrics": [build_metric(name, settings) for name in METRICS],
-            "behavior": {
-                "scaleUp": _scale_up(settings, options),
-                "scaleDown": _scale_down(options),
-            },
+            "behavior": build_behavior(settings, options),
         },
     }
 
 
-def _reference(settings: ReplicaSettings) -> Document:
+def build_behavior(settings: ReplicaSettings, options: ManifestOptions) -> Document:
+    return {"scaleUp": _scale_up(settings, options), "scaleDown": _scale_down(options)}
+
+
+def workload_reference(settings: ReplicaSettings) -> Document:
     workload = settings.workload
     return {"apiVersion": workload.api_version, "kind": workload.kind, "name": workload.name}
 
@@ -47,7 +48,11 @@ def _object_metric(name: str, settings: ReplicaSettings) -> Document:
         "name": name,
         "selector": {"matchLabels": {"hpa_target_kind": settings.workload.kind}},
     }
-    source = {"describedObject": _reference(settings), "metric": metric, "target": dict(TARGET)}
+    source = {
+        "describedObject": workload_reference(settings),
+        "metric": metric,
+        "target": dict(TARGET),
+    }
     return {"type": "Object", "object": source}
 
 

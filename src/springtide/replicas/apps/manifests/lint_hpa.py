@@ -17,10 +17,11 @@ from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.wire.workload_schema import (
     ExternalMetricSource,
     HorizontalPodAutoscaler,
+    HpaBehavior,
     HpaMetricSpec,
-    HpaScalingRules,
 )
 from springtide.replicas.wire.workloads import SourcedObject
+from springtide.wire.origin import Origin
 from springtide.wire.validation import FieldPath, MapKey
 
 WINDOW_S_MIN: Final = 60
@@ -51,18 +52,18 @@ def check_hpa(
     yield from _check_bounds(hpa, settings, options)
     if not hpa.value.api_version.startswith("autoscaling/v2"):
         reason = f"{hpa.value.api_version} does not support these metrics; use autoscaling/v2."
-        yield _fixable(hpa, LintRule.VERSION, ("apiVersion",), reason)
+        yield _fixable(hpa.origin, LintRule.VERSION, ("apiVersion",), reason)
         return
     for index, metric in enumerate(hpa.value.spec.metrics):
         yield from _check_metric(hpa, metric, ("spec", "metrics", index), workload)
     yield from _check_missing_metrics(hpa)
-    if options.has_tolerance:
-        yield from _check_tolerances(hpa)
-    yield from _check_scale_down(hpa, options)
+    behavior = hpa.value.spec.behavior
+    yield from check_behavior(hpa.origin, ("spec", "behavior"), behavior, options)
+    yield from check_scale_down_kept(hpa.origin, ("spec", "behavior"), behavior, options)
 
 
 def _fixable(
-    hpa: SourcedObject[HorizontalPodAutoscaler],
+    origin: Origin,
     rule: LintRule,
     path: FieldPath,
     reason: str,
@@ -72,7 +73,7 @@ def _fixable(
     """Return a finding that applying the generated HPA fixes."""
     return LintFinding(
         rule=rule,
-        origin=hpa.origin,
+        origin=origin,
         path=path,
         reason=reason,
         is_fault=is_error,
@@ -85,30 +86,46 @@ def _check_bounds(
     settings: ReplicaSettings,
     options: ManifestOptions,
 ) -> Iterator[LintFinding]:
-    spec, replicas_max = hpa.value.spec, settings.limits.maximum
-    path: FieldPath = ("spec", "maxReplicas")
-    if replicas_max < spec.max_replicas and options.floor is None:
-        yield lint_error(
-            hpa.origin,
-            LintRule.MAX,
-            path,
-            (
-                f"replicas.max lowers this from {spec.max_replicas} to {replicas_max}, which deletes "
-                "higher replicas even if they hold state; pass the current hpa_stateful_index as "
-                "--floor."
-            ),
+    spec, path = hpa.value.spec, ("spec", "maxReplicas")
+    yield from check_lowered_maximum(hpa.origin, path, spec.max_replicas, settings, options)
+    yield from check_maximum(hpa.origin, path, spec.max_replicas, settings, options)
+    if spec.min_replicas == 0:
+        reason = "with 0 replicas no member can request a scale-up; use 1 or more."
+        yield _fixable(hpa.origin, LintRule.ZERO, ("spec", "minReplicas"), reason)
+
+
+def check_lowered_maximum(
+    origin: Origin,
+    path: FieldPath,
+    installed: int,
+    settings: ReplicaSettings,
+    options: ManifestOptions,
+) -> Iterator[LintFinding]:
+    replicas_max = settings.limits.maximum
+    if replicas_max < installed and options.floor is None:
+        reason = (
+            f"replicas.max lowers this from {installed} to {replicas_max}, which deletes higher "
+            "replicas even if they hold state; pass the current hpa_stateful_index as --floor."
         )
-    elif spec.max_replicas < replicas_max:
+        yield lint_error(origin, LintRule.MAX, path, reason)
+
+
+def check_maximum(
+    origin: Origin,
+    path: FieldPath,
+    installed: int,
+    settings: ReplicaSettings,
+    options: ManifestOptions,
+) -> Iterator[LintFinding]:
+    replicas_max = settings.limits.maximum
+    if installed < replicas_max:
         reason = f"this is below replicas.max ({replicas_max}) and would cap scale-ups; use {replicas_max}."
-        yield _fixable(hpa, LintRule.MAX, path, reason)
-    if options.floor is not None and spec.max_replicas < options.floor:
+        yield _fixable(origin, LintRule.MAX, path, reason)
+    if options.floor is not None and installed < options.floor:
         reason = (
             f"index {options.floor} holds state and would be deleted; use {options.floor} or more."
         )
-        yield _fixable(hpa, LintRule.MAX, path, reason)
-    if spec.min_replicas == 0:
-        reason = "with 0 replicas no member can request a scale-up; use 1 or more."
-        yield _fixable(hpa, LintRule.ZERO, ("spec", "minReplicas"), reason)
+        yield _fixable(origin, LintRule.MAX, path, reason)
 
 
 def _check_metric(
@@ -124,7 +141,7 @@ def _check_metric(
             f"{label} can override the desired count, because the HPA uses the largest result; "
             "remove it and configure it as a policy."
         )
-        yield _fixable(hpa, LintRule.FOREIGN, path, reason)
+        yield _fixable(hpa.origin, LintRule.FOREIGN, path, reason)
         return
     source_path: FieldPath = (*path, metric.type.lower())
     yield from _check_target(hpa, metric.source, (*source_path, "target"))
@@ -134,7 +151,7 @@ def _check_metric(
         )
     elif metric.object.described_object != hpa.value.spec.scale_target_ref:
         reason = "this is not the workload being scaled; make it equal to scaleTargetRef."
-        yield _fixable(hpa, LintRule.SCOPE, (*source_path, "describedObject"), reason)
+        yield _fixable(hpa.origin, LintRule.SCOPE, (*source_path, "describedObject"), reason)
 
 
 def _check_target(
@@ -145,10 +162,10 @@ def _check_target(
         reason = (
             f"a {target.type} target is multiplied by the number of ready pods; use AverageValue."
         )
-        yield _fixable(hpa, LintRule.VALUE, (*path, "type"), reason)
-    elif not _equals(target.average_value, 1):
+        yield _fixable(hpa.origin, LintRule.VALUE, (*path, "type"), reason)
+    elif not quantity_equals(target.average_value, 1):
         reason = "the replica count is divided by this value; use 1."
-        yield _fixable(hpa, LintRule.VALUE, (*path, "averageValue"), reason)
+        yield _fixable(hpa.origin, LintRule.VALUE, (*path, "averageValue"), reason)
 
 
 def _check_selector(
@@ -163,13 +180,13 @@ def _check_selector(
         reason = (
             f"this label must select the workload, or other workloads would count; use {workload}."
         )
-        yield _fixable(hpa, LintRule.SCOPE, (*labels_path, MapKey(_TARGET_NAME)), reason)
+        yield _fixable(hpa.origin, LintRule.SCOPE, (*labels_path, MapKey(_TARGET_NAME)), reason)
     if "/" in labels.get(_VERSION_LABEL, ""):
         reason = (
             "label values cannot contain a slash, so the HPA never calls the adapter; remove the "
             "label."
         )
-        yield _fixable(hpa, LintRule.SLASH, (*labels_path, MapKey(_VERSION_LABEL)), reason)
+        yield _fixable(hpa.origin, LintRule.SLASH, (*labels_path, MapKey(_VERSION_LABEL)), reason)
 
 
 def _check_missing_metrics(hpa: SourcedObject[HorizontalPodAutoscaler]) -> Iterator[LintFinding]:
@@ -177,47 +194,41 @@ def _check_missing_metrics(hpa: SourcedObject[HorizontalPodAutoscaler]) -> Itera
     for name in METRICS:
         if name not in names:
             reason = f"{name} is missing, and both metrics are needed to protect state; add it."
-            yield _fixable(hpa, LintRule.BOTH, ("spec", "metrics"), reason)
+            yield _fixable(hpa.origin, LintRule.BOTH, ("spec", "metrics"), reason)
 
 
-def _check_tolerances(hpa: SourcedObject[HorizontalPodAutoscaler]) -> Iterator[LintFinding]:
-    behavior = hpa.value.spec.behavior
+def check_behavior(
+    origin: Origin, path: FieldPath, behavior: HpaBehavior, options: ManifestOptions
+) -> Iterator[LintFinding]:
     directions = zip(_DIRECTIONS, (behavior.scale_up, behavior.scale_down), strict=True)
     for direction, rules in directions:
-        if not _equals(rules.tolerance, 0):
+        if options.has_tolerance and not quantity_equals(rules.tolerance, 0):
             problem = "defaults to 10%" if rules.tolerance is None else "is not 0"
-            yield _fixable(
-                hpa,
-                LintRule.TOLERANCE,
-                ("spec", "behavior", direction, "tolerance"),
-                f'the tolerance {problem}, so small changes are ignored; use "0".',
-            )
-
-
-def _check_scale_down(
-    hpa: SourcedObject[HorizontalPodAutoscaler], options: ManifestOptions
-) -> Iterator[LintFinding]:
-    rules: HpaScalingRules = hpa.value.spec.behavior.scale_down
-    path: FieldPath = ("spec", "behavior", "scaleDown")
-    window_s = rules.stabilization_window_seconds
+            reason = f'the tolerance {problem}, so small changes are ignored; use "0".'
+            yield _fixable(origin, LintRule.TOLERANCE, (*path, direction, "tolerance"), reason)
+    window_s = behavior.scale_down.stabilization_window_seconds
     if window_s is not None and window_s < WINDOW_S_MIN:
         reason = (
             f"a change takes up to {WINDOW_S_MIN} s to reach the HPA; use {WINDOW_S_MIN} or more."
         )
-        yield _fixable(
-            hpa, LintRule.WINDOW, (*path, "stabilizationWindowSeconds"), reason, is_error=False
-        )
-    if rules.select_policy != "Disabled" and not options.scale_down.is_allowed:
+        window_path = (*path, "scaleDown", "stabilizationWindowSeconds")
+        yield _fixable(origin, LintRule.WINDOW, window_path, reason, is_error=False)
+
+
+def check_scale_down_kept(
+    origin: Origin, path: FieldPath, behavior: HpaBehavior, options: ManifestOptions
+) -> Iterator[LintFinding]:
+    if behavior.scale_down.select_policy != "Disabled" and not options.scale_down.is_allowed:
         yield lint_warning(
-            hpa.origin,
+            origin,
             LintRule.CLOSED,
-            (*path, "selectPolicy"),
+            (*path, "scaleDown", "selectPolicy"),
             "the installed HPA scales down, but the generated one does not; pass "
             "--allow-scale-down to keep that behavior.",
         )
 
 
-def _equals(quantity: str | float | None, number: int) -> bool:
+def quantity_equals(quantity: str | float | None, number: int) -> bool:
     try:
         return quantity is not None and compare(from_json(quantity), from_int(number)) == 0
     except MalformedQuantityError:
