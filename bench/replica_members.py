@@ -1,9 +1,10 @@
 """Resource usage of idle members, label propagation time and leader failover time.
 
 Members are real processes with a real etcd and Prometheus and production intervals. Idle members
-are followers that are scraped every 15 s.
+are followers that are scraped every 15 s. So is the sidecar in light mode, which has a real API server.
 """
 
+import json
 import os
 import tempfile
 import time
@@ -14,13 +15,23 @@ from typing import Final
 import pytest
 
 from bench.figure import Figure
+from tests.e2e.support.commands import PlaneOptions
+from tests.e2e.support.controlplane import MISSING, assets, control_plane
 from tests.e2e.support.replicas.backends import SharedBackends, shared_backends
+from tests.e2e.support.replicas.light_process import (
+    USER,
+    USERS,
+    create_pod,
+    grant_pods,
+    light_process,
+)
 from tests.e2e.support.replicas.member_group import MemberGroup, member_group
 from tests.e2e.support.replicas.member_process import LIMIT_S, Object, SidecarProcess
 
 MEMBERS: Final = 4
 SETTLE_S: Final = 5.0
 IDLE_S: Final = 60.0
+SCRAPES: Final = 4
 CHANGES: Final = 5
 AS_DEPLOYED: Final[Object] = {
     "controller": {"enabled": True, "leaseTtl": "15s"},
@@ -42,6 +53,7 @@ def measure() -> Iterator[Figure]:
         try:
             with shared_backends(Path(folder)) as backends:
                 yield from _measure(backends)
+            yield from _light(Path(folder, "light"))
         except pytest.skip.Exception as error:
             print(error)
 
@@ -60,18 +72,52 @@ def _idle(fleet: MemberGroup) -> Iterator[Figure]:
     followers = [member for member in fleet.members if member is not leader]
     time.sleep(SETTLE_S)
     started_s, requests = time.monotonic(), _etcd_requests(followers)
-    took_s = {member.name: _cpu_s(member) for member in fleet.members}
+    took_s = {member.name: _cpu_s(member.process_id) for member in fleet.members}
     time.sleep(IDLE_S)
     elapsed_s = time.monotonic() - started_s
     shares = {
-        item.name: (_cpu_s(item) - took_s[item.name]) / elapsed_s * 100 for item in fleet.members
+        item.name: (_cpu_s(item.process_id) - took_s[item.name]) / elapsed_s * 100
+        for item in fleet.members
     }
     idle = sum(shares[item.name] for item in followers) / len(followers)
     rate = (_etcd_requests(followers) - requests) / elapsed_s / len(followers)
     yield Figure("CPU of an idle member", idle, "% of a core", f"the mean over {elapsed_s:.0f} s")
     yield Figure("CPU of a leader", shares[leader.name], "% of a core", "one metric every 20 s")
     yield Figure("requests of an idle member", rate, "/s", "to etcd")
-    yield Figure("memory of a member", max(map(_rss_mib, followers)), "MiB", "resident")
+    memory_mib = max(_rss_mib(member.process_id) for member in followers)
+    yield Figure("memory of a member", memory_mib, "MiB", "resident")
+
+
+def _light(folder: Path) -> Iterator[Figure]:
+    programs = assets()
+    if programs is None:
+        pytest.skip(MISSING)
+    folder.mkdir()
+    policy, audit = folder / "audit.json", folder / "audit.log"
+    rule = {"level": "Metadata", "users": [USER], "omitStages": ["RequestReceived"]}
+    policy.write_text(
+        json.dumps({"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "rules": [rule]})
+    )
+    flags = [f"--audit-policy-file={policy}", f"--audit-log-path={audit}"]
+    with control_plane(programs, folder, PlaneOptions(users=USERS, api_flags=flags)) as plane:
+        create_pod(plane, "chat")
+        grant_pods(plane)
+        with light_process("chat", plane.kubeconfig(USER), folder) as sidecar:
+            time.sleep(SETTLE_S)
+            process_id, requests = sidecar.process.pid, audit.read_text().count("\n")
+            assert requests, "the sidecar has not reached the API server"
+            started_s, took_s = time.monotonic(), _cpu_s(process_id)
+            for _ in range(SCRAPES):
+                sidecar.get("/metrics")
+                time.sleep(IDLE_S / SCRAPES)
+            elapsed_s = time.monotonic() - started_s
+            share = (_cpu_s(process_id) - took_s) / elapsed_s * 100
+            rate = (audit.read_text().count("\n") - requests) / elapsed_s
+            yield Figure(
+                "CPU of a light sidecar", share, "% of a core", "idle, with a page of one line"
+            )
+            yield Figure("requests of a light sidecar", rate, "/s", "to the API server")
+            yield Figure("memory of a light sidecar", _rss_mib(process_id), "MiB", "resident")
 
 
 def _labels(fleet: MemberGroup) -> Figure:
@@ -110,11 +156,11 @@ def _etcd_requests(members: list[SidecarProcess]) -> int:
     return sum(member.proxies.etcd.requests for member in members)
 
 
-def _cpu_s(member: SidecarProcess) -> float:
-    fields = Path(f"/proc/{member.process_id}/stat").read_text().rpartition(")")[2].split()
+def _cpu_s(process_id: int) -> float:
+    fields = Path(f"/proc/{process_id}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-def _rss_mib(member: SidecarProcess) -> float:
-    pages = int(Path(f"/proc/{member.process_id}/statm").read_text().split()[1])
+def _rss_mib(process_id: int) -> float:
+    pages = int(Path(f"/proc/{process_id}/statm").read_text().split()[1])
     return pages * os.sysconf("SC_PAGE_SIZE") / (1 << 20)

@@ -66,6 +66,7 @@ nav:
       - guides/replicas-executors.md
       - guides/replicas-runbooks.md
       - reference/replicas-manifest.md
+      - reference/replicas-light-mode.md
       - reference/replicas-stores.md
       - reference/replicas-api.md
   - Reference:

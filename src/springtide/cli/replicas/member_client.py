@@ -184,7 +184,10 @@ def _request(
 
 
 def _unreachable(connection: MemberConnection, error: HttpError) -> str:
-    return f"The member at {connection.url} cannot be reached: {error}. Start it, or correct --url."
+    return (
+        f"The member at {connection.url} cannot be reached: {error}. Start it, or correct --url. "
+        "A sidecar in light mode has no admin API; see its log and /metrics."
+    )
 
 
 def _raise_for_status(status: int, text: str) -> None:

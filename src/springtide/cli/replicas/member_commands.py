@@ -10,15 +10,20 @@ from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import DurationParam, SuggestingChoice, format_option, output_option
 from springtide.cli.replicas.options import MemberConnection, member_options
 
+LIGHT_ADDRESS: Final = ":9399"
 RUN_HELP: Final = """Run a member as a sidecar, for applications that cannot embed the library.
 
-It calls the application's ready and stateful checks over HTTP, and sends it events.
+In full mode, with --config, it calls the application's ready and stateful checks over HTTP, and
+sends it events. In light mode, with --metrics-url, your HPA or KEDA keeps the count: the sidecar has
+idle pods deleted first, and its preStop hook waits for the work to end.
 
 \b
   springtide replicas run --config replicas.yaml --name chat-0
   springtide replicas run --config replicas.yaml          (in a pod, by POD_NAME and POD_INDEX)
+  springtide replicas run --metrics-url http://127.0.0.1:8000/metrics --gauge running_tasks
 
-SIGTERM drains the member before it exits; a second signal exits immediately.
+In full mode, SIGTERM drains the member before it exits; a second signal exits immediately. In light
+mode, it only waits for open hooks.
 
 Exit codes: 0 drained, 1 exited before draining, 2 invalid usage or configuration, 3 store
 unreachable, 4 permission denied.
@@ -63,7 +68,33 @@ token.
 
 
 @click.command("run", cls=SectionedCommand, help=RUN_HELP, short_help="Run a member as a sidecar.")
-@click.option("--config", required=True, metavar="FILE", help="ReplicasConfiguration file.")
+@click.option("--config", metavar="FILE", help="ReplicasConfiguration file, for the full mode.")
+@click.option(
+    "--metrics-url",
+    "metrics_urls",
+    multiple=True,
+    metavar="URL",
+    help="Light mode: the server's Prometheus metrics. Repeatable.",
+)
+@click.option(
+    "--gauge",
+    "gauges",
+    multiple=True,
+    metavar="NAME",
+    help="Light mode: a gauge of running or queued work. Repeatable.",
+)
+@click.option(
+    "--drain-url",
+    default="",
+    metavar="URL",
+    help="Light mode: receives a POST when the pod is deleted.",
+)
+@click.option(
+    "--metrics-bind-address",
+    default="",
+    metavar="ADDRESS",
+    help=f"Light mode: address of the hook and the metrics. Defaults to {LIGHT_ADDRESS}.",
+)
 @click.option(
     "--name", default="", envvar="POD_NAME", help="Member name. Defaults to the hostname."
 )
@@ -82,7 +113,11 @@ token.
 @click.option("--id", "number", default=0, help="Member ID, for ordering members without ordinals.")
 def run(
     *,
-    config: str,
+    config: str | None,
+    metrics_urls: tuple[str, ...],
+    gauges: tuple[str, ...],
+    drain_url: str,
+    metrics_bind_address: str,
     name: str,
     namespace: str,
     pod_index: str,
@@ -90,6 +125,23 @@ def run(
     pod_ip: str,
     number: int,
 ) -> None:
+    if config is None:
+        if not metrics_urls:
+            raise click.UsageError(
+                "Pass --config for the full mode, or --metrics-url and --gauge for the light mode."
+            )
+        from springtide.cli.replicas import light_sidecar  # noqa: PLC0415
+
+        address = metrics_bind_address or LIGHT_ADDRESS
+        light_sidecar.run(
+            metrics_urls, gauges, drain_url, address=address, name=name, namespace=namespace
+        )
+        return
+    if metrics_urls or gauges or drain_url or metrics_bind_address:
+        raise click.UsageError(
+            "--config excludes --metrics-url, --gauge, --drain-url and --metrics-bind-address; "
+            "use the file's application and process sections."
+        )
     from springtide.cli.replicas import sidecar  # noqa: PLC0415
     from springtide.replicas.member.factory import PodEnvironment  # noqa: PLC0415
 

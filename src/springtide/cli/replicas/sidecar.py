@@ -1,6 +1,7 @@
 """Implementation of `springtide replicas run`."""
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from functools import partial
 from typing import Final
@@ -27,6 +28,7 @@ from springtide.replicas.member.configuration import (
 from springtide.replicas.member.factory import PodEnvironment, SystemServices, open_controller
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.wire.config.durations import parse_ms
+from springtide.replicas.wire.sidecar_pod import SidecarPod
 from springtide.runtime.service import open_listeners
 from springtide.wire.errors import InvalidDocumentError
 
@@ -83,7 +85,7 @@ async def _run(
                 )
             )
             application.register(controller, timeout_s=timeout_s)
-            handlers = _handlers(controller, loaded, system, application.requests)
+            handlers = _handlers(controller, loaded, system, application)
             server = SidecarServer(
                 controller, application, handlers, grace_s=loaded.grace_s, log=log
             )
@@ -105,8 +107,9 @@ def _handlers(
     controller: ReplicaController,
     loaded: MemberConfiguration,
     system: SystemServices,
-    requests: RequestCounter | None,
+    application: ApplicationClient,
 ) -> SidecarHandlers:
+    requests = application.requests
     entry = loaded.document.process
     return SidecarHandlers(
         controller,
@@ -116,7 +119,32 @@ def _handlers(
         prestop_on_metrics=entry.prestop_on_metrics,
         log=system.log,
         requests=requests,
+        drain=application.drain,
+        read_pod=_pod_reader(controller, loaded, system.log),
     )
+
+
+def _pod_reader(
+    controller: ReplicaController, loaded: MemberConfiguration, log: Log
+) -> Callable[[], Awaitable[SidecarPod | None]] | None:
+    entry = loaded.document.store
+    if entry is None or entry.kubernetes is None:
+        return None
+    # Imported late: members on etcd do not need them.
+    from springtide.edge import kube  # noqa: PLC0415
+    from springtide.replicas.apps.sidecar.pod_client import PodClient  # noqa: PLC0415
+
+    options = kube.ConnectionOptions(
+        kubeconfig=entry.kubernetes.kubeconfig, context=entry.kubernetes.context
+    )
+    identity = controller.identity
+    pod = PodClient(
+        partial(kube.open_cluster, options),
+        name=identity.name,
+        namespace=identity.namespace,
+        log=log,
+    )
+    return pod.read_for_hook
 
 
 def _registry(

@@ -68,9 +68,9 @@ class CallbackClient(HttpClientOwner):
                 url, f'"{text}" is not a boolean; use true or false.'
             ) from error
 
-    async def post(self, url: str, news: bytes) -> None:
+    async def post(self, url: str, news: bytes, *, timeout_s: float | None = None) -> None:
         """POST a JSON body. Raises `HttpError` unless the status is 2xx."""
-        await self._request_ok("POST", url, news)
+        await self._request_ok("POST", url, news, timeout_s=timeout_s)
 
     async def request(
         self, method: str, url: str, body: bytes = b"", *, mib_max: int = 1

@@ -6,11 +6,9 @@ completes counts as a forced exit.
 
 import asyncio
 import signal
-from typing import Final
 
 from springtide.replicas.member.controller import ReplicaController
-
-DRAIN_S_MAX: Final = 24 * 3600.0
+from springtide.replicas.model.limits import DRAIN_S_MAX
 
 
 async def drain(

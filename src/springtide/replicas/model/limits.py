@@ -6,6 +6,7 @@ import msgspec
 
 from springtide._compat.members import deprecated_aliases
 
+DRAIN_S_MAX: Final = 24 * 3600.0
 REPLICAS_MAX: Final = 2**31 - 1
 """The maximum of `spec.replicas`."""
 

@@ -1,7 +1,10 @@
 """The sidecar of `springtide replicas run`, for applications that cannot embed the library."""
 
-from springtide.replicas.apps.sidecar.application import ApplicationClient
-from springtide.replicas.apps.sidecar.handlers import SidecarHandlers
-from springtide.replicas.apps.sidecar.server import SidecarServer
+from typing import TYPE_CHECKING
 
-__all__ = ["ApplicationClient", "SidecarHandlers", "SidecarServer"]
+from springtide.base.lazy_exports import export_lazily
+
+if TYPE_CHECKING:
+    from springtide.replicas.apps.sidecar.api import *  # noqa: F403
+else:
+    export_lazily(__name__)

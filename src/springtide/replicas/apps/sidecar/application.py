@@ -28,7 +28,12 @@ from springtide.replicas import (
     RoundChanged,
     TargetChanged,
 )
-from springtide.replicas.apps.sidecar.requests import RequestCounter, UnhealthyServerError
+from springtide.replicas.apps.sidecar.drain import ApplicationDrain
+from springtide.replicas.apps.sidecar.requests import (
+    RequestCounter,
+    UnhealthyServerError,
+    is_refused,
+)
 from springtide.replicas.apps.sidecar.responses import to_member_page
 from springtide.replicas.apps.sidecar.slow_calls import BackgroundCheck
 from springtide.replicas.member.events import KINDS, kind_of
@@ -57,6 +62,12 @@ class ApplicationClient:
         self._wakeup = asyncio.Event()
         self.requests = None if entry.requests is None else RequestCounter(entry.requests, calling)
         self._gauges_check = BackgroundCheck(self._has_gauges, meanwhile=False)
+        self.drain: ApplicationDrain | None = None
+        if entry.drain:
+            checks = self.requests or _StatefulChecks(entry, calling)
+            self.drain = ApplicationDrain(
+                entry.drain, calling, checks, setting="application.drain", log=log
+            )
 
     def register(self, controller: ReplicaController, *, timeout_s: float) -> None:
         """Register the application's checks and event listeners with the controller."""
@@ -147,6 +158,32 @@ class ApplicationClient:
         """Return whether a newer event of the same kind is queued."""
         is_coalesced = isinstance(event, _COALESCED)
         return is_coalesced and any(type(queued) is type(event) for queued in self._events)
+
+
+class _StatefulChecks:
+    """The `DrainChecks` of an application without a metrics page."""
+
+    def __init__(self, entry: ApplicationEntry, client: CallbackClient) -> None:
+        self._entry = entry
+        self._client = client
+
+    async def is_idle_now(self) -> bool:
+        if not self._entry.stateful:
+            return True
+        try:
+            return not await self._client.get_boolean(self._entry.stateful)
+        except HttpError as error:
+            return is_refused(error)
+
+    async def is_gone(self, error: HttpError) -> bool:
+        check_url = self._entry.stateful or self._entry.ready
+        if not check_url:
+            return is_refused(error)
+        try:
+            await self._client.get(check_url)
+        except HttpError as check_error:
+            return is_refused(error) and is_refused(check_error)
+        return False
 
 
 def event_payload(event: MemberEvent) -> dict[str, object]:

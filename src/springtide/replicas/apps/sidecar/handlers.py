@@ -21,10 +21,12 @@ from springtide.edge.serving import (
 )
 from springtide.replicas import NotLeaderError, ReplicaController
 from springtide.replicas.apps.sidecar import endpoints
+from springtide.replicas.apps.sidecar.drain import ApplicationDrain
 from springtide.replicas.apps.sidecar.requests import RequestCounter
 from springtide.replicas.apps.sidecar.responses import to_member_page, to_status_page
 from springtide.replicas.member.configuration import redact
 from springtide.replicas.member.handlers import handle_prestop
+from springtide.replicas.member.prestop import prestop_timeout_s
 from springtide.replicas.model.limits import REPLICAS_MAX, RoundSchedule
 from springtide.replicas.store import StoreFault
 from springtide.replicas.wire.sidecar_api import (
@@ -36,6 +38,7 @@ from springtide.replicas.wire.sidecar_api import (
     ShutdownAsked,
     ThawAsked,
 )
+from springtide.replicas.wire.sidecar_pod import SidecarPod
 from springtide.runtime.health import (
     OPENAPI,
     VERSION_ROUTE,
@@ -67,6 +70,8 @@ class SidecarHandlers:
         prestop_on_metrics: bool,
         log: Log,
         requests: RequestCounter | None = None,
+        drain: ApplicationDrain | None = None,
+        read_pod: Callable[[], Awaitable[SidecarPod | None]] | None = None,
     ) -> None:
         self._controller = controller
         self.configuration = configuration
@@ -75,7 +80,9 @@ class SidecarHandlers:
         self._token_file = token_file
         self._prestop_on_metrics = prestop_on_metrics
         self._log = log
-        self._wait_until_idle = None if requests is None else requests.wait_until_idle
+        self._requests = requests
+        self._drain = drain
+        self._read_pod = read_pod
 
     def routes(self) -> tuple[Route, ...]:
         """Return the routes of the admin listener."""
@@ -152,11 +159,37 @@ class SidecarHandlers:
         return text_response("ok", 200)
 
     async def _prestop(self, request: HttpRequest) -> HttpResponse:
-        if _query_parameter(request, "exit") == "true":
+        is_application_hook = _query_parameter(request, "exit") == "true"
+        if is_application_hook:
             self.exit_requested.set()
-        return await handle_prestop(
-            self._controller, request, wait_until_idle=self._wait_until_idle
+        if isinstance(rejection := prestop_timeout_s(request), HttpResponse):
+            return rejection
+        # The two drains run together: a worker holds state until it is told to take no more.
+        draining = asyncio.create_task(
+            self._drain_application(is_application_hook=is_application_hook)
         )
+
+        async def wait_until_idle() -> None:
+            if self._drain is not None:
+                await draining
+                # Another hook may have started the drain.
+                await self._drain.wait()
+            if self._requests is not None:
+                await self._requests.wait_until_idle()
+
+        try:
+            return await handle_prestop(self._controller, request, wait_until_idle=wait_until_idle)
+        finally:
+            draining.cancel()
+
+    async def _drain_application(self, *, is_application_hook: bool) -> None:
+        """The drain URL cannot be undone, so the restart of one container must not call it."""
+        if self._drain is None:
+            return
+        pod = None if self._read_pod is None else await self._read_pod()
+        is_stopping = is_application_hook if pod is None else pod.is_terminating
+        if is_stopping:
+            await self._drain.run()
 
     async def _replicas(self, request: OrderAsked) -> str:
         if request.replicas is not None and not 1 <= request.replicas <= REPLICAS_MAX:

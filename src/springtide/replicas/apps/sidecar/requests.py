@@ -6,21 +6,27 @@ failure leaves the count unknown. A server is idle once every reading for the qu
 timely 0.
 """
 
+from __future__ import annotations
+
 import asyncio
 import math
 import re
 from contextlib import suppress
 from http import HTTPStatus
-from typing import Final, Never
+from typing import TYPE_CHECKING, Final, Never
 
+import msgspec
 from prometheus_client.parser import text_string_to_metric_families
 
 from springtide.edge.http import CallbackClient, HttpError
 from springtide.edge.http.errors import HttpStatusError, MalformedHttpResponseError
-from springtide.replicas import ReplicaController, StoreFault
 from springtide.replicas.apps.sidecar.slow_calls import LatePageError, MetricsPage
+from springtide.replicas.store.errors import StoreFault
 from springtide.replicas.wire.config.member import RequestsEntry, parse_gauge
 from springtide.wire.origin import Origin
+
+if TYPE_CHECKING:
+    from springtide.replicas import ReplicaController
 
 METRIC: Final = "hpa_inflight_requests"
 POLL_S: Final = 1.0
@@ -38,14 +44,41 @@ class UnhealthyServerError(HttpError):
     """The server's health check failed."""
 
 
+class EmptyPageError(MalformedHttpResponseError):
+    """The metrics page has no content."""
+
+
+class Remedies(msgspec.Struct, frozen=True, kw_only=True):
+    """The parts of messages that name a mode's settings."""
+
+    url: str
+    gauges: str
+    denied: str
+    late: str
+
+
+_REMEDIES: Final = Remedies(
+    url="application.requests.url",
+    gauges="application.requests",
+    denied="put it in application.tokenFile",
+    late="raise application.timeout",
+)
+
+
 class RequestCounter:
     """`load` is the number of requests at the last poll, or None if it is unknown."""
 
-    def __init__(self, entry: RequestsEntry, client: CallbackClient) -> None:
+    def __init__(
+        self, entry: RequestsEntry, client: CallbackClient, remedies: Remedies = _REMEDIES
+    ) -> None:
+        self._remedies = remedies
         self._entry = entry
         self._client = client
         self._quiet_s = entry.quiet_ms(Origin(source="application")) / 1000
-        self._pages = [MetricsPage(url, self._fetch, late_s=client.timeout_s) for url in entry.urls]
+        self._pages = [
+            MetricsPage(url, self._fetch, late_s=client.timeout_s, late_remedy=remedies.late)
+            for url in entry.urls
+        ]
         self._empty_since_s: float | None = None
         self.load: float | None = None
 
@@ -70,7 +103,7 @@ class RequestCounter:
 
     async def has_requests(self) -> bool:
         """Return whether the server is busy, or was within the quiet time; raise HttpError if unknown."""
-        await self._count()
+        await self.count()
         return not self._is_idle()
 
     def _is_idle(self) -> bool:
@@ -79,29 +112,47 @@ class RequestCounter:
 
     async def wait_until_idle(self) -> None:
         """Wait until the server is known to be idle."""
-        while True:
-            with suppress(HttpError):
-                if not await self.has_requests():
-                    return
+        while not await self.is_idle_now():  # noqa: ASYNC110 - the server can only be polled
             await asyncio.sleep(POLL_S)
+
+    async def is_idle_now(self) -> bool:
+        """Return whether a reading that begins after this call shows an idle server."""
+        for page in self._pages:
+            await page.finish_request()
+        try:
+            return not await self.has_requests()
+        except HttpError:
+            return False
+
+    async def is_gone(self, error: HttpError) -> bool:
+        """Return whether another URL of the application failed because no server runs."""
+        if not is_refused(error) and not isinstance(error, HttpStatusError):
+            return False
+        for url, reading in zip(self._entry.urls, await self._read_pages(), strict=True):
+            if not isinstance(reading, HttpError) or not await self._is_down(url, reading):
+                return False
+        return True
 
     async def run(self, controller: ReplicaController) -> Never:
         """Keep `load` current until cancelled, and report each new problem."""
         try:
             await self._poll(controller)
         finally:
-            for page in self._pages:
-                page.cancel()
+            self.close()
+
+    def close(self) -> None:
+        for page in self._pages:
+            page.cancel()
 
     async def _poll(self, controller: ReplicaController) -> Never:
         reported = ""
         while True:
             try:
-                self.load, problem = await self._count()
+                self.load, problem = await self.count()
             except HttpError as error:
                 # Some servers respond with 503 while they load. Until the member is Ready it gets no
                 # traffic, so it must not make the total of the others unknown. Its record stays.
-                is_loading = _is_unavailable(error) and not controller.is_ready()
+                is_loading = is_unavailable(error) and not controller.is_ready()
                 self.load, problem = (0 if is_loading else None), str(error)
             if problem and problem != reported and not controller.snapshot().is_stopping:
                 await controller.report(f"The server's requests cannot be read: {problem}.")
@@ -117,16 +168,16 @@ class RequestCounter:
             with suppress(StoreFault):
                 await controller.declare_recovered(holds_state=False, timeout_s=POLL_S)
 
-    async def _count(self) -> tuple[float, str]:
+    async def count(self) -> tuple[float, str]:
         """Return the requests of all servers, and the error of one that is late or down."""
         count, problem = 0.0, ""
-        for reading in await self._read_pages():
+        for url, reading in zip(self._entry.urls, await self._read_pages(), strict=True):
             if not isinstance(reading, HttpError):
                 count += reading
             elif isinstance(reading, LatePageError) and reading.load is not None:
                 count += reading.load
                 problem = str(reading)
-            elif _is_refused(reading) and await self._is_down():
+            elif await self._is_down(url, reading):
                 problem = str(reading)
             else:
                 self._empty_since_s = None
@@ -137,14 +188,16 @@ class RequestCounter:
             self._empty_since_s = asyncio.get_running_loop().time()
         return count, problem
 
-    async def _is_down(self) -> bool:
+    async def _is_down(self, _url: str, failure: HttpError, /) -> bool:
         """Confirm a refusal: a server whose page has the wrong port is healthy, and has requests."""
+        if not is_refused(failure):
+            return False
         if not self.has_health:
             return True
         try:
             await self.require_health()
         except HttpError as error:
-            return isinstance(error, UnhealthyServerError) or _is_refused(error)
+            return isinstance(error, UnhealthyServerError) or is_refused(error)
         return False
 
     async def _read_pages(self) -> list[float | HttpError]:
@@ -155,48 +208,48 @@ class RequestCounter:
         try:
             page = await self._client.get(url, mib_max=PAGE_MIB_MAX, timeout_s=timeout_s)
         except HttpStatusError as error:
-            if cause := _explain_status(error):
+            if cause := _explain_status(error, self._remedies):
                 raise MalformedHttpResponseError(url, f"code {error.status}, {cause}") from error
             raise
         if not page.strip():
             # This is not 0: a wrong URL, such as the health check's, is empty under any load.
-            raise MalformedHttpResponseError(
+            raise EmptyPageError(
                 url,
                 "the page is empty, as TGI's is until its first request; send one from the "
-                "server's startup probe, or correct application.requests.url",
+                f"server's startup probe, or correct {self._remedies.url}",
             )
         if _JSON_START.match(page):
             raise MalformedHttpResponseError(
                 url,
-                "the page is JSON; set application.requests.url to one in Prometheus's text format",
+                f"the page is JSON; set {self._remedies.url} to one in Prometheus's text format",
             )
         lines = page.decode(errors="replace").splitlines()
-        return sum(_total(lines, gauge, url) for gauge in self._entry.gauges)
+        return sum(_total(lines, gauge, url, self._remedies) for gauge in self._entry.gauges)
 
 
-def _explain_status(error: HttpStatusError) -> str:
+def _explain_status(error: HttpStatusError, remedies: Remedies) -> str:
     """Return the cause and remedy of a status that waiting will not change, or else nothing."""
     match error.status:
         case HTTPStatus.NOT_FOUND | HTTPStatus.NOT_IMPLEMENTED:
             return (
                 "so the server has no metrics there; turn them on (llama.cpp: --metrics, SGLang: "
-                "--enable-metrics), or correct application.requests.url"
+                f"--enable-metrics), or correct {remedies.url}"
             )
         case HTTPStatus.UNAUTHORIZED | HTTPStatus.FORBIDDEN:
-            return "so the API key is missing or wrong; put it in application.tokenFile"
+            return f"so the API key is missing or wrong; {remedies.denied}"
         case HTTPStatus.BAD_REQUEST:
             text = error.body[:_QUOTED_BYTES_MAX].decode(errors="replace").strip()
-            return f"with the response {text!r}; correct application.requests.url"
+            return f"with the response {text!r}; correct {remedies.url}"
         case _:
             return ""
 
 
-def _total(lines: list[str], gauge: str, url: str) -> float:
+def _total(lines: list[str], gauge: str, url: str, remedies: Remedies) -> float:
     """Add up the gauge's series. Only its lines are parsed, because histograms fill the page."""
     name, labels = parse_gauge(gauge)
     if _is_cumulative(lines, name):
         raise MalformedHttpResponseError(
-            url, f"{name} only ever grows; list gauges in application.requests"
+            url, f"{name} only ever grows; list gauges in {remedies.gauges}"
         )
     # A sample that is missed here would count as 0, so this accepts every spelling of the format.
     is_sample = re.compile(rf'\s*{re.escape(name)}[\s{{]|\s*{{(.*,)?\s*"{re.escape(name)}"').match
@@ -216,7 +269,7 @@ def _total(lines: list[str], gauge: str, url: str) -> float:
         raise MalformedHttpResponseError(url, f"{gauge} cannot be parsed: {error}") from error
     if not values:
         raise MalformedHttpResponseError(
-            url, f"the page has no {gauge}; correct application.requests, or enable the metric"
+            url, f"the page has no {gauge}; correct {remedies.gauges}, or enable the metric"
         )
     if not all(math.isfinite(value) and value >= 0 for value in values):
         raise MalformedHttpResponseError(url, f"{gauge} is negative or not a number")
@@ -235,16 +288,16 @@ def _is_cumulative(lines: list[str], name: str) -> bool:
     return not _is_declared_gauge(lines, name) and not declarations.isdisjoint(lines)
 
 
-def _is_unavailable(error: HttpError) -> bool:
+def is_unavailable(error: HttpError) -> bool:
     return isinstance(error, HttpStatusError) and error.status == HTTPStatus.SERVICE_UNAVAILABLE
 
 
-def _is_refused(error: BaseException | None) -> bool:
+def is_refused(error: BaseException | None) -> bool:
     """Return whether no address of the server had a listener."""
     if isinstance(error, BaseExceptionGroup):
-        return all(map(_is_refused, error.exceptions))
+        return all(map(is_refused, error.exceptions))
     if error is None:
         return False
-    return isinstance(error, ConnectionRefusedError) or _is_refused(
+    return isinstance(error, ConnectionRefusedError) or is_refused(
         error.__cause__ or error.__context__
     )

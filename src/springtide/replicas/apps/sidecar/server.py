@@ -53,6 +53,8 @@ class SidecarServer:
             await self._controller.start()
             self._log("serving", host=endpoints.calls.host, port=endpoints.calls.port)
             was_drained = await run_until_stopped(self._controller, grace_s=self._grace_s)
+            if was_drained and self._application.drain is not None:
+                await self._application.drain.wait()
         self._log("stopped", was_drained=was_drained)
         return was_drained
 
@@ -79,5 +81,7 @@ class SidecarServer:
         """
         await self._handlers.exit_requested.wait()
         await self._controller.drained()
+        if self._application.drain is not None:
+            await self._application.drain.wait()
         await asyncio.sleep(SIGTERM_WAIT_S)
         signal.raise_signal(signal.SIGTERM)

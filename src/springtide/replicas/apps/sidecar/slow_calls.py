@@ -17,11 +17,10 @@ RESULT_AGE_S_MAX: Final = 2.0
 class LatePageError(HttpError):
     """The page has not arrived yet. `load` is its last count, if that can stand in."""
 
-    def __init__(self, url: str, late_s: float, load: float | None) -> None:
+    def __init__(self, url: str, late_s: float, load: float | None, remedy: str) -> None:
         super().__init__(
             f'Get "{url}": no response within {late_s:g} s, so the page is late. The server counts '
-            f"as busy, and keeps a load above 0 for {LOAD_KEPT_S_MAX:g} s; if it is idle, raise "
-            "application.timeout"
+            f"as busy, and keeps a load above 0 for {LOAD_KEPT_S_MAX:g} s; if it is idle, {remedy}"
         )
         self.load = load
 
@@ -34,11 +33,12 @@ class MetricsPage:
     """
 
     def __init__(
-        self, url: str, fetch: Callable[[str], Awaitable[float]], *, late_s: float
+        self, url: str, fetch: Callable[[str], Awaitable[float]], *, late_s: float, late_remedy: str
     ) -> None:
         self._url = url
         self._fetch = fetch
         self._late_s = late_s
+        self._late_remedy = late_remedy
         self._request: asyncio.Task[float | HttpError] | None = None
         self._due_s = 0.0
         self._last_count = 0.0
@@ -54,7 +54,12 @@ class MetricsPage:
             await asyncio.wait([request], timeout=self._due_s - _now_s())
         if request.done():
             return request.result()
-        return LatePageError(self._url, self._late_s, self._kept_load())
+        return LatePageError(self._url, self._late_s, self._kept_load(), self._late_remedy)
+
+    async def finish_request(self) -> None:
+        """Wait for the open request, so that the next reading begins after this call."""
+        if self._request is not None:
+            await asyncio.wait([self._request])
 
     def cancel(self) -> None:
         if self._request is not None:

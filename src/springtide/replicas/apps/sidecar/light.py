@@ -1,0 +1,150 @@
+"""The sidecar in light mode: a deletion cost and a preStop hook, for any autoscaler.
+
+No failure of the page or the API server ends it, because its pod would then be unready.
+"""
+
+import asyncio
+from collections.abc import Iterator
+from typing import Final, Never
+
+from prometheus_client import CollectorRegistry
+from prometheus_client.core import GaugeMetricFamily
+from prometheus_client.registry import Collector
+
+from springtide.edge.http import CallbackClient, HttpError, HttpStatusError, HttpUnreachableError
+from springtide.edge.json_log import Log
+from springtide.edge.serving import HttpRequest, HttpResponse, Route, text_response
+from springtide.replicas.apps.sidecar.cost_writer import CostWriter
+from springtide.replicas.apps.sidecar.drain import ApplicationDrain
+from springtide.replicas.apps.sidecar.endpoints import PRESTOP
+from springtide.replicas.apps.sidecar.light_counter import LightCounter
+from springtide.replicas.apps.sidecar.pod_client import PodClient
+from springtide.replicas.apps.sidecar.problems import ProblemLog
+from springtide.replicas.apps.sidecar.requests import METRIC
+from springtide.replicas.member.prestop import DRAINED, TIMED_OUT, prestop_timeout_s
+from springtide.replicas.wire.config.member import ApplicationEntry
+from springtide.runtime.health import VERSION_ROUTE, ReadinessChecks, metrics_route, probe_routes
+from springtide.runtime.service import Service
+
+LOAD_POLL_S: Final = 2.0
+PROXY_DELAY_S: Final = 5.0
+"""How long proxies may still send requests to a deleted pod."""
+HOOK_WAIT_S: Final = 10.0
+"""How long a sidecar that starts in a deleted pod waits for hooks."""
+
+
+class LightSidecar(Collector):
+    def __init__(
+        self,
+        entry: ApplicationEntry,
+        client: CallbackClient,
+        pod: PodClient,
+        *,
+        stop: asyncio.Event,
+        log: Log,
+    ) -> None:
+        assert entry.requests is not None
+        self._requests = LightCounter(entry.requests, client)
+        self._pod = pod
+        self._stop = stop
+        self._log = log
+        self._problems = ProblemLog(log, "load_unreadable")
+        self._drain = ApplicationDrain(
+            entry.drain,
+            client,
+            self._requests,
+            setting="--drain-url",
+            wait_s_min=PROXY_DELAY_S,
+            log=log,
+        )
+        self._hooks: set[asyncio.Task[HttpResponse]] = set()
+
+    def service(self) -> Service:
+        registry = CollectorRegistry()
+        registry.register(self)
+        readiness = ReadinessChecks()
+        return Service(
+            routes=(
+                *probe_routes(readiness),
+                VERSION_ROUTE,
+                metrics_route(registry),
+                Route(endpoint=PRESTOP, answer=self.prestop),
+            ),
+            error_response=_no_route,
+            tasks=[self.follow_load],
+            readiness=readiness,
+            before_drain=self._wait_for_hooks,
+        )
+
+    def collect(self) -> Iterator[GaugeMetricFamily]:
+        """The gauge has no sample while the load is unknown."""
+        yield GaugeMetricFamily(METRIC, "Running and queued requests.", self._requests.load)
+
+    async def follow_load(self) -> Never:
+        """Keep the load and the deletion cost current until cancelled."""
+        costs = CostWriter(self._pod, log=self._log)
+        loop = asyncio.get_running_loop()
+        started_s = loop.time()
+        try:
+            while True:
+                self._requests.load = await self._read_load()
+                await costs.update(self._requests.load)
+                # As PID 1 without a handler yet, this process may never have received its SIGTERM.
+                if self._pod.was_terminating_at_start and loop.time() >= started_s + HOOK_WAIT_S:
+                    self._stop.set()
+                await asyncio.sleep(LOAD_POLL_S)
+        finally:
+            self._requests.close()
+
+    async def _read_load(self) -> float | None:
+        load = None
+        try:
+            load, problem = await self._requests.count()
+        except (HttpUnreachableError, HttpStatusError) as error:
+            problem = f"{error}; unless the server is starting, correct --metrics-url"
+        except HttpError as error:
+            problem = str(error)
+        # Many servers exit at the end of their drain.
+        is_expected = load is not None and self._drain.is_running
+        if not problem:
+            self._problems.clear()
+        elif not is_expected:
+            self._problems.report(f"The server's requests cannot be read: {problem}.")
+        return load
+
+    async def prestop(self, request: HttpRequest) -> HttpResponse:
+        timeout_s = prestop_timeout_s(request)
+        if isinstance(timeout_s, HttpResponse):
+            return timeout_s
+        hook = asyncio.create_task(self._drain_if_deleted())
+        self._hooks.add(hook)
+        try:
+            return await asyncio.wait_for(hook, timeout_s)
+        except TimeoutError:
+            message = "The drain timed out; if work was left, raise the hook's timeout and the grace period."
+            self._log("drain_timed_out", is_fault=True, message=message, load=self._requests.load)
+            return TIMED_OUT
+        finally:
+            self._hooks.discard(hook)
+
+    async def _drain_if_deleted(self) -> HttpResponse:
+        pod = await self._pod.read_for_hook()
+        # The kubelet also runs the hook after a failed probe, and any client can call it.
+        if pod is not None and not pod.is_terminating:
+            return text_response("The pod is not being deleted, so nothing was drained.", 200)
+        # Only the status from before the drain counts: a draining server may fail its probe.
+        if not self._drain.is_running:
+            self._requests.is_pod_unready = pod is not None and not pod.are_containers_ready
+        await self._drain.run()
+        return DRAINED
+
+    async def _wait_for_hooks(self) -> None:
+        while self._hooks:
+            await asyncio.wait(self._hooks)
+
+
+def _no_route(text: str, status: int) -> HttpResponse:
+    return text_response(
+        f"{text} This sidecar is in light mode, which has no admin API; see its log and /metrics.",
+        status,
+    )
