@@ -65,8 +65,10 @@ nav:
       - guides/replicas-adapter.md
       - guides/replicas-executors.md
       - guides/replicas-runbooks.md
+      - reference/replicas-inject.md
       - reference/replicas-manifest.md
       - reference/replicas-light-mode.md
+      - reference/replicas-servers.md
       - reference/replicas-stores.md
       - reference/replicas-api.md
   - Reference:

@@ -1,13 +1,9 @@
 """The guides' advice keeps a running workload's count and endpoints, with real kubectl and Helm."""
 
-import json
-import re
-
 import pytest
 
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.helm_cluster import helm
-from tests.e2e.support.replicas.inference_workload import EXAMPLE, GUIDE
 from tests.e2e.support.replicas.monitoring_crds import install_monitoring_crds
 from tests.support.harness.rollout_guide import FILES, Shell, blocks, guide
 
@@ -100,29 +96,3 @@ def test_helm_keeps_the_count_only_with_the_advice(plane, shell, flag, step, exp
     shell.run("kubectl scale statefulset chat -n game --replicas=5")
     upgrade(field)
     assert count(shell) == 5
-
-
-def test_service_selects_a_pod_after_every_command_of_the_inference_guide(plane, tmp_path):
-    """No controller runs here, so the test labels the pod when the guide waits for that."""
-    shell = Shell(tmp_path, EXAMPLE, KUBECONFIG=str(plane.kubeconfig("admin")))
-    shell.run("""
-        kubectl create namespace inference
-        kubectl create serviceaccount default -n inference
-        kubectl create service clusterip llm -n inference --tcp=80
-        kubectl run llm-0 -n inference --image=vllm --labels=app=llm
-    """)
-    selectors = []
-
-    for command in re.findall(r"^(?:kubectl|springtide) .*", GUIDE.read_text(), re.MULTILINE):
-        if re.search("create namespace|rollout status|kubectl exec", command):
-            continue
-        if awaited := re.search(r"labels\.(\w+)", command):
-            shell.run(f"kubectl label pod llm-0 -n inference {awaited[1]}=1")
-        shell.run(command)
-        service = json.loads(shell.run("kubectl get service llm -n inference -o json"))
-        pod = plane.request("GET", "/api/v1/namespaces/inference/pods/llm-0")
-        selectors.append(service["spec"]["selector"])
-        assert selectors[-1].items() <= pod["metadata"]["labels"].items(), command
-
-    assert any("hpa_scaling_target" in selector for selector in selectors)
-    assert selectors[-1] == {"app": "llm"}

@@ -41,23 +41,6 @@ def test_offline_commands_succeed_in_order(tmp_path: Path) -> None:
     assert rules == ["Disabled", "Max"]
 
 
-@pytest.mark.e2e
-def test_commands_of_the_inference_guide_hook_the_server_and_raise_no_warning(
-    tmp_path: Path,
-) -> None:
-    shell = Shell(tmp_path, ROOT / "examples" / "inference")
-    (_, commands), *_ = blocks((ROOT / "docs/guides/replicas-inference.md").read_text("utf-8"))
-
-    shell.run("\n".join(commands) + " 2> warnings")
-
-    (patched,) = documents(shell.folder / "patched.yaml")
-    _, server = patched["spec"]["template"]["spec"]["containers"]
-    assert server["lifecycle"]["preStop"]["httpGet"]["port"] == 9399
-    grace_s = patched["spec"]["template"]["spec"]["terminationGracePeriodSeconds"]
-    assert f"--shutdown-timeout={grace_s}" in server["command"]
-    assert (shell.folder / "warnings").read_text() == ""
-
-
 def test_files_of_the_guide_are_valid() -> None:
     config = read_configuration(str(FILES / "chat.yaml"))
     (executor,) = documents(FILES / "executor.yaml")

@@ -15,6 +15,7 @@ def test_the_library_guide_shows_the_example_that_is_tested():
 
 
 def test_the_inference_guide_shows_the_example_that_is_tested():
-    example = (DOCS.parent / "examples/inference/llm.yaml").read_text(encoding="utf-8")
+    guide = (DOCS / "guides/replicas-inference.md").read_text(encoding="utf-8")
 
-    assert example in (DOCS / "guides/replicas-inference.md").read_text(encoding="utf-8")
+    for name in ("replicas.yaml", "helm-plugin/plugin.yaml"):
+        assert (DOCS.parent / "examples/inference" / name).read_text(encoding="utf-8") in guide

@@ -6,11 +6,20 @@ from typing import Any
 import yaml
 
 from springtide.base.escaping import escape_lines
+from springtide.wire.yaml_scalars import resolve_scalar
 
 
 def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarNode:
-    # Only in double quotes do the escapes that `Terminal` writes keep their meaning.
-    style = None if escape_lines(text) == text else '"'
+    style = None
+    if escape_lines(text) != text:
+        # Only in double quotes do the escapes that `Terminal` writes keep their meaning.
+        style = '"'
+    elif "\n" in text:
+        # A block that ends in blank lines would lose them at the end of the output.
+        style = "|" if text.strip() and not text.endswith("\n\n") else '"'
+    elif resolve_scalar(text) != text:
+        # kubectl reads more words as numbers or booleans than PyYAML does, such as 1e3 and y.
+        style = "'"
     return dumper.represent_scalar("tag:yaml.org,2002:str", text, style)
 
 

@@ -10,7 +10,7 @@ from springtide.cli.options import SuggestingChoice, WholeSecondsParam
 HELP: Final = """Generate a workload's Kubernetes objects from its ReplicasConfiguration.
 
 Prints an HPA (with scale-down disabled by default), RBAC objects, a PodMonitor, alerts and a
-PodDisruptionBudget.
+PodDisruptionBudget. To add the sidecar to existing manifests too, use `replicas inject`.
 
 \b
   springtide replicas manifest --config chat.yaml --workload statefulset.yaml | kubectl apply -f -
@@ -28,6 +28,7 @@ KINDS: Final = (
     "PrometheusRule",
     "APIService",
     "HorizontalPodAutoscaler",
+    "ScaledObject",
 )
 FALLBACKS: Final = ("cluster-flag", "executor")
 WINDOW_S_MAX: Final = 3600
@@ -50,7 +51,7 @@ REPLICAS_MAX: Final = 2**31 - 1
     "--workload",
     default="",
     metavar="FILE",
-    help="The StatefulSet or Deployment, to validate and take defaults from.",
+    help="The StatefulSet or Deployment with the rest of its chart, to validate and take defaults from.",
 )
 @click.option("--hpa", default="", metavar="FILE", help="Manifest with installed HPAs to validate.")
 @click.option(
@@ -78,7 +79,7 @@ REPLICAS_MAX: Final = 2**31 - 1
     "--container",
     default="",
     metavar="NAME",
-    show_default="the first container",
+    show_default="the sidecar, the configured one, or the first",
     help="Container that runs the member.",
 )
 @click.option(
@@ -90,11 +91,11 @@ REPLICAS_MAX: Final = 2**31 - 1
 )
 @click.option(
     "--metrics-api",
-    type=SuggestingChoice(("external", "custom", "none")),
+    type=SuggestingChoice(("external", "custom", "keda", "none")),
     default="external",
     show_default=True,
-    help="The metrics API of the HPA. With none, there is no HPA, and an executor scales the "
-    "workload: use it beside KEDA or prometheus-adapter.",
+    help="What applies the count: an HPA on the adapter's external or custom metrics, a "
+    "ScaledObject of KEDA, or with none an executor.",
 )
 @click.option(
     "--ordinals-start",

@@ -5,10 +5,9 @@ import sys
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, Literal
 
-import msgspec
+from msgspec.structs import replace
 
 from springtide.base.labels import label_key_errors, label_value_errors
-from springtide.base.selectors import MalformedSelectorError, parse_selector
 from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.output import formats
 from springtide.cli.output.stderr import write_error
@@ -27,15 +26,12 @@ from springtide.replicas.apps.manifests import (
     resolve_options,
     validate_settings,
 )
+from springtide.replicas.apps.manifests.chart import Chart, fit_options
+from springtide.replicas.apps.manifests.configuration import configure, read_input, read_selector
+from springtide.replicas.apps.manifests.lint_chart import check_unseen_account
 from springtide.replicas.apps.manifests.options import Document, KubernetesVersion
 from springtide.replicas.model.settings import ReplicaSettings
-from springtide.replicas.wire.config import lint as config_lint
-from springtide.replicas.wire.config.durations import parse_ms
-from springtide.replicas.wire.config.entries import ReplicasDocument
-from springtide.replicas.wire.config.replicas import read_document, read_replicas
-from springtide.replicas.wire.workloads import read_scaling_objects
-from springtide.wire.config.profile_encoder import UnrepresentableError, selector_object
-from springtide.wire.origin import Origin
+from springtide.replicas.wire.workloads import read_manifests, scaling_objects
 from springtide.wire.source import InputSource
 
 PATCHES: Final = "patch"
@@ -43,28 +39,30 @@ _VERSION: Final = re.compile(r"v?1\.(?P<minor>\d{1,4})(?:[.+-].*)?")
 _PEM: Final = b"-----BEGIN CERTIFICATE-----"
 
 
-class ManifestInput(msgspec.Struct, frozen=True, kw_only=True):
-    document: ReplicasDocument
-    settings: ReplicaSettings
-    origin: Origin
-    grace_s_min: int
-    warnings: tuple[config_lint.ConfigLintWarning, ...]
-
-
 def run(flags: Mapping[str, Any]) -> None:
     """Write the requested output, and print findings to standard error."""
-    config = _configuration(flags["config"])
-    settings, origin = config.settings, config.origin
+    origin, value = files.read_one_document(flags["config"], sys.stdin.buffer)
+    config = read_input(value, origin)
+    settings, output = config.settings, _output_kind(flags)
     paths = [flags[flag] for flag in ("workload", "hpa") if flags[flag]]
-    objects = read_scaling_objects(files.read(list(dict.fromkeys(paths)), sys.stdin.buffer))
+    manifests, warnings = read_manifests(files.read(list(dict.fromkeys(paths)), sys.stdin.buffer))
+    objects = scaling_objects(manifests)
     target = find_workload(objects, settings, flags["namespace"]) if flags["workload"] else None
-    options = resolve_options(_manifest_options(flags, config), settings, target)
+    chart = None if target is None else Chart(objects, target, flags["namespace"])
+    choices = configure(_manifest_options(flags), config)
+    if config.cluster and not choices.container and not (chart and chart.pod.sidecar):
+        choices = replace(choices, container=config.cluster.container)
+    options = (
+        fit_options(choices, settings, chart) if chart else resolve_options(choices, settings, None)
+    )
     validate_settings(settings, options, origin=origin)
-    _print_warnings(config)
     if not flags["patch"]:
-        _warn_of_takeover(options, flags["without"])
+        _warn_of_takeover(options)
     findings = lint(objects, settings, options, target=target, origin=origin)
-    _report_findings(findings, _output_kind(flags))
+    is_account_chosen = choices.service_account or "ServiceAccount" in choices.without
+    if chart and output is ManifestOutput.OBJECTS and not is_account_chosen:
+        findings += tuple(check_unseen_account(chart, options))
+    report((*warnings, *config.warning_lines), findings, output)
     if not flags["check"]:
         _write(settings, options, flags)
 
@@ -75,21 +73,6 @@ def _output_kind(flags: Mapping[str, Any]) -> ManifestOutput:
     return ManifestOutput.PATCH if flags["patch"] else ManifestOutput.OBJECTS
 
 
-def _configuration(path: str) -> ManifestInput:
-    origin, value = files.read_one_document(path, sys.stdin.buffer)
-    document = read_document(value, origin=origin)
-    settings = read_replicas(value, origin=origin)
-    grace = document.controller.stop_grace or "0s"
-    grace_ms = parse_ms(grace, origin, ("controller", "stopGrace"))
-    return ManifestInput(
-        document=document,
-        settings=settings,
-        origin=origin,
-        grace_s_min=-(-grace_ms // 1000),
-        warnings=config_lint.lint(document, origin=origin),
-    )
-
-
 def _read_one(path: str) -> Sequence[InputSource]:
     sources = files.read((path,), sys.stdin.buffer)
     if len(sources) != 1:
@@ -97,33 +80,16 @@ def _read_one(path: str) -> Sequence[InputSource]:
     return sources
 
 
-def _manifest_options(flags: Mapping[str, Any], config: ManifestInput) -> ManifestOptions:
+def shared_options(flags: Mapping[str, Any]) -> ManifestOptions:
+    """Return the options that `manifest` and `inject` both have."""
     fallback = "executor" if flags["metrics_api"] == "none" else flags["tolerance_fallback"]
-    if flags["metrics_api"] == "none" and flags["ca_bundle"]:
-        raise CommandError("--metrics-api none registers no API; remove --ca-bundle.", USAGE)
-    store, process = config.document.store, config.document.process
-    cluster = None if store is None else store.kubernetes
-    uses_etcd = store is not None and cluster is None
-    application = config.document.application
-    port = "" if flags["prestop_port"] else process.metrics_bind_address.rpartition(":")[2]
-    # The pods of other StatefulSets may need their DNS names, which only a ready pod has, in order
-    # to become Ready.
-    needs_probe = application.requests is not None or config.settings.is_coordinated
+    if flags["metrics_api"] == "keda" and fallback == "executor":
+        raise CommandError("KEDA and an executor would conflict; use --metrics-api none.", USAGE)
     return ManifestOptions(
         namespace=flags["namespace"],
-        selector=_selector(flags["selector"], "--selector"),
-        met_by=_selector("" if cluster is None else cluster.selector, "store.kubernetes.selector"),
-        in_cluster=config.settings.is_coordinated or not uses_etcd,
-        uses_etcd=uses_etcd,
-        reaches=store is None or process.prestop_on_metrics or bool(flags["prestop_port"]),
         service_account=flags["service_account"],
-        container=flags["container"],
-        is_sidecar=bool(application.urls),
-        needs_probe=needs_probe and bool(application.urls),
-        app_containers=tuple(dict.fromkeys(flags["app_container"])),
-        prestop_number=int(port) if port.isdecimal() else 0,
         uses_custom_metrics=flags["metrics_api"] == "custom",
-        ordinals_start=flags["ordinals_start"],
+        uses_keda=flags["metrics_api"] == "keda",
         kubernetes=_version(flags["kubernetes_version"]),
         fallback=None if fallback is None else ToleranceFallback(fallback),
         floor=flags["floor"],
@@ -133,22 +99,26 @@ def _manifest_options(flags: Mapping[str, Any], config: ManifestInput) -> Manife
             pods=flags["scale_down_pods"],
             period_s=flags["scale_down_period"],
         ),
-        metrics_port=flags["metrics_port"],
-        prestop_port=flags["prestop_port"],
-        stop_s=flags["stop_time"],
-        grace_s_min=config.grace_s_min,
         monitor_labels=dict(map(_label, flags["monitor_label"])),
-        ca_bundle=_read_ca_bundle(flags["ca_bundle"]),
+        without=tuple(flags["without"]),
     )
 
 
-def _selector(text: str, name: str) -> Document:
-    if not text:
-        return {}
-    try:
-        return selector_object(parse_selector(text))
-    except (MalformedSelectorError, UnrepresentableError) as error:
-        raise CommandError(f"{name}: {error}", USAGE) from error
+def _manifest_options(flags: Mapping[str, Any]) -> ManifestOptions:
+    api = flags["metrics_api"]
+    if api in {"none", "keda"} and flags["ca_bundle"]:
+        raise CommandError(f"--metrics-api {api} registers no API; remove --ca-bundle.", USAGE)
+    return replace(
+        shared_options(flags),
+        selector=read_selector(flags["selector"], "--selector"),
+        container=flags["container"],
+        app_containers=tuple(dict.fromkeys(flags["app_container"])),
+        ordinals_start=flags["ordinals_start"],
+        metrics_port=flags["metrics_port"],
+        prestop_port=flags["prestop_port"],
+        stop_s=flags["stop_time"],
+        ca_bundle=_read_ca_bundle(flags["ca_bundle"]),
+    )
 
 
 def _version(text: str) -> KubernetesVersion:
@@ -183,26 +153,25 @@ def _read_ca_bundle(path: str) -> bytes:
     return source.data
 
 
-def _print_warnings(config: ManifestInput) -> None:
-    for warning in config.warnings:
-        write_error(f"Warning: {config.origin.source}: {warning.field}: {warning.message}")
-
-
-def _warn_of_takeover(options: ManifestOptions, without: Sequence[str]) -> None:
+def _warn_of_takeover(options: ManifestOptions) -> None:
     """This command reads no cluster, so it cannot tell whether the API is free."""
-    is_registered = options.ca_bundle and "APIService" not in without
+    is_registered = options.ca_bundle and "APIService" not in options.without
     if is_registered or options.uses_custom_metrics:
         api = "custom" if options.uses_custom_metrics else "external"
         write_error(
             f"Warning: the adapter's APIService takes {api}.metrics.k8s.io from any other server, "
             "such as KEDA or prometheus-adapter, and that server's HPAs stop. If `kubectl get "
-            "apiservices` lists one for this API, pass --metrics-api none and use the chart's "
-            "replicasExecutor."
+            "apiservices` lists one for this API, pass --metrics-api keda if it is KEDA; otherwise "
+            "pass --metrics-api none and use the chart's replicasExecutor."
         )
 
 
-def _report_findings(findings: Iterable[LintFinding], output: ManifestOutput) -> None:
+def report(
+    warnings: Iterable[str], findings: Iterable[LintFinding], output: ManifestOutput
+) -> None:
     """Print the findings, and fail if any of them blocks the output."""
+    for warning in warnings:
+        write_error(f"Warning: {warning}")
     errors = 0
     for finding in findings:
         is_error = finding.blocks(output)
@@ -218,7 +187,7 @@ def _write(settings: ReplicaSettings, options: ManifestOptions, flags: Mapping[s
     if flags["patch"]:
         standard_output().write(formats.as_documents((build_patch(settings, options),), output))
         return
-    documents = compose(settings, options, without=flags["without"])
+    documents = compose(settings, options)
     folder = flags["output_dir"]
     if not folder:
         standard_output().write(formats.as_documents(documents, output))

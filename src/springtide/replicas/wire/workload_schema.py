@@ -1,4 +1,4 @@
-"""The workload and HPA fields that the manifest lint reads."""
+"""The fields of a workload, and of the objects around it, that the manifest commands read."""
 
 from typing import Any
 
@@ -23,13 +23,40 @@ class NamedPort(ApiStruct, frozen=True):
     container_port: int = 0
 
 
+class ContainerMount(ApiStruct, frozen=True):
+    name: str = ""
+    mount_path: str = ""
+    sub_path: str = ""
+
+
+class ContainerResources(ApiStruct, frozen=True):
+    requests: dict[str, str | int | float] = field(default_factory=dict)
+    limits: dict[str, str | int | float] = field(default_factory=dict)
+
+
 class WorkloadContainer(ApiStruct, frozen=True):
     name: str = ""
+    image: str = ""
+    command: tuple[str, ...] = ()
+    args: tuple[str, ...] = ()
     env: tuple[EnvVar, ...] = ()
     ports: tuple[NamedPort, ...] = ()
     lifecycle: Lifecycle = Lifecycle()
     restart_policy: str = ""
     readiness_probe: dict[str, Any] | None = None
+    liveness_probe: dict[str, Any] | None = None
+    startup_probe: dict[str, Any] | None = None
+    volume_mounts: tuple[ContainerMount, ...] = ()
+    resources: ContainerResources = ContainerResources()
+
+    @property
+    def command_line(self) -> str:
+        """The command and its arguments as one text, as they are in a shell's script."""
+        return " ".join((*self.command, *self.args))
+
+
+class NamedEntry(ApiStruct, frozen=True):
+    name: str
 
 
 class WorkloadPodSpec(ApiStruct, frozen=True):
@@ -37,6 +64,22 @@ class WorkloadPodSpec(ApiStruct, frozen=True):
     service_account_name: str = ""
     termination_grace_period_seconds: int = 30
     init_containers: tuple[WorkloadContainer, ...] = ()
+    service_account: str = ""
+    automount_service_account_token: bool | None = None
+    host_network: bool = False
+    security_context: dict[str, Any] = field(default_factory=dict)
+    resources: ContainerResources = ContainerResources()
+    volumes: tuple[NamedEntry, ...] = ()
+
+    @property
+    def account(self) -> str:
+        """The service account, which older charts give in the deprecated field."""
+        return self.service_account_name or self.service_account
+
+    @property
+    def sidecar(self) -> WorkloadContainer | None:
+        """The container that runs `springtide replicas run`."""
+        return next((c for c in self.long_running if "replicas run" in c.command_line), None)
 
     @property
     def long_running(self) -> tuple[WorkloadContainer, ...]:
@@ -83,6 +126,7 @@ class WorkloadSpec(
     min_ready_seconds: int = 0
     update_strategy: UpdateStrategy = UpdateStrategy()
     retention: Retention = Retention()
+    strategy: UpdateStrategy = UpdateStrategy()
 
 
 class WorkloadManifest(ApiStruct, frozen=True):
@@ -91,6 +135,49 @@ class WorkloadManifest(ApiStruct, frozen=True):
     kind: str = ""
     metadata: Metadata = Metadata()
     spec: WorkloadSpec = WorkloadSpec()
+
+
+class ServiceRouting(ApiStruct, frozen=True):
+    selector: dict[str, str] = field(default_factory=dict)
+    cluster_ip: str = field(name="clusterIP", default="")
+    publish_not_ready_addresses: bool = False
+
+
+class ServiceManifest(ApiStruct, frozen=True):
+    metadata: Metadata = Metadata()
+    spec: ServiceRouting = ServiceRouting()
+
+
+class AccountManifest(ApiStruct, frozen=True):
+    metadata: Metadata = Metadata()
+    automount_service_account_token: bool = True
+
+
+class BindingManifest(ApiStruct, frozen=True):
+    """A RoleBinding or a ClusterRoleBinding."""
+
+    subjects: tuple[NamedEntry, ...] = ()
+
+
+class BudgetScope(ApiStruct, frozen=True):
+    selector: LabelSelector | None = None
+
+
+class BudgetManifest(ApiStruct, frozen=True):
+    metadata: Metadata = Metadata()
+    spec: BudgetScope = BudgetScope()
+
+
+class NetworkRules(ApiStruct, frozen=True):
+    pod_selector: LabelSelector = LabelSelector()
+    policy_types: tuple[str, ...] = ()
+    ingress: tuple[dict[str, Any], ...] = ()
+    egress: tuple[dict[str, Any], ...] = ()
+
+
+class NetworkPolicyManifest(ApiStruct, frozen=True):
+    metadata: Metadata = Metadata()
+    spec: NetworkRules = NetworkRules()
 
 
 class CrossVersionObjectReference(ApiStruct, frozen=True):
@@ -153,19 +240,3 @@ class HorizontalPodAutoscaler(ApiStruct, frozen=True):
     api_version: str = "autoscaling/v2"
     metadata: Metadata = Metadata()
     spec: HpaSpec = HpaSpec()
-
-
-class ScaledObjectTarget(ApiStruct, frozen=True):
-    kind: str = "Deployment"
-    name: str = ""
-
-
-class ScaledObjectSpec(ApiStruct, frozen=True):
-    scale_target_ref: ScaledObjectTarget = ScaledObjectTarget()
-
-
-class ScaledObject(ApiStruct, frozen=True):
-    """KEDA's autoscaler. While it is paused or invalid it may have no HPA, and still set the replicas."""
-
-    metadata: Metadata = Metadata()
-    spec: ScaledObjectSpec = ScaledObjectSpec()

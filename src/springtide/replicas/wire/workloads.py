@@ -1,16 +1,22 @@
-"""Reads StatefulSets, Deployments and autoscalers for linting, with their source positions."""
+"""Reads manifests, and the workloads and related objects in them, with their source positions."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final, Generic, TypeAlias, TypeVar
 
 import msgspec
 
+from springtide.replicas.wire.keda_schema import ScaledObject
 from springtide.replicas.wire.workload_schema import (
+    AccountManifest,
+    BindingManifest,
+    BudgetManifest,
     HorizontalPodAutoscaler,
-    ScaledObject,
+    NetworkPolicyManifest,
+    ServiceManifest,
     WorkloadManifest,
 )
 from springtide.wire import strict
+from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.origin import Origin
 from springtide.wire.source import InputSource
 from springtide.wire.stream import DocumentReader, load
@@ -29,46 +35,70 @@ class SourcedObject(msgspec.Struct, Generic[T], frozen=True):
     origin: Origin
 
 
+Manifest: TypeAlias = SourcedObject[dict[str, Any]]
+
+
 class ScalingObjects(msgspec.Struct, frozen=True, kw_only=True):
     workloads: tuple[SourcedObject[WorkloadManifest], ...] = ()
     autoscalers: tuple[SourcedObject[HorizontalPodAutoscaler], ...] = ()
     scaled_objects: tuple[SourcedObject[ScaledObject], ...] = ()
+    services: tuple[SourcedObject[ServiceManifest], ...] = ()
+    accounts: tuple[SourcedObject[AccountManifest], ...] = ()
+    bindings: tuple[SourcedObject[BindingManifest], ...] = ()
+    budgets: tuple[SourcedObject[BudgetManifest], ...] = ()
+    network_policies: tuple[SourcedObject[NetworkPolicyManifest], ...] = ()
 
 
 def read_scaling_objects(sources: Sequence[InputSource]) -> ScalingObjects:
-    """Return the workloads and autoscalers in file order, skipping other kinds."""
-    workloads: list[SourcedObject[WorkloadManifest]] = []
-    autoscalers: list[SourcedObject[HorizontalPodAutoscaler]] = []
-    scaled_objects: list[SourcedObject[ScaledObject]] = []
-    for value, origin in _all_objects(sources):
-        kind = value.get("kind")
-        if kind in WORKLOADS:
-            workloads.append(SourcedObject(_read(value, WorkloadManifest, origin), origin))
-        elif kind == AUTOSCALER:
-            autoscalers.append(SourcedObject(_read(value, HorizontalPodAutoscaler, origin), origin))
-        elif kind == "ScaledObject":
-            scaled_objects.append(SourcedObject(_read(value, ScaledObject, origin), origin))
+    manifests, _ = read_manifests(sources)
+    return scaling_objects(manifests)
+
+
+def scaling_objects(manifests: Sequence[Manifest]) -> ScalingObjects:
+    """Decode the kinds that matter for scaling, in file order."""
+
+    def decode(schema: type[T], *kinds: str, api: str = "") -> tuple[SourcedObject[T], ...]:
+        return tuple(
+            SourcedObject(_read(manifest.value, schema, manifest.origin), manifest.origin)
+            for manifest in manifests
+            if manifest.value.get("kind") in kinds
+            and str(manifest.value.get("apiVersion", api)).startswith(api)
+        )
+
     return ScalingObjects(
-        workloads=tuple(workloads),
-        autoscalers=tuple(autoscalers),
-        scaled_objects=tuple(scaled_objects),
+        workloads=decode(WorkloadManifest, *WORKLOADS),
+        autoscalers=decode(HorizontalPodAutoscaler, AUTOSCALER),
+        scaled_objects=decode(ScaledObject, "ScaledObject"),
+        # Knative, Calico and others have kinds with the same names.
+        services=decode(ServiceManifest, "Service", api="v1"),
+        accounts=decode(AccountManifest, "ServiceAccount", api="v1"),
+        bindings=decode(BindingManifest, "RoleBinding", "ClusterRoleBinding", api="rbac."),
+        budgets=decode(BudgetManifest, "PodDisruptionBudget", api="policy/"),
+        network_policies=decode(NetworkPolicyManifest, "NetworkPolicy", api="networking.k8s.io/"),
     )
 
 
-def _all_objects(sources: Sequence[InputSource]) -> list[tuple[Mapping[str, Any], Origin]]:
-    objects: list[tuple[Mapping[str, Any], Origin]] = []
+def read_manifests(sources: Sequence[InputSource]) -> tuple[list[Manifest], list[str]]:
+    """Return all objects as they were written, and warnings about duplicate keys."""
+    manifests: list[Manifest] = []
 
     def consume(data: bytes, origin: Origin) -> None:
         if origin.document is None and any(data == source.data for source in sources):
             # JSON is also YAML, whose parser gives findings their line numbers.
             origin = msgspec.structs.replace(origin, document=LazyLines(data, 1))
-        objects.extend(_objects(load(data, origin), origin))
+        manifests.extend(SourcedObject(*entry) for entry in _objects(load(data, origin), origin))
 
-    DocumentReader(consume).read_completely(sources)
-    return objects
+    reader = DocumentReader(consume)
+    reader.read(sources)
+    for problem in reader.problems:
+        if problem.is_blocking:
+            raise InvalidDocumentError(
+                problem.source, line=0, field=problem.object, reason=problem.message
+            )
+    return manifests, [f"{problem.source}: {problem.message}" for problem in reader.problems]
 
 
-def _objects(value: object, origin: Origin) -> Iterator[tuple[Mapping[str, Any], Origin]]:
+def _objects(value: object, origin: Origin) -> Iterator[tuple[dict[str, Any], Origin]]:
     """Yield an object, or the items of a list."""
     if isinstance(value, list) and not origin.path:
         for index, item in enumerate(value):
@@ -84,11 +114,11 @@ def _objects(value: object, origin: Origin) -> Iterator[tuple[Mapping[str, Any],
         return
     if len(items) > OBJECTS_MAX:
         raise origin.error(("items",), f"the list has more than {OBJECTS_MAX} objects; pass fewer.")
+    # The items of a StatefulSetList carry no type of their own.
     kind = str(value["kind"]).removesuffix("List")
+    item_type = {"apiVersion": value.get("apiVersion"), "kind": kind} if kind else {}
     for index, item in enumerate(items):
-        if isinstance(item, dict):
-            # The items of a StatefulSetList carry no kind of their own.
-            yield {"kind": kind, **item}, origin.item(index)
+        yield item_type | item if isinstance(item, dict) else {}, origin.item(index)
 
 
 def _read(value: Mapping[str, Any], schema: type[T], origin: Origin) -> T:

@@ -20,6 +20,7 @@ from tests.support.fakes.inference_server import InferenceServer
 
 EXAMPLE: Final = Path(__file__).parents[4] / "examples" / "inference"
 GUIDE: Final = EXAMPLE.parents[1] / "docs/guides/replicas-inference.md"
+REFERENCE: Final = EXAMPLE.parents[1] / "docs/reference/replicas-servers.md"
 PORT: Final = 8000
 SLOTS: Final = 8
 
@@ -30,10 +31,10 @@ def read_example(name: str) -> Object:
     return document.value
 
 
-def guide_block(position: int) -> Object:
-    """Return the only item of one of the guide's YAML blocks."""
-    text = re.findall(r"```yaml\n(.*?)```", GUIDE.read_text(), re.DOTALL)[position]
-    (document,) = yaml.load_documents(text.encode(), GUIDE.name)
+def reference_block(position: int) -> Object:
+    """Return the only item of one of the reference's YAML blocks."""
+    text = re.findall(r"```yaml\n(.*?)```", REFERENCE.read_text(), re.DOTALL)[position]
+    (document,) = yaml.load_documents(text.encode(), REFERENCE.name)
     return document.value[0]
 
 
@@ -68,7 +69,7 @@ class InferenceWorkload(StackWorkload):
             "regex": "(.*):.*",
             "replacement": f"$1:{PORT}",
         }
-        rules = [*relabel_configs(guide_block(1)), address]
+        rules = [*relabel_configs(reference_block(0)), address]
         return sidecar, {**sidecar, "job_name": "vllm", "relabel_configs": rules}
 
     def _configuration(self) -> Object:
@@ -82,7 +83,7 @@ class InferenceWorkload(StackWorkload):
         document["application"]["requests"]["quietTime"] = "500ms"
         document["scaleDown"]["window"] = "2s"
         document["policies"]["custom"][0]["thresholds"] = {"up": SLOTS, "down": SLOTS - 2}
-        document["policies"]["custom"].append(guide_block(2))
+        document["policies"]["custom"].append(reference_block(1))
         return document
 
     def _workload(self, replicas: int) -> Object:

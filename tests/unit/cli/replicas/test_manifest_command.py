@@ -53,7 +53,7 @@ def test_all_objects_are_printed_for_kubectl(
     printed = capsys.readouterr()
     kinds = [item["kind"] for item in yaml.safe_load_all(printed.out)]
     assert (code, printed.err) == (0, "")
-    assert kinds == [kind for kind in KINDS if kind != "APIService"]
+    assert kinds == [kind for kind in KINDS if kind not in {"APIService", "ScaledObject"}]
 
 
 def test_json_is_one_list(tmp_path: Path, capsys: Captured, workload_flags: list[str]) -> None:
@@ -64,7 +64,9 @@ def test_json_is_one_list(tmp_path: Path, capsys: Captured, workload_flags: list
 
     output = msgspec.json.decode(capsys.readouterr().out)
     assert (code, output["kind"]) == (0, "List")
-    assert [item["kind"] for item in output["items"]] == [*KINDS]
+    assert [item["kind"] for item in output["items"]] == [
+        kind for kind in KINDS if kind != "ScaledObject"
+    ]
 
 
 def test_output_dir_gets_one_file_per_object_and_a_separate_patch(
@@ -385,7 +387,7 @@ def test_without_a_metrics_api_there_is_no_hpa(tmp_path, capsys, workload_flags,
     printed = capsys.readouterr()
     kinds = {item["kind"] for item in yaml.safe_load_all(printed.out)}
     assert (code, printed.err) == (0, "")
-    assert set(KINDS) - kinds == {"APIService", "HorizontalPodAutoscaler"}
+    assert set(KINDS) - kinds == {"APIService", "HorizontalPodAutoscaler", "ScaledObject"}
     assert run_manifest(tmp_path, *flags, "--ca-bundle=ca.pem") == 2
     assert "remove --ca-bundle" in capsys.readouterr().err
 

@@ -6,7 +6,8 @@ from typing import Final
 
 from springtide.replicas.apps.manifests.alerts import build_prometheus_rule
 from springtide.replicas.apps.manifests.hpa import build_hpa
-from springtide.replicas.apps.manifests.options import Document, ManifestOptions, ToleranceFallback
+from springtide.replicas.apps.manifests.keda import build_scaled_object
+from springtide.replicas.apps.manifests.options import Document, ManifestOptions
 from springtide.replicas.apps.manifests.pod_monitor import build_pod_monitor
 from springtide.replicas.apps.manifests.rbac import (
     build_role,
@@ -30,15 +31,18 @@ KINDS: Final = (
     "PrometheusRule",
     "APIService",
     "HorizontalPodAutoscaler",
+    "ScaledObject",
 )
 
 
 def compose(
     settings: ReplicaSettings, choices: ManifestOptions, *, without: Container[str] = ()
 ) -> tuple[Document, ...]:
-    """Return the objects. The HPA is last, because it acts as soon as it exists."""
+    """Return the objects. The autoscaler is last, because it acts as soon as it exists."""
     return tuple(
-        document for document in _documents(settings, choices) if document["kind"] not in without
+        document
+        for document in _documents(settings, choices)
+        if document["kind"] not in without and document["kind"] not in choices.without
     )
 
 
@@ -47,13 +51,17 @@ def _documents(settings: ReplicaSettings, options: ManifestOptions) -> Iterator[
     if options.in_cluster:
         yield build_role(settings, options)
         yield build_role_binding(settings, options)
+    if options.is_light:
+        return
     yield build_disruption_budget(settings, options)
     yield build_pod_monitor(settings, options)
     yield build_prometheus_rule(settings, options)
     if options.ca_bundle:
         yield build_api_service(options.ca_bundle, is_custom=options.uses_custom_metrics)
-    # An HPA and an executor would conflict.
-    if options.fallback is not ToleranceFallback.EXECUTOR:
+    if options.autoscaler and options.uses_keda:
+        assert options.prometheus is not None
+        yield build_scaled_object(settings, options, options.prometheus)
+    elif options.autoscaler:
         yield build_hpa(settings, options)
 
 

@@ -40,6 +40,12 @@ class LintRule(StrEnum):
     OBSERVE = "observe"
     GATE = "gate"
     REACH = "reach"
+    SELECTOR = "selector"
+    SERVICE = "service"
+    NETWORK = "network"
+    SERVER = "server"
+    COST = "cost"
+    RESOURCES = "resources"
 
 
 class ManifestOutput(StrEnum):
@@ -53,7 +59,7 @@ class LintFinding(msgspec.Struct, frozen=True, kw_only=True):
     """An error (`is_fault`) or a warning.
 
     `mended_by` is the output that fixes it. When that output is printed, an error becomes a
-    warning.
+    warning. So it does with any output if it `may_be_mended_later`, as by kustomize or a webhook.
     """
 
     rule: LintRule
@@ -62,6 +68,7 @@ class LintFinding(msgspec.Struct, frozen=True, kw_only=True):
     reason: str
     is_fault: bool = True
     mended_by: ManifestOutput = ManifestOutput.NOTHING
+    may_be_mended_later: bool = False
 
     @property
     def where(self) -> str:
@@ -70,9 +77,8 @@ class LintFinding(msgspec.Struct, frozen=True, kw_only=True):
 
     def blocks(self, printed: ManifestOutput) -> bool:
         """Return whether this finding blocks the given output."""
-        return self.is_fault and (
-            printed is ManifestOutput.NOTHING or self.mended_by is not printed
-        )
+        is_excused = self.may_be_mended_later or self.mended_by is printed
+        return self.is_fault and (printed is ManifestOutput.NOTHING or not is_excused)
 
     def __str__(self) -> str:
         return f"{self.origin.error(self.path, self.reason)} ({self.rule})"
@@ -87,6 +93,11 @@ def lint_error(
     fixed_by: ManifestOutput = ManifestOutput.NOTHING,
 ) -> LintFinding:
     return LintFinding(rule=rule, origin=origin, path=path, reason=reason, mended_by=fixed_by)
+
+
+def check_error(origin: Origin, rule: LintRule, path: FieldPath, reason: str) -> LintFinding:
+    """Return an error of the files as they are, which keeps no object or patch from being printed."""
+    return LintFinding(rule=rule, origin=origin, path=path, reason=reason, may_be_mended_later=True)
 
 
 def lint_warning(

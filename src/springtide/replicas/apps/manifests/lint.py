@@ -3,13 +3,15 @@
 from collections.abc import Iterator
 
 from springtide.base.errors import SpringtideError
+from springtide.replicas.apps.manifests.chart import Chart, scales
 from springtide.replicas.apps.manifests.finding import (
     LintFinding,
     LintRule,
-    lint_error,
     lint_warning,
 )
+from springtide.replicas.apps.manifests.lint_chart import lint_chart
 from springtide.replicas.apps.manifests.lint_hpa import check_hpa
+from springtide.replicas.apps.manifests.lint_keda import check_prometheus, check_scaled_object
 from springtide.replicas.apps.manifests.lint_workload import lint_workload
 from springtide.replicas.apps.manifests.options import (
     NAMESPACE_LABEL,
@@ -20,8 +22,6 @@ from springtide.replicas.apps.manifests.options import (
 from springtide.replicas.model.behavior import ControllerMode
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.wire.workload_schema import (
-    HorizontalPodAutoscaler,
-    ScaledObject,
     WorkloadManifest,
 )
 from springtide.replicas.wire.workloads import ScalingObjects, SourcedObject
@@ -77,22 +77,23 @@ def _findings(
     target: SourcedObject[WorkloadManifest] | None,
     origin: Origin,
 ) -> Iterator[LintFinding]:
-    yield from _lint_configuration(settings, options, origin)
+    if not options.is_light:
+        yield from _lint_configuration(settings, options, origin)
     if target is not None:
         yield from lint_workload(target, settings, options)
+        yield from lint_chart(Chart(objects, target, options.namespace), options, origin)
     elif options.is_sidecar and not options.app_containers:
         reason = "the patch cannot add a preStop hook to the application; pass --workload or --app-container."
         yield lint_warning(origin, LintRule.PRESTOP, ("application",), reason)
+    if options.is_light:
+        return
+    workload = settings.workload
     for hpa in objects.autoscalers:
-        if _targets_workload(hpa.value, settings, options):
+        if scales(hpa.value, workload.kind, workload.name, options.namespace):
             yield from check_hpa(hpa, settings, options)
     for scaled in objects.scaled_objects:
-        if _targets_workload(scaled.value, settings, options):
-            reason = (
-                f"KEDA also scales {settings.workload.name}, and removes replicas that have not "
-                f"drained; delete the ScaledObject {scaled.value.metadata.name}."
-            )
-            yield lint_error(scaled.origin, LintRule.TWO, ("spec", "scaleTargetRef"), reason)
+        if scales(scaled.value, workload.kind, workload.name, options.namespace):
+            yield from check_scaled_object(scaled, settings, options, generated=options.autoscaler)
 
 
 def _lint_configuration(
@@ -115,6 +116,14 @@ def _lint_configuration(
         )
         yield lint_warning(origin, LintRule.REACH, ("process", "prestopOnMetrics"), reason)
     has_hpa = options.fallback is not ToleranceFallback.EXECUTOR
+    if not has_hpa and settings.is_coordinated:
+        reason = (
+            "nothing will scale this Deployment: no autoscaler is printed, and the executor scales "
+            "only StatefulSets; use --metrics-api keda, external or custom."
+        )
+        yield lint_warning(origin, LintRule.TWO, ("workload", "kind"), reason)
+    if options.uses_keda and options.prometheus is not None:
+        yield from check_prometheus(options.prometheus, origin)
     if has_hpa and options.has_tolerance and options.kubernetes < TOLERANCE_ON_SINCE:
         version = ".".join(map(str, options.kubernetes))
         yield lint_warning(
@@ -126,13 +135,3 @@ def _lint_configuration(
                 "feature gate; enable it in the API server and the controller manager."
             ),
         )
-
-
-def _targets_workload(
-    autoscaler: HorizontalPodAutoscaler | ScaledObject,
-    settings: ReplicaSettings,
-    options: ManifestOptions,
-) -> bool:
-    reference, workload = autoscaler.spec.scale_target_ref, settings.workload
-    is_same_namespace = autoscaler.metadata.namespace in ("", options.namespace)
-    return is_same_namespace and (reference.kind, reference.name) == (workload.kind, workload.name)

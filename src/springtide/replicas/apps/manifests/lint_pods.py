@@ -3,10 +3,13 @@
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from msgspec.structs import replace
+
 from springtide.replicas.apps.manifests.finding import (
     LintFinding,
     LintRule,
     ManifestOutput,
+    check_error,
     lint_error,
     lint_warning,
 )
@@ -31,18 +34,26 @@ from springtide.wire.validation import FieldPath, MapKey
 
 OWN_LABELS: Final = (TARGET_LABEL, READY_LABEL)
 _POD: Final[FieldPath] = ("spec", "template", "spec")
+_ADD_SIDECAR: Final = (
+    "add the sidecar with `springtide replicas inject`, or name it with --container."
+)
 
 
 def lint_pods(
     target: SourcedObject[WorkloadManifest], settings: ReplicaSettings, options: ManifestOptions
 ) -> Iterator[LintFinding]:
-    yield from _check_labels(target)
+    if not options.is_light:
+        yield from _check_labels(target)
     yield from _check_grace_period(target, settings, options)
     yield from _check_service_account(target, options)
     pod = target.value.spec.template.spec
     container = container_of(target.value, options.container)
     if container is None:
-        yield _unknown_container(target, "--container", options.container, pod.long_running)
+        finding = _unknown_container(target, "--container", options.container, pod.long_running)
+        if options.is_sidecar and pod.sidecar is None:
+            reason = f'no container is named "{options.container}"; {_ADD_SIDECAR}'
+            finding = replace(finding, reason=reason)
+        yield finding
         return
     container_path: FieldPath
     if container in pod.containers:
@@ -50,8 +61,12 @@ def lint_pods(
     else:
         container_path = (*_POD, "initContainers", pod.init_containers.index(container))
     yield from _check_hook(target, container, container_path)
-    yield from _check_environment(target, container, (*container_path, "env"), options)
-    yield from _check_port(target, options)
+    if not options.is_light:
+        yield from _check_environment(target, container, (*container_path, "env"), options)
+        yield from _check_port(target, container, options)
+    if options.is_sidecar and pod.sidecar is None and len(pod.long_running) == 1:
+        reason = f"{container.name} does not seem to run `springtide replicas run`; {_ADD_SIDECAR}"
+        yield lint_warning(target.origin, LintRule.CONTAINER, container_path, reason)
     others = {other.name: other for other in pod.containers if other is not container}
     for name in options.app_containers:
         if name in others:
@@ -141,7 +156,7 @@ def _check_grace_period(
 def _check_service_account(
     target: SourcedObject[WorkloadManifest], options: ManifestOptions
 ) -> Iterator[LintFinding]:
-    account = target.value.spec.template.spec.service_account_name
+    account = target.value.spec.template.spec.account
     if account == options.service_account:
         return
     description = "the default service account" if account in DEFAULT_ACCOUNTS else f'"{account}"'
@@ -175,8 +190,8 @@ def _check_hook(
             target.origin,
             LintRule.PRESTOP,
             path,
-            f"{container.name} gets SIGTERM when this hook ends, even if the member has not "
-            f"drained; remove the hook and apply --patch, or make it call {PRESTOP}.",
+            f"{container.name} gets SIGTERM when this hook ends, even if it has not drained; "
+            f"remove the hook so that ours is added, or make it call {PRESTOP}.",
         )
 
 
@@ -222,18 +237,28 @@ def _check_environment(
 
 
 def _check_port(
-    target: SourcedObject[WorkloadManifest], options: ManifestOptions
+    target: SourcedObject[WorkloadManifest], member: WorkloadContainer, options: ManifestOptions
 ) -> Iterator[LintFinding]:
-    containers = target.value.spec.template.spec.long_running
-    if all(
-        port.name != options.metrics_port for container in containers for port in container.ports
-    ):
-        yield lint_warning(
-            target.origin,
-            LintRule.PORT,
-            (*_POD, "containers"),
-            (
-                f'no port is named "{options.metrics_port}", so nothing is scraped; give the '
-                "metrics port that name, or pass --metrics-port."
-            ),
+    name, path = options.metrics_port, (*_POD, "containers")
+    numbers = {
+        container.name: port.container_port
+        for container in target.value.spec.template.spec.long_running
+        for port in container.ports
+        if port.name == name
+    }
+    if member.name in numbers or options.metrics_number in numbers.values():
+        return
+    own = (port.name for port in member.ports if port.container_port == options.metrics_number)
+    option = f"--metrics-port {next(own, '')}".strip()
+    if not numbers:
+        reason = (
+            f'no port is named "{name}", so nothing is scraped; give the metrics port that name, '
+            f"or pass {option}."
         )
+        yield lint_warning(target.origin, LintRule.PORT, path, reason)
+    elif options.is_sidecar:
+        reason = (
+            f'the port "{name}" belongs to {next(iter(numbers))}, so the member is not scraped; '
+            f"give the name of the member's port with {option}."
+        )
+        yield check_error(target.origin, LintRule.PORT, path, reason)

@@ -19,10 +19,11 @@ from springtide.wire.validation import FieldPath
 def lint_workload(
     target: SourcedObject[WorkloadManifest], settings: ReplicaSettings, options: ManifestOptions
 ) -> Iterator[LintFinding]:
-    yield from _check_replicas(target, settings, options)
+    if not options.is_light:
+        yield from _check_replicas(target, settings, options)
     yield from _check_owner(target)
     yield from lint_pods(target, settings, options)
-    if target.value.kind == "StatefulSet":
+    if target.value.kind == "StatefulSet" and not options.is_light:
         yield from _check_ordinals(target, options)
         yield from _check_pod_management(target)
         yield from _check_volumes(target)

@@ -10,8 +10,9 @@ from msgspec.structs import replace
 from springtide.base.errors import SpringtideError
 from springtide.replicas.engine import selectors
 from springtide.replicas.model.settings import ReplicaSettings
+from springtide.replicas.wire.config.adapter import PrometheusEntry
 from springtide.replicas.wire.workload_schema import WorkloadContainer, WorkloadManifest
-from springtide.replicas.wire.workloads import SourcedObject
+from springtide.replicas.wire.workloads import AUTOSCALER, SourcedObject
 
 Document = dict[str, Any]
 KubernetesVersion = tuple[int, int]
@@ -59,6 +60,10 @@ class ManifestOptions(msgspec.Struct, frozen=True, kw_only=True):
     - `app_containers`: containers next to a sidecar, which need the hook too unless they are in
       `hooked_containers`. They use `prestop_number`, because the kubelet resolves port names per
       container.
+    - `is_light`: the sidecar has no configuration, and the count stays with the user's autoscaler.
+    - `uses_token`: the member reads the pod's API token; with `mounts_token`, the patch mounts it.
+    - `uses_keda`: KEDA applies the count, which it reads from `prometheus`.
+    - `without`: the kinds that are not printed.
     """
 
     namespace: str = ""
@@ -89,6 +94,20 @@ class ManifestOptions(msgspec.Struct, frozen=True, kw_only=True):
     container_order: tuple[str, ...] = ()
     prestop_number: int = 0
     uses_custom_metrics: bool = False
+    is_light: bool = False
+    metrics_number: int = 0
+    uses_token: bool = False
+    mounts_token: bool = False
+    uses_keda: bool = False
+    prometheus: PrometheusEntry | None = None
+    without: tuple[str, ...] = ()
+
+    @property
+    def autoscaler(self) -> str:
+        """The kind of the autoscaler that is printed, if any. It would conflict with an executor."""
+        kind = "ScaledObject" if self.uses_keda else AUTOSCALER
+        has_other = self.is_light or self.fallback is ToleranceFallback.EXECUTOR
+        return "" if has_other or kind in self.without else kind
 
     @property
     def has_tolerance(self) -> bool:
@@ -106,7 +125,7 @@ def resolve_options(
     manifest = target.value if target is not None else WorkloadManifest()
     pod = manifest.spec.template.spec
     member = container_of(manifest, choices.container)
-    account = "" if pod.service_account_name in DEFAULT_ACCOUNTS else pod.service_account_name
+    account = "" if pod.account in DEFAULT_ACCOUNTS else pod.account
     start = choices.ordinals_start
     port = choices.prestop_port or choices.metrics_port
     others = tuple(
@@ -122,7 +141,8 @@ def resolve_options(
         )
     return replace(
         choices,
-        namespace=_namespace(choices.namespace, manifest, name),
+        namespace=_namespace(choices, manifest, name),
+        grace_s_min=max(choices.grace_s_min, pod.termination_grace_period_seconds if target else 0),
         selector=choices.selector or _selector(manifest, choices.met_by, name),
         service_account=choices.service_account or account or name,
         container=container,
@@ -140,9 +160,17 @@ def resolve_options(
     )
 
 
+def object_name(name: str, options: ManifestOptions) -> Document:
+    """Return a name with the namespace, if that is known."""
+    return {"name": name, **({"namespace": options.namespace} if options.namespace else {})}
+
+
 def container_of(manifest: WorkloadManifest, name: str) -> WorkloadContainer | None:
-    """Return the named container, or the first one if `name` is empty."""
-    containers = manifest.spec.template.spec.long_running
+    """Return the named container. Without a name, return the sidecar, or else the first one."""
+    pod = manifest.spec.template.spec
+    if not name and pod.sidecar is not None:
+        return pod.sidecar
+    containers = pod.long_running
     return next((container for container in containers if not name or container.name == name), None)
 
 
@@ -157,12 +185,12 @@ def _port_number(member: WorkloadContainer | None, port: str, default: int) -> i
     return number
 
 
-def _namespace(option: str, manifest: WorkloadManifest, name: str) -> str:
-    namespace = option or manifest.metadata.namespace
-    if not namespace:
+def _namespace(choices: ManifestOptions, manifest: WorkloadManifest, name: str) -> str:
+    namespace = choices.namespace or manifest.metadata.namespace
+    # Only queries and alerts must name it. Otherwise Helm or kubectl fills it in.
+    if not namespace and not choices.is_light:
         raise MissingOptionError(
-            f"The namespace of {name} is unknown: pass --namespace, or a --workload that "
-            "specifies it."
+            f"The namespace of {name} is unknown: pass --namespace, or set it in the workload."
         )
     return namespace
 

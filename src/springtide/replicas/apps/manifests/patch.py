@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from springtide.base.annotations import REPLICA
-from springtide.replicas.apps.manifests.options import Document, ManifestOptions
+from springtide.replicas.apps.manifests.options import Document, ManifestOptions, object_name
+from springtide.replicas.model.limits import DRAIN_S_MAX
 from springtide.replicas.model.settings import ReplicaSettings
 
 POLLING_MARGIN_MS: Final = 5_000
@@ -23,6 +24,23 @@ POD_INDEX: Final = "POD_INDEX"
 ORDINALS_START: Final = "ORDINALS_START"
 PRESTOP: Final = "/hpa/prestop"
 STARTED: Final = "/hpa/started"
+ACCOUNT_FOLDER: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
+_TOKEN_VOLUME: Final[Document] = {
+    "name": "springtide-token",
+    "projected": {
+        "sources": [
+            {"serviceAccountToken": {"path": "token"}},
+            {"configMap": {"name": "kube-root-ca.crt"}},
+            {
+                "downwardAPI": {
+                    "items": [
+                        {"path": "namespace", "fieldRef": {"fieldPath": "metadata.namespace"}}
+                    ]
+                }
+            },
+        ]
+    },
+}
 
 
 def build_patch(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
@@ -36,21 +54,26 @@ def build_patch(settings: ReplicaSettings, choices: ManifestOptions) -> Document
     }
     if choices.needs_probe:
         container["readinessProbe"] = _probe(choices)
+    query = "" if choices.is_light else "&exit=true"
     # The kubelet stops containers in parallel, and a hook delays only its own container.
     applications = [
-        {"name": name, **_hook(settings, choices, choices.prestop_number, "&exit=true")}
+        {"name": name, **_hook(settings, choices, choices.prestop_number, query)}
         for name in choices.app_containers
         if name not in choices.hooked_containers
     ]
     lists: dict[str, list[Document]] = {"containers": applications, "initContainers": []}
     lists["initContainers" if choices.is_native_sidecar else "containers"].insert(0, container)
+    if choices.mounts_token:
+        # Only the member gets it, so the other containers stay without one.
+        mount = {"name": _TOKEN_VOLUME["name"], "mountPath": ACCOUNT_FOLDER, "readOnly": True}
+        container["volumeMounts"], lists["volumes"] = [mount], [_TOKEN_VOLUME]
     # A strategic merge puts containers in the order of the patch.
     position = {name: index for index, name in enumerate(choices.container_order)}
     lists["containers"].sort(key=lambda entry: position.get(entry["name"], 0))
     return {
         "apiVersion": workload.api_version,
         "kind": workload.kind,
-        "metadata": {"name": workload.name, "namespace": choices.namespace},
+        "metadata": object_name(workload.name, choices),
         "spec": {
             "template": {
                 # The node autoscaler evicts no pod with this annotation.
@@ -69,6 +92,8 @@ def environment(settings: ReplicaSettings, options: ManifestOptions) -> Iterator
     """Yield the member's environment variables. Only StatefulSet pods have ordinals."""
     yield _from_field(POD_NAME, "metadata.name")
     yield _from_field(POD_NAMESPACE, "metadata.namespace")
+    if options.is_light:
+        return
     yield _from_field(POD_IP, "status.podIP")
     if settings.workload.kind == "StatefulSet":
         yield _from_field(POD_INDEX, f"metadata.labels['{INDEX_LABEL}']")
@@ -98,7 +123,7 @@ def _probe(options: ManifestOptions) -> Document:
 def _hook(
     settings: ReplicaSettings, options: ManifestOptions, port: str | int, query: str = ""
 ) -> Document:
-    timeout_s = max(drain_s(settings), grace_s(settings, options) - options.stop_s)
+    timeout_s = min(grace_s(settings, options) - options.stop_s, int(DRAIN_S_MAX))
     request = {"path": f"{PRESTOP}?timeout={timeout_s}{query}", "port": port}
     return {"lifecycle": {"preStop": {"httpGet": request}}}
 
@@ -113,4 +138,5 @@ def drain_s(settings: ReplicaSettings) -> int:
 
 def grace_s(settings: ReplicaSettings, options: ManifestOptions) -> int:
     """Return the termination grace period: the drain plus the time to exit."""
-    return max(drain_s(settings) + options.stop_s, options.grace_s_min)
+    round_s = 0 if options.is_light else drain_s(settings)
+    return max(round_s + options.stop_s, options.grace_s_min)

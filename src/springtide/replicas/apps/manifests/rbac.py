@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
-from springtide.replicas.apps.manifests.options import Document, ManifestOptions
+from springtide.replicas.apps.manifests.options import Document, ManifestOptions, object_name
 from springtide.replicas.model.behavior import ControllerMode
 from springtide.replicas.model.object_names import store_object_names
 from springtide.replicas.model.settings import ReplicaSettings
@@ -22,45 +22,49 @@ def build_service_account(options: ManifestOptions) -> Document:
     return {
         "apiVersion": "v1",
         "kind": "ServiceAccount",
-        "metadata": {"name": options.service_account, "namespace": options.namespace},
+        "metadata": object_name(options.service_account, options),
     }
 
 
 def build_role(settings: ReplicaSettings, options: ManifestOptions) -> Document:
-    workload, is_observing = settings.workload, settings.knobs.mode is ControllerMode.OBSERVE
-    names = store_object_names(workload.name, is_observing=is_observing)
     return {
         "apiVersion": f"{_GROUP}/v1",
         "kind": "Role",
         "metadata": _metadata(settings, options),
-        "rules": [
-            # Each member watches its peers and labels its own pod.
-            _rule("", ["pods"], _PATCH_VERBS),
-            _rule(
-                "", ["configmaps"], _PATCH_VERBS, names=[names.status, names.records, names.values]
-            ),
-            _rule("coordination.k8s.io", ["leases"], _UPDATE_VERBS, names=[names.lock]),
-            # RBAC cannot restrict `create` by resource name.
-            _rule("", ["configmaps"], ["create"]),
-            _rule("coordination.k8s.io", ["leases"], ["create"]),
-            *(
-                _rule("apps", resources, ["get"], names=[workload.name])
-                for kind, resources in _READ_RESOURCES.items()
-                if kind == workload.kind
-            ),
-            # A pod that `minReplicas` keeps must not be drained.
-            _rule("autoscaling", ["horizontalpodautoscalers"], ["get"], names=[workload.name]),
-        ],
+        "rules": _light_rules(settings) if options.is_light else _member_rules(settings),
     }
+
+
+def _light_rules(settings: ReplicaSettings) -> list[Document]:
+    """The sidecar reads its own pod, and gives it a deletion cost, which a StatefulSet ignores."""
+    has_costs = settings.workload.kind == "Deployment"
+    return [_rule("", ["pods"], ["get", "patch"] if has_costs else ["get"])]
+
+
+def _member_rules(settings: ReplicaSettings) -> list[Document]:
+    workload, is_observing = settings.workload, settings.knobs.mode is ControllerMode.OBSERVE
+    names = store_object_names(workload.name, is_observing=is_observing)
+    return [
+        # Each member watches its peers and labels its own pod.
+        _rule("", ["pods"], _PATCH_VERBS),
+        _rule("", ["configmaps"], _PATCH_VERBS, names=[names.status, names.records, names.values]),
+        _rule("coordination.k8s.io", ["leases"], _UPDATE_VERBS, names=[names.lock]),
+        # RBAC cannot restrict `create` by resource name.
+        _rule("", ["configmaps"], ["create"]),
+        _rule("coordination.k8s.io", ["leases"], ["create"]),
+        *(
+            _rule("apps", resources, ["get"], names=[workload.name])
+            for kind, resources in _READ_RESOURCES.items()
+            if kind == workload.kind
+        ),
+        # A pod that `minReplicas` keeps must not be drained.
+        _rule("autoscaling", ["horizontalpodautoscalers"], ["get"], names=[workload.name]),
+    ]
 
 
 def build_role_binding(settings: ReplicaSettings, options: ManifestOptions) -> Document:
     metadata = _metadata(settings, options)
-    subject = {
-        "kind": "ServiceAccount",
-        "name": options.service_account,
-        "namespace": options.namespace,
-    }
+    subject = {"kind": "ServiceAccount", **object_name(options.service_account, options)}
     return {
         "apiVersion": f"{_GROUP}/v1",
         "kind": "RoleBinding",
@@ -78,4 +82,4 @@ def _rule(
 
 
 def _metadata(settings: ReplicaSettings, options: ManifestOptions) -> Document:
-    return {"name": f"{settings.workload.name}-replicas", "namespace": options.namespace}
+    return object_name(f"{settings.workload.name}-replicas", options)

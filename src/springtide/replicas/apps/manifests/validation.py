@@ -26,11 +26,20 @@ def validate_settings(
         )
 
 
+def unsupported_kind(kind: str) -> str:
+    """Return why a kind is not supported, with the remedy."""
+    cause = (
+        "a replica of a LeaderWorkerSet has several pods, and a member drains and keeps only its own"
+        if kind == "LeaderWorkerSet"
+        else f"the pod deletion order of a {kind} is unknown"
+    )
+    return f"{cause}; use {' or '.join(WORKLOADS)}."
+
+
 def _check_kind(settings: ReplicaSettings, origin: Origin) -> None:
     kind = settings.workload.kind
     if kind not in WORKLOADS:
-        reason = f"the pod deletion order of a {kind} is unknown; use {' or '.join(WORKLOADS)}."
-        raise origin.error(("workload", "kind"), reason)
+        raise origin.error(("workload", "kind"), unsupported_kind(kind))
     if kind == DEPLOYMENT and not settings.is_coordinated:
         raise origin.error(
             ("deployment", "coordination"),

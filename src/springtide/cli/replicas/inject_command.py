@@ -1,0 +1,124 @@
+"""Options and help of `springtide replicas inject`."""
+
+from typing import Any, Final
+
+import click
+from click.core import ParameterSource
+
+from springtide.cli.help_format import SectionedCommand
+from springtide.cli.options import SuggestingChoice, WholeSecondsParam
+from springtide.cli.replicas.manifest_command import manifest
+
+HELP: Final = """Print manifests with a sidecar that lets a workload's pods finish their work.
+
+Without --config, your HPA or KEDA keeps the count: idle pods are removed first, and a deleted pod
+waits for its work to end. With --config, Springtide computes the count, and drains a pod before
+it is deleted.
+
+WORKLOAD is a Deployment or StatefulSet, as NAME or KIND/NAME. By default it is the only one that
+runs --server, or that has an autoscaler.
+
+\b
+  helm template chat ./chart | springtide replicas inject -f - --image IMAGE --server vllm | kubectl apply -f -
+  springtide replicas inject deploy/worker -f app.yaml --image IMAGE --metrics-url http://127.0.0.1:9000/metrics --gauge tasks_running --drain-url http://127.0.0.1:9000/drain
+  springtide replicas inject -f app.yaml --image IMAGE --server vllm --config replicas.yaml --metrics-api keda --allow-scale-down
+
+Exit codes: 0 success, 2 invalid usage or input; no object is printed then.
+"""
+SERVERS: Final = ("vllm", "sglang", "llama.cpp", "tgi")
+DRAIN_S_MIN: Final = 10
+DRAIN_S_MAX: Final = 24 * 3600
+_FULL_MODE: Final = (
+    "--metrics-api --allow-scale-down --scale-down-window --scale-down-pods --scale-down-period "
+    "--floor --kubernetes-version --tolerance-fallback --monitor-label"
+)
+_SHARED: Final = f"{_FULL_MODE} --namespace --without --output"
+
+
+@click.command(
+    "inject",
+    help=HELP,
+    short_help="Add safe scale-down to existing manifests.",
+    cls=SectionedCommand,
+    sections={
+        "Application": "--server --metrics-url --gauge --drain-*",
+        "Full mode": f"--config {_FULL_MODE}",
+        "Output": "--namespace --service-account --without",
+    },
+)
+@click.argument("workload", default="")
+@click.option(
+    "--image", required=True, metavar="IMAGE", help="Springtide's image, for the sidecar."
+)
+@click.option(
+    "-f",
+    "--filename",
+    "paths",
+    required=True,
+    multiple=True,
+    metavar="PATH",
+    help="File or directory to read, or '-' for standard input. May be repeated.",
+)
+@click.option(
+    "--server",
+    type=SuggestingChoice(SERVERS),
+    help="The server in the pods. It gives the gauges, and the URL from its container's port.",
+)
+@click.option(
+    "--metrics-url",
+    multiple=True,
+    metavar="URL",
+    help="The application's Prometheus metrics, as seen from its pod. May be repeated.",
+)
+@click.option(
+    "--gauge",
+    multiple=True,
+    metavar="NAME",
+    help='A gauge of running or queued work; NAME{label="value"} selects series. May be repeated.',
+)
+@click.option(
+    "--drain-url",
+    default="",
+    metavar="URL",
+    help="URL that makes the application take no more work. It receives a POST when the pod stops.",
+)
+@click.option(
+    "--drain-timeout",
+    type=WholeSecondsParam(DRAIN_S_MIN, DRAIN_S_MAX),
+    default="15m",
+    show_default=True,
+    help="How long a deleted pod waits for its work. This is added to its grace period.",
+)
+@click.option(
+    "--config",
+    default="",
+    metavar="FILE",
+    help="ReplicasConfiguration file. The input and the options above give the fields that it omits.",
+)
+@click.option(
+    "--service-account",
+    default="",
+    metavar="NAME",
+    show_default="the workload's, or a new one",
+    help="Service account of the pods. It is created unless they or the input already have it.",
+)
+@click.pass_context
+def inject(context: click.Context, /, **flags: Any) -> None:
+    if not flags["config"]:
+        if not flags["server"] and not (flags["metrics_url"] and flags["gauge"]):
+            raise click.UsageError("Pass --server, or both --metrics-url and --gauge.")
+        for flag in _FULL_MODE.split():
+            source = context.get_parameter_source(flag[2:].replace("-", "_"))
+            if source is not ParameterSource.DEFAULT:
+                raise click.UsageError(
+                    f"{flag} needs --config. Without it, your own autoscaler keeps the count."
+                )
+    if flags["image"].split() != [flags["image"]]:
+        raise click.UsageError("--image is empty or has spaces; pass REGISTRY/springtide:TAG.")
+    # Imported lazily to keep --help fast.
+    from springtide.cli.replicas import inject_run  # noqa: PLC0415
+
+    inject_run.run(flags)
+
+
+inject.params += [option for option in manifest.params if set(option.opts) & set(_SHARED.split())]

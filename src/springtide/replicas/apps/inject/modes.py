@@ -1,0 +1,187 @@
+"""What the sidecar needs in each mode: arguments in the light one, a ConfigMap in the full one."""
+
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.replicas.apps.inject import container
+from springtide.replicas.apps.inject.request import InjectError, InjectRequest
+from springtide.replicas.apps.inject.servers import derive_application
+from springtide.replicas.apps.manifests.chart import Chart, matcher
+from springtide.replicas.apps.manifests.configuration import ManifestInput, configure, read_input
+from springtide.replicas.apps.manifests.options import Document, ManifestOptions
+from springtide.replicas.apps.manifests.patch import ACCOUNT_FOLDER
+from springtide.replicas.apps.manifests.validation import validate_settings
+from springtide.replicas.model.limits import DRAIN_S_MAX
+from springtide.replicas.model.settings import ReplicaSettings
+from springtide.replicas.model.workload import WorkloadIdentity
+from springtide.replicas.wire.config.member import (
+    ApplicationEntry,
+    application_from_flags,
+    check_member,
+)
+from springtide.replicas.wire.workloads import Manifest
+from springtide.wire.k8s.controllers.fields import merge
+from springtide.wire.origin import Origin
+from springtide.wire.validation import FieldPath, without_nulls
+
+_CONFIG_VOLUME: Final = "springtide-config"
+_CONFIG_FOLDER: Final = "/etc/springtide/replicas"
+_CONFIG_FILE: Final = "configuration.json"
+
+
+class SidecarSetup(msgspec.Struct, frozen=True, kw_only=True):
+    """`options.grace_s_min` is the time for the drain alone."""
+
+    settings: ReplicaSettings
+    options: ManifestOptions
+    application: ApplicationEntry
+    origin: Origin
+    arguments: tuple[str, ...]
+    mounts: tuple[Document, ...] = ()
+    volumes: tuple[Document, ...] = ()
+    objects: tuple[Document, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
+def light_mode(chart: Chart, request: InjectRequest) -> SidecarSetup:
+    if chart.pod.sidecar is not None and "--config" in chart.pod.sidecar.command_line:
+        raise InjectError(
+            f"{chart.name} has the sidecar in the full mode, whose labels a Service may select: "
+            "pass its --config, or remove that sidecar first."
+        )
+    requests = derive_application(chart, request)["requests"]
+    port = container.free_port(chart.pod)
+    arguments = (
+        *(f"--metrics-url={url}" for url in requests["url"]),
+        *(f"--gauge={gauge}" for gauge in requests["gauges"]),
+        *([f"--drain-url={request.drain_url}"] if request.drain_url else []),
+        *([f"--metrics-bind-address=:{port}"] if port != container.PORT else []),
+    )
+    return SidecarSetup(
+        settings=ReplicaSettings(workload=WorkloadIdentity(name=chart.name, kind=chart.kind)),
+        options=replace(
+            request.options,
+            container=container.container_name(chart.pod),
+            is_light=True,
+            is_sidecar=True,
+            uses_token=True,
+            metrics_number=port,
+            grace_s_min=request.drain_s,
+        ),
+        application=application_from_flags(requests["url"], requests["gauges"], request.drain_url),
+        origin=chart.target.origin,
+        # The kubelet expands $(NAME) in arguments.
+        arguments=tuple(argument.replace("$", "$$") for argument in arguments),
+    )
+
+
+def full_mode(chart: Chart, request: InjectRequest, written: Manifest) -> SidecarSetup:
+    value, origin = _complete(chart, request, written), written.origin
+    config = read_input(value, origin)
+    check_member(config.document, origin)
+    options = configure(request.options, config)
+    validate_settings(config.settings, options, origin=origin)
+    workload = config.settings.workload
+    if (workload.kind, workload.name) != (chart.kind, chart.name):
+        raise origin.error(
+            ("workload",), f"this is not {chart.kind} {chart.name}; remove the field."
+        )
+    if config.grace_s_min > DRAIN_S_MAX:
+        raise origin.error(("controller", "stopGrace"), "no hook waits that long; use 24h or less.")
+    if not options.is_sidecar:
+        reason = "the sidecar has nothing to ask; set its URLs here, or pass --server."
+        raise origin.error(("application",), reason)
+    if options.metrics_number in {0, *container.taken_ports(chart.pod)}:
+        reason = "the hooks need a port that no other container has; remove this field."
+        raise origin.error(("process", "metricsBindAddress"), reason)
+    name = f"{chart.name}-replicas-config"
+    text = msgspec.json.format(msgspec.json.encode(value), indent=2).decode()
+    mounts, warnings = _file_mounts(chart, value, origin)
+    config_map = {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": name, "namespace": chart.namespace},
+        "data": {_CONFIG_FILE: f"{text}\n"},
+    }
+    return SidecarSetup(
+        settings=config.settings,
+        options=replace(options, container=_container_name(chart, config)),
+        application=config.document.application,
+        origin=origin,
+        arguments=(f"--config={_CONFIG_FOLDER}/{_CONFIG_FILE}",),
+        mounts=({"name": _CONFIG_VOLUME, "mountPath": _CONFIG_FOLDER, "readOnly": True}, *mounts),
+        volumes=({"name": _CONFIG_VOLUME, "configMap": {"name": name}},),
+        objects=(config_map,),
+        warnings=(*config.warning_lines, *warnings),
+    )
+
+
+def _container_name(chart: Chart, config: ManifestInput) -> str:
+    pod, default = chart.pod, container.container_name(chart.pod)
+    name = (config.cluster.container if config.cluster else "") or default
+    is_taken = any(entry.name == name for entry in (*pod.containers, *pod.init_containers))
+    if name != default and (pod.sidecar is not None or is_taken):
+        reason = f"{name} is not the sidecar's container; remove this field."
+        raise config.origin.error(("store", "kubernetes", "container"), reason)
+    return name
+
+
+def _complete(chart: Chart, request: InjectRequest, written: Manifest) -> Document:
+    """Return the configuration with the fields that it leaves out and the input tells."""
+    derived: Document = {
+        "workload": {"name": chart.name, "kind": chart.kind},
+        "controller": {"enabled": True, "stopGrace": f"{request.drain_s}s"},
+        "metrics": {"enabled": True},
+        "application": derive_application(chart, request),
+        "process": {
+            "prestopOnMetrics": True,
+            "metricsBindAddress": f":{container.free_port(chart.pod)}",
+        },
+    }
+    if chart.kind == "Deployment":
+        derived["deployment"] = {"coordination": True}
+    store = written.value.get("store")
+    if not (isinstance(store, dict) and store.get("etcd")):
+        selector = matcher(chart.target.value.spec.selector, chart.target.origin)
+        name = container.container_name(chart.pod)
+        derived["store"] = {"kubernetes": {"selector": str(selector), "container": name}}
+    completed: Document = merge(derived, without_nulls(written.value))
+    return completed
+
+
+def _file_mounts(
+    chart: Chart, config: Document, origin: Origin
+) -> tuple[list[Document], list[str]]:
+    """Return the application's mounts that hold the configured files, and warnings for the rest."""
+    pod = chart.pod
+    own = pod.sidecar.volume_mounts if pod.sidecar else ()
+    others = [mount for entry in pod.containers for mount in entry.volume_mounts]
+    candidates = [*own, *sorted(others, key=lambda mount: -len(mount.mount_path))]
+    mounts: dict[str, Document] = {}
+    warnings = []
+    for field, file in _files(config, ()):
+        mount = next((m for m in candidates if _is_within(file, m.mount_path)), None)
+        if mount is None and not _is_within(file, ACCOUNT_FOLDER):
+            reason = f"no container mounts {file}; mount it in the application's, and the sidecar gets it too."
+            warnings.append(str(origin.error(field, reason)))
+        elif mount is not None and mount not in own:
+            fields = {"name": mount.name, "mountPath": mount.mount_path, "readOnly": True}
+            mounts[mount.mount_path] = fields | (
+                {"subPath": mount.sub_path} if mount.sub_path else {}
+            )
+    return [*mounts.values()], warnings
+
+
+def _files(section: Document, path: FieldPath) -> Iterator[tuple[FieldPath, str]]:
+    for name, value in section.items():
+        if isinstance(value, dict):
+            yield from _files(value, (*path, name))
+        elif value and isinstance(value, str) and name.endswith(("File", "kubeconfig")):
+            yield (*path, name), value
+
+
+def _is_within(file: str, folder: str) -> bool:
+    return f"{file}/".startswith(f"{folder.rstrip('/')}/")

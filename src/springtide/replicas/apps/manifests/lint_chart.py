@@ -1,0 +1,125 @@
+"""Lints a workload against the objects that came with it: Services, accounts and policies."""
+
+from collections.abc import Iterator
+
+import msgspec
+
+from springtide.replicas.apps.manifests.chart import POD, Chart, matcher
+from springtide.replicas.apps.manifests.finding import (
+    LintFinding,
+    LintRule,
+    check_error,
+    lint_error,
+    lint_warning,
+)
+from springtide.replicas.apps.manifests.options import DEFAULT_ACCOUNTS, ManifestOptions
+from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL
+from springtide.replicas.wire.workload_schema import NetworkRules
+from springtide.wire.k8s.schema import LabelSelector
+from springtide.wire.origin import Origin
+
+
+def lint_chart(chart: Chart, options: ManifestOptions, config: Origin) -> Iterator[LintFinding]:
+    if options.met_by:
+        yield from _check_store_selector(chart, options, config)
+    if options.mounts_token:
+        reason = (
+            "this or the service account turns the API token off, which the member needs; "
+            "apply --patch, which mounts one in the member's container."
+        )
+        path = (*POD, "automountServiceAccountToken")
+        yield check_error(chart.target.origin, LintRule.ACCOUNT, path, reason)
+    yield from _check_services(chart, options)
+    yield from _check_network(chart, options)
+
+
+def check_unseen_account(chart: Chart, options: ManifestOptions) -> Iterator[LintFinding]:
+    """The pods name an account that is not in the input, so it may or may not exist."""
+    account = chart.pod.account
+    if account in DEFAULT_ACCOUNTS or chart.find_account(account):
+        return
+    reason = (
+        f"{account} is taken to exist, and is not printed; to create it, pass --service-account "
+        f"{account}."
+        if "ServiceAccount" in options.without
+        else f"if {account} exists, the printed ServiceAccount erases its annotations and pull "
+        f"secrets; then pass --without ServiceAccount, and otherwise --service-account {account}."
+    )
+    yield chart.warning(LintRule.ACCOUNT, (*POD, "serviceAccountName"), reason)
+
+
+def _check_store_selector(
+    chart: Chart, options: ManifestOptions, config: Origin
+) -> Iterator[LintFinding]:
+    selector = matcher(msgspec.convert(options.met_by, LabelSelector), config)
+    path = ("store", "kubernetes", "selector")
+    if not selector.matches(chart.labels):
+        own = matcher(chart.target.value.spec.selector, chart.target.origin)
+        reason = (
+            f"{selector} matches no pod of {chart.name}, so it would have no members; use {own}."
+        )
+        yield check_error(config, LintRule.SELECTOR, path, reason)
+        return
+    for other in (workload.value for workload in chart.objects.workloads):
+        is_other = (other.kind, other.metadata.name) != (chart.kind, chart.name)
+        labels = other.spec.template.metadata.labels
+        if is_other and chart.is_near(other.metadata) and selector.matches(labels):
+            reason = (
+                f"{selector} also matches the pods of {other.metadata.name}, which would count as "
+                "members; set a selector that tells them apart."
+            )
+            yield lint_warning(config, LintRule.SELECTOR, path, reason)
+
+
+def _check_services(chart: Chart, options: ManifestOptions) -> Iterator[LintFinding]:
+    for service in chart.services:
+        spec, name = service.value.spec, service.value.metadata.name
+        has_labels = TARGET_LABEL in spec.selector or READY_LABEL in spec.selector
+        if options.is_light and has_labels:
+            reason = (
+                f"the Service {name} selects labels that only the full mode sets, so it would be "
+                "empty; remove them, or pass --config."
+            )
+            yield lint_error(service.origin, LintRule.SERVICE, ("spec", "selector"), reason)
+        elif has_labels or spec.cluster_ip == "None":
+            continue
+        elif not options.is_light:
+            reason = (
+                f"the Service {name} keeps sending requests to a pod that should drain; once all "
+                f'pods have the labels {TARGET_LABEL}: "1" and {READY_LABEL}: "1", add them here.'
+            )
+            yield lint_warning(service.origin, LintRule.SERVICE, ("spec", "selector"), reason)
+        elif spec.publish_not_ready_addresses:
+            reason = f"the Service {name} keeps sending requests to a deleted pod; turn this off."
+            path = ("spec", "publishNotReadyAddresses")
+            yield lint_warning(service.origin, LintRule.SERVICE, path, reason)
+
+
+def _check_network(chart: Chart, options: ManifestOptions) -> Iterator[LintFinding]:
+    """The peers' addresses are unknown, so only a rule for all traffic is known to allow them."""
+    needs = {"egress": "the sidecar to reach the API server"}
+    if not options.is_light:
+        needs = {
+            "egress": "the member to reach its store and Prometheus",
+            "ingress": f"Prometheus to reach the port {options.metrics_number or options.metrics_port}",
+        }
+    for direction, need in needs.items():
+        policies = [
+            policy
+            for policy in chart.objects.network_policies
+            if chart.is_near(policy.value.metadata)
+            and _restricts(policy.value.spec, direction)
+            and matcher(policy.value.spec.pod_selector, policy.origin, "podSelector").matches(
+                chart.labels
+            )
+        ]
+        rules = [rule for policy in policies for rule in getattr(policy.value.spec, direction)]
+        if policies and all(any(rule.values()) for rule in rules):
+            reason = f"this NetworkPolicy restricts {chart.name}; check that it allows {need}."
+            yield lint_warning(policies[0].origin, LintRule.NETWORK, ("spec", direction), reason)
+
+
+def _restricts(policy: NetworkRules, direction: str) -> bool:
+    if policy.policy_types:
+        return direction.title() in policy.policy_types
+    return direction == "ingress" or bool(policy.egress)

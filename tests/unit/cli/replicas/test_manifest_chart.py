@@ -1,0 +1,142 @@
+"""`springtide replicas manifest` on a whole chart, whose sidecar was written by hand."""
+
+import pytest
+
+from springtide.wire.k8s.controllers.fields import merge, nest
+from tests.support.builders import charts
+from tests.support.builders.charts import LABELS, obj, run_replicas, server, service
+
+CONFIG = charts.CONFIG | {
+    "workload": {"name": "chat", "kind": "Deployment"},
+    "controller": {"enabled": True},
+    "metrics": {"enabled": True},
+    "deployment": {"coordination": True},
+    "application": {"requests": {"url": "http://127.0.0.1:8000/metrics", "gauges": ["tasks"]}},
+    "store": {"kubernetes": {"selector": "app=chat", "container": "replicas"}},
+    "process": {"prestopOnMetrics": True},
+}
+HOOK = {"preStop": {"httpGet": {"path": "/hpa/prestop?timeout=870", "port": 9399}}}
+ACCOUNT = obj("ServiceAccount", "models")
+
+
+def workload(server_port="http", sidecar_port="metrics", **pod):
+    sidecar = {
+        "name": "replicas",
+        "args": ["replicas", "run", "--config=/config/chat.yaml"],
+        "env": [{"name": "POD_NAME"}, {"name": "POD_NAMESPACE"}],
+        "ports": [{"name": sidecar_port, "containerPort": 9399}],
+        "lifecycle": HOOK,
+    }
+    application = server(lifecycle=HOOK, ports=[{"name": server_port, "containerPort": 8000}])
+    return charts.workload(application, sidecar, terminationGracePeriodSeconds=900, **pod)
+
+
+@pytest.fixture
+def manifest(tmp_path, capsys):
+    def call(documents, options="", config=CONFIG):
+        files = {"--workload": documents, "--config": config}
+        return run_replicas(tmp_path, capsys, ["manifest", "-n", "ml", *options.split()], files)
+
+    return call
+
+
+def test_sound_chart_is_silent(manifest):
+    services = [
+        service(clusterIP="None"),
+        service(selector={"app": "router"}),
+        service(selector=LABELS | {"hpa_scaling_target": "1"}),
+    ]
+
+    assert manifest([workload(), *services], "--check") == (0, "", "")
+
+
+@pytest.mark.parametrize(
+    ("selector", "is_printed"),
+    [
+        ({"matchLabels": LABELS}, False),
+        ({}, False),
+        ({"matchLabels": {"app": "x"}}, True),
+        (None, True),
+    ],
+)
+def test_pods_get_no_second_budget(manifest, selector, is_printed):
+    budget = obj("PodDisruptionBudget", "theirs", spec={"selector": selector})
+
+    assert ("PodDisruptionBudget" in manifest([workload(), budget]).kinds) is is_printed
+
+
+@pytest.mark.parametrize(
+    ("documents", "options", "is_printed", "words"),
+    [
+        ([workload(serviceAccountName="chat"), obj("ServiceAccount")], "", False, ""),
+        ([workload(), ACCOUNT], "--service-account models", False, ""),
+        ([workload()], "--service-account models", True, ""),
+        ([workload()], "", False, "is taken to exist"),
+        ([workload(serviceAccountName="chat")], "", True, "--without ServiceAccount"),
+    ],
+)
+def test_account_of_the_chart_is_not_replaced(manifest, documents, options, is_printed, words):
+    output = manifest(documents, options)
+
+    assert ("ServiceAccount" in output.kinds) is is_printed
+    assert words in output.errors if words else not output.errors
+
+
+@pytest.mark.parametrize(
+    ("documents", "code", "words"),
+    [
+        ([workload(), service()], 0, "the Service chat keeps sending"),
+        (
+            [workload(), merge(workload(), nest("metadata.name", "jobs"))],
+            0,
+            "also matches the pods of jobs",
+        ),
+        (
+            [merge(workload(), nest("spec.template.metadata.labels.app", "x"))],
+            2,
+            "store.kubernetes.selector",
+        ),
+        ([workload(automountServiceAccountToken=False)], 2, "API token off"),
+        ([workload(), ACCOUNT | {"automountServiceAccountToken": False}], 2, "API token off"),
+        ([workload("metrics", "member")], 2, "--metrics-port member"),
+    ],
+)
+def test_setup_that_cannot_work_is_named_and_still_gets_its_objects(
+    manifest, documents, code, words
+):
+    checked, printed = manifest(documents, "--check"), manifest(documents)
+
+    assert (checked.code, printed.code) == (code, 0)
+    assert words in checked.errors
+    assert words in printed.errors
+
+
+def test_patch_finds_the_sidecar_mounts_its_token_and_keeps_a_longer_grace_period(manifest):
+    before = workload(automountServiceAccountToken=False)
+
+    patch = manifest([before], "--patch")
+
+    assert [container["name"] for container in patch.pod["containers"]] == ["replicas"]
+    assert patch.pod["terminationGracePeriodSeconds"] == 900
+    assert manifest([merge(before, patch.only("Deployment"))], "--check") == (0, "", "")
+
+
+def test_server_is_not_patched_as_the_member(manifest):
+    output = manifest([charts.workload()], "--patch")
+
+    assert (output.code, output.text) == (2, "")
+    assert "springtide replicas inject" in output.errors
+
+
+def test_deployment_without_an_autoscaler_is_named(manifest):
+    assert "nothing will scale" in manifest([workload()], "--metrics-api none").errors
+
+
+def test_keda_takes_the_place_of_the_hpa_and_passes_the_check(manifest):
+    options = "--metrics-api keda --allow-scale-down"
+
+    scaled = manifest([workload()], options).only("ScaledObject", "HorizontalPodAutoscaler")
+
+    assert scaled["kind"] == "ScaledObject"
+    assert manifest([workload(), scaled], f"{options} --check") == (0, "", "")
+    assert manifest([workload(), scaled], "--check").code == 2
