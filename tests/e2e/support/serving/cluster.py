@@ -1,4 +1,4 @@
-"""A cluster for one server: a real kubelet, the HPA controller, Prometheus and our adapter."""
+"""A cluster for one server: a real kubelet, the HPA controller, Prometheus and our adapter or KEDA."""
 
 import asyncio
 import shutil
@@ -20,7 +20,7 @@ from tests.e2e.support.rbac import grant
 from tests.e2e.support.replicas import autoscaling
 from tests.e2e.support.replicas.pod_watch import PodWatch, watching
 from tests.e2e.support.service_proxy import relay
-from tests.e2e.support.serving import prometheus
+from tests.e2e.support.serving import keda, prometheus
 from tests.e2e.support.serving.prometheus import NodePrometheus
 from tests.e2e.support.serving.servers import ECHO_PORT, INPUT_FILE, PROGRAM_FOLDER, Server, echo
 from tools import kubectl, kubelet, servers
@@ -42,9 +42,10 @@ class ServingCluster(msgspec.Struct, frozen=True, kw_only=True):
     pod_watch: PodWatch
     host_loop: BackgroundLoop
     node_loop: BackgroundLoop
+    has_keda: bool
 
 
-def skip_reason(server: Server) -> str:
+def skip_reason(server: Server, *, has_keda: bool = False) -> str:
     """Return why this machine cannot run the cluster, or an empty string."""
     if reason := unavailable():
         return f"not applicable: {reason}"
@@ -57,12 +58,16 @@ def skip_reason(server: Server) -> str:
     ):
         if program is None:
             return reason
+    if has_keda and not keda.is_built():
+        return keda.MISSING
     return ""
 
 
 @contextmanager
-def serving_cluster(server: Server, folder: Path) -> Iterator[ServingCluster]:
-    """Run the cluster. The caller checks `skip_reason` first."""
+def serving_cluster(
+    server: Server, folder: Path, *, has_keda: bool = False
+) -> Iterator[ServingCluster]:
+    """Run the cluster, with KEDA in place of our adapter if asked. The caller checks `skip_reason` first."""
     programs, prometheus_program = all_programs(), shutil.which(prometheus.NAME)
     assert programs is not None
     assert prometheus_program is not None
@@ -70,6 +75,8 @@ def serving_cluster(server: Server, folder: Path) -> Iterator[ServingCluster]:
         PROGRAM_FOLDER: servers.cache_dir(server.name),
         prometheus.PROGRAM: Path(prometheus_program),
     }
+    if has_keda:
+        shared |= keda.shared_files()
     with ExitStack() as stack:
         plane = stack.enter_context(control_plane(programs, folder, _OPTIONS))
         node = stack.enter_context(real_node(plane, shared))
@@ -81,16 +88,20 @@ def serving_cluster(server: Server, folder: Path) -> Iterator[ServingCluster]:
             pod_watch=stack.enter_context(watching(plane)),
             host_loop=stack.enter_context(BackgroundLoop()),
             node_loop=stack.enter_context(BackgroundLoop()),
+            has_keda=has_keda,
         )
         cluster.prometheus.start()
         cluster.pod_watch.listeners.append(cluster.prometheus.on_pod_event)
         backend = cluster.node_loop.run(_enter_node(node))
         stack.enter_context(_serving(cluster.node_loop, backend, echo))
-        # The adapter runs beside the API server, so this socket is on the host.
-        listener = socket.create_server(("127.0.0.1", 0))
-        stack.enter_context(_serving(cluster.node_loop, listener, _relay_to_prometheus))
-        _start_adapter(plane, f"http://127.0.0.1:{listener.getsockname()[1]}")
-        stack.callback(plane.stop, "adapter")
+        if has_keda:
+            port = stack.enter_context(_forwarding(cluster.node_loop, keda.ADAPTER_PORT))
+            stack.enter_context(keda.running_keda(node, port))
+        else:
+            # Our adapter runs on the host, beside the API server.
+            port = stack.enter_context(_forwarding(cluster.node_loop, prometheus.PORT))
+            _start_adapter(plane, f"http://127.0.0.1:{port}")
+            stack.callback(plane.stop, "adapter")
         yield cluster
 
 
@@ -113,10 +124,18 @@ def _serving(
         background.loop.call_soon_threadsafe(server.close)
 
 
-async def _relay_to_prometheus(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    with suppress(OSError, asyncio.CancelledError):
-        await relay(reader, writer, prometheus.PORT, NODE_IP)
-    writer.transport.abort()
+@contextmanager
+def _forwarding(node_loop: BackgroundLoop, node_port: int) -> Iterator[int]:
+    """Yield a port of the host that leads to a port of the node."""
+
+    async def forward(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with suppress(OSError, asyncio.CancelledError):
+            await relay(reader, writer, node_port, NODE_IP)
+        writer.transport.abort()
+
+    listener = socket.create_server(("127.0.0.1", 0))
+    with _serving(node_loop, listener, forward):
+        yield listener.getsockname()[1]
 
 
 def _start_adapter(plane: ControlPlane, prometheus_url: str) -> None:

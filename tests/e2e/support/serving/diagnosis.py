@@ -6,8 +6,9 @@ from typing import Final
 
 from tests.e2e.support.kubelet.sandbox import Sandbox
 from tests.e2e.support.replicas.stack_manifests import ADMIN_PORT
-from tests.e2e.support.serving.manifests import SERVER, SIDECAR, TOKEN
+from tests.e2e.support.serving.manifests import PYTHON_PATH, SERVER, SIDECAR, TOKEN
 from tests.e2e.support.serving.workload import ServingWorkload
+from tools.addons.build import KEDA
 
 LOG_LINES: Final = {SIDECAR: 40, SERVER: 8}
 
@@ -24,7 +25,8 @@ def diagnosis(workload: ServingWorkload) -> Iterator[tuple[str, str]]:
             yield f"status of {name}", _status(node.sandbox, address)
         for container, count in LOG_LINES.items():
             yield f"log tail of {name}/{container}", "\n".join(node.output(pod, container)[-count:])
-    for name in ("adapter", "kubelet"):
+    adapters = KEDA if workload.cluster.has_keda else ("adapter",)
+    for name in (*adapters, "kubelet"):
         yield f"log tail of {name}", workload.plane.processes.tail(name, lines=10)
 
 
@@ -39,8 +41,9 @@ def _timeline(workload: ServingWorkload) -> str:
 def _status(box: Sandbox, address: str) -> str:
     box.write("/run/token", TOKEN)
     options = (f"--url=http://{address}:{ADMIN_PORT}", "--token-file=/run/token")
+    python = ("env", f"PYTHONPATH={PYTHON_PATH}", sys.executable)
     try:
-        return box.run(sys.executable, "-m", "springtide", "replicas", "status", *options)
+        return box.run(*python, "-m", "springtide", "replicas", "status", *options)
     except AssertionError as error:
         # A sidecar that does not answer must not hide the rest of the report.
         return str(error)

@@ -8,7 +8,7 @@ from typing import Final, assert_never
 
 from tests.e2e.support.commands import Object
 from tests.e2e.support.kubelet.configuration import IMAGE
-from tests.e2e.support.kubelet.node import PYTHON_FOLDERS
+from tests.e2e.support.kubelet.node import PYTHON_FOLDERS, REPOSITORY
 from tests.e2e.support.replicas import stack_manifests
 from tests.e2e.support.replicas.stack_manifests import ADMIN_PORT, METRICS_PORT, StackIdentity
 from tests.e2e.support.serving import prometheus
@@ -23,6 +23,8 @@ GRACE_S: Final = 300
 UNAVAILABLE_TIMEOUT_S: Final = 15
 CLIENTS_FOR_PODS: Final = {1: 2, 3: 9}
 """Loads for which both thresholds give the same count."""
+PYTHON_PATH: Final = f"{REPOSITORY}/src"
+"""The environment may be installed from another checkout, which the node does not have."""
 _HOST_PATHS: Final = sorted({"/usr", "/lib", "/lib64", PROGRAM_FOLDER, INPUT_FILE, *PYTHON_FOLDERS})
 
 
@@ -134,6 +136,7 @@ def _sidecar(mounts: list[Object]) -> Object:
         "image": IMAGE,
         "command": [sys.executable, "-m", "springtide"],
         "args": ["replicas", "run", "--config=/config/replicas.json"],
+        "env": [{"name": "PYTHONPATH", "value": PYTHON_PATH}],
         "ports": [{"name": "metrics", "containerPort": METRICS_PORT}],
         "volumeMounts": [*mounts, {"name": "config", "mountPath": "/config"}],
     }

@@ -2,12 +2,16 @@
 
 import json
 import signal
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Final
+from urllib.parse import urlencode
 
 from tests.e2e.support.commands import Object
 from tests.e2e.support.kubelet.configuration import NODE_IP
 from tests.e2e.support.kubelet.sandbox import Sandbox
 from tests.e2e.support.replicas.stack_manifests import SCRAPE_INTERVAL, relabel_configs
+from tests.support.harness.polling import eventually
 
 NAME: Final = "prometheus"
 PROGRAM: Final = "/opt/prometheus"
@@ -26,6 +30,11 @@ class NodePrometheus:
 
     def start(self) -> None:
         self._box.write(_CONFIGURATION, "{}")
+        self._run()
+
+    def _run(self) -> None:
+        log = self._box.processes.log(NAME)
+        earlier_bytes = log.stat().st_size if log.exists() else 0
         self._box.start(
             NAME,
             PROGRAM,
@@ -33,7 +42,32 @@ class NodePrometheus:
             "--storage.tsdb.path=/var/samples",
             f"--web.listen-address={NODE_IP}:{PORT}",
         )
-        self._box.wait_until(NAME, lambda: "Server is ready" in self._box.processes.tail(NAME))
+        self._box.wait_until(NAME, lambda: b"Server is ready" in log.read_bytes()[earlier_bytes:])
+
+    @contextmanager
+    def stopped(self) -> Iterator[None]:
+        """Kill Prometheus, and start it again with its samples after the block."""
+        self._box.stop(NAME)
+        try:
+            yield
+        finally:
+            self._run()
+
+    @contextmanager
+    def losing(self, *pods: str) -> Iterator[None]:
+        """Have no series of these pods during the block, not even `up`."""
+        before, names = self._box.path(_CONFIGURATION).read_text(), "|".join(pods)
+        self.drop_targets(names)
+        try:
+            eventually(lambda: self.query(f'{{instance=~"{names}"}}'), lambda series: not series)
+            yield
+        finally:
+            self._box.write(_CONFIGURATION, before)
+            self._box.signal(NAME, signal.SIGHUP)
+
+    def query(self, text: str) -> list[Object]:
+        url = f"{URL}/api/v1/query?{urlencode({'query': text})}"
+        return json.loads(self._box.run("busybox", "wget", "-qO-", url))["data"]["result"]
 
     def scrape(self, monitor: Object) -> None:
         """Scrape only what this PodMonitor selects, but more often than it says."""
@@ -56,12 +90,14 @@ class NodePrometheus:
         self._box.write(_CONFIGURATION, json.dumps({"scrape_configs": [job]}))
         self._box.signal(NAME, signal.SIGHUP)
 
-    def drop_targets(self) -> None:
-        """Scrape nothing until the next call of `scrape`."""
+    def drop_targets(self, pods: str = ".*") -> None:
+        """Scrape no pod whose name matches, until the next call of `scrape`."""
         # The job stays, because Prometheus marks no series of a removed job as stale.
         document = json.loads(self._box.path(_CONFIGURATION).read_text())
         (job,) = document["scrape_configs"]
-        job["relabel_configs"].append({"action": "drop", "source_labels": ["__app"]})
+        job["relabel_configs"].append(
+            {"action": "drop", "source_labels": ["instance"], "regex": pods}
+        )
         self._box.write(_CONFIGURATION, json.dumps(document))
         self._box.signal(NAME, signal.SIGHUP)
 

@@ -70,11 +70,17 @@ class ServingWorkload:
         patched = self.kubectl("patch", "--local", "-f", str(file), "--patch", patch, "-o", "json")
         file.write_text(patched)
         options = ("--allow-scale-down", "--without=PrometheusRule")
+        if self.cluster.has_keda:
+            options += ("--metrics-api=keda",)
         output = springtide("replicas", "manifest", *inputs, *options)
         objects = {item["kind"]: item for item in yaml.safe_load_all(output)}
 
         # The generated HPA waits a minute, and then half a minute for each pod.
-        scale_down = objects["HorizontalPodAutoscaler"]["spec"]["behavior"]["scaleDown"]
+        if self.cluster.has_keda:
+            hpa = objects["ScaledObject"]["spec"]["advanced"]["horizontalPodAutoscalerConfig"]
+        else:
+            hpa = objects["HorizontalPodAutoscaler"]["spec"]
+        scale_down = hpa["behavior"]["scaleDown"]
         scale_down["stabilizationWindowSeconds"] = 2
         scale_down["policies"][0]["periodSeconds"] = 2
         self.cluster.prometheus.scrape(objects.pop("PodMonitor"))
@@ -121,6 +127,8 @@ class ServingWorkload:
         return {pod["metadata"]["name"]: pod for pod in items}
 
     def delete(self) -> None:
+        if self.cluster.has_keda:
+            self.kubectl("delete", "scaledobject", self.name, "--ignore-not-found")
         self.kubectl("delete", f"hpa,{self.kind}", self.name, "--ignore-not-found")
         # The next workload has another name, so it need not wait for these pods to drain.
         self.kubectl("delete", "pods", f"--selector=app={self.name}", "--now", "--wait=false")

@@ -59,6 +59,7 @@ class ServedWorkload:
         self.pods = []
         self.demand = replicas * SESSIONS_PER_POD
         self.has_samples = True
+        self.has_keda = False
         self.load_s = 5
         self.revision = 0
         self.is_paused = False
@@ -178,8 +179,12 @@ class ServedWorkload:
         self._scraped = [pod.controller.snapshot() for pod in self.running]
         desired = [sample.expected for sample in scraped if sample.expected is not None]
         floors = [sample.stateful_index for sample in scraped if sample.stateful_index is not None]
+        has_floor = len(floors) >= len(self.active)
+        if self.has_keda:
+            floors = {sample.workload_floor for sample in scraped} - {None}
+            has_floor = bool(floors)
         wanted = max([self.minimum, *desired, *floors])
-        if not desired or len(floors) < len(self.active):
+        if not desired or not has_floor:
             wanted = max(wanted, self.replicas)
         self._recommendations.append(wanted)
         wanted = max(wanted, min(self.replicas, max(self._recommendations)))
