@@ -135,7 +135,8 @@ gang:
   resources:
     requests: {cpu: 100m, memory: 256Mi}
 
-# Serves the counts of stateful replicas to HPAs. Beside KEDA or prometheus-adapter, use replicasExecutor instead.
+# Serves the counts of stateful replicas to HPAs. Beside prometheus-adapter, use replicasExecutor instead.
+# KEDA needs neither: run `springtide replicas manifest --metrics-api keda`.
 replicasAdapter:
   enabled: false
   # Register external.metrics.k8s.io. The chart refuses an API that another server has.

@@ -20,7 +20,10 @@ from springtide.wire.origin import Origin
 ADAPTER: Final = "springtide-replicas-adapter"
 EXTERNAL_METRICS: Final = "external.metrics.k8s.io"
 CUSTOM_METRICS: Final = "custom.metrics.k8s.io"
-USE_EXECUTOR: Final = "scale with the chart's replicasExecutor, which registers no API"
+USE_EXECUTOR: Final = (
+    "scale with the chart's replicasExecutor, which registers no API. If you have KEDA, use "
+    "`springtide replicas manifest --metrics-api keda` instead"
+)
 _RELEASE: Final = "meta.helm.sh/release-name"
 _KEDA_IMAGE: Final = re.compile(r"(^|/)keda-(metrics-apiserver|adapter)(?![-\w])")
 

@@ -15,7 +15,7 @@
     {{- $name := .metadata.name }}
     {{- range dig "status" "conditions" list . }}
       {{- if eq (toString .reason) "ServiceNotFound" }}
-        {{- fail (printf "replicasAdapter: %s is registered for %s, which does not exist. If that server was uninstalled, delete the APIService %s. Otherwise set replicasAdapter.enabled=false and use replicasExecutor, which registers no API" $group $other $name) }}
+        {{- fail (printf "replicasAdapter: %s is registered for %s, which does not exist. If that server was uninstalled, delete the APIService %s. Otherwise set replicasAdapter.enabled=false and use replicasExecutor, which registers no API, or with KEDA `springtide replicas manifest --metrics-api keda`" $group $other $name) }}
       {{- end }}
     {{- end }}
   {{- end }}
@@ -25,7 +25,7 @@
   {{- $other = "another server" }}
 {{- end }}
 {{- if $other }}
-  {{- fail (printf "replicasAdapter would take %s from %s, whose HPAs would stop. Set replicasAdapter.enabled=false and use replicasExecutor, which registers no API: see docs/guides/replicas-executors.md" $group $other) }}
+  {{- fail (printf "replicasAdapter would take %s from %s, whose HPAs would stop. Set replicasAdapter.enabled=false and use replicasExecutor, which registers no API, or with KEDA `springtide replicas manifest --metrics-api keda`: see docs/guides/replicas-adapter.md" $group $other) }}
 {{- end }}
 ---
 # A cluster has only one server for this API. If KEDA or another one owns it, do not apply this:

@@ -118,6 +118,11 @@ class AdapterDocument(Strict, frozen=True, kw_only=True):
     """How long to keep serving after SIGTERM."""
     prometheus: PrometheusEntry
     upstream: UpstreamEntry | None = None
+    """The server whose APIService the adapter has taken; its HPAs then depend on the adapter.
+    KEDA needs none with `replicas manifest --metrics-api keda`. While it is the upstream, run its
+    operator with `--enable-apiservice-patching=false`, and keep Helm or GitOps from restoring the
+    APIService. To give that back, restore its `spec.service` and `spec.caBundle`, and turn patching
+    on. Deleting it unregisters KEDA too."""
     serves_custom_metrics: bool = False
     """Also serve `custom.metrics.k8s.io`."""
     metrics: tuple[MetricEntry, ...] = (EXPECTED, INDEX)
