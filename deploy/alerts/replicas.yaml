@@ -69,7 +69,7 @@ groups:
       severity: warning
     annotations:
       summary: '{{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} has not reached its desired {{ $value }} replicas.'
-      description: Check the HPA's conditions and the adapter, or the executor's log, and whether a member with a higher hpa_stateful_index blocks the scale-down.
+      description: Check the HPA's conditions and the log of the adapter, KEDA or the executor, and whether a member with a higher hpa_stateful_index blocks the scale-down.
   - alert: SpringtideReplicasNumberMissing
     expr: count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (up{hpa_target_name!=""})) unless on (k8s_namespace_name, hpa_target_name) hpa_expect_replicas
     for: 5m
@@ -85,7 +85,7 @@ groups:
       severity: warning
     annotations:
       summary: Some of the {{ $value }} pods of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} do not export a stateful index.
-      description: The HPA cannot scale down. Check which pod is not scraped or does not export hpa_stateful_index.
+      description: This can block scale-down. Check which pod is not scraped or does not export hpa_stateful_index.
   - alert: SpringtideReplicasClockOff
     expr: max by (k8s_namespace_name, hpa_target_name, instance) (abs(hpa_clock_offset_seconds)) > 5
     for: 1m

@@ -178,8 +178,8 @@ def _scaling_alerts(scope: AlertScope) -> Iterator[Alert]:
         expression=f"{desired} {operator} on ({WORKLOAD_LABELS}) {scope.kube_state_query(metric, label)}",
         for_s=NOT_FOLLOWED_S,
         summary=f"{_WORKLOAD} has not reached its desired {{{{ $value }}}} replicas.",
-        description="Check the HPA's conditions and the adapter, or the executor's log, and whether "
-        "a member with a higher hpa_stateful_index blocks the scale-down.",
+        description="Check the HPA's conditions and the log of the adapter, KEDA or the executor, "
+        "and whether a member with a higher hpa_stateful_index blocks the scale-down.",
     )
 
 
@@ -206,7 +206,7 @@ def _monitoring_alerts(scope: AlertScope) -> Iterator[Alert]:
         expression=f"{pods} > on ({WORKLOAD_LABELS}) ({reporting} or {pods} * 0)",
         for_s=MISSING_S,
         summary=f"Some of the {{{{ $value }}}} pods of {_WORKLOAD} do not export a stateful index.",
-        description="The HPA cannot scale down. Check which pod is not scraped or does not export "
+        description="This can block scale-down. Check which pod is not scraped or does not export "
         f"{_INDEX}.",
     )
     yield Alert(

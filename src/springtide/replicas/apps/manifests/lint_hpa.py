@@ -50,6 +50,10 @@ def check_hpa(
         yield lint_error(hpa.origin, LintRule.TWO, ("metadata", "name"), reason)
         return
     yield from _check_bounds(hpa, settings, options)
+    owners = {(owner.kind, owner.name) for owner in hpa.value.metadata.owner_references}
+    if options.uses_keda and ("ScaledObject", workload) in owners:
+        # KEDA writes the rest from the ScaledObject, and gives the metrics names of its own.
+        return
     if not hpa.value.api_version.startswith("autoscaling/v2"):
         reason = f"{hpa.value.api_version} does not support these metrics; use autoscaling/v2."
         yield _fixable(hpa.origin, LintRule.VERSION, ("apiVersion",), reason)

@@ -6,12 +6,20 @@ import pytest
 from springtide.replicas.apps.manifests.finding import ManifestOutput
 from springtide.replicas.apps.manifests.hpa import build_hpa
 from springtide.replicas.apps.manifests.keda import build_scaled_object
+from springtide.replicas.apps.manifests.lint_hpa import check_hpa
 from springtide.replicas.apps.manifests.lint_keda import check_prometheus, check_scaled_object
 from springtide.replicas.apps.manifests.options import MissingOptionError, ToleranceFallback
 from springtide.replicas.wire.config.adapter import PrometheusEntry
 from springtide.replicas.wire.keda_schema import ScaledObject
 from springtide.replicas.wire.workloads import SourcedObject
-from tests.support.builders.replica_manifests import ORIGIN, resolved_options, settings
+from tests.support.builders.replica_manifests import (
+    ORIGIN,
+    hpa,
+    metric,
+    read,
+    resolved_options,
+    settings,
+)
 
 FLOOR = "spec.triggers.1"
 HPA = "spec.advanced.horizontalPodAutoscalerConfig"
@@ -130,6 +138,17 @@ def test_fault_that_the_generated_object_does_not_mend_blocks_it(changes):
     (finding,) = lint(changes, "ScaledObject")
 
     assert finding.blocks(ManifestOutput.OBJECTS)
+
+
+@pytest.mark.parametrize(("owner", "is_clean"), [("chat", True), ("other", False)])
+def test_hpa_of_the_generated_object_may_have_kedas_metrics(owner, is_clean):
+    document = hpa(metrics=[metric("s0-prometheus"), metric("s1-prometheus")])
+    document["metadata"]["ownerReferences"] = [{"kind": "ScaledObject", "name": owner}]
+    (installed,) = read(document).autoscalers
+
+    findings = list(check_hpa(installed, settings(), resolved_options(uses_keda=True)))
+
+    assert (findings == []) is is_clean
 
 
 def test_scaled_object_conflicts_with_the_executor():
