@@ -2,15 +2,14 @@
 
 import sys
 from collections.abc import Iterator
-from typing import Final
 
 from tests.e2e.support.kubelet.sandbox import Sandbox
 from tests.e2e.support.replicas.stack_manifests import ADMIN_PORT
-from tests.e2e.support.serving.manifests import PYTHON_PATH, SERVER, SIDECAR, TOKEN
+from tests.e2e.support.serving.manifests import PYTHON_PATH, SERVER, TOKEN
 from tests.e2e.support.serving.workload import ServingWorkload
 from tools.addons.build import KEDA
 
-LOG_LINES: Final = {SIDECAR: 40, SERVER: 8}
+SIDECAR_LINES, SERVER_LINES = 40, 8
 
 
 def diagnosis(workload: ServingWorkload) -> Iterator[tuple[str, str]]:
@@ -23,7 +22,8 @@ def diagnosis(workload: ServingWorkload) -> Iterator[tuple[str, str]]:
         yield f"annotations of {name}", str(pod["metadata"].get("annotations"))
         if address := pod["status"].get("podIP"):
             yield f"status of {name}", _status(node.sandbox, address)
-        for container, count in LOG_LINES.items():
+        for container in (entry["name"] for entry in pod["spec"]["containers"]):
+            count = SERVER_LINES if container == SERVER else SIDECAR_LINES
             yield f"log tail of {name}/{container}", "\n".join(node.output(pod, container)[-count:])
     adapters = KEDA if workload.cluster.has_keda else ("adapter",)
     for name in (*adapters, "kubelet"):

@@ -15,6 +15,7 @@ from tests.e2e.support.serving import prometheus
 from tests.e2e.support.serving.servers import INPUT_FILE, PORT, PROGRAM_FOLDER, SLOTS, Server
 
 SERVER, SIDECAR = "server", "replicas"
+SPRINGTIDE: Final = (sys.executable, "-m", "springtide")
 TOKEN: Final = "admin-api-token"
 LOADING_S: Final = 3
 """Stands in for loading a model: the sidecar runs before its server does."""
@@ -134,7 +135,7 @@ def _sidecar(mounts: list[Object]) -> Object:
     return {
         "name": SIDECAR,
         "image": IMAGE,
-        "command": [sys.executable, "-m", "springtide"],
+        "command": SPRINGTIDE,
         "args": ["replicas", "run", "--config=/config/replicas.json"],
         "env": [{"name": "PYTHONPATH", "value": PYTHON_PATH}],
         "ports": [{"name": "metrics", "containerPort": METRICS_PORT}],

@@ -42,13 +42,13 @@ class ServingWorkload:
 
     def start(self, replicas: int, protection: Protection = Protection.SPRINGTIDE) -> set[str]:
         """Run this many pods under a load that needs them all, and return their names."""
-        self._apply(manifests.service(self.name))
+        self.apply(manifests.service(self.name))
         if protection is Protection.SPRINGTIDE:
             self.select_members()
             self.install_springtide(replicas)
         else:
             server = self.cluster.server
-            self._apply(manifests.workload(self._identity, server, protection, replicas))
+            self.apply(manifests.workload(self._identity, server, protection, replicas))
         # Clients that came earlier would all reach the first pod.
         eventually(self.endpoints.ready, lambda pods: len(pods) == replicas, timeout_s=WAIT_S)
         self.clients.keep(CLIENTS_FOR_PODS[replicas])
@@ -87,7 +87,7 @@ class ServingWorkload:
         config_map = manifests.config_map(self._identity, server)
         patch = json.dumps(self.extra_patch)
         patched = self.kubectl("patch", "--local", "-f", str(file), "--patch", patch, "-o", "json")
-        self._apply(config_map, *objects.values(), json.loads(patched))
+        self.apply(config_map, *objects.values(), json.loads(patched))
 
     def select_members(self) -> None:
         """Make the Service follow Springtide's labels."""
@@ -143,7 +143,7 @@ class ServingWorkload:
         self.kubectl("patch", self.kind, self.name, "--patch", patch)
         return release
 
-    def _apply(self, *objects: Object) -> None:
+    def apply(self, *objects: Object) -> None:
         document = {"apiVersion": "v1", "kind": "List", "items": objects}
         self.kubectl("apply", "-f", "-", text=json.dumps(document))
 

@@ -1,0 +1,127 @@
+"""The commands of the inference guide, with real kubectl and Helm. No controller runs here."""
+
+import json
+import re
+import shlex
+
+import pytest
+
+from tests.e2e.support.commands import PlaneOptions
+from tests.e2e.support.helm_cluster import helm_path
+from tests.e2e.support.replicas.inference_workload import EXAMPLE, GUIDE
+from tests.e2e.support.replicas.monitoring_crds import (
+    DEFINITIONS,
+    definition,
+    install_monitoring_crds,
+)
+from tests.support.harness.rollout_guide import Shell
+
+pytestmark = pytest.mark.timeout(300)
+KINDS = "deployments,services,serviceaccounts,roles,rolebindings,secrets,scaledobjects"
+
+
+@pytest.fixture(scope="module")
+def plane(planes):
+    plane = planes(PlaneOptions())
+    install_monitoring_crds(plane)
+    plane.create(DEFINITIONS, definition("ScaledObject", "scaledobjects", "keda.sh/v1alpha1"))
+    return plane
+
+
+@pytest.fixture
+def shell(plane, tmp_path):
+    shell = Shell(tmp_path, EXAMPLE, KUBECONFIG=str(plane.kubeconfig("admin")), HOME=str(tmp_path))
+    (tmp_path / "bin/helm").symlink_to(helm_path())
+    shell.run(f"kubectl delete {KINDS} --field-selector metadata.name!=kubernetes")
+    return shell
+
+
+def commands(heading):
+    """Return the commands under a heading of the guide."""
+    section = GUIDE.read_text().partition(f"\n## {heading}\n")[2].partition("\n##")[0]
+    return re.findall(r"(?m)^(?:kubectl|helm|mkdir) (?:.*[\\&]\n)*.*", section)
+
+
+def pod_spec(shell):
+    return json.loads(shell.run("kubectl get deployment chat -o json"))["spec"]["template"]["spec"]
+
+
+def remove_account(shell):
+    shell.run("sed -i /serviceAccountName/d chart/templates/chat.yaml")
+
+
+def test_light_mode_gets_its_permissions_and_leaves_no_trace_in_the_pods(shell):
+    remove_account(shell)
+    shell.run("helm template chat ./chart | kubectl apply -f -")
+    before = pod_spec(shell)
+    apply, check, _ = commands("The light mode")
+
+    shell.run(f"{apply}\n{check}")
+
+    assert len(pod_spec(shell)["containers"]) == 2
+    shell.run("kubectl auth can-i patch pods --as system:serviceaccount:default:chat-replicas")
+    shell.run(apply.replace("kubectl apply", "kubectl diff"))
+    shell.run("helm template chat ./chart | kubectl apply -f -")
+    assert pod_spec(shell) == before
+
+
+@pytest.mark.parametrize("is_server_side", ["true", "false"])
+def test_helm_adds_the_sidecar_and_rolls_it_back(shell, is_server_side):
+    remove_account(shell)
+    shell.run(f"helm install chat ./chart --server-side={is_server_side}")
+    before = pod_spec(shell)
+
+    for command in commands("If Helm manages the release"):
+        shell.run(f"bash -c {shlex.quote(command)}")
+
+    assert len(pod_spec(shell)["containers"]) == 2
+    shell.run("helm rollback chat 1")
+    assert pod_spec(shell) == before
+    assert "chat-replicas" not in shell.run(f"kubectl get {KINDS} -o name")
+
+
+def test_rendered_file_applies_and_outlasts_a_failed_run(shell):
+    script = "\n".join(commands("If Argo CD reads a repository"))
+
+    shell.run(script)
+    shell.run(f"rm chart/Chart.yaml\n{script} || true")
+
+    shell.run("kubectl apply --server-side -f rendered")
+    assert len(pod_spec(shell)["containers"]) == 2
+
+
+def test_sidecar_meets_the_restricted_standard(shell):
+    shell.run("""
+        kubectl create namespace strict
+        kubectl label namespace strict pod-security.kubernetes.io/warn=restricted
+    """)
+
+    warnings = shell.run(f"{commands('The light mode')[0]} -n strict 2>&1")
+
+    assert '"vllm"' in warnings
+    assert "springtide" not in warnings
+
+
+def test_service_selects_a_pod_after_every_command_of_the_full_mode(plane, shell):
+    shell.run("""
+        kubectl create namespace inference
+        kubectl create serviceaccount default -n inference
+        helm template chat ./chart | kubectl apply -n inference -f -
+        kubectl run chat-a -n inference --image=vllm --labels=app=chat
+    """)
+    adoption = commands("The full mode")
+    sizes = []
+
+    for command in (*adoption, adoption[0], *commands("Remove the sidecar")):
+        if re.search("rollout status|kubectl exec", command):
+            continue
+        if awaited := re.search(r"labels\.(\w+)", command):
+            shell.run(f"kubectl label pod chat-a -n inference {awaited[1]}=1")
+        shell.run(command)
+        service = plane.request("GET", "/api/v1/namespaces/inference/services/chat")
+        pod = plane.request("GET", "/api/v1/namespaces/inference/pods/chat-a")
+        assert service["spec"]["selector"].items() <= pod["metadata"]["labels"].items(), command
+        sizes.append(len(service["spec"]["selector"]))
+
+    # The next release keeps the two labels.
+    assert sizes == [1, 1, 1, 3, 3, 1, 1]
