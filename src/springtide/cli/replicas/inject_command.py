@@ -16,7 +16,7 @@ waits for its work to end. With --config, Springtide computes the count, and dra
 it is deleted.
 
 WORKLOAD is a Deployment or StatefulSet, as NAME or KIND/NAME. By default it is the only one that
-runs --server, or that has an autoscaler.
+runs --server, or else the only one with an autoscaler or a known server.
 
 \b
   helm template chat ./chart | springtide replicas inject -f - --image IMAGE --server vllm | kubectl apply -f -
@@ -85,15 +85,14 @@ _SHARED: Final = f"{_FULL_MODE} --namespace --without --output"
 @click.option(
     "--drain-timeout",
     type=WholeSecondsParam(DRAIN_S_MIN, DRAIN_S_MAX),
-    default="15m",
-    show_default=True,
+    show_default="15m",
     help="How long a deleted pod waits for its work. This is added to its grace period.",
 )
 @click.option(
     "--config",
     default="",
     metavar="FILE",
-    help="ReplicasConfiguration file. The input and the options above give the fields that it omits.",
+    help="ReplicasConfiguration file. The fields that it omits are derived from the input.",
 )
 @click.option(
     "--service-account",

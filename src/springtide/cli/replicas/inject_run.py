@@ -42,6 +42,8 @@ def run(flags: Mapping[str, Any]) -> None:
     standard_output().write(formats.as_documents(result.documents, flags["output"]))
     mode = "full" if request.config else "light"
     write_error(f"Added the sidecar to {result.workload}, in the {mode} mode.")
+    for page in result.pages:
+        write_error(f"It reads the load from {page}.")
 
 
 def _read_configuration(path: str) -> Manifest:

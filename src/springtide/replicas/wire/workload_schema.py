@@ -1,5 +1,9 @@
-"""The fields of a workload, and of the objects around it, that the manifest commands read."""
+"""The fields of a workload, and of the objects around it, that the manifest commands read.
 
+Some fields take any value, because a template may have a placeholder there.
+"""
+
+import re
 from typing import Any
 
 from msgspec import field
@@ -37,8 +41,9 @@ class ContainerResources(ApiStruct, frozen=True):
 class WorkloadContainer(ApiStruct, frozen=True):
     name: str = ""
     image: str = ""
-    command: tuple[str, ...] = ()
-    args: tuple[str, ...] = ()
+    command: tuple[object, ...] = ()
+    args: tuple[object, ...] = ()
+    env_from: tuple[object, ...] = ()
     env: tuple[EnvVar, ...] = ()
     ports: tuple[NamedPort, ...] = ()
     lifecycle: Lifecycle = Lifecycle()
@@ -51,8 +56,8 @@ class WorkloadContainer(ApiStruct, frozen=True):
 
     @property
     def command_line(self) -> str:
-        """The command and its arguments as one text, as they are in a shell's script."""
-        return " ".join((*self.command, *self.args))
+        """The command and its arguments as one text, without the comments of a shell's script."""
+        return " ".join(re.sub(r"(^|\s)#.*", "", str(word)) for word in (*self.command, *self.args))
 
 
 class NamedEntry(ApiStruct, frozen=True):
@@ -65,8 +70,10 @@ class WorkloadPodSpec(ApiStruct, frozen=True):
     termination_grace_period_seconds: int = 30
     init_containers: tuple[WorkloadContainer, ...] = ()
     service_account: str = ""
-    automount_service_account_token: bool | None = None
-    host_network: bool = False
+    automount_service_account_token: object = None
+    host_network: object = False
+    os: dict[str, object] = field(default_factory=dict)
+    node_selector: dict[str, object] = field(default_factory=dict)
     security_context: dict[str, Any] = field(default_factory=dict)
     resources: ContainerResources = ContainerResources()
     volumes: tuple[NamedEntry, ...] = ()
@@ -138,7 +145,7 @@ class WorkloadManifest(ApiStruct, frozen=True):
 
 
 class ServiceRouting(ApiStruct, frozen=True):
-    selector: dict[str, str] = field(default_factory=dict)
+    selector: dict[str, object] = field(default_factory=dict)
     cluster_ip: str = field(name="clusterIP", default="")
     publish_not_ready_addresses: bool = False
 
@@ -150,7 +157,7 @@ class ServiceManifest(ApiStruct, frozen=True):
 
 class AccountManifest(ApiStruct, frozen=True):
     metadata: Metadata = Metadata()
-    automount_service_account_token: bool = True
+    automount_service_account_token: object = True
 
 
 class BindingManifest(ApiStruct, frozen=True):

@@ -56,7 +56,10 @@ def test_light_mode_adds_only_permissions_and_keeps_the_autoscaler(inject):
     ]
     assert output.only("RoleBinding")["subjects"] == [{"kind": "ServiceAccount", "name": "models"}]
     assert not [field for field in output.sidecar if field.endswith("Probe")]
-    assert output.errors == "Added the sidecar to deployment/chat, in the light mode.\n"
+    assert output.errors.splitlines() == [
+        "Added the sidecar to deployment/chat, in the light mode.",
+        "It reads the load from http://127.0.0.1:8000/metrics.",
+    ]
 
 
 @both_modes
@@ -200,7 +203,7 @@ def test_taken_name_and_port_are_avoided(inject, config):
     ("name", "fields", "port"),
     [
         ("vllm", {}, 8000),
-        ("vllm", {"command": ["sh", "-c", "vllm serve m --kv-port 1 --port 81;"]}, 81),
+        ("vllm", {"command": ["sh", "-c", "vllm serve m --kv-port 1 --port 81; # --port 1"]}, 81),
         (
             "vllm",
             {
@@ -210,7 +213,7 @@ def test_taken_name_and_port_are_avoided(inject, config):
             },
             82,
         ),
-        ("vllm", {"image": "own", "ports": [{"containerPort": 83}]}, 83),
+        ("vllm", {"args": ["--port=$(P)"], "env": [{"name": "P", "value": "83"}]}, 83),
         ("sglang", {"image": "lmsysorg/sglang"}, 30000),
         (
             "tgi",
@@ -296,6 +299,49 @@ def test_full_mode_says_that_it_replaces_the_autoscaler(inject, api, kind):
     assert inject(output.text, f"{VLLM} --metrics-api {api}", CONFIG).text == output.text
 
 
+def test_scaled_object_keeps_its_name_so_that_keda_sees_only_one(inject):
+    theirs = autoscaler("ScaledObject", "theirs", maxReplicaCount=8, triggers=[{"type": "kafka"}])
+    owner = nest("metadata.ownerReferences", [{"kind": "ScaledObject", "name": "theirs"}])
+    hpa = merge(autoscaler(name="keda-hpa-theirs"), owner)
+
+    ours = inject([workload(), theirs, hpa], f"{VLLM} --metrics-api keda", CONFIG).only(
+        "ScaledObject"
+    )
+
+    assert ours["metadata"]["name"] == "theirs"
+    assert [trigger["name"] for trigger in ours["spec"]["triggers"]] == ["count", "floor"]
+
+
+def test_pods_are_replaced_only_for_settings_that_they_read_at_their_start(inject):
+    first, reloaded, restarted = (
+        inject([workload()], config=merge(CONFIG, change)).only("Deployment")
+        for change in ({}, nest("replicas.max", 9), nest("prometheus.url", "http://other.host"))
+    )
+
+    assert first == reloaded != restarted
+
+
+def test_option_overrides_the_file_which_overrides_the_server(inject):
+    config = (
+        CONFIG | nest("controller.stopGrace", "1h") | nest("application.requests.gauges", ["own"])
+    )
+
+    written = configuration_of(inject([workload()], f"{VLLM} --drain-timeout 2h", config))
+
+    assert written["controller"]["stopGrace"] == "7200s"
+    assert written["application"]["requests"]["gauges"] == ["own"]
+
+
+def test_added_objects_come_in_the_sync_wave_of_the_workload(inject):
+    wave = {"argocd.argoproj.io/sync-wave": "-1"}
+
+    documents = inject([with_field("metadata.annotations", wave)]).documents
+
+    assert [wave.items() <= entry["metadata"]["annotations"].items() for entry in documents] == [
+        True
+    ] * 3
+
+
 def with_field(path, value):
     return merge(workload(), nest(path, value))
 
@@ -324,6 +370,7 @@ WARNINGS = {
         [with_field("spec.template.metadata.annotations", COST)],
         [with_field("metadata.annotations", COST)],
     ),
+    "neither the image nor": ([workload(server(image="vllm-router"))], [workload()]),
     "use RollingUpdate": ([with_field("spec.strategy.type", "Recreate")], [workload()]),
     "node's port 9399": ([workload(hostNetwork=True)], [workload(hostNetwork=False)]),
     "every pod with the default account": ([workload(serviceAccountName="default")], [workload()]),
@@ -387,11 +434,19 @@ REFUSED = {
     "has no sts/chat": ([workload()], f"{VLLM} sts/chat"),
     "2 times": ([workload(), workload(kind="StatefulSet")], f"{VLLM} chat"),
     "LeaderWorkerSet has several pods": ([obj("LeaderWorkerSet")], VLLM),
-    "not clear which": ([obj("RayCluster"), workload(server(image="router"))], VLLM),
+    "RayCluster is unknown": ([obj("RayCluster"), workload(server(image="router"))], VLLM),
     "pass --server vllm": ([workload()], "--server tgi"),
-    "--disable-log-stats": ([workload(server(args=["--disable-log-stats"]))], VLLM),
+    "--disable-log-stats": ([workload(server(args=["--disable_log_stats"]))], VLLM),
     "uses HTTPS": ([workload(server(args=["--ssl-certfile=c"]))], VLLM),
     "port of server is unknown": ([workload(server(args=["--port=$(P)"]))], VLLM),
+    "for each server": ([workload(server(args=["a --port 1 & b --port 2"]))], VLLM),
+    "pass --metrics-url": ([workload(server(ports=[{"containerPort": 5557}]))], VLLM),
+    "PORT/metrics": ([workload(server(image="tgi", envFrom=[{}]))], "--server tgi"),
+    "not clear which": (
+        [workload(server(image="router")), autoscaler(), workload(name="engine")],
+        WORKER,
+    ),
+    "on Windows": ([workload(os={"name": "windows"})], VLLM),
     "would be empty": ([workload(), service(selector=LABELS | {"hpa_scaling_target": "1"})], VLLM),
     "has this name too": ([workload(), obj("Role", "chat-replicas")], VLLM),
     "not a unique name": ([workload(server(), server())], VLLM),

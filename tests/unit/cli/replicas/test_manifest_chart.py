@@ -140,3 +140,16 @@ def test_keda_takes_the_place_of_the_hpa_and_passes_the_check(manifest):
     assert scaled["kind"] == "ScaledObject"
     assert manifest([workload(), scaled], f"{options} --check") == (0, "", "")
     assert manifest([workload(), scaled], "--check").code == 2
+
+
+def test_placeholders_in_other_objects_are_no_error(manifest):
+    budget = obj(
+        "PodDisruptionBudget", "theirs", spec={"selector": {"matchLabels": {"app": "${APP}"}}}
+    )
+    account = ACCOUNT | {"automountServiceAccountToken": "${TOKEN}"}
+
+    assert manifest([workload(), budget, account]).kinds[:3] == [
+        "Role",
+        "RoleBinding",
+        "PodMonitor",
+    ]

@@ -10,7 +10,7 @@ from springtide.replicas.apps.manifests.validation import unsupported_kind
 from springtide.replicas.wire.workloads import Manifest, scaling_objects
 
 _SHORT_KINDS: Final = {"deploy": "deployment", "sts": "statefulset"}
-_OTHER_WORKLOADS: Final = ("LeaderWorkerSet", "RayCluster", "RayService", "Rollout", "DaemonSet")
+_OTHER_WORKLOADS: Final = ("LeaderWorkerSet", "RayCluster", "RayService", "Rollout")
 _NAMES_SHOWN: Final = 10
 
 
@@ -32,8 +32,9 @@ def choose_workload(manifests: Sequence[Manifest], request: InjectRequest) -> Ch
         found = _likely(charts, request, has_others=bool(others))
     if len(found) == 1:
         return found[0]
-    if others and not found and (wanted or not charts):
-        raise others[0].origin.error(("kind",), unsupported_kind(others[0].value["kind"]))
+    if others and not found:
+        hint = " If another workload is meant, name it after `inject`." if charts else ""
+        raise others[0].origin.error(("kind",), unsupported_kind(others[0].value["kind"]) + hint)
     if not charts:
         where = f" in the namespace {namespace}" if namespace else ""
         raise InjectError(
@@ -53,7 +54,12 @@ def _likely(charts: list[Chart], request: InjectRequest, *, has_others: bool) ->
     if server := SERVERS.get(request.server):
         found = [chart for chart in charts if running_server(chart.pod, server)]
     else:
-        found = [chart for chart in charts if chart.autoscalers]
+        found = [
+            chart
+            for chart in charts
+            if chart.autoscalers
+            or any(running_server(chart.pod, known) for known in SERVERS.values())
+        ]
     # Beside a server that spans nodes, the only Deployment is its router.
     return found or ([] if has_others else charts)
 

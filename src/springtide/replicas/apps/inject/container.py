@@ -41,7 +41,10 @@ def taken_ports(pod: WorkloadPodSpec) -> set[int]:
 
 
 def free_port(pod: WorkloadPodSpec) -> int:
-    taken = taken_ports(pod)
+    """A port that is only in a command or a variable may be taken too."""
+    others = [container for container in pod.long_running if container is not pod.sidecar]
+    text = str([(container.command_line, container.env) for container in others])
+    taken = taken_ports(pod) | set(map(int, re.findall(r"\b\d{4}\b", text)))
     return next(port for port in count(PORT) if port not in taken)
 
 

@@ -31,6 +31,7 @@ from springtide.wire.validation import without_nulls
 
 INJECTED: Final = "springtide.io/injected-for"
 """On an added object: `v1/KIND/NAME` of its workload. A later run replaces these objects."""
+_SYNC_WAVE: Final = "argocd.argoproj.io/sync-wave"
 _BEFORE_WORKLOAD: Final = ("ServiceAccount", "Role", "RoleBinding", "ConfigMap")
 """Its pods need these. An autoscaler comes after it, because KEDA's webhook looks for its target."""
 
@@ -40,6 +41,7 @@ class Injection(msgspec.Struct, frozen=True, kw_only=True):
 
     documents: tuple[Document, ...]
     workload: str
+    pages: tuple[str, ...]
     findings: tuple[LintFinding, ...]
     warnings: tuple[str, ...]
 
@@ -59,7 +61,11 @@ def inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
     )
     original = next(manifest for manifest in manifests if manifest.origin is chart.target.origin)
     workload, options = _patch(original.value, chart, setup, request.image)
-    mark = {"metadata": {"annotations": {INJECTED: _mark(chart)}}}
+    annotations = {INJECTED: _mark(chart)}
+    if wave := chart.target.value.metadata.annotations.get(_SYNC_WAVE):
+        # Argo CD would wait for pods whose account comes in a later wave.
+        annotations[_SYNC_WAVE] = wave
+    mark = nest("metadata.annotations", annotations)
     added = [merge(new, mark) for new in (*compose(setup.settings, options), *setup.objects)]
     findings = [
         *check_server(chart, request),
@@ -80,6 +86,7 @@ def inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
     return Injection(
         documents=tuple(documents),
         workload=f"{chart.kind.lower()}/{chart.name}",
+        pages=setup.application.requests.urls if setup.application.requests else (),
         findings=tuple(findings),
         warnings=setup.warnings,
     )
@@ -108,6 +115,8 @@ def _patch(
         **({"volumeMounts": [*setup.mounts]} if setup.mounts else {}),
     }
     workload = container.add_container(workload, pod, sidecar, setup.volumes)
+    if setup.annotations:
+        workload = merge(workload, nest("spec.template.metadata.annotations", setup.annotations))
     existing = chart.own_account or pod.account
     account = choices.service_account or existing or f"{chart.name}-replicas"
     # The input may be a part of what is installed, and so lack a budget, or an account that turns
@@ -153,12 +162,14 @@ def _read_header(manifest: Manifest) -> _Header:
 
 
 def _check_template(chart: Chart) -> None:
-    """Lists are merged by name, which would lose an entry without a name of its own."""
+    """Refuse a template that cannot take the sidecar. Its lists are merged by name."""
     pod, origin = chart.pod, chart.target.origin
     if not chart.name:
         raise origin.error(("metadata", "name"), "the workload has no name; add one.")
     if all(entry is pod.sidecar for entry in pod.containers):
         raise origin.error((*POD, "containers"), "the pod has no application; add its container.")
+    if "windows" in (pod.os.get("name"), pod.node_selector.get("kubernetes.io/os")):
+        raise origin.error(POD, "the sidecar does not run on Windows; use a plain preStop hook.")
     if matcher(chart.target.value.spec.selector, origin).is_empty:
         raise origin.error(("spec", "selector"), "a selector is required; add the pods' labels.")
     for field, entries in (

@@ -1,6 +1,7 @@
 """What the sidecar needs in each mode: arguments in the light one, a ConfigMap in the full one."""
 
 from collections.abc import Iterator
+from hashlib import sha256
 from typing import Final
 
 import msgspec
@@ -27,6 +28,10 @@ from springtide.wire.k8s.controllers.fields import merge
 from springtide.wire.origin import Origin
 from springtide.wire.validation import FieldPath, without_nulls
 
+DRAIN_S: Final = 900
+CHECKSUM: Final = "springtide.io/configuration-checksum"
+"""On the pod template: `v1/` and a hash of the sections that a sidecar reads only at its start."""
+_READ_AT_START: Final = ("store", "prometheus", "application", "process")
 _CONFIG_VOLUME: Final = "springtide-config"
 _CONFIG_FOLDER: Final = "/etc/springtide/replicas"
 _CONFIG_FILE: Final = "configuration.json"
@@ -42,6 +47,7 @@ class SidecarSetup(msgspec.Struct, frozen=True, kw_only=True):
     arguments: tuple[str, ...]
     mounts: tuple[Document, ...] = ()
     volumes: tuple[Document, ...] = ()
+    annotations: Document = {}
     objects: tuple[Document, ...] = ()
     warnings: tuple[str, ...] = ()
 
@@ -69,7 +75,7 @@ def light_mode(chart: Chart, request: InjectRequest) -> SidecarSetup:
             is_sidecar=True,
             uses_token=True,
             metrics_number=port,
-            grace_s_min=request.drain_s,
+            grace_s_min=request.drain_s or DRAIN_S,
         ),
         application=application_from_flags(requests["url"], requests["gauges"], request.drain_url),
         origin=chart.target.origin,
@@ -114,6 +120,7 @@ def full_mode(chart: Chart, request: InjectRequest, written: Manifest) -> Sideca
         arguments=(f"--config={_CONFIG_FOLDER}/{_CONFIG_FILE}",),
         mounts=({"name": _CONFIG_VOLUME, "mountPath": _CONFIG_FOLDER, "readOnly": True}, *mounts),
         volumes=({"name": _CONFIG_VOLUME, "configMap": {"name": name}},),
+        annotations={CHECKSUM: _checksum(value)},
         objects=(config_map,),
         warnings=(*config.warning_lines, *warnings),
     )
@@ -133,7 +140,7 @@ def _complete(chart: Chart, request: InjectRequest, written: Manifest) -> Docume
     """Return the configuration with the fields that it leaves out and the input tells."""
     derived: Document = {
         "workload": {"name": chart.name, "kind": chart.kind},
-        "controller": {"enabled": True, "stopGrace": f"{request.drain_s}s"},
+        "controller": {"enabled": True, "stopGrace": f"{DRAIN_S}s"},
         "metrics": {"enabled": True},
         "application": derive_application(chart, request),
         "process": {
@@ -148,8 +155,19 @@ def _complete(chart: Chart, request: InjectRequest, written: Manifest) -> Docume
         selector = matcher(chart.target.value.spec.selector, chart.target.origin)
         name = container.container_name(chart.pod)
         derived["store"] = {"kubernetes": {"selector": str(selector), "container": name}}
-    completed: Document = merge(derived, without_nulls(written.value))
+    # An option overrides the file, but what `--server` implies does not.
+    options: Document = {
+        "application": derive_application(chart, replace(request, server="")) or None
+    }
+    if request.drain_s:
+        options["controller"] = {"stopGrace": f"{request.drain_s}s"}
+    completed: Document = merge(merge(derived, without_nulls(written.value)), options)
     return completed
+
+
+def _checksum(config: Document) -> str:
+    sections = [config.get(name) for name in _READ_AT_START]
+    return f"v1/{sha256(msgspec.json.encode(sections, order='sorted')).hexdigest()[:16]}"
 
 
 def _file_mounts(

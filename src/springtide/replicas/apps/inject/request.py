@@ -15,7 +15,7 @@ class InjectRequest(msgspec.Struct, frozen=True, kw_only=True):
     """Without `config`, the sidecar runs in the light mode. `workload` is NAME or KIND/NAME."""
 
     image: str
-    drain_s: int
+    drain_s: int | None = None
     workload: str = ""
     server: str = ""
     metrics_urls: tuple[str, ...] = ()

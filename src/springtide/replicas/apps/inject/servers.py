@@ -64,6 +64,7 @@ SERVERS: Final = {
         health="",
     ),
 }
+_COMPANION: Final = re.compile("router|proxy|exporter|operator|gateway")
 
 
 def running_server(pod: WorkloadPodSpec, server: KnownServer) -> list[WorkloadContainer]:
@@ -72,8 +73,13 @@ def running_server(pod: WorkloadPodSpec, server: KnownServer) -> list[WorkloadCo
         container
         for container in pod.containers
         if re.search(server.program, container.command_line)
-        or (not container.command and re.search(server.image, container.image.rpartition("/")[2]))
+        or (not container.command and _is_image_of(container.image, server))
     ]
+
+
+def _is_image_of(image: str, server: KnownServer) -> bool:
+    name = image.rpartition("/")[2]
+    return bool(re.search(server.image, name)) and not _COMPANION.search(name)
 
 
 def derive_application(chart: Chart, request: InjectRequest) -> Document:
@@ -124,32 +130,39 @@ def _root_url(container: WorkloadContainer, server: KnownServer) -> str:
             f"{container.name} uses HTTPS, and its certificate is unknown: pass a plain HTTP page "
             "as --metrics-url, or an HTTPS one with --config and its application.tls."
         )
-    declared = [str(port.container_port) for port in container.ports]
-    named = {port.name: str(port.container_port) for port in container.ports}
-    settings = [_setting(container, "--port"), _setting(container, server.port_variable)]
-    is_default = settings == [None, None] and (not declared or str(server.port) in declared)
-    candidates = (
-        settings[1] if settings[0] is None else settings[0],
-        *(named.get(port := str(action.get("port")), port) for action in actions),
-        str(server.port) if is_default else None,
-        declared[0] if len(declared) == 1 else None,
-    )
-    for candidate in candidates:
-        if candidate and candidate.isdecimal():
-            return f"http://127.0.0.1:{candidate}"
-    raise InjectError(
-        f"The port of {container.name} is unknown: pass --metrics-url http://127.0.0.1:PORT/metrics."
-    )
+    ports = _ports(container, server, [str(action.get("port")) for action in actions])
+    if len(ports) != 1 or not (port := ports.pop()).isdecimal():
+        raise InjectError(
+            f"The port of {container.name} is unknown: pass --metrics-url "
+            "http://127.0.0.1:PORT/metrics for each server in it."
+        )
+    return f"http://127.0.0.1:{port}"
 
 
-def _setting(container: WorkloadContainer, name: str) -> str | None:
-    """Return the last value of a flag or variable, or None if it is not set."""
-    if name.startswith("--"):
-        pattern = rf"""(?<![\w-]){name}(?![\w-])[=\s"']*([^\s"';]*)"""
-        values: list[str] = re.findall(pattern, container.command_line)
-    else:
-        values = [variable.value for variable in container.env if variable.name == name]
-    return values[-1] if values else None
+def _ports(container: WorkloadContainer, server: KnownServer, probed: list[str]) -> set[str]:
+    """Return the candidates from the most reliable source that has any."""
+    settings = {*(_settings(container, "--port") or _settings(container, server.port_variable))}
+    if len(settings) > 1 or any(setting.isdecimal() for setting in settings):
+        return settings
+    if probed:
+        named = {port.name: str(port.container_port) for port in container.ports}
+        return {named.get(probed[0], probed[0])}
+    declared = {port.container_port for port in container.ports}
+    may_be_set_elsewhere = declared or (server.port_variable and container.env_from)
+    is_default = not settings and (server.port in declared or not may_be_set_elsewhere)
+    return {str(server.port)} if is_default else set()
+
+
+def _settings(container: WorkloadContainer, name: str) -> list[str]:
+    """Return the values of a flag or variable. A flag may have underscores, as in vLLM."""
+    variables = {variable.name: variable.value for variable in container.env}
+    if not name.startswith("--"):
+        return [variables[name]] if name in variables else []
+    flag = name.replace("-", "[-_]")
+    values = re.findall(
+        rf"""(?<![\w-]){flag}(?![\w-])[=\s"']*([^\s"';]*)""", container.command_line
+    )
+    return [variables.get(value.strip("$(){}")) or value for value in values]
 
 
 def check_server(chart: Chart, request: InjectRequest) -> Iterator[LintFinding]:
@@ -164,6 +177,12 @@ def check_server(chart: Chart, request: InjectRequest) -> Iterator[LintFinding]:
                 f"{request.server} exports no gauges with {server.metrics_off}; remove that flag."
             )
             yield lint_error(chart.target.origin, LintRule.SERVER, path, reason)
+        if not running_server(chart.pod, server):
+            reason = (
+                f"neither the image nor the command shows {request.server}. Without its gauges, each "
+                "deletion waits for the whole timeout; check that, and confirm with --metrics-url."
+            )
+            yield chart.warning(LintRule.SERVER, path, reason)
         for reason in _doubts(container, server, request):
             yield chart.warning(LintRule.SERVER, path, reason)
 
@@ -179,9 +198,10 @@ def _doubts(
             "the metrics page needs the API key, which the light mode cannot send; pass --config, "
             "with application.tokenFile."
         )
-    if "$" in (host := _setting(container, "--host") or ""):
-        yield f"the sidecar calls 127.0.0.1; unless {host} includes it, use --host 0.0.0.0."
+    for host in _settings(container, "--host"):
+        if "$" in host:
+            yield f"the sidecar calls 127.0.0.1; unless {host} includes it, use --host 0.0.0.0."
 
 
 def _has_any(container: WorkloadContainer, names: tuple[str, ...]) -> bool:
-    return any(name and _setting(container, name) is not None for name in names)
+    return any(name and _settings(container, name) for name in names)

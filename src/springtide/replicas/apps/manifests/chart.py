@@ -46,6 +46,13 @@ class Chart:
         """Return whether an object is in the workload's namespace."""
         return may_share_namespace(metadata.namespace, self.namespace)
 
+    def may_be_selected(self, selector: LabelSelector | None) -> bool:
+        """A selector with a placeholder may match once that is filled in."""
+        try:
+            return compile_selector(to_selector(selector)).matches(self.labels)
+        except MalformedSelectorError:
+            return True
+
     def is_scaled_by(self, autoscaler: HorizontalPodAutoscaler | ScaledObject) -> bool:
         return scales(autoscaler, self.kind, self.name, self.namespace)
 
@@ -75,7 +82,7 @@ class Chart:
         """Whether a disruption budget covers the pods, or has the name that ours would."""
         return any(
             budget.value.metadata.name == self.name
-            or matcher(budget.value.spec.selector, budget.origin).matches(self.labels)
+            or self.may_be_selected(budget.value.spec.selector)
             for budget in self.objects.budgets
             if self.is_near(budget.value.metadata)
         )
@@ -125,7 +132,13 @@ def fit_options(
         mount.mount_path.startswith(ACCOUNT_FOLDER) for mount in member.volume_mounts
     )
     lacks_token = not has_mount and (options.mounts_token or chart.turns_token_off(account))
-    return replace(options, without=without, mounts_token=options.uses_token and lacks_token)
+    scaled = [keda.value for keda in chart.objects.scaled_objects if chart.is_scaled_by(keda.value)]
+    return replace(
+        options,
+        without=without,
+        scaled_object=scaled[0].metadata.name if scaled else "",
+        mounts_token=options.uses_token and lacks_token,
+    )
 
 
 def scales(
@@ -141,8 +154,8 @@ def may_share_namespace(first: str, second: str) -> bool:
     return not first or not second or first == second
 
 
-def matcher(selector: LabelSelector | None, origin: Origin, field: str = "selector") -> Selector:
+def matcher(selector: LabelSelector | None, origin: Origin) -> Selector:
     try:
         return compile_selector(to_selector(selector))
     except MalformedSelectorError as error:
-        raise origin.error(("spec", field), f"{error.reason}; correct it.") from error
+        raise origin.error(("spec", "selector"), f"{error.reason}; correct it.") from error

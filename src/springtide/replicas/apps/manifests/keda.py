@@ -45,7 +45,7 @@ def build_scaled_object(
         "apiVersion": "keda.sh/v1alpha1",
         "kind": SCALED_OBJECT,
         "metadata": {
-            "name": name,
+            "name": options.scaled_object or name,
             "namespace": options.namespace,
             # Otherwise KEDA's webhook refuses a workload that has this HPA already.
             "annotations": {_TRANSFER: "true"},

@@ -85,10 +85,20 @@ def _findings(
     elif options.is_sidecar and not options.app_containers:
         reason = "the patch cannot add a preStop hook to the application; pass --workload or --app-container."
         yield lint_warning(origin, LintRule.PRESTOP, ("application",), reason)
-    if options.is_light:
-        return
+    if not options.is_light:
+        yield from _lint_autoscalers(objects, settings, options)
+
+
+def _lint_autoscalers(
+    objects: ScalingObjects, settings: ReplicaSettings, options: ManifestOptions
+) -> Iterator[LintFinding]:
     workload = settings.workload
+    scaled_names = {scaled.value.metadata.name for scaled in objects.scaled_objects}
     for hpa in objects.autoscalers:
+        # KEDA makes its HPA from the ScaledObject, which is checked instead.
+        owners = hpa.value.metadata.owner_references
+        if any(owner.kind == "ScaledObject" and owner.name in scaled_names for owner in owners):
+            continue
         if scales(hpa.value, workload.kind, workload.name, options.namespace):
             yield from check_hpa(hpa, settings, options)
     for scaled in objects.scaled_objects:

@@ -86,7 +86,8 @@ def _check_services(chart: Chart, options: ManifestOptions) -> Iterator[LintFind
         elif not options.is_light:
             reason = (
                 f"the Service {name} keeps sending requests to a pod that should drain; once all "
-                f'pods have the labels {TARGET_LABEL}: "1" and {READY_LABEL}: "1", add them here.'
+                f'pods have the labels {TARGET_LABEL}: "1" and {READY_LABEL}: "1", add them here, '
+                "and to any router that selects the pods itself."
             )
             yield lint_warning(service.origin, LintRule.SERVICE, ("spec", "selector"), reason)
         elif spec.publish_not_ready_addresses:
@@ -109,9 +110,7 @@ def _check_network(chart: Chart, options: ManifestOptions) -> Iterator[LintFindi
             for policy in chart.objects.network_policies
             if chart.is_near(policy.value.metadata)
             and _restricts(policy.value.spec, direction)
-            and matcher(policy.value.spec.pod_selector, policy.origin, "podSelector").matches(
-                chart.labels
-            )
+            and chart.may_be_selected(policy.value.spec.pod_selector)
         ]
         rules = [rule for policy in policies for rule in getattr(policy.value.spec, direction)]
         if policies and all(any(rule.values()) for rule in rules):

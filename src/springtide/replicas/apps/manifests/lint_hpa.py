@@ -109,7 +109,8 @@ def check_lowered_maximum(
     if replicas_max < installed and options.floor is None:
         reason = (
             f"replicas.max lowers this from {installed} to {replicas_max}, which deletes higher "
-            "replicas even if they hold state; pass the current hpa_stateful_index as --floor."
+            "replicas even if they hold state; make the two equal, or pass the current "
+            "hpa_stateful_index as --floor."
         )
         yield lint_error(origin, LintRule.MAX, path, reason)
 

@@ -90,7 +90,7 @@ def _conflict(
     remedy = f"delete the ScaledObject {name}"
     if options.fallback is ToleranceFallback.EXECUTOR:
         problem = f"KEDA would conflict with the executor that scales {workload}"
-    elif generated == SCALED_OBJECT and name != workload:
+    elif generated == SCALED_OBJECT and name != (options.scaled_object or workload):
         problem = f"{workload} gets a generated ScaledObject, and KEDA accepts only one"
     elif generated not in {"", SCALED_OBJECT}:
         problem = f"KEDA also scales {workload}, and two HPAs block each other"

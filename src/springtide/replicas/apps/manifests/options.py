@@ -63,6 +63,7 @@ class ManifestOptions(msgspec.Struct, frozen=True, kw_only=True):
     - `is_light`: the sidecar has no configuration, and the count stays with the user's autoscaler.
     - `uses_token`: the member reads the pod's API token; with `mounts_token`, the patch mounts it.
     - `uses_keda`: KEDA applies the count, which it reads from `prometheus`.
+    - `scaled_object`: the name of the one that the workload has, since KEDA accepts no second.
     - `without`: the kinds that are not printed.
     """
 
@@ -99,6 +100,7 @@ class ManifestOptions(msgspec.Struct, frozen=True, kw_only=True):
     uses_token: bool = False
     mounts_token: bool = False
     uses_keda: bool = False
+    scaled_object: str = ""
     prometheus: PrometheusEntry | None = None
     without: tuple[str, ...] = ()
 

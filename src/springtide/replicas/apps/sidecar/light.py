@@ -121,7 +121,11 @@ class LightSidecar(Collector):
         try:
             return await asyncio.wait_for(hook, timeout_s)
         except TimeoutError:
-            message = "The drain timed out; if work was left, raise the hook's timeout and the grace period."
+            message = (
+                "The drain timed out with work left; raise the hook's timeout and the grace period."
+                if self._requests.load
+                else "The drain timed out; see the earlier messages on the page and the drain URL."
+            )
             self._log("drain_timed_out", is_fault=True, message=message, load=self._requests.load)
             return TIMED_OUT
         finally:
