@@ -67,22 +67,22 @@ def rig():
 )
 async def test_idle_pod_gets_the_cost_of_its_load_at_the_next_reading(rig, load, cost):
     async with rig.running():
-        assert await rig.cost_after(2, f"running {load}") == cost
+        assert await rig.cost_after(4, f"running {load}") == cost
 
 
 async def test_cost_falls_only_after_a_lasting_and_known_decrease(rig):
     async with rig.running():
-        assert await rig.cost_after(2, "running 20") == "16"
+        assert await rig.cost_after(4, "running 20") == "16"
         assert await rig.cost_after(60, 500) == "16"
-        assert await rig.cost_after(14, "running 0") == "16"
-        assert await rig.cost_after(2, "running 0") == IDLE
+        assert await rig.cost_after(12, "running 0") == "16"
+        assert await rig.cost_after(4, "running 0") == IDLE
 
 
-@pytest.mark.parametrize(("gap_s", "patches_max"), [(8, 2), (18, 41)])
+@pytest.mark.parametrize(("gap_s", "patches_max"), [(8, 2), (16, 41)])
 async def test_flapping_load_causes_few_writes_and_never_looks_idle(rig, gap_s, patches_max):
     async with rig.running():
-        for _ in range(600 // (gap_s + 2)):
-            assert await rig.cost_after(2, "running 1") == "1"
+        for _ in range(600 // (gap_s + 4)):
+            assert await rig.cost_after(4, "running 1") == "1"
             await rig.cost_after(gap_s, "running 0")
     assert rig.pod.patches <= patches_max
 
@@ -104,7 +104,7 @@ async def test_restarted_sidecar_changes_its_own_cost_but_not_a_users(rig):
     async with rig.running():
         pass
     async with rig.running():
-        assert await rig.cost_after(2, "running 1") == "1"
+        assert await rig.cost_after(4, "running 1") == "1"
         rig.pod.annotations[COST_ANNOTATION] = "7"
         assert await rig.cost_after(60, "running 0") == "7"
     async with rig.running():

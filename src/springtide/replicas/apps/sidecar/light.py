@@ -26,7 +26,8 @@ from springtide.replicas.wire.config.member import ApplicationEntry
 from springtide.runtime.health import VERSION_ROUTE, ReadinessChecks, metrics_route, probe_routes
 from springtide.runtime.service import Service
 
-LOAD_POLL_S: Final = 2.0
+LOAD_POLL_S: Final = 4.0
+"""Polls take most of the CPU time. Work that starts between two of them still has the hook."""
 PROXY_DELAY_S: Final = 5.0
 """How long proxies may still send requests to a deleted pod."""
 HOOK_WAIT_S: Final = 10.0
