@@ -7,8 +7,6 @@ from typing import Final
 COST_ANNOTATION: Final = "controller.kubernetes.io/pod-deletion-cost"
 MANAGED_COST_ANNOTATION: Final = "springtide.io/managed-deletion-cost"
 """A copy of the cost that the gang scheduler set. It leaves any other cost alone."""
-LOAD_COST_ANNOTATION: Final = "springtide.io/load-deletion-cost"
-"""`v1/` and a copy of the cost that the sidecar set in light mode."""
 _INTEGER: Final = re.compile(r"-?[0-9]{1,10}")
 
 
@@ -29,18 +27,4 @@ def cost_patch(annotations: Mapping[str, str], cost: int | None) -> dict[str, st
     desired = {COST_ANNOTATION: text, MANAGED_COST_ANNOTATION: text}
     if has_own_cost(annotations):
         desired = {MANAGED_COST_ANNOTATION: None}
-    return {key: value for key, value in desired.items() if annotations.get(key) != value}
-
-
-def load_cost_patch(annotations: Mapping[str, str], cost: int) -> dict[str, str | None]:
-    """Return the annotations to change so that a pod has its sidecar's cost, or keeps a user's."""
-    is_marked = annotations.get(LOAD_COST_ANNOTATION) == f"v1/{annotations.get(COST_ANNOTATION)}"
-    desired = {
-        COST_ANNOTATION: str(cost),
-        LOAD_COST_ANNOTATION: f"v1/{cost}",
-        # Without its mark, the gang scheduler leaves the cost alone.
-        MANAGED_COST_ANNOTATION: None,
-    }
-    if has_own_cost(annotations) and not is_marked:
-        desired = {LOAD_COST_ANNOTATION: None}
     return {key: value for key, value in desired.items() if annotations.get(key) != value}

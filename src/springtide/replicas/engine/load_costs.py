@@ -3,6 +3,10 @@
 from collections.abc import Mapping
 from typing import Final
 
+from springtide.model.deletion_costs import COST_ANNOTATION, MANAGED_COST_ANNOTATION, has_own_cost
+
+LOAD_COST_ANNOTATION: Final = "springtide.io/load-deletion-cost"
+"""`v1/` and a copy of the cost that the sidecar set in light mode."""
 IDLE_COST: Final = -1000
 """Below the pods whose load nobody knows: those without a cost, and with the gang scheduler's."""
 BUSY_COSTS: Final = (1, 4, 16, 64)
@@ -30,3 +34,17 @@ def next_cost(
     if current is None or current == IDLE_COST:
         return peak
     return peak if now_s - changed_s >= WRITE_INTERVAL_S else current
+
+
+def load_cost_patch(annotations: Mapping[str, str], cost: int) -> dict[str, str | None]:
+    """Return the annotations to change so that a pod has its sidecar's cost, or keeps a user's."""
+    is_marked = annotations.get(LOAD_COST_ANNOTATION) == f"v1/{annotations.get(COST_ANNOTATION)}"
+    desired = {
+        COST_ANNOTATION: str(cost),
+        LOAD_COST_ANNOTATION: f"v1/{cost}",
+        # Without its mark, the gang scheduler leaves the cost alone.
+        MANAGED_COST_ANNOTATION: None,
+    }
+    if has_own_cost(annotations) and not is_marked:
+        desired = {LOAD_COST_ANNOTATION: None}
+    return {key: value for key, value in desired.items() if annotations.get(key) != value}

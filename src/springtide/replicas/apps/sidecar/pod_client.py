@@ -18,8 +18,8 @@ from springtide.edge.cluster.errors import (
     NotFoundError,
 )
 from springtide.edge.json_log import Log
-from springtide.model.deletion_costs import load_cost_patch
 from springtide.replicas.apps.sidecar.problems import ProblemLog
+from springtide.replicas.engine.load_costs import load_cost_patch
 from springtide.replicas.wire.sidecar_pod import SidecarPod
 
 HOOK_READ_S_MAX: Final = 2.0
