@@ -15,6 +15,8 @@ MEMORY: Final = "memory"
 EPHEMERAL_STORAGE: Final = "ephemeral-storage"
 PODS: Final = "pods"
 NATIVE_NAMES: Final = frozenset({CPU, MEMORY, EPHEMERAL_STORAGE, PODS})
+IMPLICIT_PREFIX: Final = "deviceclass.resource.kubernetes.io/"
+"""With the name of a DeviceClass, a resource that requests its devices."""
 
 NAME_CACHE_ENTRIES: Final = 4096
 

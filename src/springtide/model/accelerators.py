@@ -80,6 +80,11 @@ _PLUGIN_PATTERN: Final = (
     r"(?!.*(rdma|sriov|mofed|mps-control|validator|sandbox|dra-driver))"
     r".*(device-?plugin|gpu-plugin|driver|container-toolkit)"
 )
+# Network devices are often named after the GPUs that they connect. Cards that are passed to
+# virtual machines have NVIDIA's name of the chip, in capitals.
+_DEVICE_RESOURCE: Final = re.compile(
+    r"(?!.*(rdma|network)).+/(.*(gpu|cuda)|v?(npu|mlu|[dh]cu|xpu|gcu)|[a-z]px_nps\d)|nvidia\.com/[A-Z]"
+)
 _NUMBER: Final = re.compile(r"[0-9]{1,9}")
 _NVIDIA_GPU: Final = "nvidia.com/gpu"
 _MIG_CONFIG: Final = "nvidia.com/mig.config"
@@ -120,6 +125,12 @@ def accelerator_family(resource: str) -> str:
     """Return the family of the devices that a resource counts, or '' if it is no accelerator."""
     patterns = _RESOURCE_PATTERNS.items()
     return next((family for family, pattern in patterns if re.fullmatch(pattern, resource)), "")
+
+
+@lru_cache(maxsize=1024)
+def is_unknown_device(resource: str) -> bool:
+    """Return whether a resource is named like an accelerator, but is of no known family."""
+    return bool(_DEVICE_RESOURCE.match(resource)) and not accelerator_family(resource)
 
 
 def plain_accelerators(

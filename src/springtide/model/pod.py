@@ -40,11 +40,15 @@ class Container(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class PodClaim(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """An entry of `spec.resourceClaims`, which refers to a claim or a template."""
+    """An entry of `spec.resourceClaims`, which refers to a claim or a template.
+
+    `containers` are those that name it in `resources.claims`.
+    """
 
     name: str
     claim: str = ""
     template: str = ""
+    containers: tuple[str, ...] = ()
 
 
 class PodSpec(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=False):

@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.base.quantity import NANO
+from springtide.base.resource_names import is_extended_resource
 from springtide.base.suggestions import closest_match
 from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.devices.rejections import is_unsupported_mode
@@ -160,7 +161,7 @@ def _blocker(reason: str) -> Rejection | None:
 
 def _sample_rank(node: Node, inputs: TemplateInputs) -> tuple[int, int, int, str]:
     """Order nodes as template candidates: a node that has just joined lacks devices and daemons."""
-    devices = sum(amount.nano for name, amount in node.allocatable if "/" in name)
+    devices = sum(amount.nano for name, amount in node.allocatable if is_extended_resource(name))
     devices += NANO * len(idle_cards(inputs.slices_on.get(node.name, ())))
     daemons = sum(pod.is_daemon for pod in inputs.pods_on.get(node.name, ()))
     return -devices, len(node.taints), -daemons, node.name

@@ -313,7 +313,8 @@ class NodeHolds:
 
     def _unrequested_user(self, name: str) -> Pod | None:
         """Return a pod that may work on the node's GPUs, but could be moved to a node without any."""
-        pod = next(filter(may_use_unrequested_devices, self._workload(name)), None)
+        dra = self._cluster.devices
+        pod = next((p for p in self._workload(name) if may_use_unrequested_devices(p, dra)), None)
         if pod is None:
             return None
         if accelerator_evidence(self._ledger.nodes[self._ledger.rows[name]], "NVIDIA"):

@@ -280,9 +280,10 @@ class Reclaimer:
         size = sum(entry.count for item in ended.values() for entry in item.assignments)
         if size <= sum(1 for pod in stopped if find(pod)):
             return list(ended.values())
+        dra = self._evaluation.decoded.device_objects
         for name in set(map(workload_name, stopped)):
             for pod in self._bound_by_job.get(name, ()):
-                if pod.uid not in uids and holds_devices(pod, self._overlay.ledger):
+                if pod.uid not in uids and holds_devices(pod, self._overlay.ledger, dra):
                     ended.pop(id(find(pod)), None)
         return list(ended.values())
 

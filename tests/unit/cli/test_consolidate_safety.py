@@ -266,6 +266,8 @@ def test_pod_that_states_its_memory_may_move_to_a_smaller_card():
 
     assert outcome([*nodes, pod_on_card("web", "a-1", 8000)]) == REMOVED
     assert outcome([*nodes, whole]) == "SmallerDevice"
+    whole["spec"]["containers"][0]["resources"]["requests"]["kubernetes.io/batch-memory"] = "0"
+    assert outcome([*nodes, whole]) == "SmallerDevice"
 
 
 @pytest.mark.parametrize(("mib", "expected"), [("16Gi", "SmallerDevice"), ("80Gi", REMOVED)])

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from springtide.apps.consolidate.removals import Removals
 from springtide.apps.consolidate.report import PoolOutcome, PoolWaiter
-from springtide.base.resource_names import CPU
+from springtide.base.resource_names import CPU, is_extended_resource
 from springtide.engine.scaledown import UnremovableReason
 from springtide.engine.scaledown.consolidation import Consolidation
 from springtide.engine.scaledown.reuse import EmptiedNodes, released_claims, workload
@@ -179,7 +179,7 @@ def _sample_nodes(
         node = ledger.nodes[ledger.rows[name]]
         is_closed = is_down(node) or is_cordoned(node) or blocking_condition(node)
         if used[name].has_devices and not is_closed:
-            devices = tuple(pair for pair in node.allocatable if "/" in pair[0])
+            devices = tuple(pair for pair in node.allocatable if is_extended_resource(pair[0]))
             # Nodes outside any group need not resemble each other.
             kind = keys[name], cluster.group_of.get(name, name), devices, node.taints
             samples.setdefault(kind, name)

@@ -6,7 +6,7 @@ from collections.abc import Hashable, Mapping, Sequence
 import msgspec
 
 from springtide.apps.groups.membership import DiscoveredPool
-from springtide.base.resource_names import CPU, MEMORY
+from springtide.base.resource_names import CPU, MEMORY, is_extended_resource
 from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.templates.sanitize import TRANSIENT_TAINTS, sanitize_node
 from springtide.model.device import Inventory
@@ -105,7 +105,11 @@ def _hardware(node: Node, families: Mapping[str, DeviceFamily]) -> Hashable:
     return (
         capacity.get(CPU),
         round(capacity.get(MEMORY, 0) / 2**30),
-        frozenset((name, count) for name, count in capacity.items() if "/" in name and count),
+        frozenset(
+            (name, count)
+            for name, count in capacity.items()
+            if is_extended_resource(name) and count
+        ),
         node.labels.get(ARCH),
         node.labels.get(GPU_PRODUCT),
         frozenset(sanitize_node(node, "", ignored_taints=TRANSIENT_TAINTS).taints),

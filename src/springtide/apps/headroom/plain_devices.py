@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterable, Mapping
 
 import msgspec
 
+from springtide.base.resource_names import IMPLICIT_PREFIX
 from springtide.engine.scheduler.dra.cards import idle_cards
-from springtide.engine.scheduler.dra.extended_resources import IMPLICIT_PREFIX
 from springtide.model.accelerators import (
     DRIVER_RESOURCES,
     PlainAccelerator,

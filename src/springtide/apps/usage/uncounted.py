@@ -7,12 +7,11 @@ from typing import Final
 import msgspec
 
 from springtide.base.formatting import pluralize
-from springtide.model.accelerators import labelled_count
+from springtide.model.accelerators import is_unknown_device, labelled_count
 from springtide.model.ledger import Holding
 from springtide.model.node import Node
 from springtide.model.problem import InputProblem
 from springtide.model.resources import amounts
-from springtide.state.usage.hardware import is_unknown_device
 
 _GPU: Final = "nvidia.com/gpu"
 

@@ -27,6 +27,7 @@ from springtide.base.formatting import join_truncated
 from springtide.base.resource_names import CPU, MEMORY
 from springtide.engine.explain.changes import ChangeKind, ObstacleKind
 from springtide.model.admission import AdmissionState
+from springtide.model.device_requests import device_rank
 from springtide.model.pod import Pod
 from springtide.state.evaluation import Evaluation
 
@@ -183,7 +184,7 @@ class CauseGrouper:
         # A `limit` is something other than the queue's own quota.
         if hold.limit or not hold.shortfalls:
             return facts
-        first = min(hold.shortfalls, key=lambda item: "/" not in item.resource)
+        first = min(hold.shortfalls, key=lambda item: device_rank(item.resource))
         # At a peak, every team's queue is full. That is one cause, whose row names the queues.
         return facts._replace(subject="", resource=self._resource_name(first.resource, pod))
 

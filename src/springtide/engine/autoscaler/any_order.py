@@ -229,7 +229,7 @@ class AnyOrder:
 
 
 def _size(pod_class: PodClass) -> Hashable:
-    claims = pod_class.info.spec.device_claims
+    claims = tuple((c.name, c.claim, c.template) for c in pod_class.info.spec.device_claims)
     return pod_class.amounts, pod_class.device_requests, pod_class.ports, claims
 
 

@@ -10,6 +10,7 @@ from typing import Final
 import msgspec
 import numpy as np
 
+from springtide.base.resource_names import is_extended_resource
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.results import BlockingReason, Unremovable, UnremovableReason
 from springtide.engine.scheduler.dra.cards import idle_cards
@@ -149,7 +150,7 @@ def smaller_device(pod: Pod, node: str) -> Unremovable:
 @lru_cache(maxsize=SPEC_CACHE_ENTRIES)
 def _takes_whole_devices(spec: PodSpec) -> bool:
     """Return whether a pod uses devices without an amount of memory or a MIG profile."""
-    names = [name for name in resource_names(spec) if "/" in name]
+    names = [name for name in resource_names(spec) if is_extended_resource(name)]
     if any(name.lower().endswith(("mem", "memory")) for name in names):
         return False
     return bool(spec.device_claims) or any(

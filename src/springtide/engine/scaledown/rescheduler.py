@@ -22,6 +22,7 @@ from springtide.engine.placement.table import FITS
 from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scheduler.dra.pod_claims import NO_CLAIMS, requested_devices
 from springtide.model.columns import Bool, Rows
+from springtide.model.device_requests import may_count_devices
 from springtide.model.ledger import Holding
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
@@ -85,10 +86,10 @@ def classify_replacements(pods: Iterable[Pod], classifier: PodClassifier) -> Ite
 
 
 def pod_size(pod: Pod) -> tuple[int, int, int]:
-    """Return the pod's extended resources, CPU and memory."""
+    """Return the pod's devices, CPU and memory."""
     amounts = dict(held_amounts(pod.spec))
-    extended = sum(amount for name, amount in amounts.items() if "/" in name)
-    return extended, amounts.get(CPU, 0), amounts.get(MEMORY, 0)
+    devices = sum(amount for name, amount in amounts.items() if may_count_devices(name))
+    return devices, amounts.get(CPU, 0), amounts.get(MEMORY, 0)
 
 
 def _run_size(run: PodRun) -> tuple[int, int, int]:

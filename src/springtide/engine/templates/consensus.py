@@ -13,7 +13,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.base.annotations import TEMPLATE_LABEL
-from springtide.base.resource_names import CPU
+from springtide.base.resource_names import CPU, is_extended_resource
 from springtide.base.selectors import Operator
 from springtide.engine.templates.builder import NodeTemplate, is_node_ready
 from springtide.model.accelerators import accelerator_family, plain_accelerators
@@ -150,7 +150,9 @@ def _identifies(node: Node, key: str, value: str) -> bool:
 def _shape(node: Node) -> _Shape:
     """Return a node's accelerators, or else its other extended resources, and its CPUs."""
     extended = [
-        (name, amount.value()) for name, amount in node.capacity if "/" in name and amount.nano
+        (name, amount.value())
+        for name, amount in node.capacity
+        if is_extended_resource(name) and amount.nano
     ]
     devices = [pair for pair in extended if accelerator_family(pair[0])] or extended
     cpus = lookup(node.capacity, CPU)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from springtide.base import kueue_keys
 from springtide.base.kueue_keys import HARD_ANNOTATIONS, PREFERRED, UNCONSTRAINED
+from springtide.base.resource_names import is_extended_resource
 from springtide.engine.devices.unknown_registrations import UNKNOWN, UnknownRegistrations
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates.builder import NodeTemplate
@@ -154,7 +155,7 @@ class PodChecks:
                     f"its devices depend on the unknown key {section} of HAMi's device configuration.",
                     remedy=REMEDY,
                 )
-        extended = [name for name in sorted(requested) if "/" in name]
+        extended = [name for name in sorted(requested) if is_extended_resource(name)]
         if name := next((name for name in extended if name in self._unknown_registrations), ""):
             return Gap(
                 f"its {name} may count shares instead of devices: "

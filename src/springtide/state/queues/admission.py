@@ -13,6 +13,7 @@ from springtide.engine.templates.builder import NodeTemplate
 from springtide.engine.templates.launch import needs_request
 from springtide.model.admission import Admission, AdmissionState, PodSetUpdate
 from springtide.model.capacity_request import consumed_request, is_requested
+from springtide.model.device_requests import device_rank
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.resources import format_amount
@@ -183,7 +184,7 @@ def describe_hold(admission: Admission, root: str = "", *, can_never: str = "can
 
 def _describe_shortfalls(admission: Admission) -> str:
     # Devices come first: they are what users wait for.
-    shortfalls = sorted(admission.shortfalls, key=lambda item: "/" not in item.resource)
+    shortfalls = sorted(admission.shortfalls, key=lambda item: device_rank(item.resource))
     amounts = [format_resource(item.resource, item.missing, "more") for item in shortfalls]
     first = shortfalls[0]
     holders = [

@@ -23,6 +23,7 @@ from springtide.engine.gang_scheduler.queues import ROUNDING, cap, min_resources
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.admission import Admission, AdmissionState, QuotaShortfall
+from springtide.model.device_requests import device_rank
 from springtide.model.gang import GangApi, PodGroup
 from springtide.model.gang_job import DEFAULT_QUEUE, Job, Task, Waiting, WaitReason
 from springtide.model.queue import ROOT_QUEUE
@@ -488,7 +489,7 @@ class VolcanoLimits:
     def _counted(self, requests: Counter[str]) -> list[str]:
         """Return the requested resources that some node has, devices first."""
         names = (name for name, amount in requests.items() if amount and name in self._total)
-        return sorted(names, key=lambda name: ("/" not in name, name))
+        return sorted(names, key=lambda name: (device_rank(name), name))
 
 
 def _groups(decoded: DecodedInput, session: Session) -> Iterator[_Group]:

@@ -8,7 +8,7 @@ from springtide.base.formatting import pluralize
 from springtide.base.patterns import lazy_pattern
 from springtide.base.resource_names import MEMORY
 from springtide.base.timestamps import parse_timestamp
-from springtide.model.pod import Container, ContainerExit, ContainerStatus, Pod
+from springtide.model.pod import ContainerExit, ContainerStatus, Pod
 from springtide.model.resources import lookup
 from springtide.model.timeline import Fact, Mark, Stage, quote
 from springtide.state.timeline.events import RECENT_S
@@ -169,15 +169,6 @@ def job_failure(pods: Sequence[Pod], now_s: float) -> Failure | None:
                 is_own, text = True, f"its pod {pod.name} ended with {failure.text}"
             failures.append((is_own, finished, failure._replace(text=text)))
     return max(failures)[-1] if failures else None
-
-
-def device_containers(pod: Pod) -> list[str]:
-    """Return the names of the containers that request devices, which do a pod's work."""
-    return [container.name for container in pod.spec.containers if requests_devices(container)]
-
-
-def requests_devices(container: Container) -> bool:
-    return any("/" in name for name, _ in (*container.limits, *container.requests))
 
 
 def has_repeated_exits(item: ContainerStatus) -> bool:

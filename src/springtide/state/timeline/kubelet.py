@@ -8,8 +8,10 @@ from msgspec.structs import replace
 from springtide.base.formatting import format_age
 from springtide.base.patterns import lazy_pattern
 from springtide.base.timestamps import parse_timestamp
+from springtide.model.device_requests import Certainty, device_containers, pod_requests_devices
 from springtide.model.outlook import Outlook
 from springtide.model.pod import Pod
+from springtide.model.resource_claims import DraObjects
 from springtide.model.step import Delay, DelayKind, Stall, Step
 from springtide.model.timeline import Fact, Mark, Stage, Timeline, quote
 from springtide.model.volumes import ClaimVolume
@@ -21,7 +23,6 @@ from springtide.state.timeline.containers import (
     REPEATS_MIN,
     container_failure,
     container_name,
-    device_containers,
     logs_command,
     rejected_attempts,
     status_error,
@@ -93,7 +94,7 @@ class KubeletSteps:
                 "",
                 is_failing=bool(status_error(pod)),
             )
-        return _kept_alive(pod, self._timelines.now_s)
+        return _kept_alive(pod, self._decoded.device_objects, self._timelines.now_s)
 
     def rejections(self, pod: Pod) -> Stall | None:
         """Return the step of a kubelet that rejects one pod of this controller after another."""
@@ -301,9 +302,11 @@ def _is_chowning(timeline: Timeline) -> bool:
     return timeline.now_s - reports[-1] < Step.START.normal_s
 
 
-def _kept_alive(pod: Pod, now_s: float) -> Delay | None:
+def _kept_alive(pod: Pod, dra: DraObjects, now_s: float) -> Delay | None:
     """Return the delay of a pod whose work is done, and that another container keeps from ending."""
-    names = device_containers(pod)
+    if pod_requests_devices(pod, dra) is not Certainty.YES:
+        return None
+    names = device_containers(pod.spec.containers, pod, dra)
     done = [item for item in pod.container_statuses if item.name in names and item.has_exited]
     others = [item for item in pod.container_statuses if item.is_running and not item.is_init]
     if not (names and len(done) == len(names) and others):

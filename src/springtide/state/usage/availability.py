@@ -5,11 +5,12 @@ from typing import Final
 
 from springtide.base.taints import BLOCKING_EFFECTS, DELETION_TAINT
 from springtide.base.timestamps import parse_timestamp
+from springtide.model.device_requests import device_containers
 from springtide.model.node import Node
 from springtide.model.pod import Pod
+from springtide.model.resource_claims import DraObjects
 from springtide.model.step import Step
 from springtide.state.present import is_dated, present_s
-from springtide.state.timeline.containers import device_containers, requests_devices
 from springtide.state.usage.records import NodeDevices
 from springtide.wire.documents import DecodedInput
 
@@ -36,22 +37,18 @@ def is_down(node: Node) -> bool:
     return not node.is_ready or _has_taint(node, _DOWN_TAINTS)
 
 
-def is_running(pod: Pod) -> bool:
+def is_running(pod: Pod, dra: DraObjects | None = None) -> bool:
     """Return whether the kubelet reports a pod as ready, or a container with devices as running."""
     if pod.ready == "True":
         return True
-    names = [*main_containers(pod), *device_init_containers(pod)]
+    names = [*main_containers(pod, dra), *device_containers(pod.spec.init_containers, pod, dra)]
     return any(item.is_running and item.name in names for item in pod.container_statuses)
 
 
-def main_containers(pod: Pod) -> list[str]:
-    """Return the containers that request devices, or all if none does, as with a claim."""
-    return device_containers(pod) or [container.name for container in pod.spec.containers]
-
-
-def device_init_containers(pod: Pod) -> list[str]:
-    """Return the init containers and sidecars that request devices."""
-    return [item.name for item in pod.spec.init_containers if requests_devices(item)]
+def main_containers(pod: Pod, dra: DraObjects | None) -> list[str]:
+    """Return the containers that may request devices, or all if none does."""
+    names = device_containers(pod.spec.containers, pod, dra)
+    return names or [container.name for container in pod.spec.containers]
 
 
 def may_be_starting(node: Node, counted: NodeDevices) -> bool:

@@ -1,6 +1,5 @@
 """The devices that a node is known to have, whatever its device plugin advertises."""
 
-import re
 from collections.abc import Container, Mapping, Sequence
 from functools import lru_cache
 from typing import Final
@@ -10,10 +9,10 @@ import msgspec
 from springtide.model.accelerators import (
     WHOLE_DEVICE_RESOURCES,
     PlainAccelerator,
-    accelerator_family,
     device_capacity,
     evident_resource,
     has_mig,
+    is_unknown_device,
     labelled_cards,
     labelled_count,
     plain_accelerator,
@@ -25,11 +24,6 @@ from springtide.state.usage.records import CountedDevice, DeviceKind, Manager
 
 _CARDS_MAX: Final = 64
 """A label that promises more devices on one node is wrong."""
-# Network devices are often named after the GPUs that they connect. Cards that are passed to
-# virtual machines have NVIDIA's name of the chip, in capitals.
-_DEVICE_RESOURCE: Final = re.compile(
-    r"(?!.*(rdma|network)).+/(.*(gpu|cuda)|v?(npu|mlu|[dh]cu|xpu|gcu)|[a-z]px_nps\d)|nvidia\.com/[A-Z]"
-)
 
 
 class _Cards(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -79,12 +73,6 @@ def _cards_despite_label(node: Node, accelerator: PlainAccelerator, units: int) 
     if units % accelerator.replicas or (units == cards and labelled != by_label):
         return cards
     return 0
-
-
-@lru_cache(maxsize=1024)
-def is_unknown_device(resource: str) -> bool:
-    """Return whether a resource is named like an accelerator, but is of no known family."""
-    return bool(_DEVICE_RESOURCE.match(resource)) and not accelerator_family(resource)
 
 
 def device_model(node: Node, kind: DeviceKind) -> str:

@@ -10,15 +10,16 @@ import msgspec
 
 from springtide.base.formatting import format_age, pluralize
 from springtide.base.timestamps import parse_timestamp
-from springtide.model.accelerators import accelerator_family
+from springtide.model.device_requests import Certainty, device_containers, pod_requests_devices
 from springtide.model.ledger import Ledger
 from springtide.model.pod import ContainerStatus, Owner, Pod, StatusReason
+from springtide.model.resource_claims import DraObjects
 from springtide.model.step import Step
 from springtide.state.pod_owners import PodOwners
 from springtide.state.present import is_dated, present_s
 from springtide.state.timeline.containers import has_repeated_exits
 from springtide.state.timeline.workloads import cluster_of
-from springtide.state.usage.availability import device_init_containers, is_running, main_containers
+from springtide.state.usage.availability import is_running, main_containers
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.ownership import implied_owners
 from springtide.wire.k8s.controllers.table import CLUSTER_KINDS
@@ -55,14 +56,12 @@ class Fault(msgspec.Struct, frozen=True, gc=False):
 UNUSED_CLAIM: Final = Fault("It is allocated, but no pod uses it.", "Delete it if no pod will.")
 
 
-def holds_devices(pod: Pod, ledger: Ledger) -> bool:
+def holds_devices(pod: Pod, ledger: Ledger, dra: DraObjects) -> bool:
     """Return whether a bound pod holds accelerators, under any manager."""
     holding = ledger.holdings.get(pod.uid)
     if holding is None:
         return False
-    return bool(pod.spec.device_claims or holding.shares) or any(
-        amount and accelerator_family(name) for name, amount in holding.amounts
-    )
+    return bool(holding.shares) or pod_requests_devices(pod, dra) is Certainty.YES
 
 
 class HolderFaults:
@@ -89,14 +88,15 @@ class HolderFaults:
 
     def _container_fault(self, pod: Pod) -> Fault | None:
         """Return why a pod's containers do not use its devices, if that has repeated or lasted."""
-        status = None if is_running(pod) else _stopped(pod)
+        dra = self._decoded.device_objects
+        status = None if is_running(pod, dra) else _stopped(pod, dra)
         if status is None:
             return None
         # 1. A container that has stopped just once may be back in a moment. After one that has
         # completed, the next may be starting, or another may be uploading the results.
-        names = main_containers(pod)
+        names = main_containers(pod, dra)
         if pod.is_starting:
-            names += device_init_containers(pod)
+            names += device_containers(pod.spec.init_containers, pod, dra)
         for item in pod.container_statuses:
             if item.name in names and self._has_just_exited(item) and not _keeps_crashing(item):
                 return None
@@ -230,7 +230,7 @@ def _describe(pod: Pod, status: StatusReason) -> Fault:
     return Fault(f"in {status.reason}", remedy)
 
 
-def _stopped(pod: Pod) -> StatusReason | None:
+def _stopped(pod: Pod, dra: DraObjects) -> StatusReason | None:
     stopped = {}
     for item in pod.container_statuses:
         if item.is_init:
@@ -243,7 +243,7 @@ def _stopped(pod: Pod) -> StatusReason | None:
     if not stopped:
         return (pod.status_reason or StatusReason(reason="")) if pod.is_starting else None
     # Another container, such as a log shipper, may fail while the devices work.
-    names = main_containers(pod)
+    names = main_containers(pod, dra)
     if not names or not all(name in stopped for name in names):
         return None
     # Until the init containers finish, the others only report PodInitializing.

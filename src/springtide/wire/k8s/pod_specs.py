@@ -40,6 +40,7 @@ _CONTAINER_KEY: Final = attrgetter(
 _LABELS: Final = msgspec.json.Decoder(dict[str, str])
 _AFFINITY: Final = msgspec.json.Decoder(schema.Affinity)
 _TOLERATIONS: Final = msgspec.json.Decoder(tuple[Toleration, ...])
+_CLAIMS: Final = msgspec.json.Decoder(schema.ContainerClaims)
 _PORTS: Final = msgspec.json.Decoder(tuple[schema.ContainerPort, ...])
 
 
@@ -120,7 +121,7 @@ class _SpecConverter:
             volumes=to_volumes(spec.volumes, is_manifest=self._is_manifest),
             required_features=required_features(spec),
             neighbours=neighbours,
-            device_claims=tuple(map(_device_claim, spec.resource_claims)),
+            device_claims=tuple(map(self._device_claim, spec.resource_claims)),
             fields=unevaluated_fields(
                 spec, affinity, neighbours.spread, is_manifest=self._is_manifest
             ),
@@ -147,6 +148,27 @@ class _SpecConverter:
             host_ports=self._host_ports(container, f"{path}.ports"),
             is_sidecar=is_init and container.restart_policy == ALWAYS,
         )
+
+    def _device_claim(self, claim: schema.PodClaim) -> PodClaim:
+        return PodClaim(
+            name=claim.name,
+            claim=claim.resource_claim_name or "",
+            template=claim.resource_claim_template_name or "",
+            containers=(
+                *self._users(claim.name, self._spec.init_containers, "initContainers"),
+                *self._users(claim.name, self._spec.containers, "containers"),
+            ),
+        )
+
+    def _users(
+        self, claim: str, containers: tuple[schema.Container, ...], field: str
+    ) -> Iterable[str]:
+        for index, container in enumerate(containers):
+            if is_present(container.resources):
+                path = f"{self._path}.{field}[{index}].resources"
+                used = decode_typed(container.resources, _CLAIMS, path=path).claims
+                if any(entry.name == claim for entry in used):
+                    yield container.name
 
     def _host_ports(self, container: schema.Container, path: str) -> tuple[HostPort, ...]:
         if not is_present(container.ports):
@@ -185,14 +207,6 @@ class _SpecConverter:
         if not is_present(self._spec.tolerations):
             return ()
         return decode_typed(self._spec.tolerations, _TOLERATIONS, path=f"{self._path}.tolerations")
-
-
-def _device_claim(claim: schema.PodClaim) -> PodClaim:
-    return PodClaim(
-        name=claim.name,
-        claim=claim.resource_claim_name or "",
-        template=claim.resource_claim_template_name or "",
-    )
 
 
 def _required_terms(affinity: schema.NodeAffinity) -> tuple[NodeSelectorTerm, ...] | None:

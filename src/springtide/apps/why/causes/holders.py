@@ -16,6 +16,7 @@ from springtide.engine.explain.tolerations import tolerating_all
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.admission import Admission
+from springtide.model.device_requests import device_rank
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.step import Step
@@ -35,7 +36,7 @@ class Holders:
         """Return a job that has long held enough of the missing quota without getting its nodes."""
         if not hold.shortfalls or not self._unscheduled:
             return None
-        first = min(hold.shortfalls, key=lambda item: "/" not in item.resource)
+        first = min(hold.shortfalls, key=lambda item: device_rank(item.resource))
         for job, amount in first.holders:
             if amount < first.missing:
                 break

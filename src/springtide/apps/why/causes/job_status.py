@@ -182,7 +182,8 @@ class JobStatuses:
         return Finished(outlook=outlook_after(ending), how=how, left_over=left_over)
 
     def _left_over(self, pods: Sequence[Pod]) -> LeftOver:
-        holders = [pod for pod in pods if pod.node_name and holds_devices(pod, self._ledger)]
+        dra = self._decoded.device_objects
+        holders = [pod for pod in pods if pod.node_name and holds_devices(pod, self._ledger, dra)]
         faults = self._faults.on(holders)
         # A pod within its grace period is about to free its devices.
         holders = [pod for pod in holders if not pod.is_terminating or pod.key in faults]

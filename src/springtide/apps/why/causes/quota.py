@@ -12,6 +12,7 @@ from springtide.apps.why.wording.demand import format_quantity
 from springtide.engine.explain.changes import ChangeKind
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.admission import Admission, AdmissionState
+from springtide.model.device_requests import device_rank
 from springtide.state.queues.admission import describe_hold
 from springtide.state.reporting.text import join_words
 
@@ -59,7 +60,7 @@ class Queue(Cause, frozen=True, kw_only=True):
             return hold.cause
         if self.idle:
             return f"{self.idle.job} holds the quota of the queue {hold.queue}, but does not run"
-        first = min(hold.shortfalls, key=lambda item: "/" not in item.resource)
+        first = min(hold.shortfalls, key=lambda item: device_rank(item.resource))
         missing = format_quantity(first.resource, first.missing, "more", rounding=ceil)
         text = f"the queue {hold.queue} lacks quota for {missing}"
         if hold.limit:

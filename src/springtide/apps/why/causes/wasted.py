@@ -111,14 +111,15 @@ class WastedRoom:
         decoded, ledger = self._evaluation.decoded, self._evaluation.state.snapshot.ledger
         bound = [pod for pod in decoded.pods if pod.node_name and pod.uid in ledger.holdings]
         faults = HolderFaults(decoded).on(bound)
+        dra = self._evaluation.decoded.device_objects
         by_name = defaultdict(list)
         for pod in bound if faults else ():
             fault = faults.get(pod.key)
-            if fault and not fault.is_starting and holds_devices(pod, ledger):
+            if fault and not fault.is_starting and holds_devices(pod, ledger, dra):
                 by_name[fault.job or workload_name(pod)].append(pod)
         wasted = {pod.uid for pods in by_name.values() for pod in pods}
         others = (pod for pod in bound if wasted and pod.uid not in wasted)
-        working = {workload_name(pod) for pod in others if holds_devices(pod, ledger)}
+        working = {workload_name(pod) for pod in others if holds_devices(pod, ledger, dra)}
         sizes = {name: sum(main_request(p.spec)[1] for p in pods) for name, pods in by_name.items()}
         return {
             name: _Waster(by_name[name], [faults[p.key] for p in by_name[name]], name in working)

@@ -15,13 +15,12 @@ from springtide.apps.why.selection.job_selection import (
     typed_name,
 )
 from springtide.apps.why.selection.pod_names import PodSelection, candidate_keys
-from springtide.base.annotations import NODE
 from springtide.base.errors import SpringtideError
 from springtide.base.selectors import MalformedSelectorError, Selector, parse_selector
 from springtide.base.suggestions import closest_match
-from springtide.engine.scheduler.framework.requests import pod_requests
-from springtide.model.accelerators import accelerator_family
+from springtide.model.device_requests import Certainty, pod_requests_devices
 from springtide.model.pod import Pod
+from springtide.model.resource_claims import DraObjects
 from springtide.state.checks.pods import has_hidden_request
 from springtide.state.present import present_s
 from springtide.state.snapshot import ClusterSnapshot
@@ -106,7 +105,7 @@ def _crashing(decoded: DecodedInput, pods: Sequence[SelectedPod]) -> set[str]:
         pod = item.pod
         # The containers of a pod that is being deleted are meant to exit.
         is_live = item.state is State.RUNNING and not pod.is_terminating
-        if is_live and pod.container_statuses and _holds_devices(pod):
+        if is_live and pod.container_statuses and _holds_devices(pod, decoded.device_objects):
             suspects.append(pod)
     if not suspects:
         return set()
@@ -114,13 +113,8 @@ def _crashing(decoded: DecodedInput, pods: Sequence[SelectedPod]) -> set[str]:
     return {pod.key for pod in suspects if container_failure(pod, now_s)}
 
 
-def _holds_devices(pod: Pod) -> bool:
-    """HAMi marks the pods of all its vendors. Other extended resources may be mere addresses."""
-    if pod.spec.device_claims or NODE in pod.annotations or has_hidden_request(pod):
-        return True
-    return any(
-        amount and accelerator_family(name) for name, amount in pod_requests(pod.spec).items()
-    )
+def _holds_devices(pod: Pod, dra: DraObjects) -> bool:
+    return has_hidden_request(pod) or pod_requests_devices(pod, dra) is Certainty.YES
 
 
 def _unscheduled(decoded: DecodedInput, snapshot: ClusterSnapshot) -> Mapping[str, SelectedPod]:

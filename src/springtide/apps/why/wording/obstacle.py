@@ -39,6 +39,7 @@ from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.engine.scaleup.volume_causes import VOLUME_PLUGINS
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.accelerators import accelerator_family
+from springtide.model.device_requests import device_rank
 from springtide.model.pod import Pod
 from springtide.model.resources import amount_list
 from springtide.state.pod_owners import PodOwners, workload_name
@@ -161,7 +162,9 @@ class _Obstacles:
         short = list(dict.fromkeys(name for item in items for name in item.resources))
         everywhere = [name for name in short if all(name in item.resources for item in items)]
         # Without a resource that all nodes lack, the nearest ones have the devices but not the rest.
-        nearest = items if everywhere else [min(items, key=lambda item: "/" in item.resources[0])]
+        nearest = (
+            items if everywhere else [max(items, key=lambda item: device_rank(item.resources[0]))]
+        )
         resource = (everywhere or nearest[0].resources)[0]
         amount, row = self._most(free(self._ledger, resource, _rows(nearest)), _rows(nearest))
         report = self._with_amounts(ObstacleKind.IN_USE, resource, row)
@@ -229,7 +232,7 @@ class _Obstacles:
 
     def _too_small(self, items: Sequence[RejectedRows], noun: str) -> ObstacleReport:
         # Nodes that are short of CPU or memory have the devices.
-        resource = min((item.resources[0] for item in items), key=lambda name: "/" in name)
+        resource = max((item.resources[0] for item in items), key=device_rank)
         rows = _rows([item for item in items if item.resources[0] == resource])
         size, row = self._most(self._sizes(resource, rows), rows)
         report = self._with_amounts(ObstacleKind.TOO_SMALL, resource, row)

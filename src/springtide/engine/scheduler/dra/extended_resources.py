@@ -9,12 +9,11 @@ from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import Final
 
-from springtide.base.resource_names import is_extended_resource
+from springtide.base.resource_names import IMPLICIT_PREFIX, is_extended_resource
 from springtide.model.pod import Container, PodSpec
 from springtide.model.resource_claims import ClaimDeviceRequest, ExactRequest
 from springtide.model.resource_slices import DeviceClass
 
-IMPLICIT_PREFIX: Final = "deviceclass.resource.kubernetes.io/"
 SPEC_CACHE_ENTRIES: Final = 4096
 
 

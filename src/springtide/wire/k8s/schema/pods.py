@@ -94,6 +94,16 @@ class ResourceRequirements(ApiStruct, frozen=True):
     limits: Quantities | None = None
 
 
+class ContainerClaim(ApiStruct, frozen=True):
+    name: str = ""
+
+
+class ContainerClaims(ApiStruct, frozen=True):
+    """The part of a container's `resources` that is read only if its pod has claims."""
+
+    claims: tuple[ContainerClaim, ...] = ()
+
+
 class RestartRule(ApiStruct, frozen=True):
     action: str = ""
 
