@@ -15,10 +15,10 @@ from pathlib import Path
 
 import numpy as np
 
-from bench.baseline import CURRENT
+from bench.baseline import CURRENT, executables
 from bench.figure import Figure
 from bench.run import print_figures
-from bench.subprocesses import run_command
+from bench.subprocesses import best_runs, run_command
 from springtide.edge.machine import MachineWallClock
 from tests.support.builders.dcgm import GPU_UTIL, dcgm_labels
 from tests.support.harness.prometheus_history import Series, prometheus_with, query_count
@@ -40,11 +40,15 @@ def figures(devices: int, interval_s: int) -> Iterator[Figure]:
         dump, output = folder / "cluster.json", folder / "report.json"
         dump.write_text("\n".join(map(json.dumps, _objects(devices))))
         with prometheus_with(program, folder, _series(devices, interval_s)) as url:
-            command = [CURRENT, "usage", str(dump), "-o", "json"]
-            plain = run_command(command)
+            arguments = ["usage", str(dump), "-o", "json"]
+            plain = run_command([CURRENT, *arguments])
+            arguments += "--prometheus", url
             with output.open("wb") as file:
-                cost = run_command([*command, "--prometheus", url], file)
+                cost = run_command([CURRENT, *arguments], file)
             queries = query_count(url)
+            if baseline := executables().get("baseline"):
+                commands = {"baseline": [baseline, *arguments], "current": [CURRENT, *arguments]}
+                before, cost = best_runs(commands, repeat=2).values()
         report = json.loads(output.read_bytes())
     assert "measured" in report, report["problems"]
     unused = sum(row["unusedDevices"] for row in report["measured"]["workloads"])
@@ -57,6 +61,11 @@ def figures(devices: int, interval_s: int) -> Iterator[Figure]:
     yield Figure("memory", cost.peak_mib, "MiB", f"{plain.peak_mib:.0f} MiB without Prometheus")
     yield Figure("CPU", cost.cpu_s, "s", f"{plain.cpu_s:.1f} s without Prometheus")
     yield Figure("wall time", cost.wall_s, "s", "Prometheus runs on the same machine")
+    if baseline:
+        yield Figure("CPU vs baseline", cost.cpu_s / before.cpu_s, "times", f"{before.cpu_s:.1f} s")
+        yield Figure(
+            "wall vs baseline", cost.wall_s / before.wall_s, "times", f"{before.wall_s:.0f} s"
+        )
 
 
 def _pod(card: int, days_ago: int = 0) -> tuple[str, str]:

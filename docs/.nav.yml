@@ -33,6 +33,7 @@ nav:
       - concepts/topology.md
       - reference/workloads.md
       - reference/admission.md
+      - reference/exporters.md
   - Extender:
       - concepts/extender.md
       - guides/migrate-from-hami.md

@@ -43,9 +43,10 @@ def now_s():
 
 
 def report_of(truth, now_s):
-    measurement = measurement_of(samples_of(truth), now_s, 60 * WINDOW)
     cluster = resolve_groups(decoded(cluster_of(truth, now_s)), label="")
-    return usage_report(cluster, measurement)
+    return usage_report(
+        cluster, measurement_of(samples_of(truth), now_s, 60 * WINDOW, cluster.pods)
+    )
 
 
 def check_no_working_card_is_wasted(truth, report):
@@ -73,7 +74,7 @@ def check_every_idle_card_is_found(truth, report):
         assert not any(item.kind == "Unused" for item in report.waste)
         return
     for node in truth.nodes:
-        expected = sum(card.is_surely_wasted for card in node.cards)
+        expected = sum(card.is_surely_wasted(truth.observed(node)) for card in node.cards)
         is_young = any(each.start > -DAY - HOUR for card in node.cards for each in card.present)
         # If the series do not tell the pods apart, a new pod may be on any card that has yet to work.
         if node.setup in {*NAMING_ALL, "hami"} or not is_young:
@@ -103,7 +104,7 @@ def check_the_sums_add_up(truth, report):
     assert sum(row.allocated or 0 for row in periods) * WINDOW / HOUR / len(periods) == (
         pytest.approx(total.allocated_hours, abs=1)
     )
-    if all(node.setup in NAMING_ALL for node in truth.nodes):
+    if all(node.setup in NAMING_ALL and truth.observed(node).any() for node in truth.nodes):
         # Each start and end is known to one step.
         assert [total.allocated_hours, total.used_hours] == pytest.approx(
             true_hours(truth), abs=0.4 * devices
@@ -128,7 +129,18 @@ def true_hours(truth):
     return [held / HOUR, used / HOUR]
 
 
-CHECKS = check_no_working_card_is_wasted, check_every_idle_card_is_found, check_the_sums_add_up
+def check_unmeasured_nodes_are_named(truth, report):
+    if report.measured:
+        blind = {node.name for node in truth.nodes if not truth.observed(node).any()}
+        assert set(report.measured.unmeasured_nodes) == blind
+
+
+CHECKS = (
+    check_unmeasured_nodes_are_named,
+    check_no_working_card_is_wasted,
+    check_every_idle_card_is_found,
+    check_the_sums_add_up,
+)
 
 
 @pytest.mark.parametrize(

@@ -1,15 +1,17 @@
 """Reads the measured use that a command's options ask for."""
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.flags import Flags
 from springtide.cli.options import ClusterOptions
 from springtide.cli.prometheus_options import DAY_S, WINDOW_DAYS
+from springtide.model.pod import Pod
 from springtide.state.reporting.reporter import Reporter
 
 if TYPE_CHECKING:
-    from springtide.apps.usage.samples.history import Interest, Measurement
+    from springtide.apps.usage.samples.history import Measurement
     from springtide.apps.usage.samples.reader import PrometheusReader
     from springtide.apps.usage.samples.source import PrometheusSource
 
@@ -74,9 +76,9 @@ class PrometheusFlags(Flags, frozen=True):
 
 
 def measure(
-    reader: "PrometheusReader | None", reporter: Reporter, interest: "Interest | None" = None
+    reader: "PrometheusReader | None", reporter: Reporter, pods: Iterable[Pod], label: str = ""
 ) -> "Measurement | None":
     if reader is None:
         return None
     reporter.progress.begin("Querying Prometheus")
-    return reader.read_blocking(interest)
+    return reader.read_blocking(pods, label, reporter.progress)

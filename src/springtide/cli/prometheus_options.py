@@ -52,7 +52,7 @@ def prometheus_options(command: Callable[..., ResultT]) -> Callable[..., ResultT
     query = click.option(
         "--prometheus-query",
         metavar="PROMQL",
-        help="Use this instead of NVIDIA's DCGM exporter: the utilization of each device from 0 to "
+        help="Use this instead of the known exporters: the utilization of each device from 0 to "
         "1, with the labels namespace, pod and UUID.",
     )
     matcher = click.option(

@@ -129,6 +129,8 @@ def _use(reading: Reading, card: Card) -> DeviceUse:
         work = "It works now."
     elif measured.has_worked:
         work = f"It last worked {wording.last_work([measured])}."
+    elif not measured.is_measured:
+        work = "Its work is not measured."
     elif measured.observed_s:
         work = f"{wording.no_work([measured])}."
     else:

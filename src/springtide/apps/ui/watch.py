@@ -48,6 +48,8 @@ class ClusterWatcher:
         self._namespace = autoscaler_namespace
         self._nodes = NodeReader(informers.cache)
         self._grouped: tuple[object, DecodedInput] | None = None
+        self._pods: Sequence[Pod] = ()
+        self._has_pods = asyncio.Event()
         informers.read_node = self._nodes.read
         for node in files.nodes:
             informers.cache.set_node(node.name, node)
@@ -69,6 +71,8 @@ class ClusterWatcher:
             period = (has_status or has_scale_ups) and now_s // RECHECK_S
             current = decoded, period, feed.builder.measurement
             if informers.synced.is_set() and current != counted:
+                self._pods = decoded.pods
+                self._has_pods.set()
                 try:
                     decoded, counts = await asyncio.to_thread(self._count, decoded, now_s, period)
                     essence = (
@@ -85,10 +89,11 @@ class ClusterWatcher:
             feed.set_stale(stale)
             await asyncio.sleep(PAUSE_S)
 
-    async def measure(self, read: Callable[[], Awaitable[Measurement]]) -> Never:
+    async def measure(self, read: Callable[[Sequence[Pod]], Awaitable[Measurement]]) -> Never:
         """Keep the measured use current until cancelled."""
         while True:
-            measurement = self._feed.builder.measurement = await read()
+            await self._has_pods.wait()
+            measurement = self._feed.builder.measurement = await read(self._pods)
             self._informers.changed.set()
             await asyncio.sleep(MEASURE_RETRY_S if measurement.error else MEASURE_S)
 

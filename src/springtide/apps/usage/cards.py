@@ -43,7 +43,7 @@ def judge(
     faults: Mapping[str, Fault],
     doubts: NodeDoubts,
 ) -> Card:
-    """Return the record of a device. Any sign of work, and any doubt, comes before waste."""
+    """Return the record of a device. Recent work, and any doubt, comes before waste."""
     is_disputed = False
     if not cell.shares:
         state = _free_state(cell, reading, doubts)
@@ -76,9 +76,11 @@ def _free_state(cell: DeviceCell, reading: Reading | None, doubts: NodeDoubts) -
 
 
 def _contradicts(reading: Reading, cell: DeviceCell, faults: Mapping[str, Fault]) -> bool:
-    """Return whether a card works now, or has worked since the jobs of its pods ended."""
+    """Return whether a card works now, or has lately worked since the jobs of its pods ended."""
     if reading.activity.holder_works_now:
         return True
+    if reading.activity.is_unused:
+        return False
     ends_s = [faults[share.pod].ended_s if share.pod in faults else 0 for share in cell.shares]
     return all(ends_s) and reading.activity.last_step_unix_s >= max(ends_s)
 

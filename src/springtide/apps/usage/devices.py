@@ -80,6 +80,7 @@ class _Listing(NamedTuple):
     """What is known of a node without the time, which decides whether it is still starting."""
 
     cells: NodeCells
+    counted: Sequence[CountedDevice]
     gap: CountingGap | None
     may_be_starting: bool
 
@@ -89,6 +90,8 @@ class ClusterDevices(msgspec.Struct, frozen=True):
 
     nodes: Sequence[NodeCells]
     problems: Sequence[InputProblem]
+    counted: Mapping[str, Sequence[CountedDevice]]
+    """By node, the devices behind its cells."""
 
 
 def name_order(name: str) -> tuple[str, int, str]:
@@ -119,7 +122,11 @@ class DeviceLister:
             group = pools.names[pool]
             listed.append(self._cells.get(source.node.name, cells, source, group, smallest))
         gaps = gap_problems((item.cells.name, item.gap) for item in listed if item.gap)
-        return ClusterDevices(_with_starting(listed, ledger.nodes, decoded), (*dra.problems, *gaps))
+        return ClusterDevices(
+            _with_starting(listed, ledger.nodes, decoded),
+            (*dra.problems, *gaps),
+            {item.cells.name: item.counted for item in listed},
+        )
 
 
 def _with_starting(
@@ -169,7 +176,7 @@ def _node_cells(
         problem=problem,
         remedy=remedy,
     )
-    return _Listing(cells, gap, may_be_starting(node, counted))
+    return _Listing(cells, counted.devices, gap, may_be_starting(node, counted))
 
 
 def _counting_gap(

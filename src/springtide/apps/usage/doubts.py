@@ -11,7 +11,6 @@ from springtide.apps.usage.report import CardState, DoubtItem, DoubtKind
 from springtide.base.formatting import join_truncated
 
 _REQUEST: Final = "Make the pod request its devices, or others will get them too."
-_OUTDATED: Final = "If the input is not out of date, run `nvidia-smi` on the node."
 
 
 def node_doubts(account: NodeAccount) -> Iterator[DoubtItem]:
@@ -23,7 +22,9 @@ def node_doubts(account: NodeAccount) -> Iterator[DoubtItem]:
         problem = f"No pod holds them, but {_suspects(account)}."
         yield _item(DoubtKind.UNREQUESTED, account, unknown, problem, _REQUEST)
     if cards := [card for card in account.cards if card.is_disputed]:
-        yield _item(DoubtKind.DISPUTED, account, cards, _dispute(account, cards), _OUTDATED)
+        yield _item(
+            DoubtKind.DISPUTED, account, cards, _dispute(account, cards), _outdated(account)
+        )
 
 
 def _unrequested(account: NodeAccount, cards: Sequence[Card]) -> tuple[str, str]:
@@ -32,11 +33,17 @@ def _unrequested(account: NodeAccount, cards: Sequence[Card]) -> tuple[str, str]
     named = sorted({pod for reading in readings for card in reading.cards for pod in card.pods})
     if named:
         pods = join_truncated(named, limit=1)
-        return f"Prometheus shows work for {pods}, which holds none in the input.", _OUTDATED
+        return f"Prometheus shows work for {pods}, which holds none in the input.", _outdated(
+            account
+        )
     problem = f"No pod holds them, but {_work(cards)}"
     if account.suspects:
         return f"{problem}; {_suspects(account)}.", _REQUEST
-    return f"{problem}.", "Run `nvidia-smi` on the node to find the process."
+    return f"{problem}.", f"Run `{account.joined.tool}` on the node to find the process."
+
+
+def _outdated(account: NodeAccount) -> str:
+    return f"If the input is not out of date, run `{account.joined.tool}` on the node."
 
 
 def _work(cards: Sequence[Card]) -> str:

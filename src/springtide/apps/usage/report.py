@@ -212,6 +212,7 @@ class MeasuredUse(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
     `total`, `namespaces`, `labels` and `periods` include pods that have ended. With `-n` or `-l`,
     `total` and `periods` are still those of the cluster. `-l` selects only pods in the input.
+    The `unmeasured_nodes` have devices without samples that could show them to be idle.
     """
 
     source: str
@@ -223,6 +224,7 @@ class MeasuredUse(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     workloads: tuple[MeasuredWorkload, ...]
     periods: tuple[MeasuredPeriod, ...]
     labels: tuple[MeasuredHours, ...] = ()
+    unmeasured_nodes: tuple[str, ...] = ()
 
 
 class UsageReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

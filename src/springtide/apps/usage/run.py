@@ -102,7 +102,7 @@ class UsageCounter:
         overlay, measured = None, MeasuredResult()
         if measurement and measurement.history:
             nodes = evaluation.state.snapshot.ledger.nodes
-            overlay = MeasuredCluster(measurement, decoded, nodes, devices.nodes)
+            overlay = MeasuredCluster(measurement, decoded, nodes, devices.counted)
         accounts, prices = self._count(evaluation, devices, price_list, overlay)
         self.accounts = accounts
         if overlay:

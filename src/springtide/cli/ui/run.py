@@ -52,7 +52,7 @@ def execute(flags: UiFlags) -> None:
         decoded = _read(paths, cluster, flags.verbosity)
         cluster = cluster if decoded.is_live else None
         with open_reporter() as reporter:
-            builder.measurement = measure(prometheus, reporter)
+            builder.measurement = measure(prometheus, reporter, decoded.pods)
         sections = _build(builder, decoded, cluster)
         status = PageStatus(source=_source(paths, cluster), read_s=read_s)
         write(flags.export, render_page(sections | encode_sections(status=status)).encode())
@@ -62,7 +62,7 @@ def execute(flags: UiFlags) -> None:
         decoded, cluster = _read_files(paths, cluster)
         if cluster is None:
             with open_reporter() as reporter:
-                builder.measurement = measure(prometheus, reporter)
+                builder.measurement = measure(prometheus, reporter, decoded.pods)
             feed = ReportFeed(builder, PageStatus(source=_source(paths, None), read_s=read_s))
             decoded = builder.with_groups(decoded)
             feed.update(decoded, builder.count(decoded), read_s=read_s, is_new=True)

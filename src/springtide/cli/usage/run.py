@@ -9,7 +9,6 @@ from springtide.apps.groups import resolve_groups
 from springtide.apps.usage.accounts import PodFilter
 from springtide.apps.usage.report import UsageReport
 from springtide.apps.usage.run import UsageRequest, run
-from springtide.apps.usage.samples.history import Interest
 from springtide.base.selectors import MalformedSelectorError, parse_selector
 from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.flags import Flags, PolicyFlags
@@ -53,8 +52,7 @@ def execute(flags: UsageFlags) -> UsageReport:
         )
         require_namespace(decoded, flags.input.cluster.namespace, may_be_empty=True)
         decoded = resolve_groups(replace(decoded, prices=prices), label=flags.input.group_by_label)
-        interest = Interest(pods={pod.key for pod in decoded.pods}, label=flags.label)
-        measurement = measure(prometheus, reporter, interest)
+        measurement = measure(prometheus, reporter, decoded.pods, flags.label)
         stopwatch.end_reading()
         reporter.progress.begin("Counting devices")
         request = UsageRequest(

@@ -201,6 +201,7 @@ def _hami_devices(source: NodeInput, state: ClusterState) -> Iterator[CountedDev
             yield CountedDevice(
                 kind=DeviceKind(manager=Manager.HAMI, family=family, type=device.type, model=model),
                 id=device.id,
+                uuid=device.id,
                 memory_mib=device.memory_mib,
                 cores=device.cores,
                 slots=device.slots,
@@ -337,6 +338,8 @@ def _dra_cards(dra: DraDevices, pods: Iterable[Pod]) -> dict[int, list[CountedDe
             CountedDevice(
                 kind=kind,
                 id=card.name,
+                uuid=card.uuid,
+                is_partitioned=card.is_partitioned,
                 memory_mib=card.memory_mib,
                 cores=card.cores,
                 slots=card.slots,

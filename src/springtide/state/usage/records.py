@@ -52,6 +52,8 @@ class CountedDevice(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     kind: DeviceKind
     id: str = ""
+    uuid: str = ""
+    is_partitioned: bool = False
     memory_mib: int
     cores: int = 0
     slots: int

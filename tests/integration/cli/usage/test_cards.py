@@ -1,12 +1,8 @@
-"""What `usage` says of single cards, whose samples are in a real Prometheus.
-
-Each case has a label of its own, which `--prometheus-matcher` selects. Times are minutes before now.
-"""
+"""What `usage` says of single cards, whose samples are in a real Prometheus."""
 
 import csv
 import io
 import json
-import shutil
 
 import numpy as np
 import pytest
@@ -15,10 +11,10 @@ from springtide.base.timestamps import format_timestamp
 from springtide.cli.main import run
 from springtide.edge.machine import MachineWallClock
 from tests.support.builders import dra_manifests as dra
+from tests.support.builders.card_cases import ALWAYS, one_card, said, series
 from tests.support.builders.card_truth import DAY, ENCODER, HOUR
-from tests.support.builders.dcgm import GPU_UTIL, dcgm_labels
+from tests.support.builders.dcgm import GPU_UTIL
 from tests.support.builders.device_holders import (
-    NO_PODS,
     cloud_node,
     finished_ray_job,
     holder,
@@ -26,22 +22,14 @@ from tests.support.builders.device_holders import (
     waiting,
 )
 from tests.support.builders.gpu_clusters import GPU, MIG, hami_node, node_groups, plain_node, stored
-from tests.support.builders.measured_week import STALE
 from tests.support.builders.scale_down import pod_on_card
-from tests.support.harness.prometheus_history import Series, prometheus_with
 
-ALWAYS, BLANK = 8 * DAY, 0x7FFFFFFFFFFFFFF0
+BLANK = 0x7FFFFFFFFFFFFFF0
 USED, FREE = "DCGM_FI_DEV_FB_USED", "DCGM_FI_DEV_FB_FREE"
 NIGHTLY = [
     (ALWAYS, 0),
     *(s for n in range(7, -1, -1) for s in ((n * DAY + 660, 100), (n * DAY + 600, 0))),
 ]
-
-
-def series(spans, pod="p", card="a-0", metric=GPU_UTIL, host="a", **labels):
-    """`spans` is a constant, or has the value from each time on; None ends the series."""
-    labels = dcgm_labels(metric, card, pod and f"default/{pod}", Hostname=host, **labels)
-    return labels, spans if isinstance(spans, list) else [(ALWAYS, spans)]
 
 
 def with_memory(spans, used_gib):
@@ -74,6 +62,7 @@ CASES = {
     "blank": [series(92, pod=""), series(BLANK, pod="", metric=ENCODER)],
     "blank-memory": [series(2), series(BLANK, metric=USED), series(np.inf, metric=FREE)],
     "handed-over": [series([(ALWAYS, 90), (5 * DAY + 5, 0)], pod="")],
+    "weekend": [series([(ALWAYS, 90), (64 * HOUR, 0)], pod="")],
     "ended": [series([(ALWAYS, 0), (4 * DAY, None)]), series([(4 * DAY, 0)], pod="")],
     "head": [series(0), series(95, pod="q", card="a-1")],
     "mig": [series(0, pod=""), series(90, pod="", card="a-1", GPU_I_ID="1")],
@@ -111,56 +100,6 @@ CASES = {
         series([(ALWAYS, 25), (DAY, None)], pod="gone", card="old", host="removed", team="b"),
     ],
 }
-
-
-@pytest.fixture(scope="module")
-def now_s():
-    return int(MachineWallClock().unix_s()) // 600 * 600 - 600 + 7
-
-
-@pytest.fixture(scope="module")
-def url(tmp_path_factory, now_s):
-    if (program := shutil.which("prometheus")) is None:
-        pytest.skip("there is no prometheus on the path")
-
-    def stored_series():
-        for case, members in CASES.items():
-            for labels, spans in members:
-                minutes = np.arange(spans[0][0] - 1, -1, -1)
-                values = np.zeros(len(minutes))
-                for start, value in spans:
-                    values[minutes < start] = STALE if value is None else value
-                yield Series(labels | {"case": case}, now_s - 60 * minutes, values)
-
-    with prometheus_with(program, tmp_path_factory.mktemp("tsdb"), stored_series()) as url:
-        yield url
-
-
-@pytest.fixture
-def usage(url, now_s, tmp_path, capsys, monkeypatch):
-    monkeypatch.setattr(MachineWallClock, "unix_s", lambda _: now_s)
-
-    def report(case, *items, flags=("-o", "json"), code=0, age=9 * DAY):
-        for item in items:
-            if item["kind"] == "Pod":
-                item["status"]["startTime"] = format_timestamp(now_s - 60 * age)
-        path = tmp_path / "cluster.json"
-        path.write_text(json.dumps({"kind": "List", "items": [*items, NO_PODS]}))
-        source = "--prometheus", url, "--prometheus-matcher", f"case={case}"
-        assert run(["usage", str(path), *source, *flags]) == code
-        output = capsys.readouterr().out
-        return json.loads(output) if "json" in flags else output
-
-    return report
-
-
-def one_card(**states):
-    return cloud_node("a", "g5.xlarge", 1), holder("p", "a", 1, **states)
-
-
-def said(report):
-    items = (*report["waste"], *report["notWaste"])
-    return [(item["kind"], f"{item['problem']} {item['remedy']}".strip()) for item in items]
 
 
 NIGHTLY_USE = (
@@ -294,12 +233,15 @@ def test_pod_under_hami_does_not_inherit_the_work_of_its_first_step(usage):
     assert [kind for kind, _ in said(report)] == ["Unused"]
 
 
-@pytest.mark.parametrize(("days", "kind"), [(5, "Disputed"), (4, "NotRunning")])
-def test_work_since_the_end_of_a_job_vetoes_its_waste(usage, now_s, days, kind):
+@pytest.mark.parametrize(
+    ("case", "days", "kind"),
+    [("weekend", 3, "Disputed"), ("weekend", 2, "NotRunning"), ("handed-over", 5, "NotRunning")],
+)
+def test_recent_work_since_the_end_of_a_job_vetoes_its_waste(usage, now_s, case, days, kind):
     ended = format_timestamp(now_s - 60 * (days * DAY + 600))
     job = finished_ray_job("a", 1, endTime=ended)
 
-    report = usage("handed-over", cloud_node("a", "g5.xlarge", 1), *job)
+    report = usage(case, cloud_node("a", "g5.xlarge", 1), *job)
 
     assert [found for found, _ in said(report)] == [kind]
 
@@ -437,10 +379,10 @@ def test_hami_monitor_is_enough(usage, case):
     assert row["memoryUsedMib"] == 6 * 1024
 
 
-def claimed_cards(count):
+def claimed_cards(count, uuids="other"):
     pods = [dra.claiming_pod(name, "gpu", nodeName="a") for name in "pq"[:count]]
     claims = [dra.allocated_claim(pod, [f"gpu-{n}"]) for n, pod in enumerate(pods)]
-    cards = dra.resource_slice("a", [dra.gpu("a", n) for n in range(count)])
+    cards = dra.resource_slice("a", [dra.gpu(uuids, n) for n in range(count)])
     return plain_node("a"), cards, *pods, *claims
 
 
@@ -456,6 +398,12 @@ def test_no_pod_is_blamed_if_the_series_do_not_tell_them_apart(usage):
 
     assert [(item["owner"], item["cost"]["devices"]) for item in report["waste"]] == [("Node/a", 1)]
     assert "KUBERNETES_ENABLE_DRA=true" in str(report["problems"])
+
+
+def test_claimed_cards_are_told_apart_by_their_uuid(usage):
+    (item,) = usage("unnamed-of-two", *claimed_cards(2, uuids="a"))["waste"]
+
+    assert (item["kind"], item["owner"]) == ("Unused", "Pod/default/q")
 
 
 def team_cluster(key):

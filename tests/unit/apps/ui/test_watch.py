@@ -265,7 +265,7 @@ async def test_suspended_job_and_gated_pod_each_wait_once(live):
 async def test_measured_use_is_read_again_without_simulating_again(live):
     errors = iter(("It is down.", "It is still down."))
 
-    async def read():
+    async def read(_pods):
         return Measurement(source="http://prometheus", error=next(errors))
 
     async with live.showing("usage", "plan"):

@@ -1,24 +1,25 @@
 """Adds a measurement to the report: the samples of each node, and then the hours and the problems."""
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 import msgspec
 
 from springtide.apps.usage.accounts import NodeAccount, PodFilter
-from springtide.apps.usage.devices import NodeCells
+from springtide.apps.usage.measured.gaps import Gaps, tried
 from springtide.apps.usage.measured.hours import HourCounter
 from springtide.apps.usage.report import MeasuredUse
+from springtide.apps.usage.samples.exporters import is_exporter
 from springtide.apps.usage.samples.history import History, Measurement
 from springtide.apps.usage.samples.join import NodeSamples, has_mps
-from springtide.apps.usage.samples.labels import is_exporter
 from springtide.apps.usage.samples.nodes import cards_by_node
 from springtide.base.formatting import format_age, join_truncated, pluralize
 from springtide.model.node import Node
 from springtide.model.problem import InputProblem
 from springtide.state.present import is_dated, present_s
 from springtide.state.reporting.text import pluralize_is
+from springtide.state.usage.records import CountedDevice
 from springtide.wire.documents import DecodedInput
 
 _SAME_TIME_S: Final = 60
@@ -40,35 +41,42 @@ def failure(measurement: Measurement) -> MeasuredResult:
 
 
 class MeasuredCluster:
-    """A history, laid over one state of a cluster. `cells` are those of `nodes`."""
+    """A history, laid over one state of a cluster. The `devices` are by node."""
 
     def __init__(
         self,
         measurement: Measurement,
         decoded: DecodedInput,
         nodes: Sequence[Node],
-        cells: Sequence[NodeCells],
+        devices: Mapping[str, Sequence[CountedDevice]],
     ) -> None:
         assert measurement.history is not None
         self._measurement = measurement
         self._history: History = measurement.history
         self._decoded = decoded
+        self._devices = devices
         self._cards = cards_by_node(
-            self._history, nodes, cells, decoded.pods, is_custom=measurement.is_custom
+            self._history, nodes, devices, decoded.pods, is_custom=measurement.is_custom
         )
-        measured = (node for node in cells if node.name in self._cards.nodes)
-        has_plain_holders = any(d.shares and not d.id for node in measured for d in node.devices)
-        self._names_plain_holders = self._history.has_named_pods or not has_plain_holders
+        held, named = set[str](), set[str]()
+        for name, cards in self._cards.nodes.items():
+            held |= {each.kind.family for each in devices[name] if each.shares and not each.id}
+            if any(card.is_named.any() for card in cards):
+                named |= {each.kind.family for each in devices[name]}
+        self._unnamed_families = held - named
+        """Those whose exporter does not name the pods of a stock device plugin."""
 
     def samples(self, node: Node) -> NodeSamples | None:
         if not (cards := self._cards.nodes.get(node.name)):
             return None
+        devices = self._devices[node.name]
         return NodeSamples(
             history=self._history,
             cards=cards,
+            counted=devices,
             has_mps=has_mps(node),
             is_older=self._decoded.read_at_s > self._history.now_s + _SAME_TIME_S,
-            names_plain_holders=self._names_plain_holders,
+            names_plain_holders=self._unnamed_families.isdisjoint(d.kind.family for d in devices),
             is_custom=self._measurement.is_custom,
         )
 
@@ -80,11 +88,18 @@ class MeasuredCluster:
         counter = HourCounter(
             history, self._decoded.pods, selection, (*self._cards.foreign, *contested)
         )
+        shown = [account for account in accounts if selection is None or account.holders]
+        gaps = Gaps(
+            history, shown, self._devices, self._cards.nodes, is_custom=measurement.is_custom
+        )
         use = counter.report(measurement.source, accounts)
+        use = msgspec.structs.replace(use, unmeasured_nodes=tuple(gaps.nodes))
         problems = [_problem(measurement, text) for text in self._problems(accounts)]
-        if not (use.total.allocated_hours or problems) and (reason := self._why_empty(accounts)):
+        if not (use.total.allocated_hours or problems) and (
+            reason := self._why_empty(accounts, gaps)
+        ):
             return failure(msgspec.structs.replace(measurement, error=reason))
-        notes = list(self._notes(accounts))
+        notes = [*gaps.notes(), *self._notes(accounts)]
         return MeasuredResult(use=use, problems=problems, notes=notes)
 
     def _problems(self, accounts: Sequence[NodeAccount]) -> Iterator[str]:
@@ -106,15 +121,11 @@ class MeasuredCluster:
                 f"{len(holder.cards)}{others}. These are not judged. {self._other_clusters()}"
             )
 
-    def _why_empty(self, accounts: Sequence[NodeAccount]) -> str:
+    def _why_empty(self, accounts: Sequence[NodeAccount], gaps: Gaps) -> str:
         """Return why no hours were counted, or '' if there were none to count."""
         history = self._history
-        if not (history.cards or history.has_samples.any()):
-            matcher = " Check --prometheus-matcher too." if self._measurement.has_matcher else ""
-            return (
-                "The queries found no samples. Check that it scrapes NVIDIA's DCGM exporter, or pass "
-                f"a --prometheus-query that returns series.{matcher}"
-            )
+        if not (history.has_samples.any() or any(c.is_measured for c in history.cards.values())):
+            return self._why_no_samples(gaps)
         if self._cards.foreign and not self._cards.nodes:
             return f"{self._foreign_hosts()} Check that it is this cluster's."
         # The nodes without samples may have another vendor's devices.
@@ -124,14 +135,28 @@ class MeasuredCluster:
             return ""
         if self._measurement.is_custom:
             return "No series in the window names a pod. Return the labels namespace and pod."
+        if not any(d.kind.family == "NVIDIA" for own in self._devices.values() for d in own):
+            return "No series in the window names a pod. Turn on the exporter's pod labels."
         has_claims = any(pod.spec.device_claims for pod in self._decoded.pods)
         variable = "KUBERNETES_ENABLE_DRA" if has_claims else "DCGM_EXPORTER_KUBERNETES"
         return f"No series in the window names a pod. Set {variable}=true in the DCGM exporter."
 
+    def _why_no_samples(self, gaps: Gaps) -> str:
+        if self._measurement.is_custom:
+            return "The queries found no samples. Pass a --prometheus-query that returns series."
+        missing = " ".join(gaps.notes()) or tried()
+        if self._history.cards:
+            return missing
+        matcher = " Check --prometheus-matcher too." if self._measurement.has_matcher else ""
+        return (
+            f"The queries found no samples. {missing} Check that it scrapes the devices' "
+            f"exporter.{matcher}"
+        )
+
     def _notes(self, accounts: Sequence[NodeAccount]) -> Iterator[str]:
         history = self._history
         if history.has_invalid_values:
-            yield "Hours with a utilization outside 0 to 100% were left out of the measured use."
+            yield "Some utilization was outside 0 to 100%, so the measured hours may be wrong."
         age_s = history.now_s - present_s(self._decoded) if is_dated(self._decoded) else 0.0
         if age_s > _OLD_INPUT_S:
             yield f"The input is {format_age(age_s)} older than the samples, so its pods may have ended."

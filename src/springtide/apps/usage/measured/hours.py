@@ -24,8 +24,9 @@ from springtide.apps.usage.report import (
     MeasuredUse,
     MeasuredWorkload,
 )
-from springtide.apps.usage.samples.history import Floats, History, Hours, MeasuredCard, Payer
+from springtide.apps.usage.samples.history import History, Hours, MeasuredCard, Payer
 from springtide.apps.usage.samples.queries import Window
+from springtide.apps.usage.samples.steps import Floats
 from springtide.base.timestamps import format_timestamp
 from springtide.model.pod import Pod
 from springtide.state.reporting.text import format_devices
@@ -77,7 +78,7 @@ class _Workload(msgspec.Struct, gc=False):
                 self.unknown += part
                 continue
             measured = card.reading.activity
-            if not (measured.is_enough or measured.has_worked):
+            if not (measured.is_enough or measured.has_worked_lately):
                 self.unknown += part
             if holder.name in card.reading.idle_pods:
                 self.peak = self.peak or 0.0
@@ -212,7 +213,7 @@ class HourCounter:
         yield from (self._selected, self._namespaces[payer.namespace])
         if pod and pod.key not in self._misplaced:
             yield self._workload_hours[self._workload_of.get(pod.key) or charged_workload(pod)]
-        if not (key := self._history.interest.label):
+        if not (key := self._history.label):
             return
         if pod:
             yield self._labels[pod.labels.get(key) or NO_LABEL]
@@ -221,7 +222,7 @@ class HourCounter:
 
     def _has_pod_labels(self) -> bool:
         """Return whether the series' label is the pod's, and not one of the scrape target."""
-        key = self._history.interest.label
+        key = self._history.label
         agreed = [
             payer.label == self._pods[payer.pod].labels.get(key)
             for payer in self._history.hours

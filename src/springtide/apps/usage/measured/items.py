@@ -68,7 +68,7 @@ def _unused_on_node(account: NodeAccount) -> Iterator[WasteItem]:
         models=tuple(sorted({card.cell.type for card in cards})),
         nodes=(account.usage.name,),
         problem=f"{wording.no_work(measured)}. Its pods may all be on its other cards.",
-        remedy="Run `nvidia-smi` on the node to see where they are.",
+        remedy=f"Run `{account.joined.tool}` on the node to see where they are.",
     )
 
 
@@ -82,7 +82,7 @@ def little_used(accounts: Sequence[NodeAccount]) -> Iterator[DoubtItem]:
                 idle_shares.append(member._replace(activity=own))
             elif _is_low(measured):
                 low.append(member)
-            elif not (measured.has_worked or measured.is_enough) and measured.observed_s >= HOUR_S:
+            elif _is_early(measured):
                 early.append(member)
         if low:
             cards = [member.activity for member in low]
@@ -99,8 +99,13 @@ def little_used(accounts: Sequence[NodeAccount]) -> Iterator[DoubtItem]:
             yield _doubt(DoubtKind.TOO_EARLY, workload, early, problem, "")
 
 
+def _is_early(measured: Activity) -> bool:
+    is_open = measured.is_measured and not (measured.has_worked or measured.is_enough)
+    return is_open and measured.observed_s >= HOUR_S
+
+
 def _is_low(measured: Activity) -> bool:
-    if not (measured.is_enough and measured.has_worked and measured.mean < LOW_MEAN):
+    if not measured.is_enough or measured.is_unused or measured.mean >= LOW_MEAN:
         return False
     return not measured.works_now or measured.peak < _LIGHT_PEAK
 

@@ -3,11 +3,9 @@
 from collections.abc import Sequence
 from typing import Final
 
-from springtide.apps.usage.samples.activity import COVERED, HOUR_S, Activity
+from springtide.apps.usage.samples.activity import COVERED, HOUR_S, QUIET_S_MIN, Activity
 from springtide.base.formatting import format_age
 
-STOP_S_MIN: Final = 72 * HOUR_S
-"""A service that is used on weekdays does nothing for a weekend."""
 _SHARED_MEMORY_MAX: Final = 0.5
 """With more of a device's memory in use, a second pod like it does not fit."""
 _SHORTEST_S: Final = 120
@@ -16,8 +14,10 @@ _DAY_S: Final = 24 * HOUR_S
 
 
 def no_work(cards: Sequence[Activity]) -> str:
-    """Return `No work in the last 7 days`."""
+    """Return `No work in the last 7 days`, or when the last of these cards has worked."""
     work = "work" if all(card.has_video for card in cards) else "compute work"
+    if any(card.has_worked for card in cards):
+        return f"It last {'worked' if work == 'work' else 'did compute work'} {last_work(cards)}"
     return f"No {work} in {period(cards)}"
 
 
@@ -37,15 +37,19 @@ def sampled_period(observed_s: float, first_sample_s: float) -> str:
 def duration(seconds: float) -> str:
     if 2 * HOUR_S <= seconds < 10 * HOUR_S:
         return f"{round(2 * seconds / HOUR_S) / 2:g} hours"
+    if QUIET_S_MIN <= seconds < 5 * _DAY_S:
+        return f"{round(2 * seconds / _DAY_S) / 2:g} days"
     return format_age(max(seconds, _SHORTEST_S))
 
 
 def unused_remedy(cards: Sequence[Activity], *, has_others: bool) -> str:
-    if min(card.observed_s for card in cards) < STOP_S_MIN:
-        return f"Ask its owner; a pause of less than {format_age(STOP_S_MIN)} may be normal."
+    if min(card.observed_s for card in cards) < QUIET_S_MIN:
+        return f"Ask its owner; a pause of less than {format_age(QUIET_S_MIN)} may be normal."
     remedy = "Stop it, or let it request no device"
     if has_others:
         remedy = "Request fewer devices, or run fewer pods"
+    if (runs := max(card.runs for card in cards)) > 1:
+        remedy = f"It ran {runs} times, so release its devices between runs"
     if all(card.has_video for card in cards):
         return f"{remedy}."
     return f"{remedy}, unless it works on video, which was not measured."
@@ -74,7 +78,10 @@ def low_use(cards: Sequence[Activity]) -> str:
 
 
 def last_work(cards: Sequence[Activity]) -> str:
-    return f"{duration(min(card.last_work_s or 0.0 for card in cards if card.has_worked))} ago"
+    age_s = min(card.last_work_s or 0.0 for card in cards if card.has_worked)
+    # A weekend must not be rounded up to the three days that make a card unused.
+    is_close = 2 * _DAY_S <= age_s < QUIET_S_MIN
+    return f"{age_s // HOUR_S:.0f} hours ago" if is_close else f"{duration(age_s)} ago"
 
 
 def low_use_remedy(

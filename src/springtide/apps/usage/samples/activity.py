@@ -7,12 +7,17 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from springtide.apps.usage.samples.history import Floats, History, MeasuredCard
+from springtide.apps.usage.samples.history import History, MeasuredCard
 from springtide.apps.usage.samples.queries import RECENT_S, Window
+from springtide.apps.usage.samples.steps import Floats
 
 HOUR_S: Final = 3600
 OBSERVED_S_MIN: Final = 24 * HOUR_S
 """Loading data, or a night's pause, takes hours. Samples of a shorter window must cover it instead."""
+QUIET_S_MIN: Final = 72 * HOUR_S
+"""A service that is used on weekdays does nothing for a weekend."""
+_RUN_GAP_S: Final = HOUR_S
+"""A shorter pause is part of a run."""
 COVERED: Final = 0.9
 """The part of a period that must have samples for it to count as observed."""
 
@@ -22,11 +27,16 @@ class Activity(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     Times count back from now. `held_s` may reach beyond the window, and is 0 if unknown.
     `mean` and `peak` are those of the busiest engine, from 0 to 1. Unknown memory is 0.
+    `quiet_s` of the samples are later than its last work.
     """
 
     held_s: float
     observed_s: float
     first_sample_s: float
+    quiet_s: float
+    runs: int
+    is_measured: bool
+    """Whether its present samples can show that it is idle."""
     is_enough: bool
     mean: float
     peak: float
@@ -44,13 +54,19 @@ class Activity(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         return self.last_work_s is not None
 
     @property
+    def has_worked_lately(self) -> bool:
+        return self.last_work_s is not None and self.last_work_s < QUIET_S_MIN
+
+    @property
     def holder_works_now(self) -> bool:
         """Return whether it works now, and that cannot have been the previous holder."""
         return self.works_now and not 0 < self.held_s <= RECENT_S
 
     @property
     def is_unused(self) -> bool:
-        return self.is_enough and not self.has_worked
+        """Return whether it is observed to have done no work at all, or none for three days."""
+        is_observed = not self.has_worked or self.quiet_s >= COVERED * QUIET_S_MIN
+        return self.is_enough and is_observed and not self.has_worked_lately
 
 
 def activity(
@@ -75,6 +91,14 @@ def activity(
     known, worked = np.flatnonzero(~np.isnan(work[:-1])), np.flatnonzero(work > 0)
     observed_s = min(len(known) * window.step_s, max(window.end_s - since_s, 0.0))
     needed_s = min(OBSERVED_S_MIN, COVERED * (window.end_s - window.start_s))
+    recent_s = (
+        np.count_nonzero(known >= len(work) - 1 - QUIET_S_MIN / window.step_s) * window.step_s
+    )
+    # Time without samples is no pause.
+    quiet_steps = np.cumsum(work[:-1] == 0)
+    pauses_s = np.diff(quiet_steps[work[:-1] > 0], append=quiet_steps[-1:]) * window.step_s
+    # The latest samples may be invalid.
+    is_measured = all(card.is_measured for card in finest_parts(cards)) and not isnan(work[-1])
     whole = [part.start_s >= since_s for part in history.slices]
     touched = [part.end_s > since_s for part in history.slices]
     # The peak of a slice that began earlier may be another holder's.
@@ -85,12 +109,16 @@ def activity(
         for card in cards
     )
     total_mib = used_mib + sum(card.memory_free_mib for card in cards)
+    if isnan(total_mib):
+        total_mib = sum(card.memory_total_mib for card in cards)
     return Activity(
         held_s=held_s,
         observed_s=observed_s,
         first_sample_s=age_s(int(known[0]) - 1) if len(known) else 0.0,
-        # The latest samples may be invalid.
-        is_enough=observed_s >= needed_s and not isnan(work[-1]),
+        quiet_s=float(pauses_s[-1]) if len(pauses_s) else observed_s,
+        runs=bool(len(worked)) + int(np.count_nonzero(pauses_s[:-1] >= _RUN_GAP_S)),
+        is_measured=is_measured,
+        is_enough=is_measured and min(observed_s, int(recent_s)) >= needed_s,
         mean=float(work[known].mean()) / 100 if len(known) else 0.0,
         peak=min(float(peak) / 100, 1.0) if len(worked) else 0.0,
         last_work_s=age_s(int(worked[-1])) if len(worked) else None,
@@ -105,6 +133,11 @@ def activity(
     )
 
 
+def finest_parts(cards: Sequence[MeasuredCard]) -> Sequence[MeasuredCard]:
+    """Return the instances, if there are any. A partitioned card may have a series of its own too."""
+    return [card for card in cards if card.instance] or cards
+
+
 def _is_handed_over(cards: Sequence[MeasuredCard], step: int, window: Window) -> bool:
     """Return whether a card came to a pod within a short step, straight from other work."""
     if not 0 < step < window.steps or window.step_s > HOUR_S:
@@ -112,10 +145,10 @@ def _is_handed_over(cards: Sequence[MeasuredCard], step: int, window: Window) ->
     return any(card.work[step - 1] > 0 for card in cards)
 
 
-def recency(card: MeasuredCard) -> tuple[bool, int]:
-    """Return a key by which the card that has worked last is the greatest."""
+def recency(card: MeasuredCard) -> tuple[bool, bool, int]:
+    """Return a key by which the card that has worked last, or may have, is the greatest."""
     worked = np.flatnonzero(card.work > 0)
-    return card.works_now, int(worked[-1]) if len(worked) else -1
+    return card.works_now, not card.is_measured, int(worked[-1]) if len(worked) else -1
 
 
 def first_named_s(history: History, own: Floats) -> float:

@@ -1,5 +1,6 @@
 """Joins the measured cards of one node with the devices that the cluster reports for it."""
 
+import re
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence, Set
 from typing import Final
@@ -8,19 +9,22 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.usage.devices import DeviceCell
-from springtide.apps.usage.samples.activity import activity, first_named_s, recency
+from springtide.apps.usage.samples.activity import activity, finest_parts, first_named_s, recency
 from springtide.apps.usage.samples.history import History, MeasuredCard
 from springtide.apps.usage.samples.readings import Cards, Reading, free_reading, held_reading
 from springtide.base.timestamps import parse_timestamp
 from springtide.model.node import Node
 from springtide.model.pod import Pod
-from springtide.state.usage.records import DeviceState, PodShare
+from springtide.state.pod_owners import workload_name
+from springtide.state.usage.records import CountedDevice, DeviceState, PodShare
 
 _SHARING_LABELS: Final = (
     "nvidia.com/gpu.sharing-strategy",
     "cloud.google.com/gke-gpu-sharing-strategy",
 )
 _GPU: Final = "nvidia.com/gpu"
+_TOOLS: Final = {"AMD": "amd-smi process", "Ascend": "npu-smi info", "": "nvidia-smi"}
+"""By the start of a family's name."""
 _UNAVAILABLE: Final = DeviceState.UNAVAILABLE
 
 
@@ -33,6 +37,8 @@ class NodeSamples(msgspec.Struct, frozen=True, kw_only=True):
 
     history: History
     cards: Sequence[MeasuredCard]
+    counted: Sequence[CountedDevice]
+    """The node's devices, in the order of their cells."""
     has_mps: bool
     is_older: bool
     names_plain_holders: bool
@@ -44,12 +50,14 @@ class JoinedNode(msgspec.Struct, frozen=True, kw_only=True):
 
     `contested` has the pods that are named on more cards than they hold, with these cards.
     `cards_found` is set if the node offers more devices than it has cards.
+    `tool` is the command that lists the processes on them.
     """
 
     devices: Sequence[DeviceCell]
     readings: Sequence[Reading | None]
     contested: Mapping[str, Sequence[MeasuredCard]] = {}
     cards_found: int = 0
+    tool: str = ""
 
 
 def has_mps(node: Node) -> bool:
@@ -69,15 +77,36 @@ def join(
     joiner = _Joiner(devices, pods, samples)
     # Each step takes the cards for which it has the best evidence, and leaves the rest to the next.
     joiner.match_by_uuid()
+    joiner.match_by_index()
     joiner.deal_time_slices()
     joiner.match_by_pod()
     joiner.match_the_rest(faulty)
+    family = samples.counted[0].kind.family if devices else ""
     return JoinedNode(
         devices=joiner.devices,
-        readings=joiner.readings,
+        readings=[
+            reading and _without_blind_zeros(reading, device, samples)
+            for reading, device in zip(joiner.readings, samples.counted, strict=True)
+        ],
         contested=joiner.contested,
         cards_found=_fewer_cards(devices, samples),
+        tool=next(tool for start, tool in _TOOLS.items() if family.startswith(start)),
     )
+
+
+def is_partitioned(device: CountedDevice) -> bool:
+    """Return whether the cluster shows MIG or vNPUs, under which a card's value may stay 0."""
+    if device.kind.family.startswith("Ascend"):
+        is_shared = len(device.shares) > 1 or 0 < device.used < 1
+        return is_shared or bool(re.search(r"-\d+c\b", device.kind.type))
+    return device.is_partitioned or "mig" in device.kind.type.lower()
+
+
+def _without_blind_zeros(reading: Reading, device: CountedDevice, samples: NodeSamples) -> Reading:
+    if samples.is_custom or not is_partitioned(device) or any(c.instance for c in reading.cards):
+        return reading
+    unknown = replace(reading.activity, is_measured=False, is_enough=False)
+    return replace(reading, activity=unknown, idle_pods={})
 
 
 def _fewer_cards(devices: Sequence[DeviceCell], samples: NodeSamples) -> int:
@@ -102,18 +131,25 @@ class _Joiner:
         self._cards: list[Cards] = []
 
     def match_by_uuid(self) -> None:
-        """HAMi and our extender record the UUID of a pod's card."""
+        """HAMi, our extender and DRA record the UUID of a pod's card."""
         by_uuid = defaultdict(list)
         for card in self._samples.cards:
             by_uuid[card.uuid].append(card)
-        for index, device in enumerate(self.devices):
-            if device.id in by_uuid:
-                self._match(index, tuple(by_uuid.pop(device.id)))
-        # A card that is partitioned may have a series of its own too.
-        instances = [[c for c in cards if c.instance] or cards for cards in by_uuid.values()]
-        self._cards = [(card,) for cards in instances for card in cards]
+        for index, device in enumerate(self._samples.counted):
+            if cards := by_uuid.pop(device.uuid.lower(), None):
+                self._match(index, tuple(cards))
+        self._cards = [(card,) for cards in by_uuid.values() for card in finest_parts(cards)]
         if len(self._cards) > len(self._open):
             self._cards = list(map(tuple, by_uuid.values()))
+
+    def match_by_index(self) -> None:
+        """MindCluster records the number of a pod's chip. It counts unless a series contradicts it."""
+        numbered = {cards[0].index: cards for cards in self._cards if cards[0].index}
+        pairs = [(i, cards) for i in self._open if (cards := numbered.get(self.devices[i].id))]
+        agree = all(_names(cards) & self._pods.keys() <= self._pods_on(i) for i, cards in pairs)
+        if agree and len(numbered) == len(self._cards):
+            for index, cards in pairs:
+                self._match(index, cards)
 
     def deal_time_slices(self) -> None:
         """Put the pods on the cards on which the exporter sees them, if it names all of them."""
@@ -212,17 +248,29 @@ class _Joiner:
         # Nor is it that of a pod which the exporter would name: that pod has ended since the input.
         if held and self._names_holders(held[0]) and not any(map(_names, cards)):
             is_complete = False
+        are_alike = len({each.is_measured for each in measured}) == 1
         has_one_answer = (
             len(indexes) == 1
-            or not any(each.has_worked for each in measured)
+            or (are_alike and not any(each.has_worked for each in measured))
             or (len(pods), len(held)) == (1, len(cards))
         )
+        # If just as many cards work as one workload holds, they are its own.
+        is_all_busy = (
+            len(cards) == len(indexes)
+            and len(set(map(self._owner, pods))) == 1
+            and all(each.works_now for each in measured[: len(held)])
+            and not any(each.has_worked for each in measured[len(held) :])
+            and held == indexes[: len(held)]
+        )
         for index, each, work in zip(indexes, cards, measured, strict=False):
-            if index not in held or (is_complete and has_one_answer):
+            if index not in held or is_all_busy or (is_complete and has_one_answer):
                 self._match(index, each)
-            elif is_complete or work.has_worked:
+            elif is_complete or work.has_worked_lately:
                 self._open.remove(index)
                 self.readings[index] = Reading(cards=each, activity=work, is_certain=False)
+
+    def _owner(self, key: str) -> str:
+        return workload_name(self._pods[key]) if key in self._pods else key
 
     def _has_guessed_shares(self) -> bool:
         devices = (self.devices[index] for index in self._open)

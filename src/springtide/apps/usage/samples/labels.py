@@ -1,69 +1,98 @@
-"""The labels by which NVIDIA's DCGM exporter and HAMi's monitor name a card, its node and its pod."""
+"""Reads from the labels of a series which device, node and pod it is about."""
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import chain
 from typing import Final
+
+import msgspec
+
+from springtide.apps.usage.samples.exporters import LabelNames, is_exporter
 
 Labels = Mapping[str, str]
 
-# `uuid`, `pod_name` and `pod_namespace` are from the exporter's --use-old-namespace, and the names
-# without an underscore from HAMi's earlier metrics. Prometheus adds `exported_` unless the scrape
-# job has honorLabels, which NVIDIA's charts turn off.
-_CARD: Final = ("UUID", "uuid", "device_uuid", "deviceuuid")
-_POD: Final = ("exported_pod", "pod_name", "podname", "pod")
-_NAMESPACE: Final = ("exported_namespace", "pod_namespace", "podnamespace", "namespace")
-_INSTANCE: Final = "GPU_I_ID"
-_EXPORTER: Final = "dcgm-exporter"
-
-DEVICE: Final = (*_CARD, _INSTANCE)
-HOLDER: Final = (*_POD, *_NAMESPACE)
-MODEL: Final = ("modelName", "GPU_I_PROFILE")
-HOST: Final = ("Hostname", "hostname", "node", "nodeid", "kubernetes_node")
-CLUSTER: Final = "cluster"
+FIGURE: Final = "figure"
+"""The label by which a query tells its figures apart."""
+_HOST: Final = ("Hostname", "hostname", "node", "nodeid", "kubernetes_node")
+_CLUSTER: Final = "cluster"
+_EXPORTED: Final = "exported_"
+"""Prometheus adds this to a label that the scrape target has too, unless the job has honorLabels."""
 
 
-def device_of(labels: Labels) -> str:
-    """Return `UUID/instance` of a series' card or MIG instance, or '' if it has none."""
-    card = _first(labels, _CARD)
-    return f"{card}/{labels.get(_INSTANCE, '')}" if card else ""
+class Series(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """What the labels say. `device` is `card/instance` in lower case, or '' if they name none.
+
+    One of the `pods` may hold it. `label` is the value of the pod label by which hours are divided.
+    `hosts` are names of its node, or of the exporter's pod on it. Only for an exporter that names
+    no host are `job` and `target` read, which are Prometheus's own labels.
+    """
+
+    figure: str = ""
+    device: str = ""
+    index: str = ""
+    model: str = ""
+    pods: tuple[str, ...] = ()
+    label: str = ""
+    hosts: tuple[str, ...] = ()
+    job: str = ""
+    target: str = ""
+    cluster: str = ""
 
 
-def pod_of(labels: Labels) -> str:
-    """Return `namespace/name` of the pod that holds a series' device, or '' if none does."""
-    name, namespace = _first(labels, _POD), _first(labels, _NAMESPACE)
-    # The series of a free device has the labels of the scrape target, which is the exporter's pod.
-    is_target = is_exporter(name) and not _first(labels, _POD[:-1])
-    return f"{namespace}/{name}" if name and namespace and not is_target else ""
+class LabelReader:
+    """Lists the labels that a query must keep for some exporters, and reads them."""
+
+    def __init__(self, rows: Iterable[LabelNames], pod_label: str) -> None:
+        self._rows = rows = tuple(dict.fromkeys(rows))
+        self._label = _series_label(pod_label)
+        self.device = [name for row in rows for name in chain(*row.card, row.instance)]
+        self.model = [name for row in rows for name in row.model]
+        self.pod = _both_forms([name for row in rows for name in chain(*row.pod)])
+        self.label = _both_forms([self._label] if pod_label else [])
+        self.place = [*_HOST, _CLUSTER, *(row.index for row in rows if row.index)]
+        if not all(row.has_host for row in rows):
+            self.place += "job", "instance"
+
+    def read(self, labels: Labels) -> Series:
+        for row in self._rows:
+            for names in row.card:
+                if all(map(labels.get, names)):
+                    return self._series(labels, row, "/".join(labels[name] for name in names))
+        return Series(figure=labels.get(FIGURE, ""))
+
+    def _series(self, labels: Labels, row: LabelNames, card: str) -> Series:
+        hosts = _values(labels, _HOST)
+        if is_exporter(labels.get("pod", "")):
+            hosts.append(labels["pod"])
+        pairs = [(_own(labels, namespace), _own(labels, name)) for namespace, name in row.pod]
+        return Series(
+            figure=labels.get(FIGURE, ""),
+            device=f"{card.lower()}/{min(_values(labels, row.instance), default='')}",
+            index=labels.get(row.index, ""),
+            model=" ".join(_values(labels, row.model)),
+            # No namespace has an underscore, as `not_displayed_for_multi_pod` does.
+            pods=tuple("/".join(pair) for pair in pairs if all(pair) and "_" not in pair[0]),
+            label=_own(labels, self._label),
+            hosts=tuple(hosts),
+            job="" if row.has_host else labels.get("job", ""),
+            target="" if row.has_host else labels.get("instance", ""),
+            cluster=labels.get(_CLUSTER, ""),
+        )
 
 
-def hosts_of(labels: Labels) -> set[str]:
-    """Return the names that may be those of a series' node, or of the exporter's pod on it."""
-    hosts = {labels[name] for name in HOST if name in labels}
-    if is_exporter(target := labels.get("pod", "")):
-        hosts.add(target)
-    return hosts
-
-
-def is_exporter(name: str) -> bool:
-    return _EXPORTER in name
-
-
-def model_of(labels: Labels) -> str:
-    return " ".join(labels[name] for name in MODEL if name in labels)
-
-
-def series_label(pod_label: str) -> str:
-    """Return the name under which the exporter copies a pod's label to its series."""
+def _series_label(pod_label: str) -> str:
+    """Return the name under which an exporter copies a pod's label to its series."""
     name = re.sub(r"[^a-zA-Z0-9_]", "_", pod_label)
     return f"_{name}" if name[:1].isdigit() else name
 
 
-def label_value(labels: Labels, name: str) -> str:
-    return _first(labels, (f"exported_{name}", name)) if name else ""
+def _both_forms(names: Sequence[str]) -> list[str]:
+    return [*names, *(_EXPORTED + name for name in names)]
 
 
-def _first(labels: Labels, names: Iterable[str]) -> str:
-    for name in names:
-        if name in labels:
-            return labels[name]
-    return ""
+def _own(labels: Labels, name: str) -> str:
+    return labels.get(_EXPORTED + name) or labels.get(name, "")
+
+
+def _values(labels: Labels, names: Iterable[str]) -> list[str]:
+    return [labels[name] for name in names if name in labels]

@@ -5,11 +5,11 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
-from springtide.apps.usage.devices import NodeCells
+from springtide.apps.usage.samples.exporters import is_exporter
 from springtide.apps.usage.samples.history import History, MeasuredCard
-from springtide.apps.usage.samples.labels import is_exporter
 from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.pod import Pod
+from springtide.state.usage.records import CountedDevice
 
 
 class CardsByNode(msgspec.Struct, frozen=True):
@@ -22,36 +22,41 @@ class CardsByNode(msgspec.Struct, frozen=True):
 def cards_by_node(
     history: History,
     nodes: Sequence[Node],
-    cells: Sequence[NodeCells],
+    devices: Mapping[str, Sequence[CountedDevice]],
     pods: Iterable[Pod],
     *,
     is_custom: bool,
 ) -> CardsByNode:
     """Place each card by its UUID, or else by its host, or else by the pods that it names."""
-    by_uuid = {device.id: node.name for node in cells for device in node.devices if device.id}
-    by_pod = {s.pod: node.name for node in cells for device in node.devices for s in device.shares}
+    by_uuid = {each.uuid.lower(): node for node, own in devices.items() for each in own}
+    by_pod = {s.pod: node for node, own in devices.items() for each in own for s in each.shares}
     by_host = _host_names(nodes, pods)
     placed, unplaced = defaultdict(list), []
     has_known_hosts = False
     for card in history.cards.values():
         hosts = {by_host[host] for host in card.hosts if host in by_host}
         has_known_hosts |= bool(hosts)
-        if name := by_uuid.get(card.uuid) or min(hosts, default=""):
+        # Ascend's manual has a scrape job whose label is the node's name.
+        if name := by_uuid.get(card.uuid) or min(hosts, default="") or by_host.get(card.job):
             placed[name].append(card)
         else:
             unplaced.append(card)
     # If no host is a node, either the hosts go by other names, or this is another cluster's store.
     named = {pod for card in unplaced for pod in card.pods}
     is_other_store = not is_custom and 2 * len(named & by_pod.keys()) <= len(named)
+    by_target = defaultdict[str, set[str]](set)
+    for card in unplaced:
+        by_target[card.target or card.device] |= {by_pod[pod] for pod in card.pods if pod in by_pod}
     foreign = []
     for card in unplaced:
         has_host = not all(map(is_exporter, card.hosts))
-        names = {by_pod[pod] for pod in card.pods if pod in by_pod}
+        # A free card is on the node of the others that its exporter reports.
+        names = {by_pod[pod] for pod in card.pods if pod in by_pod} or by_target[card.target]
         if has_host and (has_known_hosts or is_other_store):
             # One that has no samples now was on a node that has been removed.
             foreign += [card] if card.is_present else []
         elif len(names) == 1:
-            placed[names.pop()].append(card)
+            placed[min(names)].append(card)
     return CardsByNode(placed, foreign)
 
 
@@ -62,6 +67,7 @@ def _host_names(nodes: Sequence[Node], pods: Iterable[Pod]) -> dict[str, str]:
         by_short_name[node.name.partition(".")[0]].append(node.name)
     names = {short: full[0] for short, full in by_short_name.items() if len(full) == 1}
     # Without NODE_NAME, the exporter takes the name of its pod for that of its host.
-    names |= {pod.name: pod.node_name for pod in pods if pod.node_name and is_exporter(pod.name)}
+    known = {node.name for node in nodes}
+    names |= {p.name: p.node_name for p in pods if p.node_name in known and is_exporter(p.name)}
     names |= {node.labels.get(HOSTNAME_LABEL, node.name): node.name for node in nodes}
     return names | {node.name: node.name for node in nodes}

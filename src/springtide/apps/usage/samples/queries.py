@@ -1,83 +1,56 @@
 """The PromQL for measured use.
 
 No text from the cluster is ever part of a query. The window is read in slices, because one query
-over thousands of devices and a week exceeds the limits of a store and of our memory. Where a query
-returns several figures, the label `figure` tells them apart. Utilization is in percent.
+over thousands of devices and a week exceeds the limits of a store and of our memory. Utilization is
+in percent.
 
-In a range query, each `or` and `label_replace` handles all its series at every step. So the metric
-that has the most series comes last, and gets no label.
+In a range query, each `or` and `label_replace` handles all its series at every step. So the peaks
+are read first, and the other queries name only the metrics that these have found. The metric that
+has the most series comes last, and gets no label.
 """
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Sequence
 from enum import StrEnum
 from math import ceil
-from typing import Final, NamedTuple
+from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
-from springtide.apps.usage.samples import labels
+from springtide.apps.usage.samples.exporters import CUSTOM_LABELS, METRICS, Measure, Metric
+from springtide.apps.usage.samples.labels import FIGURE, LabelReader
 
 RECENT_S: Final = 300
 """A card that has worked within this time works now."""
+WORK_MAX: Final = 10_000
+"""A pod's own value may exceed 100%, and a percentage may be named a ratio. More is a blank value."""
 _SEEN_S: Final = 3600
-FIGURE: Final = "figure"
 _SLICES_MAX: Final = 24
 _STEP_S_MIN: Final = 300
 _SLICE_STEPS_MAX: Final = 42
+_WITH_PEAKS: Final = (Measure.COMPUTE, Measure.OWN, Measure.MEMORY_USED)
+PEAK_METRICS: Final = {
+    str(number or ""): metric
+    for number, metric in enumerate(METRICS)
+    if metric.measure in _WITH_PEAKS
+}
+"""By the figure under which `Queries.peaks` returns them."""
 
 
 class Figure(StrEnum):
-    PRESENT = "present"
+    MAIN = ""
+    """The work in `Queries.work`. Elsewhere, a series whose zero means no work."""
+    NAMED = "named"
+    """A series that shows a card and its pod, but whose zero proves nothing."""
     SEEN = "seen"
     """A card whose exporter may have missed the last scrapes."""
-    WORK = "work"
     OWN_WORK = "own"
-    """That of one pod's processes, on a card that it may share."""
     PEAK = "peak"
     RECENT = "recent"
     HAS_VIDEO = "video"
     MEMORY_USED = "used"
     MEMORY_FREE = "free"
-
-
-class _Metric(NamedTuple):
-    """`scale` converts it to percent or MiB, or filters it.
-
-    A metric of a whole card has no `pods` in its labels."""
-
-    name: str
-    scale: str = ""
-    matcher: str = ""
-    has_pods: bool = True
-
-
-_GPU_UTIL: Final = _Metric("DCGM_FI_DEV_GPU_UTIL")
-_COMPUTE: Final = (
-    _GPU_UTIL,
-    # MIG instances have only this one. It also sees the kernels that run between two scrapes.
-    _Metric("DCGM_FI_PROF_GR_ENGINE_ACTIVE", " * 100"),
-    # HAMi's monitor, by its present and its earlier names.
-    _Metric("hami_host_gpu_utilization_ratio", has_pods=False),
-    _Metric("HostCoreUtilization", has_pods=False),
-)
-_VIDEO: Final = (
-    # A card without such an engine may report DCGM's blank value, which would hide its other work.
-    _Metric("DCGM_FI_DEV_ENC_UTIL", " <= 100"),
-    _Metric("DCGM_FI_DEV_DEC_UTIL", " <= 100"),
-)
-_HAMI_PODS: Final = (
-    _Metric("hami_container_device_utilization_ratio"),
-    _Metric("Device_utilization_desc_of_container"),
-)
-_OWN: Final = (_GPU_UTIL._replace(matcher='pod_uid!=""'), *_HAMI_PODS)
-_ENGINES: Final = (*_COMPUTE, *_VIDEO, *_HAMI_PODS)
-_MEMORY_USED: Final = (
-    _Metric("DCGM_FI_DEV_FB_USED"),
-    _Metric("hami_host_gpu_memory_used_bytes", " / 1048576"),
-    _Metric("HostGPUMemoryUsage", " / 1048576"),
-)
-_MEMORY_FREE: Final = (_Metric("DCGM_FI_DEV_FB_FREE"),)
-_HOLDER: Final = (*labels.DEVICE, *labels.HOLDER)
+    MEMORY_TOTAL = "total"
 
 
 class Window(msgspec.Struct, frozen=True, kw_only=True):
@@ -106,92 +79,135 @@ class Window(msgspec.Struct, frozen=True, kw_only=True):
         ]
 
 
-class Queries(msgspec.Struct, frozen=True, kw_only=True):
+class Queries:
     """`custom` replaces the exporters' metrics. Otherwise each of them gets the `matcher`.
 
-    `pod_label` is a further label to keep, as Prometheus spells it.
+    `pod_label` is a label of the pods to keep. A query that has no metric is ''.
     """
 
-    custom: str = ""
-    matcher: str = ""
-    pod_label: str = ""
+    def __init__(
+        self, custom: str, matcher: str, pod_label: str, found: Collection[Metric] = METRICS
+    ) -> None:
+        self._custom, self._matcher = custom, matcher
+        exporters = {METRICS[metric] for metric in found}
+        self._metrics = [
+            metric
+            for metric, exporter in METRICS.items()
+            if metric in found or (exporter in exporters and metric.measure not in _WITH_PEAKS)
+        ]
+        rows = [CUSTOM_LABELS] if custom else [METRICS[metric].labels for metric in self._metrics]
+        self.labels = LabelReader(rows, pod_label)
+        self._holder = (*self.labels.device, *self.labels.pod)
+
+    def peaks(self, length_s: int) -> str:
+        """Return the instant query for the highest sample of each card and metric in a slice."""
+        vectors = (
+            _figure(figure, self._selected(metric, f"max_over_time(%s[{length_s}s])"))
+            for figure, metric in reversed(PEAK_METRICS.items())
+        )
+        return _aggregate("max", (*self.labels.device, *self.labels.model, FIGURE), vectors)
 
     def current(self, tail_s: int) -> str:
         """Return the instant query for now, which is `tail_s` after the end of the window."""
-        by = (*_HOLDER, *labels.MODEL, *labels.HOST, labels.CLUSTER, *self._pod_labels)
-        present = _figure(Figure.PRESENT, self._present(by))
-        if self.custom:
-            return f"{present} or {_figure(Figure.RECENT, self._custom())}"
-        figures = (
-            present,
-            _figure(
-                Figure.SEEN, self._highest([_GPU_UTIL], _SEEN_S, (*labels.DEVICE, *labels.HOST))
+        labels, device = self.labels, self.labels.device
+        by = (*self._holder, *labels.model, *labels.place, "pod")
+        if self._custom:
+            return _union((self._present(by, ()), _figure(Figure.RECENT, self._custom_work())))
+        engines = self._of(Measure.COMPUTE, Measure.VIDEO, Measure.OWN)
+        figures = {
+            Figure.MAIN: self._present(by, self._of(*_WITH_PEAKS)),
+            Figure.SEEN: self._highest(
+                (*device, *labels.place), self._of(Measure.COMPUTE), _SEEN_S
             ),
-            _figure(Figure.RECENT, f"{self._highest(_ENGINES, RECENT_S, _HOLDER)} != 0"),
-            _figure(Figure.PEAK, f"{self._highest(_ENGINES, max(tail_s, RECENT_S))} != 0"),
-            _figure(Figure.HAS_VIDEO, self._max(labels.DEVICE, _VIDEO)),
-            _figure(Figure.MEMORY_USED, self._max(labels.DEVICE, _MEMORY_USED)),
-            _figure(Figure.MEMORY_FREE, self._max(labels.DEVICE, _MEMORY_FREE)),
-        )
-        return " or ".join(figures)
+            Figure.RECENT: _not_zero(self._highest(self._holder, engines, RECENT_S)),
+            Figure.PEAK: _not_zero(self._highest(device, engines, max(tail_s, RECENT_S))),
+            Figure.HAS_VIDEO: self._max(device, self._of(Measure.VIDEO)),
+            Figure.MEMORY_USED: self._max(device, self._of(Measure.MEMORY_USED)),
+            Figure.MEMORY_FREE: self._max(device, self._of(Measure.MEMORY_FREE)),
+            Figure.MEMORY_TOTAL: self._max(device, self._of(Measure.MEMORY_TOTAL)),
+        }
+        return _union(map(_figure, figures, figures.values()))
 
     def present(self) -> str:
         """Return the range query for the series that exist at each step."""
-        return self._present((*_HOLDER, *labels.MODEL, *self._pod_labels))
+        names = {metric.name for metric in self._of(Measure.COMPUTE)}
+        others = [metric for metric in self._of(Measure.OWN) if metric.name not in names]
+        return self._present((*self._holder, *self.labels.model, *self.labels.label), others)
 
     def work(self, step_s: int) -> str:
         """Return the range query for the mean of the busiest engine in the steps that had work."""
-        if self.custom:
-            return self._custom()
+        if self._custom:
+            return self._custom_work()
         # Every sample counts, so that work between two steps is not missed.
         mean = f"avg_over_time(%s[{step_s}s])"
-        work = f"{self._max(_HOLDER, (*_COMPUTE, *_VIDEO), mean)} != 0"
-        own = _figure(Figure.OWN_WORK, f"{self._max(_HOLDER, _OWN, mean)} != 0")
-        return f"{own} or {work}"
+        work = self._max(self._holder, self._of(Measure.COMPUTE, Measure.VIDEO), mean)
+        own = self._max(self._holder, self._of(Measure.OWN), mean)
+        return _union((_figure(Figure.OWN_WORK, _not_zero(own)), _not_zero(work)))
 
-    def peaks(self, length_s: int) -> str:
-        """Return the instant query for the highest samples of a slice, or '' if there is none."""
-        if self.custom:
-            return ""
-        peak = _figure(Figure.PEAK, f"{self._highest([_GPU_UTIL], length_s)} != 0")
-        return f"{peak} or {_figure(Figure.MEMORY_USED, self._highest(_MEMORY_USED, length_s))}"
+    def _of(self, *measures: Measure) -> list[Metric]:
+        return [metric for metric in self._metrics if metric.measure in measures]
 
-    @property
-    def _pod_labels(self) -> tuple[str, ...]:
-        return (self.pod_label, f"exported_{self.pod_label}") if self.pod_label else ()
-
-    def _custom(self) -> str:
+    def _custom_work(self) -> str:
         # The line break ends a comment.
-        return f"avg by({','.join(_HOLDER)}) ({self.custom}\n) * 100 != 0"
+        return _not_zero(_aggregate("avg", self._holder, [f"{self._custom}\n"]) + " * 100")
 
-    def _present(self, by: Iterable[str]) -> str:
-        group, vectors = f"group by({','.join(dict.fromkeys(by))})", [f"{self.custom}\n"]
-        if not self.custom:
-            vectors = [self._vector(metric._replace(scale="")) for metric in _COMPUTE + _HAMI_PODS]
-        return " or ".join(f"{group} ({vector})" for vector in reversed(vectors))
+    def _present(self, by: Sequence[str], naming: Iterable[Metric]) -> str:
+        if self._custom:
+            return _aggregate("group", by, [f"{self._custom}\n"])
+        named = (self._vector(replace(metric, scale=1), by) for metric in naming)
+        measured = (
+            self._vector(replace(metric, scale=1, matcher=_all(metric.matcher, metric.idle_if)), by)
+            for metric in reversed(self._of(Measure.COMPUTE))
+        )
+        return _union(
+            (
+                _figure(Figure.NAMED, _aggregate("group", by, named)),
+                _aggregate("group", by, measured),
+            )
+        )
 
-    def _highest(
-        self, metrics: Iterable[_Metric], length_s: int, by: Iterable[str] = labels.DEVICE
-    ) -> str:
+    def _highest(self, by: Sequence[str], metrics: Iterable[Metric], length_s: int) -> str:
         return self._max(by, metrics, f"max_over_time(%s[{length_s}s])")
 
-    def _max(self, by: Iterable[str], metrics: Iterable[_Metric], form: str = "%s") -> str:
-        first, *others = (self._vector(metric, form) for metric in metrics)
+    def _max(self, by: Sequence[str], metrics: Iterable[Metric], form: str = "%s") -> str:
         # Without a label that differs, `or` would keep only one metric of a card.
         vectors = [
-            f'label_replace({vector}, "metric", "{number}", "", "")'
-            for number, vector in enumerate(others)
+            _figure(str(number or ""), self._vector(metric, by, form))
+            for number, metric in enumerate(metrics)
         ]
-        return f"max by({','.join(by)}) ({' or '.join((*reversed(vectors), first))})"
+        return _aggregate("max", by, reversed(vectors))
 
-    def _vector(self, metric: _Metric, form: str = "%s") -> str:
-        matchers = ",".join(filter(None, (metric.matcher, self.matcher)))
-        vector = form % f"{metric.name}{{{matchers}}}" + metric.scale
-        if metric.has_pods:
+    def _vector(self, metric: Metric, by: Sequence[str], form: str = "%s") -> str:
+        vector = self._selected(metric, form)
+        if metric.names_pods or "pod" not in by:
             return vector
-        # Its labels `namespace` and `pod` are those of the monitor.
-        return f"max by({','.join((*labels.DEVICE, *labels.HOST, labels.CLUSTER))}) ({vector})"
+        return f"max without(pod,namespace)({vector})"
+
+    def _selected(self, metric: Metric, form: str) -> str:
+        matchers = _all(metric.matcher, self._matcher)
+        vector = form % (f"{metric.name}{{{matchers}}}" if matchers else metric.name)
+        if metric.scale != 1:
+            vector += f"*{metric.scale!r}"
+        # A card without such an engine may report a blank value, which would hide its other work.
+        return f"{vector}<={WORK_MAX}" if metric.measure is Measure.VIDEO else vector
 
 
-def _figure(figure: Figure, vector: str) -> str:
-    return f'label_replace({vector}, "{FIGURE}", "{figure}", "", "")'
+def _all(*matchers: str) -> str:
+    return ",".join(filter(None, matchers))
+
+
+def _union(vectors: Iterable[str]) -> str:
+    return " or ".join(filter(None, vectors))
+
+
+def _aggregate(operator: str, by: Iterable[str], vectors: Iterable[str]) -> str:
+    union = _union(vectors)
+    return union and f"{operator} by({','.join(dict.fromkeys(by))})({union})"
+
+
+def _not_zero(vector: str) -> str:
+    return vector and f"{vector} != 0"
+
+
+def _figure(figure: str, vector: str) -> str:
+    return f'label_replace({vector},"{FIGURE}","{figure}","","")' if figure and vector else vector

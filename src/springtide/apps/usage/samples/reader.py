@@ -1,7 +1,7 @@
 """Reads measured use from a Prometheus, directly or through the API server's proxy."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from http import HTTPStatus
 from math import ceil
@@ -16,15 +16,17 @@ from springtide.apps.usage.samples.credentials import (
     CredentialsError,
     without_secrets,
 )
-from springtide.apps.usage.samples.history import History, Interest, Measurement
-from springtide.apps.usage.samples.labels import series_label
+from springtide.apps.usage.samples.history import History, Measurement
+from springtide.apps.usage.samples.pods import KnownPods
 from springtide.apps.usage.samples.queries import Queries, Window
-from springtide.apps.usage.samples.results import Series, read_series
+from springtide.apps.usage.samples.results import Result, ResultDecoder
 from springtide.apps.usage.samples.source import PrometheusSource
+from springtide.base.progress import NullProgress, ProgressReporter
 from springtide.edge import kube
 from springtide.edge.http.tls import client_context
 from springtide.edge.kube.transport import ApiRequest
 from springtide.edge.machine import MachineWallClock
+from springtide.model.pod import Pod
 from springtide.model.scheduler_config import ExtenderTLSConfig
 from springtide.replicas.prometheus import (
     PrometheusClient,
@@ -59,21 +61,19 @@ class PrometheusReader:
         self._source = source
         self._cluster = cluster
 
-    async def read(self, interest: Interest | None = None) -> Measurement:
-        """Return the window that ends now. Errors are returned, not raised."""
+    async def read(
+        self, pods: Iterable[Pod], label: str = "", progress: ProgressReporter | None = None
+    ) -> Measurement:
+        """Return the window that ends now, for a cluster with these pods. Errors are not raised."""
         source, now_s = self._source, MachineWallClock().unix_s()
-        interest = interest or Interest()
-        history = History(Window.before(now_s, source.window_s), now_s, interest)
-        queries = Queries(
-            custom=source.query, matcher=source.matcher, pod_label=series_label(interest.label)
-        )
+        history = History(Window.before(now_s, source.window_s), now_s, KnownPods(pods), label)
         secrets = source.url_secrets()
         try:
             # The files are read each time, since a token may be rotated.
             headers = source.headers()
             secrets += headers.values()
             async with _connect(source, headers, self._cluster) as send:
-                await _Reading(send, queries, history).run()
+                await _Reading(send, source, history, progress or NullProgress()).run()
         except (PrometheusError, kube.ClusterError, CredentialsError) as error:
             return Measurement(source=source.name, error=_explain(error, secrets))
         history.warnings = {without_secrets(text, secrets) for text in history.warnings}
@@ -84,9 +84,11 @@ class PrometheusReader:
             has_matcher=bool(source.matcher),
         )
 
-    def read_blocking(self, interest: Interest | None = None) -> Measurement:
+    def read_blocking(
+        self, pods: Iterable[Pod], label: str, progress: ProgressReporter
+    ) -> Measurement:
         """Like `read`, outside an event loop."""
-        return asyncio.run(self.read(interest))
+        return asyncio.run(self.read(pods, label, progress))
 
 
 def _explain(error: Exception, secrets: Sequence[str]) -> str:
@@ -114,52 +116,77 @@ def _explain(error: Exception, secrets: Sequence[str]) -> str:
 class _Reading:
     """Fills a history."""
 
-    def __init__(self, send: _Send, queries: Queries, history: History) -> None:
+    def __init__(
+        self, send: _Send, source: PrometheusSource, history: History, progress: ProgressReporter
+    ) -> None:
         self._send = send
-        self._queries = queries
+        self._source = source
         self._history = history
+        self._progress = progress
+        self._queries = Queries(source.query, source.matcher, history.label)
+        self._decoder = ResultDecoder(self._queries.labels)
+        self._tail_s = ceil(history.now_s - history.window.end_s)
+        self._answered, self._count = 0, 1 + len(history.slices) * (2 if source.query else 3)
 
     async def run(self) -> None:
-        history = self._history
-        current = self._queries.current(ceil(history.now_s - history.window.end_s))
-        history.add_current(await self._query("query", query=current, time=f"{history.now_s:.3f}"))
+        history, source = self._history, self._source
+        if not source.query:
+            await self._each_slice(self._read_peaks)
+            self._queries = Queries("", source.matcher, history.label, history.metrics)
+        current = self._queries.current(self._tail_s)
+        history.add_current(await self._query("query", current, time=f"{history.now_s:.3f}"))
         for card in history.cards.values():
             # The user's own query says what counts as work.
-            card.has_video |= bool(self._queries.custom)
+            card.has_video |= bool(source.query)
         if history.has_unknown_devices and not history.cards:
             raise PrometheusError(
                 "The series have no label UUID. Copy the label that identifies a device to it, with "
                 "label_replace in --prometheus-query."
             )
-        parts = iter(history.slices)
-        try:
-            async with asyncio.TaskGroup() as group:
-                for _ in range(_CONCURRENT_SLICES):
-                    group.create_task(self._read_slices(parts))
-        except ExceptionGroup as errors:
-            raise errors.exceptions[0] from None
-        if self._queries.custom and history.has_invalid_values:
+        await self._each_slice(self._read_steps)
+        if source.query and history.has_invalid_values:
             raise PrometheusError(
                 "--prometheus-query returned values outside 0 to 1. Divide a percentage by 100."
             )
 
-    async def _read_slices(self, parts: Iterator[Window]) -> None:
-        queries = self._queries
-        for part in parts:
-            steps = {"start": part.start_s + part.step_s, "end": part.end_s, "step": part.step_s}
-            present = await self._query("query_range", query=queries.present(), **steps)
-            work = await self._query("query_range", query=queries.work(part.step_s), **steps)
-            self._history.add_steps(part, present, work)
-            if peaks := queries.peaks(part.end_s - part.start_s):
-                results = await self._query("query", query=peaks, time=part.end_s)
-                self._history.add_peaks(part, results)
+    async def _each_slice(self, read: Callable[[Window], Awaitable[None]]) -> None:
+        parts = iter(self._history.slices)
 
-    async def _query(self, endpoint: str, **parameters: str | int) -> Iterator[Series]:
-        form = {name: str(value) for name, value in parameters.items()}
+        async def work() -> None:
+            for part in parts:
+                await read(part)
+
+        try:
+            async with asyncio.TaskGroup() as group:
+                for _ in range(_CONCURRENT_SLICES):
+                    group.create_task(work())
+        except ExceptionGroup as errors:
+            raise errors.exceptions[0] from None
+
+    async def _read_peaks(self, part: Window) -> None:
+        # The last slice reaches to the present, so that it finds a metric that has just appeared.
+        end_s = part.end_s + (self._tail_s if part.end_s == self._history.window.end_s else 0)
+        query = self._queries.peaks(end_s - part.start_s)
+        self._history.add_peaks(part, await self._query("query", query, time=end_s))
+
+    async def _read_steps(self, part: Window) -> None:
+        steps = {"start": part.start_s + part.step_s, "end": part.end_s, "step": part.step_s}
+        present = await self._query("query_range", self._queries.present(), **steps)
+        work = await self._query("query_range", self._queries.work(part.step_s), **steps)
+        self._history.add_steps(part, present, work)
+
+    async def _query(self, endpoint: str, query: str, **times: str | int) -> Result:
+        if not query:
+            return Result()
+        form = {"query": query} | {name: str(value) for name, value in times.items()}
         status, body = await self._send(endpoint, form)
-        series, warnings = read_series(body, status, float(form.get("end") or form["time"]))
+        result, warnings = self._decoder.decode(
+            body, status, float(form.get("end") or form["time"])
+        )
         self._history.warnings.update(warnings)
-        return series
+        self._answered += 1
+        self._progress.begin(f"Querying Prometheus, {self._answered} of {self._count} answers")
+        return result
 
 
 @asynccontextmanager

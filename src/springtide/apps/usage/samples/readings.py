@@ -6,7 +6,7 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from springtide.apps.usage.samples.activity import COVERED, Activity, activity
+from springtide.apps.usage.samples.activity import COVERED, QUIET_S_MIN, Activity, activity
 from springtide.apps.usage.samples.history import History, MeasuredCard
 
 Cards = tuple[MeasuredCard, ...]
@@ -39,11 +39,14 @@ def held_reading(
     first_s, last_s = min(starts_s.values()), max(starts_s.values())
     only_pod = next(iter(starts_s)) if len(starts_s) == 1 else ""
     measured = activity(history, cards, first_s, only_pod)
-    if last_s > first_s and not measured.has_worked:
+    is_quiet = measured.is_unused or not measured.has_worked
+    if is_quiet and last_s > first_s:
         # The newest pod may be about to work.
-        measured = activity(history, cards, last_s)
+        newest = activity(history, cards, last_s)
+        if not measured.has_worked or newest.observed_s < QUIET_S_MIN:
+            measured = newest
     idle_pods = {}
-    if measured.has_worked and len(starts_s) > 1 and not has_mps:
+    if not is_quiet and len(starts_s) > 1 and not has_mps:
         for pod, start_s in starts_s.items():
             if idle := _idle_share(history, cards, pod, start_s):
                 idle_pods[pod] = idle
@@ -51,13 +54,18 @@ def held_reading(
 
 
 def _idle_share(history: History, cards: Cards, pod: str, start_s: float) -> Activity | None:
-    """Return a card's activity since a pod's start, if the exporter shows no work of that pod."""
-    own = cards[0].pods.get(pod) if len(cards) == 1 else None
-    if own is None or np.any(own > 0):
+    """Return a card's activity since a pod's start or last work, if the pod counts as idle."""
+    own, window = cards[0].pods.get(pod) if len(cards) == 1 else None, history.window
+    if own is None:
         return None
+    if len(worked := np.flatnonzero(own > 0)):
+        own, stop_s = own[worked[-1] :], window.start_s + (int(worked[-1]) + 1) * window.step_s
+        if stop_s > history.now_s - QUIET_S_MIN:
+            return None
+        start_s = max(start_s, stop_s)
     measured = activity(history, cards, start_s)
     # An exporter that names one pod for each card may name this one only now and then.
-    named_s = np.count_nonzero(own == 0) * history.window.step_s
+    named_s = np.count_nonzero(own == 0) * window.step_s
     return measured if measured.is_enough and named_s >= COVERED * measured.observed_s else None
 
 

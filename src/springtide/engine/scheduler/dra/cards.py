@@ -47,7 +47,7 @@ class CardShare(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Card(msgspec.Struct, frozen=True, kw_only=True):
-    """One physical accelerator. A size of 0 is unknown, as is an empty `product`.
+    """One physical accelerator. A size of 0 is unknown, as is an empty `product` or `uuid`.
 
     `slots` is how many claims it can serve at once, if that is fixed. `used` is the claimed
     fraction of its memory or compute, whichever is greater. A card that `is_partitioned` cannot be
@@ -62,6 +62,7 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     slots: int
     is_partitioned: bool
     is_tainted: bool
+    uuid: str = ""
     used: float = 0.0
     shares: tuple[CardShare, ...] = ()
 
@@ -202,6 +203,7 @@ def _card(name: str, devices: Sequence[PoolDevice], total: Amounts, *, slots: in
     return Card(
         name=name,
         driver=devices[0].pool.driver,
+        uuid=_attribute(devices[0], "parentUUID") or _attribute(devices[0], "uuid"),
         product=_attribute(devices[0], "productName"),
         memory_mib=total.get("memory", 0) // _MIB,
         cores=total.get("cores", 0) // NANO,

@@ -1,0 +1,70 @@
+"""A held card is waste three days after its last work."""
+
+import pytest
+
+from tests.support.builders.card_cases import ALWAYS, one_card, said, series
+from tests.support.builders.card_truth import DAY, ENCODER, HOUR
+from tests.support.builders.device_holders import holder
+from tests.support.builders.gpu_clusters import GPU, plain_node
+
+
+def runs(*hours_ago, then=()):
+    """A card that has worked for three minutes at each of these times."""
+    spans = [span for at in hours_ago for span in ((int(at * HOUR), 70), (int(at * HOUR) - 3, 0))]
+    return [series([(ALWAYS, 0), *spans, *then]), series(0, metric=ENCODER)]
+
+
+def neighbor(hours_ago):
+    own = series([(ALWAYS, 5), (hours_ago * HOUR, 0)], pod="q", pod_uid="q")
+    return [series(60, pod=""), series(60, pod_uid="p"), own]
+
+
+CASES = {
+    "once": runs(84),
+    "one-session": runs(84.5, 84),
+    "several": runs(144, 120, 96),
+    "trained": [series([(ALWAYS, 99), (73 * HOUR, 0)]), series(0, metric=ENCODER)],
+    "weekend": runs(96, 71),
+    "outage": runs(100, then=[(90 * HOUR, None), (40 * HOUR, 0)]),
+    "back-today": [series([(ALWAYS, 0), (4 * DAY, None), (2 * HOUR, 0)])],
+    "neighbor-stopped": neighbor(84),
+    "neighbor-paused": neighbor(64),
+}
+STOP = "Stop it, or let it request no device."
+
+
+@pytest.mark.parametrize(
+    ("case", "text"),
+    [
+        ("once", f"3.5 days ago. {STOP}"),
+        ("one-session", f"3.5 days ago. {STOP}"),
+        ("trained", f"3 days ago. {STOP}"),
+        ("several", "4 days ago. It ran 3 times, so release its devices between runs."),
+    ],
+)
+def test_card_without_work_in_three_days_is_unused(usage, case, text):
+    assert said(usage(case, *one_card())) == [("Unused", f"It last worked {text}")]
+
+
+def test_weekend_is_no_waste(usage):
+    ((kind, text),) = said(usage("weekend", *one_card()))
+
+    assert kind == "LowUse"
+    assert "It last worked 70 hours ago." in text
+
+
+@pytest.mark.parametrize("case", ["outage", "back-today"])
+def test_time_without_samples_is_no_pause(usage, case):
+    assert usage(case, *one_card())["waste"] == []
+
+
+@pytest.mark.parametrize(("case", "count"), [("neighbor-stopped", 1), ("neighbor-paused", 0)])
+def test_pod_that_has_stopped_on_a_busy_card_is_listed(usage, case, count):
+    node = plain_node("a", {GPU: 2}, {f"{GPU}.replicas": "2"})
+
+    report = usage(case, node, holder("p", "a", 1), holder("q", "a", 1))
+
+    text = (
+        "No compute work of its own in the last 3.5 days; other pods use its cards. Ask its owner."
+    )
+    assert said(report) == [("LowUse", text)] * count
