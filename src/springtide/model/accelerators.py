@@ -237,6 +237,14 @@ def has_mig(node: Node) -> bool:
     )
 
 
+def is_partition(accelerator: PlainAccelerator, labels: Mapping[str, str]) -> bool:
+    """Return whether a device is a MIG instance or a static vNPU."""
+    is_named = re.search(
+        r"(?i)\bmig-|/Ascend\w+-\d+c", f"{accelerator.resource} {accelerator.type}"
+    )
+    return bool(is_named or labels.get(_GKE_PARTITION_LABEL))
+
+
 def dividing_label(labels: Mapping[str, str]) -> str:
     """Return the label that tells NVIDIA's agents to partition or time-slice a node's GPUs, or ''.
 

@@ -81,7 +81,7 @@ class Card:
         worked = MINUTES[np.any([each.work for each in self.tenancies], axis=0)]
         # Each start and end is known to one step.
         if len(worked) and (
-            worked[-1] > -QUIET - 15 or observed[worked[-1] < MINUTES].sum() < 66 * HOUR
+            worked[-1] > -QUIET - 15 or observed[MINUTES > -QUIET].sum() < 66 * HOUR
         ):
             return False
         return since[MINUTES > -QUIET].sum() > DAY + HOUR

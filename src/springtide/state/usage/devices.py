@@ -15,6 +15,7 @@ from springtide.model.accelerators import (
     NEURON_CORES,
     PlainAccelerator,
     accelerator_family,
+    is_partition,
 )
 from springtide.model.device import DeviceShare, Inventory, model_name
 from springtide.model.ledger import Holding, Ledger
@@ -44,6 +45,7 @@ from springtide.state.usage.records import (
     NpuChips,
     PodShare,
 )
+from springtide.vendors.nvidia import mig
 from springtide.wire.documents import DecodedInput
 
 PLAIN_DEVICES_MAX: Final = 256
@@ -202,6 +204,7 @@ def _hami_devices(source: NodeInput, state: ClusterState) -> Iterator[CountedDev
                 kind=DeviceKind(manager=Manager.HAMI, family=family, type=device.type, model=model),
                 id=device.id,
                 uuid=device.id,
+                is_partitioned=device.mode == mig.MODE,
                 memory_mib=device.memory_mib,
                 cores=device.cores,
                 slots=device.slots,
@@ -232,6 +235,7 @@ def _plain_devices(source: NodeInput, supply: PlainSupply, ledger: Ledger) -> li
     )
     device = CountedDevice(
         kind=kind,
+        is_partitioned=is_partition(accelerator, node.labels),
         memory_mib=accelerator.memory_mib,
         slots=slots,
         is_unhealthy=False,

@@ -46,10 +46,11 @@ def url(request, tmp_path_factory, now_s):
 def usage(url, now_s, tmp_path, capsys, monkeypatch):
     monkeypatch.setattr(MachineWallClock, "unix_s", lambda _: now_s)
 
-    def report(case, *items, flags=("-o", "json"), code=0, age=9 * DAY):
+    def report(case, *items, flags=("-o", "json"), code=0, age=9 * DAY, ages=()):
         for item in items:
             if item["kind"] == "Pod":
-                item["status"]["startTime"] = format_timestamp(now_s - 60 * age)
+                own_age = dict(ages).get(item["metadata"]["name"], age)
+                item["status"]["startTime"] = format_timestamp(now_s - 60 * own_age)
         path = tmp_path / "cluster.json"
         path.write_text(json.dumps({"kind": "List", "items": [*items, NO_PODS]}))
         source = "--prometheus", url, "--prometheus-matcher", f"case={case}"

@@ -28,6 +28,7 @@ from tests.support.harness.prometheus_history import query_count
 
 AMD, NPU, VNPU = "amd.com/gpu", "huawei.com/Ascend910", "huawei.com/Ascend310P-2c"
 P, Q, SHARED = "default/p", "default/q", "not_displayed_for_multi_pod"
+GKE_MIG = {"cloud.google.com/gke-gpu-partition-size": "7g.40gb"}
 PAIR = [
     series(50),
     series(4096, metric="DCGM_FI_DEV_FB_USED"),
@@ -105,6 +106,14 @@ CASES = {name: members for name, (_, members) in PAIRS.items()} | {
     "vnpu": [(ascend_labels(ASCEND_CORE, "a", 0, P), 0)],
     "own-zero": shared(90, 20, 0),
     "own-explains": shared(20, 20, 0),
+    "own-noise": shared(20, [(ALWAYS, 20), (DAY, 12), (DAY - 20, 20)], 0),
+    "stopped": [series([(ALWAYS, 0), (8, None)])],
+    "one-of-two": [series(50)],
+    "ascend-nowhere": [(ascend_labels(ASCEND_CORE, "a", 0), 80)],
+    "ascend-twin": [
+        (ascend_labels(ASCEND_CORE, "a", 0, P, job="a", cluster="ours"), 50),
+        (ascend_labels(ASCEND_CORE, "x", 0, Q, cluster="other"), 0),
+    ],
     "own-only": shared(None, 0, 0),
     "agent": [
         series([(ALWAYS, 0), (DAY, None)], pod="agent-aaaaa", honor_labels=True),
@@ -169,6 +178,16 @@ def test_nodes_without_samples_are_named_with_their_metrics(usage):
         ("absent", cluster(GPU), 1, f"{GPU_UTIL}_RATIO"),
         ("mig-zero", cluster(MIG), 1, f"profiling metrics. Tried: {ENGINE_ACTIVE}"),
         ("mig-card-zero", cluster(MIG, 1, "p"), 0, f"profiling metrics. Tried: {ENGINE_ACTIVE}"),
+        (
+            "mig-card-zero",
+            (plain_node("a", {GPU: 1}, GKE_MIG), holder("p", "a", 1)),
+            0,
+            "profiling",
+        ),
+        ("stopped", cluster(GPU, 1, "p"), 0, "stopped within the last hour"),
+        ("one-of-two", cluster(GPU, 2), 0, "No series names their pods"),
+        ("ascend-nowhere", cluster(NPU, 1, ""), 0, "The node of 1 measured card is unknown"),
+        ("ascend-twin", cluster(NPU, 2), 0, "1 measured card is on no node of the input"),
         ("amd-zeros", cluster(AMD, 1, "p"), 1, "may send 0 for what it cannot measure"),
         ("amd-partition-zero", cluster(AMD), 0, "gpu_gfx_busy_instantaneous"),
         ("vnpu", cluster(VNPU, 1, "p"), 0, "may report 0 while they work"),
@@ -184,7 +203,9 @@ def test_zero_that_may_be_no_measurement_is_no_waste(usage, case, items, code, w
     assert words in text
 
 
-@pytest.mark.parametrize(("case", "hours"), [("own-zero", 117.6), ("own-explains", 0)])
+@pytest.mark.parametrize(
+    ("case", "hours"), [("own-zero", 117.6), ("own-explains", 0), ("own-noise", 0)]
+)
 def test_own_zero_counts_only_if_the_others_explain_the_work(usage, case, hours):
     pods = [pod_on_card(name, "a", 4096) for name in "pq"]
     for pod in pods:

@@ -26,6 +26,9 @@ CASES = {
     "trained": [series([(ALWAYS, 99), (73 * HOUR, 0)]), series(0, metric=ENCODER)],
     "weekend": runs(96, 71),
     "outage": runs(100, then=[(90 * HOUR, None), (40 * HOUR, 0)]),
+    "two-pauses": runs(140, then=[(96 * HOUR, None), (25 * HOUR, 0)]),
+    "one-of-two": [*runs(144, 120), series(90, card="a-1")],
+    "unnamed": [series(90, pod=""), series([(ALWAYS, 90), (4 * DAY, 0)], pod="", card="a-1")],
     "back-today": [series([(ALWAYS, 0), (4 * DAY, None), (2 * HOUR, 0)])],
     "neighbor-stopped": neighbor(84),
     "neighbor-paused": neighbor(64),
@@ -39,11 +42,11 @@ STOP = "Stop it, or let it request no device."
         ("once", f"3.5 days ago. {STOP}"),
         ("one-session", f"3.5 days ago. {STOP}"),
         ("trained", f"3 days ago. {STOP}"),
-        ("several", "4 days ago. It ran 3 times, so release its devices between runs."),
+        ("several", "4 days ago. There were 3 runs, so release the device between runs."),
     ],
 )
 def test_card_without_work_in_three_days_is_unused(usage, case, text):
-    assert said(usage(case, *one_card())) == [("Unused", f"It last worked {text}")]
+    assert said(usage(case, *one_card())) == [("Unused", f"The device last worked {text}")]
 
 
 def test_weekend_is_no_waste(usage):
@@ -53,7 +56,7 @@ def test_weekend_is_no_waste(usage):
     assert "It last worked 70 hours ago." in text
 
 
-@pytest.mark.parametrize("case", ["outage", "back-today"])
+@pytest.mark.parametrize("case", ["outage", "two-pauses", "back-today"])
 def test_time_without_samples_is_no_pause(usage, case):
     assert usage(case, *one_card())["waste"] == []
 
@@ -68,3 +71,16 @@ def test_pod_that_has_stopped_on_a_busy_card_is_listed(usage, case, count):
         "No compute work of its own in the last 3.5 days; other pods use its cards. Ask its owner."
     )
     assert said(report) == [("LowUse", text)] * count
+
+
+def test_workload_that_works_on_another_card_is_told_to_request_fewer(usage):
+    (item,) = usage("one-of-two", plain_node("a", {GPU: 2}), holder("p", "a", 2))["waste"]
+
+    assert item["remedy"].startswith("Request fewer devices")
+
+
+@pytest.mark.parametrize(("age", "wasted"), [(20, 0), (2 * DAY, 1)])
+def test_quiet_card_may_be_that_of_a_new_pod(usage, age, wasted):
+    items = plain_node("a", {GPU: 2}), holder("p", "a", 1), holder("q", "a", 1)
+
+    assert usage("unnamed", *items, ages={"p": age}, code=1)["bill"]["wasted"]["devices"] == wasted

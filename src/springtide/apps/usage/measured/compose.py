@@ -168,6 +168,11 @@ class MeasuredCluster:
                 f"{pluralize(first.joined.cards_found, 'card')}.{more} Its free devices may be time "
                 "slices, and are not counted as waste. Set the label nvidia.com/gpu.replicas."
             )
+        if self._cards.unplaced and not self._measurement.is_custom:
+            yield (
+                f"The node of {pluralize(len(self._cards.unplaced), 'measured card')} is unknown. "
+                "Let the scrape job set the label `node`."
+            )
         if self._cards.foreign:
             yield f"{self._foreign_hosts()} They were left out. {self._other_clusters()}"
             return
@@ -181,7 +186,10 @@ class MeasuredCluster:
 
     def _foreign_hosts(self) -> str:
         foreign = self._cards.foreign
-        hosts = join_truncated(sorted({max(card.hosts, key=_is_node) for card in foreign}), limit=1)
+        hosts = join_truncated(
+            sorted({max(card.hosts, key=_is_node, default=card.cluster) for card in foreign}),
+            limit=1,
+        )
         return f"{pluralize_is(len(foreign), 'measured card')} on no node of the input ({hosts})."
 
     def _other_clusters(self) -> str:

@@ -61,14 +61,17 @@ def _unmeasured(
     is_custom: bool,
 ) -> CountedDevice | None:
     """Return a device of a node that should have samples, and has none that count."""
-    # A device may also lack a reading because it is a time slice, or cannot be told from others.
+    # A free device may also lack a reading because it is a time slice.
     lacks_cards = sum(c.is_measured for c in cards) < (account.joined.cards_found or len(devices))
     for card, device in zip(account.cards, devices, strict=True):
         is_off = card.state in {CardState.UNAVAILABLE, CardState.STARTING}
         # The user's own query need not return the free devices.
         if is_off or (is_custom and not device.shares):
             continue
-        if not card.reading.activity.is_measured if card.reading else lacks_cards:
+        if card.reading:
+            if not card.reading.activity.is_measured:
+                return device
+        elif lacks_cards or (device.shares and not account.joined.contested):
             return device
     return None
 
@@ -77,12 +80,16 @@ def _reason(device: CountedDevice, cards: Sequence[MeasuredCard], history: Histo
     family = device.kind.family
     if any(card.device in history.unproven for card in cards):
         return (
-            "No card of their model has shown any work, and their exporter may send 0 for what it "
-            f"cannot measure. {tried(family)}"
+            "No card of their model has shown compute work, and their exporter may send 0 for what "
+            f"it cannot measure. {tried(family)}"
         )
+    if not all(card.is_present for card in cards):
+        return "Their samples stopped within the last hour."
     has_instances = any(card.instance and not card.is_measured for card in cards)
-    if family == "NVIDIA" and (has_instances or is_partitioned(device)):
+    lacks_instances = is_partitioned(device) and not any(card.instance for card in cards)
+    if family == "NVIDIA" and (has_instances or lacks_instances):
         return f"MIG instances need the profiling metrics. {tried(family, is_instance=True)}"
-    if is_partitioned(device) and any(card.is_measured for card in cards):
+    if lacks_instances and any(card.is_measured for card in cards):
         return "A chip that is divided among pods may report 0 while they work."
-    return tried(family)
+    is_unnamed = device.shares and cards and all(card.is_measured for card in cards)
+    return f"No series names their pods. {tried(family)}" if is_unnamed else tried(family)

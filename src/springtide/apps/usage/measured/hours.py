@@ -78,7 +78,7 @@ class _Workload(msgspec.Struct, gc=False):
                 self.unknown += part
                 continue
             measured = card.reading.activity
-            if not (measured.is_enough or measured.has_worked_lately):
+            if not (measured.is_unused or measured.has_worked_lately):
                 self.unknown += part
             if holder.name in card.reading.idle_pods:
                 self.peak = self.peak or 0.0

@@ -9,7 +9,7 @@ from springtide.apps.usage.amounts import Amount, total
 from springtide.apps.usage.cards import Card
 from springtide.apps.usage.measured import wording
 from springtide.apps.usage.report import CardState, DoubtItem, DoubtKind, WasteItem, WasteKind
-from springtide.apps.usage.samples.activity import HOUR_S, Activity
+from springtide.apps.usage.samples.activity import HOUR_S, OBSERVED_S_MIN, Activity
 from springtide.state.reporting.text import format_devices
 
 LOW_MEAN: Final = 0.05
@@ -61,13 +61,16 @@ def _unused_on_node(account: NodeAccount) -> Iterator[WasteItem]:
             measured.append(card.reading.activity)
     if not cards:
         return
+    whose = "The series do not say which pod has which card"
+    if any(card.cell.slots > 1 for card in cards):
+        whose = "Its pods may all be on its other cards"
     yield WasteItem(
         kind=WasteKind.UNUSED,
         owner=f"Node/{account.usage.name}",
         cost=account.ownerless.cost(),
         models=tuple(sorted({card.cell.type for card in cards})),
         nodes=(account.usage.name,),
-        problem=f"{wording.no_work(measured)}. Its pods may all be on its other cards.",
+        problem=f"{wording.no_work(measured)}. {whose}.",
         remedy=f"Run `{account.joined.tool}` on the node to see where they are.",
     )
 
@@ -82,7 +85,7 @@ def little_used(accounts: Sequence[NodeAccount]) -> Iterator[DoubtItem]:
                 idle_shares.append(member._replace(activity=own))
             elif _is_low(measured):
                 low.append(member)
-            elif _is_early(measured):
+            elif _is_early(member):
                 early.append(member)
         if low:
             cards = [member.activity for member in low]
@@ -99,7 +102,14 @@ def little_used(accounts: Sequence[NodeAccount]) -> Iterator[DoubtItem]:
             yield _doubt(DoubtKind.TOO_EARLY, workload, early, problem, "")
 
 
-def _is_early(measured: Activity) -> bool:
+def _is_early(member: _Held) -> bool:
+    measured, reading = member.activity, member.card.reading
+    # A shared card is judged since its newest pod's start, which says nothing of an old one.
+    if (
+        reading
+        and max(reading.starts_s.values()) - reading.starts_s[member.holder.name] > OBSERVED_S_MIN
+    ):
+        return False
     is_open = measured.is_measured and not (measured.has_worked or measured.is_enough)
     return is_open and measured.observed_s >= HOUR_S
 

@@ -17,7 +17,8 @@ def no_work(cards: Sequence[Activity]) -> str:
     """Return `No work in the last 7 days`, or when the last of these cards has worked."""
     work = "work" if all(card.has_video for card in cards) else "compute work"
     if any(card.has_worked for card in cards):
-        return f"It last {'worked' if work == 'work' else 'did compute work'} {last_work(cards)}"
+        worked = "worked" if work == "work" else "did compute work"
+        return f"The {_devices(cards)} last {worked} {last_work(cards)}"
     return f"No {work} in {period(cards)}"
 
 
@@ -48,8 +49,8 @@ def unused_remedy(cards: Sequence[Activity], *, has_others: bool) -> str:
     remedy = "Stop it, or let it request no device"
     if has_others:
         remedy = "Request fewer devices, or run fewer pods"
-    if (runs := max(card.runs for card in cards)) > 1:
-        remedy = f"It ran {runs} times, so release its devices between runs"
+    elif (runs := max(card.runs for card in cards)) > 1:
+        remedy = f"There were {runs} runs, so release the {_devices(cards)} between runs"
     if all(card.has_video for card in cards):
         return f"{remedy}."
     return f"{remedy}, unless it works on video, which was not measured."
@@ -97,6 +98,10 @@ def low_use_remedy(
     if used_mib <= _SHARED_MEMORY_MAX * size_mib:
         return f"It has used at most {memory}, so it could share a device."
     return f"It has used {memory}, too much to share a device. {between_runs}".rstrip()
+
+
+def _devices(cards: Sequence[Activity]) -> str:
+    return "devices" if cards[1:] else "device"
 
 
 def _percent(fraction: float) -> str:

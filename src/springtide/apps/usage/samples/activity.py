@@ -27,13 +27,13 @@ class Activity(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     Times count back from now. `held_s` may reach beyond the window, and is 0 if unknown.
     `mean` and `peak` are those of the busiest engine, from 0 to 1. Unknown memory is 0.
-    `quiet_s` of the samples are later than its last work.
+    `recent_s` of the last three days have samples.
     """
 
     held_s: float
     observed_s: float
     first_sample_s: float
-    quiet_s: float
+    recent_s: float
     runs: int
     is_measured: bool
     """Whether its present samples can show that it is idle."""
@@ -65,7 +65,7 @@ class Activity(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     @property
     def is_unused(self) -> bool:
         """Return whether it is observed to have done no work at all, or none for three days."""
-        is_observed = not self.has_worked or self.quiet_s >= COVERED * QUIET_S_MIN
+        is_observed = not self.has_worked or self.recent_s >= COVERED * QUIET_S_MIN
         return self.is_enough and is_observed and not self.has_worked_lately
 
 
@@ -91,12 +91,10 @@ def activity(
     known, worked = np.flatnonzero(~np.isnan(work[:-1])), np.flatnonzero(work > 0)
     observed_s = min(len(known) * window.step_s, max(window.end_s - since_s, 0.0))
     needed_s = min(OBSERVED_S_MIN, COVERED * (window.end_s - window.start_s))
-    recent_s = (
-        np.count_nonzero(known >= len(work) - 1 - QUIET_S_MIN / window.step_s) * window.step_s
-    )
+    is_recent = known >= len(work) - 1 - QUIET_S_MIN / window.step_s
+    recent_s = min(observed_s, int(np.count_nonzero(is_recent)) * window.step_s)
     # Time without samples is no pause.
-    quiet_steps = np.cumsum(work[:-1] == 0)
-    pauses_s = np.diff(quiet_steps[work[:-1] > 0], append=quiet_steps[-1:]) * window.step_s
+    pauses_s = np.diff(np.cumsum(work == 0)[worked]) * window.step_s
     # The latest samples may be invalid.
     is_measured = all(card.is_measured for card in finest_parts(cards)) and not isnan(work[-1])
     whole = [part.start_s >= since_s for part in history.slices]
@@ -115,10 +113,10 @@ def activity(
         held_s=held_s,
         observed_s=observed_s,
         first_sample_s=age_s(int(known[0]) - 1) if len(known) else 0.0,
-        quiet_s=float(pauses_s[-1]) if len(pauses_s) else observed_s,
-        runs=bool(len(worked)) + int(np.count_nonzero(pauses_s[:-1] >= _RUN_GAP_S)),
+        recent_s=recent_s,
+        runs=bool(len(worked)) + int(np.count_nonzero(pauses_s >= _RUN_GAP_S)),
         is_measured=is_measured,
-        is_enough=is_measured and min(observed_s, int(recent_s)) >= needed_s,
+        is_enough=is_measured and recent_s >= needed_s,
         mean=float(work[known].mean()) / 100 if len(known) else 0.0,
         peak=min(float(peak) / 100, 1.0) if len(worked) else 0.0,
         last_work_s=age_s(int(worked[-1])) if len(worked) else None,

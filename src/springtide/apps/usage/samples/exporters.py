@@ -137,7 +137,7 @@ _AMD: Final = Exporter(
     pod_name="metrics-exporter",
     # `gpu_uuid` is optional, and all zeros in some virtual machines. A partition has its own `gpu_id`.
     labels=LabelNames(
-        card=(("hostname", "gpu_id"),),
+        card=(("cluster", "hostname", "gpu_id"), ("hostname", "gpu_id")),
         pod=(("namespace", "pod"),),
         model=("card_model", "gpu_compute_partition_type"),
     ),

@@ -150,7 +150,7 @@ class History:
         return card
 
     def _holder(self, series: Series) -> str:
-        pod, end_s = self._pods.holder(series.pods)
+        pod, end_s = self._pods.holder(series)
         return pod if end_s > self.now_s else ""
 
     def add_steps(self, part: Window, present: Result, work: Result) -> None:

@@ -1,6 +1,5 @@
 """Joins the measured cards of one node with the devices that the cluster reports for it."""
 
-import re
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence, Set
 from typing import Final
@@ -9,7 +8,13 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.usage.devices import DeviceCell
-from springtide.apps.usage.samples.activity import activity, finest_parts, first_named_s, recency
+from springtide.apps.usage.samples.activity import (
+    Activity,
+    activity,
+    finest_parts,
+    first_named_s,
+    recency,
+)
 from springtide.apps.usage.samples.history import History, MeasuredCard
 from springtide.apps.usage.samples.readings import Cards, Reading, free_reading, held_reading
 from springtide.base.timestamps import parse_timestamp
@@ -96,10 +101,8 @@ def join(
 
 def is_partitioned(device: CountedDevice) -> bool:
     """Return whether the cluster shows MIG or vNPUs, under which a card's value may stay 0."""
-    if device.kind.family.startswith("Ascend"):
-        is_shared = len(device.shares) > 1 or 0 < device.used < 1
-        return is_shared or bool(re.search(r"-\d+c\b", device.kind.type))
-    return device.is_partitioned or "mig" in device.kind.type.lower()
+    is_shared = len(device.shares) > 1 or 0 < device.used < 1
+    return device.is_partitioned or (is_shared and device.kind.family.startswith("Ascend"))
 
 
 def _without_blind_zeros(reading: Reading, device: CountedDevice, samples: NodeSamples) -> Reading:
@@ -219,7 +222,7 @@ class _Joiner:
             # The work of a pod that has ended since says nothing about now.
             cards = [c for c in cards if not _names(c) or not _names(c).isdisjoint(self._pods)]
         instances = [each for each in cards if each[0].instance]
-        parts = [index for index in self._open if "mig" in self.devices[index].type.lower()]
+        parts = [index for index in self._open if self._samples.counted[index].is_partitioned]
         if instances and parts:
             self._pair(parts, instances, faulty)
             cards = [each for each in cards if each not in instances]
@@ -233,9 +236,9 @@ class _Joiner:
         Any more goes to the free devices, and only then to the pods that should not be working.
         """
 
-        def claim(index: int) -> tuple[bool, bool, bool]:
-            pods = self._pods_on(index)
-            return not pods - faulty, bool(pods), self.devices[index].state is _UNAVAILABLE
+        def claim(index: int) -> tuple[bool, bool, bool, float]:
+            pods, is_unavailable = self._pods_on(index), self.devices[index].state is _UNAVAILABLE
+            return not pods - faulty, bool(pods), is_unavailable, self._last_start_s(index)
 
         indexes = sorted(indexes, key=claim)
         cards = sorted(cards, key=lambda each: max(map(recency, each)), reverse=True)
@@ -266,8 +269,18 @@ class _Joiner:
             if index not in held or is_all_busy or (is_complete and has_one_answer):
                 self._match(index, each)
             elif is_complete or work.has_worked_lately:
-                self._open.remove(index)
-                self.readings[index] = Reading(cards=each, activity=work, is_certain=False)
+                self._guess(index, each, work)
+
+    def _guess(self, index: int, cards: Cards, work: Activity) -> None:
+        self._open.remove(index)
+        if work.is_unused and self.devices[index].slots == 1:
+            # The quiet card may be that of a new pod, which is about to work.
+            newest = activity(self._samples.history, cards, self._last_start_s(index))
+            work = replace(work, is_enough=newest.is_enough)
+        self.readings[index] = Reading(cards=cards, activity=work, is_certain=False)
+
+    def _last_start_s(self, index: int) -> float:
+        return max((self._start_s(pod, ()) for pod in self._pods_on(index)), default=0.0)
 
     def _owner(self, key: str) -> str:
         return workload_name(self._pods[key]) if key in self._pods else key

@@ -13,10 +13,11 @@ from springtide.state.usage.records import CountedDevice
 
 
 class CardsByNode(msgspec.Struct, frozen=True):
-    """`foreign` cards are on hosts that the input lacks. Cards without a host may be in neither."""
+    """`foreign` cards are on hosts that the input lacks. Nothing says where `unplaced` ones are."""
 
     nodes: Mapping[str, Sequence[MeasuredCard]]
     foreign: Sequence[MeasuredCard]
+    unplaced: Sequence[MeasuredCard]
 
 
 def cards_by_node(
@@ -47,17 +48,21 @@ def cards_by_node(
     by_target = defaultdict[str, set[str]](set)
     for card in unplaced:
         by_target[card.target or card.device] |= {by_pod[pod] for pod in card.pods if pod in by_pod}
-    foreign = []
+    clusters = {card.cluster for cards in placed.values() for card in cards} - {""}
+    foreign, lost = [], []
     for card in unplaced:
         has_host = not all(map(is_exporter, card.hosts))
         # A free card is on the node of the others that its exporter reports.
         names = {by_pod[pod] for pod in card.pods if pod in by_pod} or by_target[card.target]
-        if has_host and (has_known_hosts or is_other_store):
+        is_other_cluster = card.cluster and clusters and card.cluster not in clusters
+        if is_other_cluster or (has_host and (has_known_hosts or is_other_store)):
             # One that has no samples now was on a node that has been removed.
             foreign += [card] if card.is_present else []
         elif len(names) == 1:
             placed[min(names)].append(card)
-    return CardsByNode(placed, foreign)
+        elif card.is_present and not card.pods:
+            lost.append(card)
+    return CardsByNode(placed, foreign, lost)
 
 
 def _host_names(nodes: Sequence[Node], pods: Iterable[Pod]) -> dict[str, str]:

@@ -3,11 +3,12 @@
 The series of a free device often has the labels of the scrape target, which is the exporter's pod.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from math import inf
 from typing import Final
 
 from springtide.apps.usage.samples.exporters import is_exporter
+from springtide.apps.usage.samples.labels import Series
 from springtide.base.timestamps import parse_timestamp
 from springtide.model.device_requests import Certainty, pod_requests_devices
 from springtide.model.pod import Pod
@@ -30,20 +31,22 @@ class KnownPods:
     def __contains__(self, key: str) -> bool:
         return key in self._pods
 
-    def holder(self, keys: Sequence[str]) -> tuple[str, float]:
-        """Return the likeliest holder among some pods, and the time until which it can be one."""
+    def holder(self, series: Series) -> tuple[str, float]:
+        """Return the likeliest holder that a series names, and the time until which it can be one."""
+        keys = series.pods
         if len(keys) > 1:
-            keys = [max(keys, key=lambda key: (self._end_s(key), key in self._pods))]
-        return (keys[0], self._end_s(keys[0])) if keys else ("", inf)
+            keys = (max(keys, key=lambda key: (self._end_s(key, series), key in self._pods)),)
+        return (keys[0], self._end_s(keys[0], series)) if keys else ("", inf)
 
-    def _end_s(self, key: str) -> float:
+    def _end_s(self, key: str, series: Series) -> float:
         if key in self._ends_s:
             return self._ends_s[key]
         if pod := self._pods.get(key):
             return self._ends_s.setdefault(key, _holds_until_s(pod))
         if sibling := self._daemons.get(key[:-_SUFFIX_CHARS]):
-            return self._end_s(sibling.key)
-        return 0.0 if is_exporter(key.partition("/")[2]) else inf
+            return self._end_s(sibling.key, series)
+        name = key.partition("/")[2]
+        return 0.0 if name in series.hosts and is_exporter(name) else inf
 
 
 def _holds_until_s(pod: Pod) -> float:

@@ -140,8 +140,8 @@ class _Reading:
             card.has_video |= bool(source.query)
         if history.has_unknown_devices and not history.cards:
             raise PrometheusError(
-                "The series have no label UUID. Copy the label that identifies a device to it, with "
-                "label_replace in --prometheus-query."
+                "The series have no label UUID, nor another that identifies a device. Build UUID from "
+                "their labels, with label_join in --prometheus-query."
             )
         await self._each_slice(self._read_steps)
         if source.query and history.has_invalid_values:

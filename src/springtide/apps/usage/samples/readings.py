@@ -55,9 +55,9 @@ def held_reading(
 
 def _idle_share(history: History, cards: Cards, pod: str, start_s: float) -> Activity | None:
     """Return a card's activity since a pod's start or last work, if the pod counts as idle."""
-    own, window = cards[0].pods.get(pod) if len(cards) == 1 else None, history.window
-    if own is None:
+    if not (parts := [card.pods[pod] for card in cards if pod in card.pods]):
         return None
+    own, window = np.fmax.reduce(parts), history.window
     if len(worked := np.flatnonzero(own > 0)):
         own, stop_s = own[worked[-1] :], window.start_s + (int(worked[-1]) + 1) * window.step_s
         if stop_s > history.now_s - QUIET_S_MIN:

@@ -66,7 +66,11 @@ class Steps:
 
         # 3. They divide its work.
         total, own = self._max(busy * is_present), own * holds
-        self.has_own_values = (total > 0) & (self._sum(own) >= _EXPLAINED * total)
+        sums = self._sum(own)
+        surplus = sums - _EXPLAINED * total
+        # The pods and the card are not sampled at the same moment, so a single step may fall short.
+        is_explained = (surplus >= 0) | (surplus.sum(axis=1, keepdims=True) >= 0)
+        self.has_own_values = (sums > 0) & is_explained
         used = self._by_own_values(total, own, holds) if own.any() else total[card] * self.held
         self.used = np.where(holds, _keep_above_zero(used), np.nan)
 
@@ -81,7 +85,7 @@ class Steps:
         """Return the row of each point."""
         rows, held, free, ends_s = self.rows, [], [], []
         for series in result.series:
-            pod, end_s = self._pods.holder(series.pods)
+            pod, end_s = self._pods.holder(series)
             row = rows.setdefault((series.device, pod), len(rows))
             held.append(row)
             has_ended = end_s < self._part.end_s
