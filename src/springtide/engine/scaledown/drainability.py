@@ -18,9 +18,8 @@ from springtide.engine.profiles.node_status import unix_s
 from springtide.engine.scaledown.inputs import Manager, ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.results import BlockingReason, Unremovable, UnremovableReason
 from springtide.engine.scaledown.volumes import volume_obstacle
-from springtide.engine.scheduler.framework.requests import SPEC_CACHE_ENTRIES
+from springtide.engine.scheduler.framework.requests import SPEC_CACHE_ENTRIES, resource_names
 from springtide.engine.scheduler.preemption.budgets import EvictionBudgets
-from springtide.model.device_requests import Certainty, pod_requests_devices
 from springtide.model.disruption import DisruptionBudget, ReplacementPolicies, ReplacementPolicy
 from springtide.model.gang import VOLCANO_GENERATED_PREFIX, PodGroup
 from springtide.model.pod import Pod, PodSpec
@@ -291,11 +290,7 @@ class DrainRules:
         yield from self._replacement_reasons(pod)
         # Such a pod is not evicted, but ends with its node. That is too abrupt for a device's work.
         is_cautious = safety != "true" and options.manager is not Manager.KARPENTER
-        if (
-            is_cautious
-            and tolerates_drain(pod.spec)
-            and pod_requests_devices(pod) is not Certainty.NO
-        ):
+        if is_cautious and tolerates_drain(pod.spec) and _has_devices(pod.spec):
             yield BlockingReason.TOLERATES_DRAIN
 
     def _controller_reason(self, pod: Pod, options: ScaleDownOptions) -> BlockingReason | None:
@@ -413,6 +408,11 @@ def _is_group_member(pod: Pod) -> bool:
 def _kept_volumes(pod: Pod) -> list[str]:
     disposable = pod.annotations.get(SAFE_VOLUMES, "").split(",")
     return [name for name in pod.local_volumes if name not in disposable]
+
+
+def _has_devices(spec: PodSpec) -> bool:
+    """Not only accelerators count: a virtual machine or a FUSE mount must not end abruptly either."""
+    return bool(spec.device_claims) or any("/" in name for name in resource_names(spec))
 
 
 @lru_cache(maxsize=SPEC_CACHE_ENTRIES)

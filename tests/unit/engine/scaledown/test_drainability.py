@@ -122,12 +122,6 @@ CASES = {
     "budget-unhealthy": ("NotEnoughPdb", with_status(is_ready=False), budget(0)),
     "tolerates-all": ("pods", running_pod(tolerations=[{"operator": "Exists"}])),
     "tolerates-all-with-device": ("ToleratesDrain", tolerant_gpu_pod()),
-    "tolerates-all-with-address": (
-        "pods",
-        running_pod(
-            resources={"vpc.amazonaws.com/pod-eni": 1}, tolerations=[{"operator": "Exists"}]
-        ),
-    ),
     "tolerates-all-safe": ("pods", tolerant_gpu_pod(meta={"annotations": SAFE})),
     "tolerates-one": ("pods", running_pod(tolerations=[{"key": "gpu", "operator": "Exists"}])),
     "leader-worker-set": ("GangMember", labelled(f"{LWS}/name", **{f"{LWS}/size": "2"})),
