@@ -37,7 +37,7 @@ def _result(found):
         if len(times_s):
             series.append(replace(each, figure=figure))
             points.append(np.array((times_s, values)).T)
-    return Result(series, list(map(len, points[1:])), np.concatenate(points))
+    return Result(series, np.array(list(map(len, points[1:])), np.int64), np.concatenate(points))
 
 
 def _matches(labels, matchers):

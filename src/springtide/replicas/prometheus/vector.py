@@ -3,13 +3,14 @@
 Values stay strings to preserve precision. Timestamps are evaluation times, not sample times.
 """
 
-from typing import Annotated, Final
+from typing import Annotated, Final, Generic, TypeVar
 
 import msgspec
 
 from springtide.replicas.prometheus.errors import MalformedQueryResultError, QueryRejectedError
 from springtide.replicas.wire.prometheus import data_warnings
 
+_T = TypeVar("_T")
 SERIES_MAX: Final = 200_000
 _OK: Final = 200
 _REDIRECTS: Final = range(300, 400)
@@ -30,21 +31,21 @@ class InstantVector(msgspec.Struct, frozen=True, kw_only=True):
     warnings: tuple[str, ...] = ()
 
 
-class _Data(msgspec.Struct, frozen=True, rename="camel"):
+class _Data(msgspec.Struct, Generic[_T], frozen=True, rename="camel"):
     result_type: str
-    result: msgspec.Raw
+    result: _T
 
 
-class _Envelope(msgspec.Struct, frozen=True, rename="camel"):
+class Envelope(msgspec.Struct, Generic[_T], frozen=True, rename="camel"):
     status: str
-    data: _Data | None = None
+    data: _Data[_T] | None = None
     error_type: str = ""
     error: str = ""
     warnings: tuple[str, ...] | None = None
     is_partial: bool = False
 
 
-_ENVELOPE: Final = msgspec.json.Decoder(_Envelope)
+_ENVELOPE: Final = msgspec.json.Decoder(Envelope[msgspec.Raw])
 _ELEMENTS: Final = msgspec.json.Decoder(
     Annotated[list[VectorElement], msgspec.Meta(max_length=SERIES_MAX)]
 )
@@ -53,7 +54,7 @@ _SCALAR: Final = msgspec.json.Decoder(tuple[float, str])
 
 def read_vector(body: bytes, *, status: int = _OK) -> InstantVector:
     """Decode a response; raises QueryRejectedError or MalformedQueryResultError."""
-    result_type, result, warnings = read_data(body, status)
+    result_type, result, warnings = read_data(body, status, _ENVELOPE)
     try:
         elements = _elements(result_type, result)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
@@ -63,10 +64,12 @@ def read_vector(body: bytes, *, status: int = _OK) -> InstantVector:
     return InstantVector(elements=elements, warnings=warnings)
 
 
-def read_data(body: bytes, status: int) -> tuple[str, msgspec.Raw, tuple[str, ...]]:
+def read_data(
+    body: bytes, status: int, decoder: "msgspec.json.Decoder[Envelope[_T]]"
+) -> tuple[str, _T, tuple[str, ...]]:
     """Return the type of a result, the result and the warnings. Raises as `read_vector` does."""
     try:
-        envelope = _ENVELOPE.decode(body)
+        envelope = decoder.decode(body)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise _non_prometheus_error(status) from error
     if envelope.status != "success" or status != _OK:

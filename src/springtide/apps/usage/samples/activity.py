@@ -1,6 +1,8 @@
 """What a card has done since a given time, and whether that is enough to judge it."""
 
+from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
+from functools import reduce
 from math import isnan
 from typing import Final
 
@@ -77,7 +79,7 @@ def activity(
     held_s = max(now_s - since_s, 0.0) if since_s else 0.0
     since_s = max(since_s, window.start_s)
     first = min(int((since_s - window.start_s) // window.step_s), window.steps)
-    work = np.fmax.reduce([card.work[first:] for card in cards]).astype(np.float32)
+    work = reduce(np.fmax, [card.work[first:] for card in cards]).astype(np.float32)
     own = cards[0].pods.get(pod) if len(cards) == 1 else None
     if own is not None and since_s > window.start_s and not isnan(own[first]):
         # The rest of its first step was the previous holder's.
@@ -88,17 +90,17 @@ def activity(
     def age_s(step: int) -> float:
         return max(now_s - (window.start_s + (first + step + 1) * window.step_s), 0.0)
 
-    known, worked = np.flatnonzero(~np.isnan(work[:-1])), np.flatnonzero(work > 0)
+    known, worked = (work[:-1] >= 0).nonzero()[0], (work > 0).nonzero()[0]
     observed_s = min(len(known) * window.step_s, max(window.end_s - since_s, 0.0))
     needed_s = min(OBSERVED_S_MIN, COVERED * (window.end_s - window.start_s))
     is_recent = known >= len(work) - 1 - QUIET_S_MIN / window.step_s
     recent_s = min(observed_s, int(np.count_nonzero(is_recent)) * window.step_s)
     # Time without samples is no pause.
-    pauses_s = np.diff(np.cumsum(work == 0)[worked]) * window.step_s
+    pauses_s = np.diff((work == 0).nonzero()[0].searchsorted(worked)) * window.step_s
     # The latest samples may be invalid.
     is_measured = all(card.is_measured for card in finest_parts(cards)) and not isnan(work[-1])
-    whole = [part.start_s >= since_s for part in history.slices]
-    touched = [part.end_s > since_s for part in history.slices]
+    whole = slice(bisect_left(history.slices, since_s, key=lambda part: part.start_s), None)
+    touched = slice(bisect_right(history.slices, since_s, key=lambda part: part.end_s), None)
     # The peak of a slice that began earlier may be another holder's.
     peak = max(np.fmax.reduce(work, initial=0), *(c.peaks[whole].max(initial=0) for c in cards))
     used_mib = sum(card.memory_used_mib for card in cards)
@@ -117,7 +119,7 @@ def activity(
         runs=bool(len(worked)) + int(np.count_nonzero(pauses_s >= _RUN_GAP_S)),
         is_measured=is_measured,
         is_enough=is_measured and recent_s >= needed_s,
-        mean=float(work[known].mean()) / 100 if len(known) else 0.0,
+        mean=float(work[known].sum()) / len(known) / 100 if len(known) else 0.0,
         peak=min(float(peak) / 100, 1.0) if len(worked) else 0.0,
         last_work_s=age_s(int(worked[-1])) if len(worked) else None,
         last_step_unix_s=window.start_s + (first + int(worked[-1])) * window.step_s

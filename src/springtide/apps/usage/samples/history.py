@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from array import array
 from collections import defaultdict
+from functools import lru_cache
+from itertools import compress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 import msgspec
 import numpy as np
 
 from springtide.apps.usage.samples.exporters import METRICS, Measure, Metric
-from springtide.apps.usage.samples.labels import Series
+from springtide.apps.usage.samples.labels import SERIES_CACHED_MAX, Series
 from springtide.apps.usage.samples.pods import KnownPods
 from springtide.apps.usage.samples.queries import PEAK_METRICS, WORK_MAX, Figure, Window
 from springtide.apps.usage.samples.steps import LEAST, Floats, Steps
@@ -40,20 +43,20 @@ class MeasuredCard:
     A card `is_measured` if it now has a series whose zero means no work.
     """
 
-    def __init__(self, device: str, window: Window, peaks: Floats) -> None:
+    def __init__(self, device: str, peaks: Floats) -> None:
         self.device = device
         self.uuid, _, self.instance = device.rpartition("/")
         self.hosts: set[str] = set()
         self.model = self.cluster = self.index = self.job = self.target = ""
-        self.work: Floats = np.full(window.steps + 1, np.nan, np.float16)
-        self.is_named = np.zeros(window.steps + 1, np.bool_)
+        self.work: Floats = np.array([np.nan])
+        self.is_named = np.array([False])
         self.pods: dict[str, Floats] = {}
         self.is_present = self.is_measured = False
         self.works_now = self.has_video = self.has_own_values = False
         self.memory_used_mib = self.memory_free_mib = self.memory_total_mib = np.nan
         # By slice.
-        self.peaks: Floats = peaks[0]
-        self.memory_peaks_mib: Floats = peaks[1]
+        self.peaks: Floats = peaks[::2]
+        self.memory_peaks_mib: Floats = peaks[1::2]
         self.hours: Floats = np.zeros((len(self.peaks), 2))
 
 
@@ -89,21 +92,23 @@ class History:
         """The devices whose zeros need a proof that their model has not given, with that model."""
         self._proven_models: set[str] = set()
         self._pods = pods
-        no_peaks = np.full((2, len(self.slices)), [[0], [np.nan]], np.float32)
-        self._peaks = defaultdict[str, Floats](no_peaks.copy)
+        self._hours_of = lru_cache(SERIES_CACHED_MAX)(self._find_hours)
+        no_peaks = array("f", [0, np.nan] * len(self.slices))
+        self._peaks: dict[str, array[float]] = defaultdict(lambda: no_peaks[:])
+        """Of each slice, that of work and that of memory."""
 
     def add_peaks(self, part: Window, result: Result) -> None:
         """Add the result of `Queries.peaks`."""
-        index = self.slices.index(part)
+        index = 2 * self.slices.index(part)
         for series, value in result.values():
             if (metric := PEAK_METRICS.get(series.figure)) is None:
                 continue
             self.metrics.add(metric)
             peaks = self._peaks[series.device]
             if metric.measure is Measure.MEMORY_USED:
-                peaks[1, index] = _more_memory(peaks[1, index], value)
+                peaks[index + 1] = _more_memory(peaks[index + 1], value)
             elif 0 < value <= WORK_MAX:
-                peaks[0, index] = max(peaks[0, index], value)
+                peaks[index] = max(peaks[index], value)
                 if METRICS[metric].needs_proof:
                     self._proven_models.add(series.model)
             elif METRICS[metric].needs_proof:
@@ -132,11 +137,28 @@ class History:
                 _set_current(card, series.figure, value)
                 card.is_named[-1] |= bool(self._holder(series))
         self._peaks.clear()
+        self._share_tables()
+
+    def _share_tables(self) -> None:
+        """Make the arrays of the cards rows of tables, so that a slice is written in one call."""
+        pods = [(device, pod) for device, card in self.cards.items() for pod in card.pods]
+        self._numbers = {device: number for number, device in enumerate(self.cards)}
+        self._own_numbers = {key: number for number, key in enumerate(pods)}
+        count, steps = len(self.cards) + 1, self.window.steps + 1
+        self._work = np.full((count, steps), np.nan, np.float16)
+        self._is_named = np.zeros((count, steps), np.bool_)
+        self._card_hours = np.zeros((count, len(self.slices), 2))
+        self._own = np.full((len(pods) + 1, steps), np.nan, np.float16)
+        for number, card in enumerate(self.cards.values()):
+            self._work[number, -1], self._is_named[number, -1] = card.work[-1], card.is_named[-1]
+            card.work, card.is_named = self._work[number], self._is_named[number]
+            card.hours = self._card_hours[number]
+            card.pods = {pod: self._own[self._own_numbers[card.device, pod]] for pod in card.pods}
 
     def _add_card(self, series: Series) -> MeasuredCard:
         device = series.device
         if device not in self.cards:
-            self.cards[device] = MeasuredCard(device, self.window, self._peaks[device])
+            self.cards[device] = MeasuredCard(device, np.array(self._peaks[device]))
         card = self.cards[device]
         if series.figure == Figure.MAIN and device not in self.unproven:
             card.is_measured, card.work[-1] = True, 0
@@ -145,7 +167,7 @@ class History:
         card.job, card.target = card.job or series.job, card.target or series.target
         card.cluster = card.cluster or series.cluster
         if pod := self._holder(series):
-            card.pods[pod] = np.full_like(card.work, np.nan)
+            card.pods[pod] = np.empty(0)
             card.is_named[-1] = True
         return card
 
@@ -160,29 +182,28 @@ class History:
         first = (part.start_s - self.window.start_s) // part.step_s
         span, index = slice(first, first + part.steps), self.slices.index(part)
         self.has_samples[span] = ~np.isnan(steps.card_work).all(axis=0)
-        has_own_values = steps.has_own_values.sum(axis=1).astype(np.bool_).tolist()
-        for device, number in steps.devices.items():
+        self.slice_hours[index] = steps.hours.sum(axis=0)
+        # Cards and pods that are gone are written to a spare row.
+        numbers = np.array([self._numbers.get(device, -1) for device in steps.devices], np.int64)
+        self._work[numbers, span], self._is_named[numbers, span] = steps.card_work, steps.named
+        np.add.at(self._card_hours[:, index], numbers[steps.card], steps.hours)
+        own_numbers = [self._own_numbers.get(key, -1) for key in steps.rows]
+        self._own[own_numbers, span] = steps.used
+        for device in compress(steps.devices, steps.has_own_values.tolist()):
             if card := self.cards.get(device):
-                card.work[span], card.is_named[span] = steps.card_work[number], steps.named[number]
-                card.has_own_values |= has_own_values[number]
-        hours = np.stack((steps.held.sum(axis=1), np.nansum(steps.used, axis=1) / 100), axis=1)
-        hours *= part.step_s / 3600
-        self.slice_hours[index] = hours.sum(axis=0)
-        for ((device, pod), row), (held, used) in zip(
-            steps.rows.items(), hours.tolist(), strict=True
-        ):
-            if not held:
-                continue
-            card, is_kept = self.cards.get(device), pod in self._pods
-            if card:
-                card.hours[index, 0] += held
-                card.hours[index, 1] += used
-                if pod in card.pods:
-                    card.pods[pod][span], is_kept = steps.used[row], True
-            model, label = steps.details[row]
-            namespace = pod.partition("/")[0]
-            payer = Payer(namespace, pod if is_kept else "", label, device if card else "", model)
-            self.hours[payer].add(Hours(held, used))
+                card.has_own_values = True
+        rows = zip(steps.rows.items(), *steps.hours.T.tolist(), strict=True)
+        for (key, row), held, used in rows:
+            if held:
+                hours = self._hours_of(key, steps.labels.get(row, ""), steps.models.get(row, ""))
+                hours.allocated += held
+                hours.used += used
+
+    def _find_hours(self, key: tuple[str, str], label: str, model: str) -> Hours:
+        device, pod = key
+        name = pod if key in self._own_numbers or pod in self._pods else ""
+        device = device if device in self.cards else ""
+        return self.hours[Payer(pod.partition("/")[0], name, label, device, model)]
 
 
 def _set_current(card: MeasuredCard, figure: str, value: float) -> None:
@@ -195,7 +216,7 @@ def _set_current(card: MeasuredCard, figure: str, value: float) -> None:
     elif figure == Figure.MEMORY_TOTAL:
         card.memory_total_mib = _more_memory(card.memory_total_mib, value)
     elif 0 < value <= WORK_MAX:
-        card.work[-1] = np.fmax(card.work[-1], max(value, float(LEAST)))
+        card.work[-1] = np.fmax(card.work[-1], max(value, LEAST))
         card.works_now |= figure == Figure.RECENT
     elif not card.work[-1]:
         card.work[-1] = np.nan

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import chain
+from sys import intern
 from typing import Final
 
 import msgspec
@@ -13,18 +14,20 @@ Labels = Mapping[str, str]
 
 FIGURE: Final = "figure"
 """The label by which a query tells its figures apart."""
+SERIES_CACHED_MAX: Final = 1 << 16
 _HOST: Final = ("Hostname", "hostname", "node", "nodeid", "kubernetes_node")
 _CLUSTER: Final = "cluster"
 _EXPORTED: Final = "exported_"
 """Prometheus adds this to a label that the scrape target has too, unless the job has honorLabels."""
 
 
-class Series(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+class Series(msgspec.Struct, frozen=True, kw_only=True, eq=False, gc=False):
     """What the labels say. `device` is `card/instance` in lower case, or '' if they name none.
 
     One of the `pods` may hold it. `label` is the value of the pod label by which hours are divided.
     `hosts` are names of its node, or of the exporter's pod on it. Only for an exporter that names
     no host are `job` and `target` read, which are Prometheus's own labels.
+    It is hashed by identity, because the decoder returns the same object in every slice.
     """
 
     figure: str = ""
@@ -64,15 +67,19 @@ class LabelReader:
         hosts = _values(labels, _HOST)
         if is_exporter(labels.get("pod", "")):
             hosts.append(labels["pod"])
-        pairs = [(_own(labels, namespace), _own(labels, name)) for namespace, name in row.pod]
+        pods = []
+        for namespace_label, name_label in row.pod:
+            name = _own(labels, name_label)
+            # No pod's name has an underscore, as `not_displayed_for_multi_pod` does.
+            if name and "_" not in name and (namespace := _own(labels, namespace_label)):
+                pods.append(intern(f"{namespace}/{name}"))
         return Series(
             figure=labels.get(FIGURE, ""),
-            device=f"{card.lower()}/{min(_values(labels, row.instance), default='')}",
+            device=intern(f"{card.lower()}/{''.join(_values(labels, row.instance)[:1])}"),
             index=labels.get(row.index, ""),
             model=" ".join(_values(labels, row.model)),
-            # No namespace has an underscore, as `not_displayed_for_multi_pod` does.
-            pods=tuple("/".join(pair) for pair in pairs if all(pair) and "_" not in pair[0]),
-            label=_own(labels, self._label),
+            pods=tuple(pods),
+            label=self._label and _own(labels, self._label),
             hosts=tuple(hosts),
             job="" if row.has_host else labels.get("job", ""),
             target="" if row.has_host else labels.get("instance", ""),

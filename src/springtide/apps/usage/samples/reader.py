@@ -143,6 +143,8 @@ class _Reading:
                 "The series have no label UUID, nor another that identifies a device. Build UUID from "
                 "their labels, with label_join in --prometheus-query."
             )
+        # The series so far do not recur.
+        self._decoder = ResultDecoder(self._queries.labels)
         await self._each_slice(self._read_steps)
         if source.query and history.has_invalid_values:
             raise PrometheusError(
