@@ -27,7 +27,9 @@ WITHOUT_GC = frozenset({
     "claims", "estimate", "filters", "plan_cost", "replay", "schedulable", "yaml_dump",
 })  # fmt: skip
 """Benchmarks of short-lived commands, which disable garbage collection. Servers keep it on."""
-SELF_COMPARING = frozenset({"command", "end_to_end", "live_reports", "plan_scale", "realistic"})
+SELF_COMPARING = frozenset(
+    {"measured_use", "command", "end_to_end", "live_reports", "plan_scale", "realistic"}
+)
 """Benchmarks that run the baseline's executable. For others, the baseline runs its own version."""
 SAME_WORK_S = 0.01
 """A figure that follows another this soon describes the same work, and shares its calibration."""

@@ -49,7 +49,7 @@ def _truth():
             "shared-0",
             "hami",
             [_pod("api", 40), _pod("neighbor", 0, is_crashing=True)],
-            [_pod("quiet", 0)],
+            [_pod("quiet", 50 * (MINUTES < -84 * HOUR))],
         ),
         _node("down-0", "plugin down", [_pod("survivor", 90)]),
         _node("blind-0", "mps", [_pod("one", 60)], [_pod("other", 0)]),

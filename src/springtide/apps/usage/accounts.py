@@ -18,11 +18,9 @@ from springtide.state.checks.pods import has_hidden_request
 from springtide.state.pod_owners import cron_job, workload_name
 from springtide.state.usage.holders import UNUSED_CLAIM, Fault
 from springtide.state.usage.records import CLAIM
-from springtide.state.usage.unrequested import may_use_unrequested_devices
 
 NO_LABEL: Final = "(none)"
 """The row of the pods that lack a label. No value of a label has parentheses."""
-"""A number that is further from the pod's creation is something else, such as a date."""
 
 
 class PodFilter(msgspec.Struct, frozen=True):
@@ -70,6 +68,7 @@ class NodeEvidence(msgspec.Struct, frozen=True, kw_only=True):
     price: float | None
     pods: Sequence[Pod]
     faults: Mapping[str, Fault]
+    suspects: Sequence[Pod]
     lacks_holders: bool
     samples: NodeSamples | None
 
@@ -103,7 +102,7 @@ def node_account(evidence: NodeEvidence, *, selection: PodFilter | None) -> Node
     faults = {name: holder.fault for name, holder in holders.items() if holder.fault}
     joined = join(node.devices, by_key, faults.keys(), evidence.samples)
     uncounted = list(filter(has_hidden_request, evidence.pods))
-    suspects = list(filter(may_use_unrequested_devices, evidence.pods))
+    suspects = evidence.suspects
     hidden = [pod for pod in uncounted if pod.key not in holders]
     doubts = NodeDoubts(
         is_starting=node.is_starting,

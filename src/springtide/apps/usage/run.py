@@ -44,6 +44,7 @@ from springtide.state.registry import PlacementPolicies
 from springtide.state.relevance import Subject
 from springtide.state.reporting.prices import Price, PriceList, explain_unknown, price_sources
 from springtide.state.usage.holders import HolderFaults
+from springtide.state.usage.unrequested import may_use_unrequested_devices
 from springtide.wire.documents import DecodedInput
 
 
@@ -186,6 +187,9 @@ class UsageCounter:
                 price=price.hourly,
                 pods=pods,
                 faults=faults.on(pods),
+                suspects=[
+                    p for p in pods if may_use_unrequested_devices(p, decoded.device_objects)
+                ],
                 lacks_holders=node.name in incomplete,
                 samples=overlay.samples(node) if overlay else None,
             )

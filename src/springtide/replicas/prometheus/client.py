@@ -128,15 +128,16 @@ class PrometheusClient(HttpClientOwner):
         async with self._client.stream(
             "POST", url, data=dict(form), headers=dict(credentials)
         ) as response:
-            body = bytearray()
+            chunks, size = [], 0
             async for chunk in response.aiter_bytes():
-                body += chunk
-                if len(body) > RESPONSE_BYTES_MAX:
+                chunks.append(chunk)
+                size += len(chunk)
+                if size > RESPONSE_BYTES_MAX:
                     raise QueryResultTooLargeError(
                         f"Prometheus returned more than {RESPONSE_BYTES_MAX >> 20} MiB. Narrow "
                         "the query."
                     )
-            return response.status_code, bytes(body)
+            return response.status_code, b"".join(chunks)
 
 
 def prometheus_config(

@@ -1,10 +1,11 @@
 """Decodes the results of instant and range queries into one form."""
 
 import re
+import struct
 import textwrap
 from collections.abc import Sequence
 from functools import cache
-from itertools import chain, compress
+from itertools import compress
 from typing import Final, NamedTuple
 
 import msgspec
@@ -92,7 +93,9 @@ def _points(texts: Sequence[msgspec.Raw]) -> tuple[NDArray[np.int64], NDArray[np
     flat = b"|".join(texts).translate(None, b"[]+").replace(b"|", b"],[")
     lists = _NUMBERS.decode(b"[[%b]]" % flat)
     counts = np.array([len(numbers) // 2 for numbers in lists], np.int64)
-    return counts, np.fromiter(chain.from_iterable(lists), np.float64).reshape(counts.sum(), 2)
+    # This is faster than NumPy's own conversion of a list.
+    packed = b"".join([struct.pack(f"{len(numbers)}d", *numbers) for numbers in lists])
+    return counts, np.frombuffer(packed).reshape(counts.sum(), 2)
 
 
 def _read_data(body: bytes, status: int) -> tuple[list[_Element], Sequence[str]]:

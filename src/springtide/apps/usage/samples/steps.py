@@ -66,7 +66,7 @@ class Steps:
         highest = self._max(busy)
         shows_idle = self._any(is_measured) & ~self._any(is_invalid) & is_proven[:, np.newaxis]
         is_known = (highest > 0) | shows_idle
-        self.card_work = np.where(is_known, _keep_above_zero(highest), np.nan)
+        self.card_work = _to_store(highest, is_known)
         self.named = self._any(is_pod & (is_present | (busy > 0)))
 
         # 2. The pods that hold it at the end of a step pay for the step in equal parts.
@@ -77,7 +77,7 @@ class Steps:
         total = self._max(busy * is_present)
         self.has_own_values: _Flags = np.zeros(len(self.devices), np.bool_)
         used = self._by_own(total, own * holds, holds) if own.any() else total[card] * held
-        self.used = np.where(holds, _keep_above_zero(used), np.nan)
+        self.used = _to_store(used, holds)
         self.hours = np.stack((held.sum(axis=1), used.sum(axis=1) / 100), axis=1)
         self.hours *= part.step_s / 3600
 
@@ -145,6 +145,9 @@ class Steps:
         return by_card
 
 
-def _keep_above_zero(work: Floats) -> Floats:
-    """Keep the least work from being rounded to none when it is stored."""
-    return work.clip((work > 0) * LEAST)
+def _to_store(work: Floats, is_known: _Flags) -> Floats:
+    """Return the work, or NaN. The least work must not be rounded to none when it is stored."""
+    stored = work.astype(np.float32)
+    stored[(work > 0) & (stored < LEAST)] = LEAST
+    stored[~is_known] = np.nan
+    return stored
