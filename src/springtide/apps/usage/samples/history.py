@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from array import array
 from collections import defaultdict
+from collections.abc import Callable, Mapping
 from functools import lru_cache
 from itertools import compress
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -91,8 +92,8 @@ class History:
         self.unproven: dict[str, str] = {}
         """The devices whose zeros need a proof that their model has not given, with that model."""
         self._proven_models: set[str] = set()
-        self._pods = pods
-        self._hours_of = lru_cache(SERIES_CACHED_MAX)(self._find_hours)
+        self._holder_of = lru_cache(SERIES_CACHED_MAX)(pods.holder)
+        self._hours_of = _hours_of(self.hours, self.cards, pods)
         no_peaks = array("f", [0, np.nan] * len(self.slices))
         self._peaks: dict[str, array[float]] = defaultdict(lambda: no_peaks[:])
         """Of each slice, that of work and that of memory."""
@@ -172,12 +173,12 @@ class History:
         return card
 
     def _holder(self, series: Series) -> str:
-        pod, end_s = self._pods.holder(series)
+        pod, end_s = self._holder_of(series)
         return pod if end_s > self.now_s else ""
 
     def add_steps(self, part: Window, present: Result, work: Result) -> None:
         """Add the results of `Queries.present` and `Queries.work`."""
-        steps = Steps(part, present, work, self._pods, self.unproven)
+        steps = Steps(part, present, work, self._holder_of, self.unproven)
         self.has_invalid_values |= steps.has_invalid_values
         first = (part.start_s - self.window.start_s) // part.step_s
         span, index = slice(first, first + part.steps), self.slices.index(part)
@@ -199,11 +200,20 @@ class History:
                 hours.allocated += held
                 hours.used += used
 
-    def _find_hours(self, key: tuple[str, str], label: str, model: str) -> Hours:
+
+def _hours_of(
+    hours: Mapping[Payer, Hours], cards: Mapping[str, MeasuredCard], pods: KnownPods
+) -> Callable[[tuple[str, str], str, str], Hours]:
+    """Return a cached lookup. As a method, its cycle would keep an old history in memory."""
+
+    @lru_cache(SERIES_CACHED_MAX)
+    def find(key: tuple[str, str], label: str, model: str) -> Hours:
         device, pod = key
-        name = pod if key in self._own_numbers or pod in self._pods else ""
-        device = device if device in self.cards else ""
-        return self.hours[Payer(pod.partition("/")[0], name, label, device, model)]
+        card = cards.get(device)
+        name = pod if pod in pods or (card and pod in card.pods) else ""
+        return hours[Payer(pod.partition("/")[0], name, label, device if card else "", model)]
+
+    return find
 
 
 def _set_current(card: MeasuredCard, figure: str, value: float) -> None:

@@ -4,12 +4,11 @@ The series of a free device often has the labels of the scrape target, which is 
 """
 
 from collections.abc import Iterable
-from functools import lru_cache
 from math import inf
 from typing import Final
 
 from springtide.apps.usage.samples.exporters import is_exporter
-from springtide.apps.usage.samples.labels import SERIES_CACHED_MAX, Series
+from springtide.apps.usage.samples.labels import Series
 from springtide.base.timestamps import parse_timestamp
 from springtide.model.device_requests import Certainty, pod_requests_devices
 from springtide.model.pod import Pod
@@ -28,12 +27,11 @@ class KnownPods:
             key[:-_SUFFIX_CHARS]: pod for key, pod in self._pods.items() if pod.is_daemon
         }
         self._ends_s: dict[str, float] = {}
-        self.holder = lru_cache(SERIES_CACHED_MAX)(self._holder)
 
     def __contains__(self, key: str) -> bool:
         return key in self._pods
 
-    def _holder(self, series: Series) -> tuple[str, float]:
+    def holder(self, series: Series) -> tuple[str, float]:
         """Return the likeliest holder that a series names, and the time until which it can be one."""
         keys = series.pods
         if len(keys) > 1:

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Callable, Container
 from typing import TYPE_CHECKING, Final, TypeVar
 
 import numpy as np
 from numpy.typing import NDArray
 
-from springtide.apps.usage.samples.pods import KnownPods
+from springtide.apps.usage.samples.labels import Series
 from springtide.apps.usage.samples.queries import WORK_MAX, Window
 
 if TYPE_CHECKING:
@@ -32,9 +32,14 @@ class Steps:
     """
 
     def __init__(
-        self, part: Window, present: Result, work: Result, pods: KnownPods, unproven: Container[str]
+        self,
+        part: Window,
+        present: Result,
+        work: Result,
+        holder: Callable[[Series], tuple[str, float]],
+        unproven: Container[str],
     ) -> None:
-        self._part, self._pods = part, pods
+        self._part, self._holder = part, holder
         self.rows: dict[tuple[str, str], int] = {}
         self.models: dict[int, str] = {}
         self.labels: dict[int, str] = {}
@@ -48,18 +53,12 @@ class Steps:
         self._cells = (card[self._further, np.newaxis] * part.steps + np.arange(part.steps)).ravel()
         is_pod = np.array([all(key) for key in self.rows], np.bool_)[:, np.newaxis]
         is_proven = np.array([bool(d) and d not in unproven for d in self.devices], np.bool_)
-        shape, values = (len(card), 2, part.steps + 1), work.points[:, 1]
-        exists, is_invalid = np.zeros((2, *shape), np.bool_)
-        exists.ravel()[present_cells] = True
-        is_measured, is_present = exists[:, 0, 1:], exists[:, 0, 1:] | exists[:, 1, 1:]
-        is_valid, tables = (values >= 0) & (values <= WORK_MAX), np.zeros(shape)
-        is_invalid.ravel()[work_cells[~is_valid]] = True
-        np.maximum.at(tables.ravel(), work_cells, np.where(is_valid, np.minimum(values, 100), 0))
-        own = tables[:, 1, 1:]
-        busy, is_invalid = (
-            np.maximum(tables[:, 0, 1:], own),
-            is_invalid[:, 0, 1:] | is_invalid[:, 1, 1:],
-        )
+        values = work.points[:, 1]
+        is_valid = (values >= 0) & (values <= WORK_MAX)
+        is_measured, is_named = self._flags(present_cells)
+        is_invalid = np.logical_or(*self._flags(work_cells[~is_valid]))
+        engines, own = self._highest(work_cells, np.where(is_valid, np.minimum(values, 100), 0))
+        is_present, busy = is_measured | is_named, np.maximum(engines, own)
         self.has_invalid_values = bool(((values < 0) | (values > _FULL)).any())
 
         # 1. A card has worked if any series shows it, also one that ended within the step.
@@ -94,7 +93,7 @@ class Steps:
 
     def _rows_of(self, result: Result) -> NDArray[np.int64]:
         """Return the row of each point."""
-        rows, holders = self.rows, list(map(self._pods.holder, result.series))
+        rows, holders = self.rows, list(map(self._holder, result.series))
         keys = [(each.device, pod) for each, (pod, _) in zip(result.series, holders, strict=True)]
         held = [rows.setdefault(key, len(rows)) for key in keys]
         for row, series in zip(held, result.series, strict=True):
@@ -124,6 +123,18 @@ class Steps:
         return (2 * self._rows_of(result) + is_other.repeat(result.counts)) * (
             part.steps + 1
         ) + steps
+
+    def _flags(self, cells: NDArray[np.int64]) -> tuple[_Flags, _Flags]:
+        """Return which rows and steps have a point, of the main figure and of the other."""
+        table = np.zeros((len(self.rows), 2, self._part.steps + 1), np.bool_)
+        table.ravel()[cells] = True
+        return table[:, 0, 1:], table[:, 1, 1:]
+
+    def _highest(self, cells: NDArray[np.int64], values: Floats) -> tuple[Floats, Floats]:
+        """Like `_flags`, with the highest values."""
+        table = np.zeros((len(self.rows), 2, self._part.steps + 1))
+        np.maximum.at(table.ravel(), cells, values)
+        return table[:, 0, 1:], table[:, 1, 1:]
 
     def _parts(self, weights: _Flags | Floats) -> Floats:
         sums = self._sum(weights)[self.card]
