@@ -320,6 +320,16 @@ def test_pod_that_fits_no_new_node_excuses_one_trial(script, scale_ups):
     assert script.finish() == [GROWTH] * (scale_ups - 1)
 
 
+@pytest.mark.parametrize(("bought_s", "is_reported"), [(11, False), (13, True)])
+def test_deleted_pod_excuses_a_trial_for_one_loop(script, bought_s, is_reported):
+    script.change("a", "metadata", "labels", **{RESERVED: "true"})
+    script.create("picky-1", 8, selector={RESERVED: "true"})
+    script.delete("picky-1")
+    script.history[-1] = script.history[-1]._replace(time_s=10)
+    script.history.append(scale_up("gpu-a", bought_s, 0))
+    assert script.finish() == [GROWTH] * is_reported
+
+
 @pytest.mark.parametrize("is_early", [False, True])
 def test_replacement_that_is_drained_before_its_time_is_reported(script, is_early):
     node = deepcopy(script.objects["a"])

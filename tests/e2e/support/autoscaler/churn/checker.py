@@ -100,21 +100,25 @@ def _unprompted_growth(history: History) -> Iterator[str]:
     scale_ups = [event for event in history if event.is_a("ScaleUp")]
     wanted_s, tried_s = dict.fromkeys(TEMPLATES, -inf), {}
     wanted, fitted = set(), set()
+    pending, pending_s = set(), {}
     for event, cluster in replay(history):
         if event.is_a("Pod", "ADDED"):
             nodes = (node for node in cluster.nodes.values() if cluster.fits(event.object, node))
             fitted.update((_group(node), _owner(event.object)) for node in nodes)
         # The groups that were wanted before this event have been so until now.
         wanted_s |= dict.fromkeys(wanted, event.time_s)
+        pending_s |= dict.fromkeys(pending, event.time_s)
         is_near = any(0 <= other.time_s - event.time_s <= LOOP_S for other in scale_ups)
         wanted = _wanted_groups(cluster) if is_near else set()
+        pending = {_owner(pod) for pod in cluster.pods.values() if not node_of(pod)}
         group = name_of(event.object)
         if not event.is_a("ScaleUp") or group in wanted:
             continue
         if event.time_s - wanted_s[group] <= LOOP_S:
             continue
-        pending = (pod for pod in cluster.pods.values() if not node_of(pod))
-        trials = {(group, _owner(pod)) for pod in pending} & fitted
+        # A loop that has begun may buy for a pod that is deleted meanwhile.
+        owners = (owner for owner, at_s in pending_s.items() if event.time_s - at_s <= LOOP_S)
+        trials = {(group, owner) for owner in owners} & fitted
         due = [key for key in trials if event.time_s >= tried_s.get(key, -inf) + RETRY_S]
         if not due:
             yield f"group {group} grew at {event.time_s:.0f} without a pending pod, request or buffer"
