@@ -41,7 +41,7 @@ text { fill: #1f2328 } path { stroke: #59636e } .note { fill: #59636e }
 class State(StrEnum):
     STARTING = "starting"
     IDLE = "idle"
-    HELD = "held for training"
+    HELD = "reserved for training"
     TRAINING = "training"
     INFERENCE = "inference"
     DRAINING = "draining"

@@ -77,7 +77,7 @@ groups:
       severity: critical
     annotations:
       summary: None of the {{ $value }} pods of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} exports a desired replica count.
-      description: The HPA holds its current count. Check that the pods are scraped, that hpa_expect_replicas is exported under this name, and that a status exists.
+      description: The HPA keeps its current count. Check that the pods are scraped, that hpa_expect_replicas is exported under this name, and that a status exists.
   - alert: SpringtideReplicasIndexMissing
     expr: count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (up{hpa_target_name!=""})) > on (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (hpa_stateful_index)) or count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (up{hpa_target_name!=""})) * 0)
     for: 5m
@@ -101,4 +101,4 @@ groups:
       severity: warning
     annotations:
       summary: '{{ $value | humanizePercentage }} of the requests for {{ $labels.metric }} fail.'
-      description: HPAs hold their current count. Check springtide_adapter_answers_total for the reasons, and springtide_adapter_queries_total for Prometheus errors.
+      description: HPAs keep their current count. Check springtide_adapter_answers_total for the reasons, and springtide_adapter_queries_total for Prometheus errors.

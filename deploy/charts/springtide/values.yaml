@@ -110,7 +110,7 @@ autoscaler:
   # and {capacity-buffer-controller-enabled: true} those to serve CapacityBuffers.
   flags: {}
   # YAML documents with NodeGroups, DeviceProfiles or priorities: --set-file autoscaler.groups=groups.yaml
-  # karpenter and placeholder discover their groups. For empty pools, placeholder takes what az, gcloud or aws prints.
+  # karpenter and placeholder discover their groups. For empty groups, placeholder takes what az, gcloud or aws prints.
   groups: ""
   resources:
     requests: {cpu: 100m, memory: 256Mi}

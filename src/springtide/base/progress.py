@@ -7,7 +7,7 @@ class ProgressReporter(Protocol):
     """Receives frequent progress updates; implementations must be cheap and not block."""
 
     def begin(self, phase: str) -> None:
-        """Report the start of a phase, such as `Planning: step 3`."""
+        """Report the start of a phase, such as `Planning: iteration 3`."""
         ...
 
     def placed(self, done: int, total: int) -> None:

@@ -523,13 +523,13 @@ group_by_label_option: Final = click.option(
     "--group-by-label",
     default="",
     metavar="LABEL",
-    help="Discover node groups by this node label, ahead of the well-known pool labels.",
+    help="Discover node groups by this node label, ahead of the well-known labels.",
 )
 groups_option: Final = click.option(
     "--groups",
     multiple=True,
     type=click.Path(),
-    help="A NodeGroups file or pool definitions. May be repeated.",
+    help="A NodeGroups file, or a cloud's definitions of node groups. May be repeated.",
 )
 
 

@@ -361,7 +361,7 @@ class Evaluation:
             decoded, state, released, fitting=fitting, with_certain=with_certain, overdue=overdue
         )
         yield from queued_problems(decoded, state, filter(state.holds, pods))
-        # Where a scale-up has failed, it does not matter which other pools there are.
+        # Where a scale-up has failed, it does not matter which other groups there are.
         events = self.steps.events
         unplaced = [pod for pod in unplaced if not events.latest(pod, FAILED_SCALE_UP)]
         yield from pool_problems(decoded, state.snapshot, unplaced=unplaced, scaled_up=scaled_up)

@@ -1,7 +1,7 @@
-"""Splits an input whose new pods do not all run together: a release's hooks, and the steps of a job.
+"""Splits an input whose new pods do not all run together: a release's hooks, and the phases of a job.
 
 Each stage is an input of its own, with the manifests and pods that exist at one time. Jobs that are
-applied together take their steps together.
+applied together go through their phases together.
 """
 
 from collections import Counter
@@ -18,21 +18,21 @@ from springtide.state.scope import Scope
 from springtide.state.trial import Evaluate, EvaluatedT, Trial
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.admission_input import CREATED_LATE, object_of, submitted_labels
-from springtide.wire.k8s.controllers.desired import Step
+from springtide.wire.k8s.controllers.desired import JobPhase
 from springtide.wire.k8s.helm_hooks import ARGO_PHASES, POST_SYNC, PRE_SYNC, SYNC
 
 _RELEASE: Final = "app.kubernetes.io/instance"
 
 
-class _Stage(NamedTuple):
-    """The labels of the `absent` manifests, and the keys of the pods of other steps.
+class _InputStage(NamedTuple):
+    """The labels of the `absent` manifests, and the keys of the pods of other phases.
 
     The workloads that are `late` follow the others, once those are rolled out. With `keeps_old`,
     no rollout has freed any room.
     """
 
     absent: frozenset[str]
-    other_steps: frozenset[str] = frozenset()
+    other_phases: frozenset[str] = frozenset()
     notes: tuple[str, ...] = ()
     late: frozenset[str] = frozenset()
     keeps_old: bool = False
@@ -48,7 +48,7 @@ def at_hardest_stage(
 ) -> EvaluatedT:
     """Return an evaluation in which room for all pods is enough for each stage."""
     trials = {key: Trial(evaluate(_at(given, key))) for key in _stages(given, scope, evaluate)}
-    hardest: dict[_Stage, DecodedInput] = {}
+    hardest: dict[_InputStage, DecodedInput] = {}
     problems: list[InputProblem] = []
     for stage, trial in trials.items():
         own = trial.evaluation.decoded
@@ -62,10 +62,10 @@ def at_hardest_stage(
             hardest[stage] = own
     evaluation = trials[next(iter(hardest or trials))].evaluation
     if len(hardest) > 1:
-        absent, other_steps, _, _, keeps_old = zip(*hardest, strict=True)
-        note = "Steps or hooks that lack different room are planned as if they ran together."
-        common = frozenset.intersection(*absent), frozenset.intersection(*other_steps)
-        evaluation = evaluate(_at(given, _Stage(*common, (note,), keeps_old=any(keeps_old))))
+        absent, other_phases, _, _, keeps_old = zip(*hardest, strict=True)
+        note = "Phases or hooks that lack different room are planned as if they ran together."
+        common = frozenset.intersection(*absent), frozenset.intersection(*other_phases)
+        evaluation = evaluate(_at(given, _InputStage(*common, (note,), keeps_old=any(keeps_old))))
     evaluation.problems = tuple(dict.fromkeys((*evaluation.problems, *problems)))
     return evaluation
 
@@ -95,7 +95,9 @@ def _is_within(spec: PodSpec, other: PodSpec) -> bool:
     return is_smaller and replace(spec, containers=()) == replace(other, containers=())
 
 
-def _stages(given: DecodedInput, scope: Scope, evaluate: Evaluate[EvaluatedT]) -> Iterator[_Stage]:
+def _stages(
+    given: DecodedInput, scope: Scope, evaluate: Evaluate[EvaluatedT]
+) -> Iterator[_InputStage]:
     items = {item.label: item for item in given.admission.submitted}
     new = {key.label for key, entry in given.workloads.items() if entry.is_manifest}
     actions = _actions(given, {key for key, item in items.items() if not item.hook})
@@ -113,29 +115,33 @@ def _stages(given: DecodedInput, scope: Scope, evaluate: Evaluate[EvaluatedT]) -
     of_argo = frozenset(key for key in unused if items[key].hook & ARGO_PHASES)
     notes = _note(f"`helm {actions[-1]}` does not create these hooks", unused - of_argo)
     notes += _note("A successful sync by Argo CD does not create these", of_argo)
-    steps = {key: own for key, own in given.steps.items() if scope.is_named(key) or key in new}
-    asked = jobs.union(steps)
-    whole = evaluate(_at(given, _Stage(unused, keeps_old=True))) if steps or ending else None
+    phases = {key: own for key, own in given.phases.items() if scope.is_named(key) or key in new}
+    asked = jobs.union(phases)
+    whole = evaluate(_at(given, _InputStage(unused, keeps_old=True))) if phases or ending else None
     pods = [pod for pod in whole.decoded.manifests if object_of(pod) in asked] if whole else []
     if whole and any(map(whole.state.holds, pods)):
-        # Kueue admits a job with the quota for all its steps, which another job may then lack.
-        steps = {k: v for k, v in steps.items() if v[0].pods.isdisjoint(whole.state.admissions)}
+        # Kueue admits a job with the quota for all its phases, which another job may then lack.
+        phases = {k: v for k, v in phases.items() if v[0].pods.isdisjoint(whole.state.admissions)}
     elif not whole or whole.relevance.is_sure_to_fit(pods):
-        yield _Stage(unused, notes=notes)  # With room for all at once, the order does not matter.
+        yield _InputStage(
+            unused, notes=notes
+        )  # With room for all at once, the order does not matter.
         return
     # Argo CD creates the hooks of a wave together, but one that lacks room gets that of another.
     of_argo = frozenset(key for key in awaited if items[key].hook & ARGO_PHASES)
     notes += _note("These hooks run one at a time, and then free their room", awaited - of_argo)
     notes += _note("These hooks free their room, so each was checked on its own", of_argo)
-    release = _Stage(unused | awaited, notes=notes)
-    first, *later = _with_steps(release, steps)
+    release = _InputStage(unused | awaited, notes=notes)
+    first, *later = _with_phases(release, phases)
     if not awaited or jobs - release.absent:
         yield from (first, *later)
     for label in sorted(ending):
         if before & hooks[label].hook:
-            yield _Stage(unused | jobs - {label}, notes=notes, keeps_old=True)
+            yield _InputStage(unused | jobs - {label}, notes=notes, keeps_old=True)
         if after & hooks[label].hook:
-            yield _Stage((unused | ending) - {label}, first.other_steps, notes, frozenset({label}))
+            yield _InputStage(
+                (unused | ending) - {label}, first.other_phases, notes, frozenset({label})
+            )
 
 
 def _note(text: str, labels: frozenset[str]) -> tuple[str, ...]:
@@ -155,30 +161,32 @@ def _actions(given: DecodedInput, labels: set[str]) -> tuple[str, ...]:
     return ("install", "upgrade") if is_stored else ("install",)
 
 
-def _with_steps(release: _Stage, steps: Mapping[str, Sequence[Step]]) -> Iterator[_Stage]:
-    keys = frozenset(key for own in steps.values() for step in own for key in step.pods)
-    for index in range(max(map(len, steps.values()), default=1)):
-        current = {label: own[min(index, len(own) - 1)] for label, own in steps.items()}
-        notes = (_describe(label, step) for label, step in current.items())
-        others = keys.difference(*(step.pods for step in current.values()))
-        yield _Stage(
-            release.absent, others, (*release.notes, *notes), frozenset(steps if index else ())
+def _with_phases(
+    release: _InputStage, phases: Mapping[str, Sequence[JobPhase]]
+) -> Iterator[_InputStage]:
+    keys = frozenset(key for own in phases.values() for phase in own for key in phase.pods)
+    for index in range(max(map(len, phases.values()), default=1)):
+        current = {label: own[min(index, len(own) - 1)] for label, own in phases.items()}
+        notes = (_describe(label, phase) for label, phase in current.items())
+        others = keys.difference(*(phase.pods for phase in current.values()))
+        yield _InputStage(
+            release.absent, others, (*release.notes, *notes), frozenset(phases if index else ())
         )
 
 
-def _describe(label: str, step: Step) -> str:
-    after = f", which starts after {join_truncated([*step.completed])}" * bool(step.completed)
-    return f"{label} was checked step by step. This answer is for {join_truncated([*step.roles])}{after}."
+def _describe(label: str, phase: JobPhase) -> str:
+    after = f", which starts after {join_truncated([*phase.completed])}" * bool(phase.completed)
+    return f"{label} was checked phase by phase. This answer is for {join_truncated([*phase.roles])}{after}."
 
 
-def _at(given: DecodedInput, stage: _Stage) -> DecodedInput:
+def _at(given: DecodedInput, stage: _InputStage) -> DecodedInput:
     absent, admission = stage.absent, given.admission
     manifests = (
         replace(pod, annotations={**pod.annotations, CREATED_LATE: ""})
         if stage.late & labels
         else pod
         for pod in given.manifests
-        if not absent & (labels := {*submitted_labels(pod)}) and pod.key not in stage.other_steps
+        if not absent & (labels := {*submitted_labels(pod)}) and pod.key not in stage.other_phases
     )
     rollouts = [item for item in given.rollouts if item.label not in absent]
     if stage.late or stage.keeps_old:
@@ -195,7 +203,7 @@ def _at(given: DecodedInput, stage: _Stage) -> DecodedInput:
         given,
         manifests=tuple(manifests),
         rollouts=tuple(rollouts),
-        steps={},
+        phases={},
         admission=admission,
         problems=tuple(item for item in given.problems if item.object not in absent),
         notes=(*given.notes, *stage.notes),

@@ -93,7 +93,7 @@ def _rolled_out(decoded: DecodedInput) -> DecodedInput:
     deleted = [pod for item in decoded.rollouts for pod in item.deleted]
     labels = {key: item.label for item in decoded.rollouts for key in item.new}
     assumption = Assumption(
-        "These rollouts are planned at the step that needs the most room", labels
+        "These rollouts are planned at the point that needs the most room", labels
     )
     return _with_note(without_pods(decoded, deleted), assumption)
 
@@ -108,7 +108,7 @@ def _denied_surges(decoded: DecodedInput) -> Iterator[InputProblem]:
         after = without_pods(decoded, item.deleted)
         if not denied_by_quota(after.quotas, after.pods, new):
             message = (
-                "its surge exceeds a ResourceQuota, so each step may wait minutes for a retry. "
+                "its surge exceeds a ResourceQuota, so each new pod may wait minutes for a retry. "
                 "Set maxSurge to 0, or raise the quota."
             )
             yield InputProblem(source="", object=item.label, message=message, is_blocking=True)

@@ -64,7 +64,7 @@ from springtide.wire.validation import without_nulls
 
 if TYPE_CHECKING:
     from springtide.model.kueue import HeldJob, KueueConfig, KueueObjects
-    from springtide.wire.k8s.controllers.desired import Step
+    from springtide.wire.k8s.controllers.desired import JobPhase
     from springtide.wire.k8s.controllers.rollouts import Rollout
 
 DEVICE_CONFIG: Final = "device configuration"
@@ -144,8 +144,8 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     """The booking that each of these pods really selects, by key. No node with it has room."""
     rollouts: "tuple[Rollout, ...]" = ()
     """The updates that replace pods. Both the old and the new ones are in this input."""
-    steps: "Mapping[str, tuple[Step, ...]]" = {}
-    """The steps of the workloads whose new pods do not all run together, by label."""
+    phases: "Mapping[str, tuple[JobPhase, ...]]" = {}
+    """The phases of the workloads whose new pods do not all run together, by label."""
     unknown_appliers: tuple[str, ...] = ()
     """The labels of the updates whose result depends on who applies them."""
     other_readings: "tuple[DecodedInput, ...]" = ()
@@ -169,7 +169,7 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def has_stages(self) -> bool:
         """Return whether some manifests or new pods may exist only before or after others."""
-        return bool(self.steps) or any(item.hook for item in self.admission.submitted)
+        return bool(self.phases) or any(item.hook for item in self.admission.submitted)
 
     @property
     def capacity_objects(self) -> tuple[ProvisioningRequest | CapacityBuffer, ...]:
@@ -356,7 +356,7 @@ class InputDecoder:
                 rejections=objects.rejections | self._manifests.rejections(),
             ),
             rollouts=tuple(objects.rollouts),
-            steps=objects.steps,
+            phases=objects.phases,
             empty_files=tuple(self.reader.empty),
             daemon_sets=tuple(objects.daemon_sets.values()),
             workloads=objects.workloads,

@@ -232,6 +232,6 @@ def _doubt(actions: set[str], plugins: Iterable[_Plugin]) -> str:
 
 def not_evaluated(rule: str) -> str:
     return (
-        f"Volcano's {rule} may hold it back, and is not evaluated. "
+        f"Volcano's {rule} may delay it, and is not evaluated. "
         "Check the status of its PodGroup after submitting it."
     )

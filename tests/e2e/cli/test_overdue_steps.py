@@ -45,5 +45,5 @@ def test_a_missing_scheduler_and_operator_are_named_once_they_are_overdue(
     assert (job_code, pod_code, ask("why")[0], plan_code) == (1, 1, 1, 0)
     assert by_job["jobs"][0]["overdue"]["actor"] == "the PyTorchJob operator"
     assert by_pod["pods"][0]["overdue"]["actor"] == 'the scheduler "default-scheduler"'
-    assert sum("is held up" in note for note in plan["input"]["notes"]) == 2
+    assert sum("is stuck" in note for note in plan["input"]["notes"]) == 2
     assert not any("Events were not read" in note for note in by_job["input"]["notes"])

@@ -192,11 +192,11 @@ def test_healthy_cluster_has_no_other_state_and_no_doubts(page, tmp_path):
     open_view(page, (tmp_path / "report.html").as_uri())
 
     expect(page.locator(".tiles dt")).to_have_text(["Wasted", "Running"])
-    expect(region(page, "Waste")).to_have_text("WasteRunning pods hold all 8 devices.")
+    expect(region(page, "Waste")).to_have_text("WasteRunning pods have all 8 devices.")
     expect(region(page, "Not waste")).to_have_count(0)
     stat(page, "Running").get_by_role("link").click()
     expect(page.locator(".legend span")).to_have_text(["Running"])
-    expect(page.locator(".state")).to_have_text("Running. A running pod holds it.")
+    expect(page.locator(".state")).to_have_text("Running. A running pod has it.")
     expect(page.locator(".fault")).to_have_count(0)
     page.get_by_role("link", name="Capacity").click()
     expect(region(page, "Scale-down")).not_to_contain_text("Prometheus")

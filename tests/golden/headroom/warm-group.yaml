@@ -1,6 +1,6 @@
 apiVersion: springtide.io/v1alpha1
 kind: Headroom
-summary: 5 of 28 devices on 6 nodes in 4 pools are unused, 83% of device memory is in use.
+summary: 5 of 28 devices on 6 nodes in 4 groups are unused, 83% of device memory is in use.
 poolsBy: group
 asks:
 - name: team-a/web

@@ -211,7 +211,7 @@ spec:
         severity: critical
       annotations:
         summary: None of the {{ $value }} pods of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} exports a desired replica count.
-        description: The HPA holds its current count. Check that the pods are scraped, that hpa_expect_replicas is exported under this name, and that a status exists.
+        description: The HPA keeps its current count. Check that the pods are scraped, that hpa_expect_replicas is exported under this name, and that a status exists.
     - alert: SpringtideReplicasIndexMissing
       expr: count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (up{k8s_namespace_name="game",hpa_target_name="chat"})) > on (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (hpa_stateful_index{k8s_namespace_name="game",hpa_target_name="chat"})) or count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (up{k8s_namespace_name="game",hpa_target_name="chat"})) * 0)
       for: 5m
@@ -235,7 +235,7 @@ spec:
         severity: warning
       annotations:
         summary: '{{ $value | humanizePercentage }} of the requests for {{ $labels.metric }} fail.'
-        description: HPAs hold their current count. Check springtide_adapter_answers_total for the reasons, and springtide_adapter_queries_total for Prometheus errors.
+        description: HPAs keep their current count. Check springtide_adapter_answers_total for the reasons, and springtide_adapter_queries_total for Prometheus errors.
 ---
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler

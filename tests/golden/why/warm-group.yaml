@@ -9,7 +9,7 @@ pods:
   fits: false
   node: ''
   answer: 'It needs a new node: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested.'
-  chain: 'It needs a new node: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested; devices held by team-c/pretrain-0, team-c/pretrain-1. On 2 nodes: no NVIDIA device is registered; if the node has any, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 72 GiB requested; devices held by team-d/finetune-0. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then it fits on a new node of a100-80g.'
+  chain: 'It needs a new node: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested; devices used by team-c/pretrain-0, team-c/pretrain-1. On 2 nodes: no NVIDIA device is registered; if the node has any, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 72 GiB requested; devices used by team-d/finetune-0. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then it fits on a new node of a100-80g.'
   message: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory. preemption: 0/6 nodes are available: 6 No preemption victims found for incoming pod.'
   lastMessage: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory.'
   verdicts:
@@ -19,7 +19,7 @@ pods:
     fits: false
     rule: NVIDIA
     reason: 8/8 CardInsufficientMemory
-    sentence: 'all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested; devices held by team-c/pretrain-0, team-c/pretrain-1'
+    sentence: 'all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested; devices used by team-c/pretrain-0, team-c/pretrain-1'
     devices: []
   - nodes:
     - cpu-large-1
@@ -34,7 +34,7 @@ pods:
     fits: false
     rule: NVIDIA
     reason: 4/4 CardInsufficientMemory
-    sentence: 'all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 72 GiB requested; devices held by team-d/finetune-0'
+    sentence: 'all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 72 GiB requested; devices used by team-d/finetune-0'
     devices: []
   - nodes:
     - gpu-t4-1
@@ -113,7 +113,7 @@ pods:
     limit: ''
     fault: ''
     evidence:
-    - On gpu-a100-1, the devices are held by team-c/pretrain.
+    - On gpu-a100-1, the devices are used by team-c/pretrain.
     - 'Other nodes: 1 with other devices, 2 without its devices.'
   overdue: null
   failure: ''
@@ -217,7 +217,7 @@ pods:
   fits: false
   node: ''
   answer: 'It needs a new node: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested.'
-  chain: 'It needs a new node: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested; devices held by team-c/pretrain-0, team-c/pretrain-1. On 2 nodes: no NVIDIA device is registered; if the node has any, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 64 GiB requested; devices held by team-d/finetune-0. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then it fits on a new node of a100-80g.'
+  chain: 'It needs a new node: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested; devices used by team-c/pretrain-0, team-c/pretrain-1. On 2 nodes: no NVIDIA device is registered; if the node has any, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 64 GiB requested; devices used by team-d/finetune-0. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then it fits on a new node of a100-80g.'
   message: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory. preemption: 0/6 nodes are available: 6 No preemption victims found for incoming pod.'
   lastMessage: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory.'
   verdicts:
@@ -227,7 +227,7 @@ pods:
     fits: false
     rule: NVIDIA
     reason: 8/8 CardInsufficientMemory
-    sentence: 'all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested; devices held by team-c/pretrain-0, team-c/pretrain-1'
+    sentence: 'all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested; devices used by team-c/pretrain-0, team-c/pretrain-1'
     devices: []
   - nodes:
     - cpu-large-1
@@ -242,7 +242,7 @@ pods:
     fits: false
     rule: NVIDIA
     reason: 4/4 CardInsufficientMemory
-    sentence: 'all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 64 GiB requested; devices held by team-d/finetune-0'
+    sentence: 'all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 64 GiB requested; devices used by team-d/finetune-0'
     devices: []
   - nodes:
     - gpu-t4-1
@@ -321,7 +321,7 @@ pods:
     limit: ''
     fault: ''
     evidence:
-    - On gpu-a100-1, the devices are held by team-c/pretrain.
+    - On gpu-a100-1, the devices are used by team-c/pretrain.
     - 'Other nodes: 1 with other devices, 2 without its devices.'
   overdue: null
   failure: ''
@@ -387,11 +387,11 @@ waiting:
         limit: ''
         fault: ''
         evidence:
-        - On gpu-a100-1, the devices are held by team-c/pretrain.
+        - On gpu-a100-1, the devices are used by team-c/pretrain.
         - 'Other nodes: 1 with other devices, 2 without its devices.'
       key: ScaleUp Conflict
     evidence:
-    - On gpu-a100-1, the devices are held by team-c/pretrain.
+    - On gpu-a100-1, the devices are used by team-c/pretrain.
     - 'Other nodes: 1 with other devices, 2 without its devices.'
     advice:
     - kind: AddNode
@@ -527,11 +527,11 @@ waiting:
         limit: ''
         fault: ''
         evidence:
-        - On gpu-a100-1, the devices are held by team-c/pretrain.
+        - On gpu-a100-1, the devices are used by team-c/pretrain.
         - 'Other nodes: 1 with other devices, 2 without its devices.'
       key: ScaleUp Conflict
     evidence:
-    - On gpu-a100-1, the devices are held by team-c/pretrain.
+    - On gpu-a100-1, the devices are used by team-c/pretrain.
     - 'Other nodes: 1 with other devices, 2 without its devices.'
     advice:
     - kind: AddNode

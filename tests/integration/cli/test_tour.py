@@ -44,7 +44,7 @@ def test_the_tour_has_three_outcomes_and_the_answer_of_why_in_60_lines(demo, cap
     assert len(output.splitlines()) <= 60
     assert max(map(len, output.splitlines())) <= 80
     assert tuple(re.findall(r"\(demo (.+)\)", output)) == (*SYSTEMS, "reports")
-    assert row(output, "Warm pool") == [
+    assert row(output, "Warm group") == [
         "no node added, 2 pods pending",
         "1 t4 node added, all pods run",
     ]
@@ -78,7 +78,7 @@ def test_a_demo_ends_with_what_is_simulated_and_a_guide_that_exists(name, demo):
     ("case", "old", "new", "without", "with_springtide"),
     [
         pytest.param(
-            "Warm pool",
+            "Warm group",
             "replicas: 6",
             "replicas: 4",
             "no node added, all pods run",
@@ -86,7 +86,7 @@ def test_a_demo_ends_with_what_is_simulated_and_a_guide_that_exists(name, demo):
             id="the cards have room",
         ),
         pytest.param(
-            "Warm pool",
+            "Warm group",
             "9216",
             "15360",
             "1 t4 node added, all pods run",
@@ -94,7 +94,7 @@ def test_a_demo_ends_with_what_is_simulated_and_a_guide_that_exists(name, demo):
             id="the totals are right",
         ),
         pytest.param(
-            "Warm pool",
+            "Warm group",
             "replicas: 6",
             "replicas: 12",
             "1 t4 node added, 4 pods pending",

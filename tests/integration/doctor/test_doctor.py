@@ -495,7 +495,7 @@ def test_each_problem_of_a_group_or_buffer_is_one_finding():
     findings = with_autoscaler(problems=problems).report().findings
 
     assert {finding.object: finding.message for finding in findings} == {
-        "NodeGroup/a": "Allow it. The same holds for b.",
+        "NodeGroup/a": "Allow it. The same applies to b.",
         "CapacityBuffer/ml/spare": "A typo.",
     }
 

@@ -13,7 +13,7 @@ def dcgm_labels(
     honor_labels: bool = False,
     **extra: str,
 ) -> dict[str, str]:
-    """Return the labels of a series of `card`, held by `namespace/name`, under a ServiceMonitor."""
+    """Return the labels of a series of `card`, used by `namespace/name`, under a ServiceMonitor."""
     target = {
         "job": "nvidia-dcgm-exporter",
         "instance": f"{exporter}:9400",

@@ -263,7 +263,7 @@ def test_unequal_pods_that_may_start_in_a_smaller_rack_are_incomplete():
 
     plan, _, _ = reports(cluster)
 
-    assert "holds only 2 of its unequal pods" in blocking(plan)
+    assert "has room for only 2 of its unequal pods" in blocking(plan)
 
 
 def test_a_packing_that_kube_scheduler_may_miss_is_incomplete():

@@ -253,7 +253,7 @@ def test_room_of_a_buffer_is_free_for_real_pods():
 @pytest.mark.parametrize(
     ("condition", "verdict", "answer"),
     [
-        ("ReadyForProvisioning", "Never", "It holds no capacity."),
+        ("ReadyForProvisioning", "Never", "It reserves no capacity."),
         ("Provisioning", "StartsNow", "It has room for its 1 pod."),
     ],
 )

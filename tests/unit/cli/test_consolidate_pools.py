@@ -215,10 +215,10 @@ def test_many_nodes_are_counted_by_pool_with_devices_first():
     lines = invoke("consolidate", objects).stdout.splitlines()
 
     assert lines[2:8] == [
-        "DEVICE POOL  REMOVE  SAVES PER MONTH",
-        "a            3 of 3  2,190",
-        "CPU POOL     REMOVE  SAVES PER MONTH",
-        "b            4 of 4  5,840",
+        "DEVICE GROUP  REMOVE  SAVES PER MONTH",
+        "a             3 of 3  2,190",
+        "CPU GROUP     REMOVE  SAVES PER MONTH",
+        "b             4 of 4  5,840",
         "",
         "-o wide lists the 7 nodes.",
     ]

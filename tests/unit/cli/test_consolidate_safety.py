@@ -304,7 +304,7 @@ def test_optimize_rejects_a_packing_that_the_scheduler_would_miss():
     )
 
     assert report["added"] == []
-    assert "Cheaper nodes could hold the pods" in report["input"]["notes"][-1]
+    assert "Cheaper nodes could run the pods" in report["input"]["notes"][-1]
 
 
 def with_gaps(free, *pods):

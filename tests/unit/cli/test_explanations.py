@@ -149,17 +149,17 @@ def test_a_holder_of_equal_priority_is_named_but_not_stopped_if_it_is_of_the_sam
     code, pod = why(case, "ml/llm-7c9b4-b")
 
     assert code == 1
-    assert by_node(pod, "sentence")["gpu-1"].endswith("; devices held by ml/llm-5d8f7-a")
+    assert by_node(pod, "sentence")["gpu-1"].endswith("; devices used by ml/llm-5d8f7-a")
     changes = [(change["kind"], change["after"], change["pods"]) for change in pod["changes"]]
     sharing = [] if replacements else [("ShareDevices", "12288", [])]
     assert changes == [*sharing, ("RaiseMaxSize", "2", [])]
-    assert plan(case)[1]["stuck"][0]["causes"] == ["On node gpu-1: devices held by ml/llm-5d8f7-a."]
+    assert plan(case)[1]["stuck"][0]["causes"] == ["On node gpu-1: devices used by ml/llm-5d8f7-a."]
 
 
 def test_holders_are_not_blamed_if_the_card_is_too_small_anyway(why, edited):
     _, pod = why(edited("rollout-holds-the-card", {"gpucores: '100'": "gpumem: '30000'"}))
 
-    assert "held by" not in pod["chain"]
+    assert "used by" not in pod["chain"]
     assert pod["changes"] == []
 
 

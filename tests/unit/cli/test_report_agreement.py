@@ -41,7 +41,7 @@ def test_only_pods_that_their_queue_admits_keep_a_node(report, jobs, quota):
     plan, result = (report(name, *objects, *jobs(quota)) for name in ("plan", "consolidate"))
 
     assert len(plan["fitting"]) == len(result["kept"]) == quota
-    assert any("held by a queue" in note for note in result["input"]["notes"]) == (quota < 2)
+    assert any("in a queue" in note for note in result["input"]["notes"]) == (quota < 2)
 
 
 def test_cards_that_are_now_shared_are_neither_unhealthy_nor_bought(report):

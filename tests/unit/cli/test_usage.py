@@ -290,7 +290,7 @@ def test_namespace_and_selector_choose_the_pods_but_not_the_totals(usage, flags,
     report = usage(*items, flags=("-o", "json", *flags))
 
     assert sum(row["devices"] for row in report["workloads"]) == devices
-    assert (f"hold {devices} of the cluster's 8" if devices else "No selected") in report["summary"]
+    assert (f"have {devices} of the cluster's 8" if devices else "No selected") in report["summary"]
     assert states(report) == (7, 1, 0)
 
 

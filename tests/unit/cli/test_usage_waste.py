@@ -64,7 +64,7 @@ def test_pod_whose_device_container_does_not_run_is_waste(states, problem, remed
 def test_unready_pod_whose_device_container_runs_is_no_waste(states):
     report = usage(cloud_node("a", P5, 8), holder("p", "a", 8, **states))
 
-    assert (report["waste"], report["summary"]) == ([], "Running pods hold all 8 devices.")
+    assert (report["waste"], report["summary"]) == ([], "Running pods have all 8 devices.")
 
 
 @pytest.mark.parametrize(

@@ -44,7 +44,7 @@ def broken_rules(number, given, *, only_due=False):
         (RECREATE, answer(0), {"unstarted-passes", "waiting-passes"}),
         (LEADER_READY, answer(0), {"unstarted-passes", "waiting-passes"}),
         (RECREATE, answer(1, verdict="Never"), {"working-fails", "healthy-never"}),
-        (RECREATE, answer(1, "It is held up."), {"working-fails", "healthy-held-up"}),
+        (RECREATE, answer(1, "It is stuck."), {"working-fails", "healthy-stuck"}),
         (RECREATE, answer(1, actor="Kueue"), {"working-fails", "healthy-overdue"}),
         (RECREATE, checker.Answer([], 70, "", "Internal error"), {"no-answer"}),
     ],

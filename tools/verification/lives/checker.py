@@ -205,8 +205,8 @@ def _healthy(life: Life, moment: Moment, answer: Answer) -> Iterator[tuple[str, 
     for job in answer.jobs:
         if job.get("overdue"):
             yield "healthy-overdue", f"it blames {job['overdue']['actor']}"
-        elif "held up" in job["answer"]:
-            yield "healthy-held-up", "nothing is wrong"
+        elif "is stuck" in job["answer"]:
+            yield "healthy-stuck", "nothing is wrong"
         if job["verdict"] == "Never":
             yield "healthy-never", "it starts later"
 

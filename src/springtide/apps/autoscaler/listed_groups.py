@@ -47,7 +47,9 @@ def listed_groups(
         raise InvalidInputError(warnings[0])
     warnings += _merge_zones(groups)
     if groups and files.pool_objects:
-        warnings.append("The NodeGroups in --filename override its pool definitions.")
+        warnings.append(
+            "The NodeGroups in --filename override its other definitions of node groups."
+        )
     return groups, warnings
 
 
@@ -75,7 +77,9 @@ def _merge_zones(groups: dict[str, CompanionGroup]) -> list[str]:
             labels=dict(pairs),
             variants=tuple({ZONE: part.labels[ZONE]} for part in parts),
         )
-        messages.append(f"NodeGroup/{name} stands for all zones of its pool, which picks the zone.")
+        messages.append(
+            f"NodeGroup/{name} stands for all zones of its node pool, which picks the zone."
+        )
     return messages
 
 

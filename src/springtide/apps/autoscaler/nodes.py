@@ -483,7 +483,7 @@ class NodeTracker:
         plugins = DevicePlugins(self._cache.objects)
         for family, _ in sized.template.inventories:
             if reason := plugins.unselected(node, family):
-                return f"{reason}; set that on the pool"
+                return f"{reason}; set that on the node group"
         return ""
 
     def _optional(self, group: str) -> set[str]:

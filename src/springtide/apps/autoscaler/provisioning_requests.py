@@ -310,7 +310,7 @@ def _pod_count(request: ProvisioningRequest) -> int:
 
 def _invalid(request: ProvisioningRequest, error: FieldError, now_s: float) -> Verdict:
     if request.state is RequestState.BOOKED:
-        return Verdict(RequestState.EXPIRED, Reason.LOST, f"The booking cannot be held: {error}")
+        return Verdict(RequestState.EXPIRED, Reason.LOST, f"The booking cannot be kept: {error}")
     if error.is_missing and now_s < (unix_s(request.created) or 0.0) + TEMPLATE_WAIT_S:
         return Verdict(RequestState.PENDING, Reason.NOT_FOUND, str(error))
     return Verdict(RequestState.FAILED, Reason.INVALID, str(error))

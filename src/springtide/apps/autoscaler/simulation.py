@@ -86,7 +86,9 @@ Reasons = Sequence[tuple[Sequence[Pod], str]]
 """Pods that get no node, and why."""
 
 _NO_GROUPS: Final = "The provider has no node groups. Check --nodes and the discovery flag."
-_NO_POOLS: Final = "No pool with devices is known. Pass the export of an empty one with --filename."
+_NO_POOLS: Final = (
+    "No node group with devices is known. Pass the export of an empty one with --filename."
+)
 _NO_PLAN: Final = ScaleUpPlan(
     on_existing=(), steps=(), unschedulable=(), group_rejections=(), sizes=()
 )
@@ -841,7 +843,7 @@ def _hints(rejections: Sequence[tuple[str, Rejection]], groups: Sequence[SizedGr
     if remembered:
         return (
             f". Only a node that has left describes {join_truncated(remembered)}; "
-            "if the pool has changed, start one node"
+            "if the node group has changed, start one node"
         )
     return _driver_hint(rejections, groups)
 

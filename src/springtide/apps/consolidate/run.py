@@ -255,10 +255,10 @@ def _notes(
     if holds.placed:
         yield f"Utilization includes {pluralize(holds.placed, 'pending pod')}, placed first."
     if queued := len(holds.queued):
-        yield f"No room is kept for {pluralize(queued, 'pod')} held by a queue."
+        yield f"No room is kept for {pluralize(queued, 'pod')} in a queue."
     if not decoded.groups:
         yield (
-            "No node group was given or discovered: name the pool label with --group-by-label, "
+            "No node group was given or discovered: name its node label with --group-by-label, "
             "or pass a NodeGroups file with --groups."
         )
     if result.orders:
@@ -274,7 +274,7 @@ def _notes(
             "add the output of `kubectl get pdb -A -o json`."
         )
     if obstacle := result.replacement_obstacle:
-        yield f"Cheaper nodes could hold the pods, but are not proposed: {obstacle.message}."
+        yield f"Cheaper nodes could run the pods, but are not proposed: {obstacle.message}."
 
 
 def _karpenter_notes(result: Consolidation, holds: NodeHolds) -> Iterator[str]:

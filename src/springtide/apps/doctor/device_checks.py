@@ -99,7 +99,7 @@ def _check_overcommitment(ledger: Ledger) -> Iterator[Finding]:
                 assert view is not None
                 device, use = view.inventory.devices[int(position)], view.usages[int(position)]
                 message = (
-                    f"{device.id} is overcommitted: pods hold {use.memory_mib} of "
+                    f"{device.id} is overcommitted: pods use {use.memory_mib} of "
                     f"{device.memory_mib} MiB and {use.slots} of {device.slots} shares."
                 )
                 remedy = "Recreate some of its pods, and check that only one scheduler allocates."

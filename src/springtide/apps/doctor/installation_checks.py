@@ -109,7 +109,7 @@ def check_certificate(label: str, client: ClientConfig, now_s: float) -> Iterato
         context.load_verify_locations(cadata=client.ca_bundle.decode("ascii", "ignore"))
     except (ssl.SSLError, ValueError):
         remedy = "Set it to the CA that signed the serving certificate, or check cert-manager."
-        yield Finding("certificates", label, "caBundle holds no valid certificate.", remedy)
+        yield Finding("certificates", label, "caBundle contains no valid certificate.", remedy)
         return
     expiries_s = [
         ssl.cert_time_to_seconds(str(cert["notAfter"])) for cert in context.get_ca_certs()

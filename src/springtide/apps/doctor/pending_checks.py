@@ -124,4 +124,4 @@ def _remedy(entry: PodWhy) -> str:
 
 
 def _also(keys: Sequence[str]) -> str:
-    return f" The same holds for {join_truncated(list(keys))}." if keys else ""
+    return f" The same applies to {join_truncated(list(keys))}." if keys else ""

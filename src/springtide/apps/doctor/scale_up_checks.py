@@ -65,4 +65,4 @@ def check_scale_ups(decoded: DecodedInput) -> Iterator[Finding]:
 
 
 def _also(others: list[str]) -> str:
-    return f" The same holds for {join_truncated(others)}." if others else ""
+    return f" The same applies to {join_truncated(others)}." if others else ""

@@ -180,7 +180,7 @@ class GangPlanner:
     def _adjust(self, job: Job, state: ClusterState) -> Job:
         job = self._prepare(job, state)
         unknown = [
-            (frozenset({node}), f"{name} cannot be decoded and may hold devices")
+            (frozenset({node}), f"{name} cannot be decoded and may use devices")
             for name, node in self._context.informers.unreadable_pods.items()
         ]
         return replace(job, excluded=(*job.excluded, *unknown)) if unknown and job.resource else job

@@ -34,7 +34,9 @@ def resolve_groups(decoded: DecodedInput, *, label: str = "") -> DecodedInput:
 
         # An autoscaler's status defines no pool, and is applied to any groups.
         kinds = ", ".join(sorted({kind for kind, _, _ in decoded.pool_objects} - {"ConfigMap"}))
-        note = f"The NodeGroups in the input override its other pool definitions ({kinds})."
+        note = (
+            f"The NodeGroups in the input override its other definitions of node groups ({kinds})."
+        )
         notes = (*decoded.notes, note) if kinds else decoded.notes
         decoded = block_unready_groups(with_companion(replace(decoded, notes=notes)))
     from springtide.apps.groups.scale_ups import with_scale_ups  # noqa: PLC0415

@@ -16,7 +16,7 @@ UNKNOWN_MAXIMUM: Final = (
     f"The maximum size is unknown, so up to {ASSUMED_GROWTH} more nodes are assumed"
 )
 INFERRED: Final = (
-    "No pool label was found, so more nodes of the same hardware are assumed to be available"
+    "No node group label was found, so more nodes of the same hardware are assumed to be available"
 )
 SPLIT: Final = "Split by instance type, zone or hardware, assuming that the provider adds the kind of node that is needed"
 RUNNING_TYPES: Final = (
@@ -30,7 +30,7 @@ NO_TEMPLATE: Final = "Not evaluated, because no node matches and the node size i
 OTHER_CLUSTER: Final = (
     "Ignored, because no node in the input belongs to the same Cluster API cluster"
 )
-UNGROUPED: Final = "Nodes without a pool label are in no group (see --group-by-label)"
+UNGROUPED: Final = "Nodes without a node group label are in no group (see --group-by-label)"
 FROM_TEMPLATE: Final = "{}; its launch template is assumed to set it"
 BLOCKED: Final = "Cannot scale up, because {}"
 DRIFTED: Final = "Cannot scale up, because the NodePool no longer allows such nodes"

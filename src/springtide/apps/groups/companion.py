@@ -40,7 +40,7 @@ from springtide.wire.pools.definitions import PoolDefinitions
 from springtide.wire.pools.spec import PoolSpec
 
 _CHOICES: Final = frozenset({Operator.IN, Operator.NOT_IN, Operator.EXISTS})
-_UNLISTED: Final = "Cluster Autoscaler does not list the pool; turn on its autoscaling"
+_UNLISTED: Final = "Cluster Autoscaler does not list the node group; turn on its autoscaling"
 
 
 def discover_companion_groups(
@@ -167,7 +167,7 @@ class _CompanionBuilder(DocumentBuilder):
         with_devices = list(filter(self._has_devices, variants))
         if with_devices and pool.spec.label is None:
             self.warnings.append(
-                f"Pool {pool.spec.name} is not scaled, because no label names it. "
+                f"Node group {pool.spec.name} is not scaled, because no label names it. "
                 "Select its nodes in a NodeGroups document."
             )
         elif with_devices or not variants:

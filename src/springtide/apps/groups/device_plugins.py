@@ -82,7 +82,7 @@ class DevicePlugins:
         if self.unselected(node, family):
             return ""  # Something else has registered its devices.
         reason = self.unselected(replace(node, labels=_without_manual_labels(spec, node)), family)
-        return reason and f"{reason}, which pool {spec.name} does not set"
+        return reason and f"{reason}, which node group {spec.name} does not set"
 
     def unselected(self, node: Node, family: str) -> str:
         """Return which labels a running node lacks for HAMi's plugin, or ''."""

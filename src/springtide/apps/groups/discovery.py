@@ -105,7 +105,7 @@ def _selected_pools(specs: Sequence[PoolSpec], decoded: DecodedInput) -> list[Po
 class DocumentBuilder:
     """Turns each pool into node groups and the limits that they share.
 
-    Subclasses choose other pools, variants and names. Sizes, limits and blockers are common to all.
+    Subclasses choose other groups, variants and names. Sizes, limits and blockers are common to all.
     """
 
     def __init__(
@@ -397,7 +397,7 @@ def _statements(pool: DiscoveredPool, variants: Sequence[Variant], label: str) -
     elif len(variants) > 1 and pool.is_managed and not spec.is_zonal:
         yield assumptions.SPLIT
     if len(variants) > 1 and spec.min_size > len(pool.nodes) and not spec.zone_sizes:
-        yield "The minimum size of a split pool is not enforced"
+        yield "The minimum size of a split node group is not enforced"
 
 
 def _name_variants(

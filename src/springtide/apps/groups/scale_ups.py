@@ -92,7 +92,7 @@ def _with_own_groups(decoded: DecodedInput, installing: Collection[str]) -> Deco
             node_names=frozenset({node.name}),
             min_size=1,
             max_size=1,
-            scale_up_blocked_by="its node is in no pool",
+            scale_up_blocked_by="its node is in no node group",
             is_discovered=True,
         )
         for node in nodes

@@ -123,7 +123,7 @@ def _main_limit(report: AskReport) -> str:
 
 def _cluster(pools: Sequence[PoolReport], nodes: int) -> str:
     types = [report for pool in pools for report in pool.devices]
-    where = f"{pluralize(nodes, 'node')} in {pluralize(len(pools), 'pool')}"
+    where = f"{pluralize(nodes, 'node')} in {pluralize(len(pools), 'group')}"
     if not types:
         return f"{where}, without devices."
     count = sum(report.devices for report in types)

@@ -229,7 +229,7 @@ def summary(
 def _opening(pending: int, *, queued: int, denied: int) -> str:
     """Count all pods that wait. The pending ones come last, as the next sentences are about them."""
     parts = {
-        f"{'is' if queued == 1 else 'are'} held by a queue": queued,
+        f"{'is' if queued == 1 else 'are'} in a queue": queued,
         "would be denied at admission": denied,
         f"{'needs' if pending == 1 else 'need'} a node": pending,
     }
@@ -237,7 +237,7 @@ def _opening(pending: int, *, queued: int, denied: int) -> str:
     if total == pending:
         return f"{pluralize_is(pending, 'pod')} pending." if pending else "No pod is pending."
     if total == queued:
-        return f"{pluralize_is(queued, 'pod')} held by a queue, so no node would help."
+        return f"{pluralize_is(queued, 'pod')} in a queue, so no node would help."
     if total == denied:
         return f"{pluralize(denied, 'pod')} would be denied at admission."
     counts = [f"{count} {text}" for text, count in parts.items() if count]

@@ -161,7 +161,7 @@ class SchedulingReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"
 
     Without the plan's `spare_nodes`, the pods `at_risk` can stay pending. If the plan is not
     `is_reliable`, they still can, or the check `is_cut_off` at its limit. `message` gives the remedy.
-    The plan held in `share_held` (0 to 1) of the `orders` of arrival that were replayed. A plan that
+    The plan worked in `share_held` (0 to 1) of the `orders` of arrival that were replayed. A plan that
     provably holds needs none.
     """
 

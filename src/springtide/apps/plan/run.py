@@ -8,11 +8,11 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.plan.compose import compose
-from springtide.apps.plan.held_up import held_up
 from springtide.apps.plan.moves_report import moves_report
 from springtide.apps.plan.prices import with_prices
 from springtide.apps.plan.report import PlanReport
 from springtide.apps.plan.solver import PlanSolver
+from springtide.apps.plan.stuck_jobs import stuck_jobs
 from springtide.base.clock import Clock, Rng
 from springtide.base.formatting import join_truncated
 from springtide.base.resource_names import CPU, MEMORY
@@ -222,7 +222,7 @@ def report_and_plan(
         )
     plan, solver, snapshot = solved.plan, solved.solver, state.snapshot
     log_plan(plan, snapshot, reporter.tell)
-    failures, findings, caveat = held_up(evaluation, plan)
+    failures, findings, caveat = stuck_jobs(evaluation, plan)
     outcome = evaluation.conclude(
         problems=(
             *_check(evaluation, plan),

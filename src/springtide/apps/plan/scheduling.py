@@ -50,7 +50,7 @@ def describe_share(verified: VerifiedPlan) -> str:
     if not verified.pending_max:
         return ""
     return (
-        f"The plan held in {floor(100 * verified.share_held)}% of the replayed orders of arrival; "
+        f"The plan worked in {floor(100 * verified.share_held)}% of the replayed orders of arrival; "
         f"the others left up to {pluralize(verified.pending_max, 'pod')} pending."
     )
 

@@ -144,7 +144,7 @@ def _set_by_selector(nodes: Sequence[Node], request: CaptureRequest) -> _NodeSet
     try:
         selector = parse_selector(request.selector)
     except MalformedSelectorError as error:
-        raise CaptureError(f"-l: {error.reason}; use a selector such as pool=a.") from error
+        raise CaptureError(f"-l: {error.reason}; use a selector such as gpu=a100.") from error
     selected = tuple(node for node in nodes if selector.matches(node.labels))
     if not selected:
         raise CaptureError(

@@ -15,7 +15,7 @@ from springtide.state.checks.evidence import contradictions, obstacles_to_fit, s
 from springtide.state.checks.snapshot_losses import read_markers, snapshot_problems, workload_key
 from springtide.state.evaluation import Demand, evaluate
 from springtide.state.registry import PlacementPolicies
-from springtide.state.timeline.steps import Prediction
+from springtide.state.timeline.steps import PodPrediction
 from springtide.wire.documents import decode
 from springtide.wire.snapshot_marker import EVERYTHING, Losses
 from springtide.wire.source import InputSource
@@ -71,7 +71,7 @@ class _Evaluation:
             *(pod for entry in unevaluated_pods(decoded, state, self.pods) for pod in entry.pods),
             *(pod for pod, _ in (*snapshot.blocked, *snapshot.denied)),
             *(pod for pod, _ in contradictions(decoded, state, snapshot.pending)),
-            *(pod for pod in snapshot.pending if evaluation.steps.stall(pod, Prediction())),
+            *(pod for pod in snapshot.pending if evaluation.steps.stall(pod, PodPrediction())),
             *(pod for pod, _ in obstacles_to_fit(evaluation.decoded, state, snapshot.pending)),
             *(pod for pod, _ in stalled_binds(decoded, state)),
             *state.held_pods(),

@@ -101,7 +101,7 @@ def advised(counted: CountedUsage, savings: Savings | None) -> tuple[UsageReport
     if savings is None or savings.basis.waiting != basis.waiting:
         return report, False
     outlooks, starts = _still_valid(savings, counted)
-    # The sums in the summary would lack the other pools.
+    # The sums in the summary would lack the other groups.
     return replace(with_savings(report, accounts, outlooks, starts), summary=report.summary), False
 
 

@@ -18,7 +18,7 @@ from springtide.apps.usage.report import NodeStatus, NodeUsage, UsageReport
 from springtide.apps.usage.savings import wasting_pools, working_nodes
 from springtide.apps.why.report import (
     GETTING_ROOM,
-    HELD_UP,
+    STUCK,
     VERDICT_TITLES,
     Verdict,
     without_subject,
@@ -88,7 +88,7 @@ def _jobs(jobs: Sequence[WaitingJob]) -> Iterator[AttentionItem]:
         oldest = members[0]
         name = oldest.job.partition("/")[2]
         yield AttentionItem(
-            severity="error" if oldest.verdict is Verdict.NEVER or cause == HELD_UP else "warning",
+            severity="error" if oldest.verdict is Verdict.NEVER or cause == STUCK else "warning",
             title=f"{cause}: {pluralize(len(members), 'job')}",
             detail=_example(f"{name} {without_subject(oldest.answer)}", len(members) - 1),
             remedy=oldest.remedy,
@@ -188,7 +188,7 @@ def _removals(
     remedy = "Drain the nodes that springtide consolidate lists."
     if len(nodes) < len(report.removable):
         has_devices = not {account.usage.name for account in accounts}.isdisjoint(names)
-        title += " in other pools" if has_devices else " without devices"
+        title += " in other groups" if has_devices else " without devices"
         remedy = "Drain these nodes; springtide consolidate lists them among others."
     yield AttentionItem(
         severity="info",

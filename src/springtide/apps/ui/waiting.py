@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from springtide.apps.headroom.display_names import format_requests, requests_of
 from springtide.apps.headroom.report import QueueRoom
 from springtide.apps.why.report import (
-    HELD_UP,
+    STUCK,
     VERDICT_TITLES,
     Advice,
     JobWhy,
@@ -30,9 +30,9 @@ from springtide.wire.documents import DecodedInput
 VERDICTS_MAX: Final = 1_000
 _EVALUATING: Final = "Evaluating"
 _NO_NODE: Final = "Fits no node"
-_QUEUED: Final = "Held by its queue"
+_QUEUED: Final = "Waiting in its queue"
 _OTHER: Final = "Not evaluated"
-_CAUSES: Final = (HELD_UP, *VERDICT_TITLES.values(), _NO_NODE, _QUEUED, _OTHER, _EVALUATING)
+_CAUSES: Final = (STUCK, *VERDICT_TITLES.values(), _NO_NODE, _QUEUED, _OTHER, _EVALUATING)
 """The titles in the order of `why`, and then what is known of a job without a verdict."""
 
 
@@ -121,7 +121,7 @@ def _demand(resource: str, amount: int, *, pods: int) -> PodDemand:
 def _with_verdict(row: WaitingJob, job: JobWhy) -> WaitingJob:
     return replace(
         row,
-        cause=HELD_UP if job.overdue else VERDICT_TITLES[job.verdict],
+        cause=STUCK if job.overdue else VERDICT_TITLES[job.verdict],
         wants=job.wants,
         verdict=job.verdict,
         answer=job.answer,

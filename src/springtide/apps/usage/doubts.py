@@ -19,7 +19,7 @@ def node_doubts(account: NodeAccount) -> Iterator[DoubtItem]:
         yield _item(DoubtKind.UNREQUESTED, account, cards, *_unrequested(account, cards))
     unknown = [card for card in account.cards if card.state is CardState.UNKNOWN]
     if unknown and account.suspects:
-        problem = f"No pod holds them, but {_suspects(account)}."
+        problem = f"No pod requests them, but {_suspects(account)}."
         yield _item(DoubtKind.UNREQUESTED, account, unknown, problem, _REQUEST)
     if cards := [card for card in account.cards if card.is_disputed]:
         yield _item(
@@ -33,10 +33,10 @@ def _unrequested(account: NodeAccount, cards: Sequence[Card]) -> tuple[str, str]
     named = sorted({pod for reading in readings for card in reading.cards for pod in card.pods})
     if named:
         pods = join_truncated(named, limit=1)
-        return f"Prometheus shows work for {pods}, which holds none in the input.", _outdated(
+        return f"Prometheus shows work for {pods}, which has no device in the input.", _outdated(
             account
         )
-    problem = f"No pod holds them, but {_work(cards)}"
+    problem = f"No pod requests them, but {_work(cards)}"
     if account.suspects:
         return f"{problem}; {_suspects(account)}.", _REQUEST
     return f"{problem}.", f"Run `{account.joined.tool}` on the node to find the process."

@@ -29,7 +29,7 @@ def _no_waste(bill: Bill, devices: str) -> str:
     states = {row.state: format_devices(row.cost.devices) for row in bill.states}
     if states.keys() == {CardState.RUNNING}:
         held = "the only device" if bill.total.devices == 1 else f"all {devices}"
-        return f"Running pods hold {held}."
+        return f"Running pods have {held}."
     if count := states.get(CardState.UNKNOWN):
         return f"No waste was found, but the use of {count} of {devices} is not known."
     if count := states.get(CardState.STARTING):
@@ -41,11 +41,11 @@ def _no_waste(bill: Bill, devices: str) -> str:
 def selected_summary(row: ConsumerUsage | None, total: DeviceUsage, currency: str) -> str:
     """Return the sentences for the selected pods."""
     if row is None:
-        return "No selected pod holds a device."
+        return "No selected pod has a device."
     verb = "costs at least" if row.price is None else "costs"
     price = f", which {verb} {format_hourly(row.known_price, currency)}" if row.known_price else ""
     devices = pluralize(total.devices, "device")
-    text = f"The selected pods hold {round(row.devices, 2):g} of the cluster's {devices}{price}."
+    text = f"The selected pods have {round(row.devices, 2):g} of the cluster's {devices}{price}."
     if not row.wasted_devices:
         return text
     price = (

@@ -42,7 +42,7 @@ from springtide.state.kueue.jobs import workload_finder
 from springtide.state.pod_owners import PodOwners
 from springtide.state.queues.admission import Queues
 from springtide.state.scope import Scope
-from springtide.state.timeline.steps import Prediction
+from springtide.state.timeline.steps import PodPrediction
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s import schema
 
@@ -184,7 +184,7 @@ class _Explainer:
         pod = selected.pod
         if pod.node_name or pod.is_finished or pod.is_terminating:
             entry = describe_status(selected, self._state, self._steps)
-            stall = self._steps.stall(pod, Prediction())
+            stall = self._steps.stall(pod, PodPrediction())
             return with_stall(entry, stall) if stall else entry
         text = _answer(self._finding(pod))
         return PodWhy(
@@ -204,7 +204,7 @@ class _Explainer:
             return _Finding("Queue", _describe_workload(workload), key)
         if selected and (kind := _KINDS.get(selected.state)):
             return _Finding(kind, f"a pod {selected.reason}")
-        step = self._steps.next(pod, Prediction())
+        step = self._steps.next(pod, PodPrediction())
         if isinstance(step, Stall):
             return _Finding("Overdue", step.describe(), step.key)
         if step and step.kind is DelayKind.OWN_POD:
@@ -232,7 +232,7 @@ def _answer(finding: _Finding) -> str:
         return f"It {clause}."
     if finding == _NOTHING:
         return f"It may or may not start: {clause}."
-    return f"It {'is held up' if finding.kind == 'Overdue' else 'waits'}: {clause}."
+    return f"It {'is stuck' if finding.kind == 'Overdue' else 'waits'}: {clause}."
 
 
 def _describe_workload(workload: Workload) -> str:

@@ -71,7 +71,7 @@ VERDICT_TITLES: Final = {
     Verdict.SCHEDULED: "Scheduled",
 }
 """The most urgent comes first."""
-HELD_UP: Final = "Held up"
+STUCK: Final = "Stuck"
 """The title of a job with an overdue step, whatever its verdict."""
 
 

@@ -65,7 +65,7 @@ from springtide.state.relevance import Subject
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
 from springtide.state.reporting.sections import not_evaluated
 from springtide.state.scope import Scope
-from springtide.state.timeline.steps import Prediction
+from springtide.state.timeline.steps import PodPrediction
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 
@@ -494,13 +494,13 @@ def _stalled_pods(
     return stalled
 
 
-def _prediction(entry: PodWhy, scale_ups: Mapping[str, ScaleUpStatus]) -> Prediction:
+def _prediction(entry: PodWhy, scale_ups: Mapping[str, ScaleUpStatus]) -> PodPrediction:
     first = next((item for item in entry.changes if item.kind is ChangeKind.ADD_NODE), None)
     if first:
-        return Prediction(group=first.subject, is_upcoming=not first.after)
+        return PodPrediction(group=first.subject, is_upcoming=not first.after)
     limited = entry.obstacle.group if entry.obstacle else ""
     has_failed = limited in scale_ups and scale_ups[limited].failure
-    return Prediction(fits=entry.fits, group=limited if has_failed else None)
+    return PodPrediction(fits=entry.fits, group=limited if has_failed else None)
 
 
 def _with_plans_moves(

@@ -50,7 +50,7 @@ _OBSTACLES: Final = {
     ObstacleKind.SELECTOR: "no existing node has the labels that they select",
 }
 _KINDS: Final = {
-    "Overdue": "the next step of {} is overdue, or is refused",
+    "Overdue": "a controller is late to act on {}, or refuses to",
     "NamespaceQuota": "the quota of the namespace {} is used up",
     "HasRoom": "the existing nodes have room for each of their pods",
     "NodeRequested": "an autoscaler has requested nodes for them",
@@ -249,7 +249,7 @@ def _describe(facts: _Facts, queues: list[str]) -> str:
         elif facts.kind == "ScaleUp" and not facts.verdict:
             text += "; new nodes would help"
     elif facts.idle_holder:
-        text = f"the quota of {facts.subject} is held by {facts.idle_holder}, which does not run"
+        text = f"the quota of {facts.subject} is used by {facts.idle_holder}, which does not run"
     elif facts.kind == "Queue" and facts.resource:
         noun = "queues" if len(queues) > 1 else "queue"
         text = f"quota for {facts.resource} is short in the {noun} {join_truncated(queues)}"

@@ -135,7 +135,7 @@ class _AutoscalerGroup(SuggestingGroup):
     "--filename",
     multiple=True,
     metavar="PATH",
-    help="NodeGroups, DeviceProfiles, priorities or a device configuration; in companion mode, also what az, gcloud or aws prints of the pools. May be repeated.",
+    help="NodeGroups, DeviceProfiles, priorities or a device configuration; in companion mode, also what az, gcloud or aws prints of the groups. May be repeated.",
 )
 @_option(
     "--scheduler-config-file",
@@ -284,7 +284,7 @@ class _AutoscalerGroup(SuggestingGroup):
     WholeSecondsParam(),
 )
 @_duration(
-    "--node-deletion-delay-timeout", "2m", "How long delay-deletion annotations hold a node."
+    "--node-deletion-delay-timeout", "2m", "How long delay-deletion annotations keep a node."
 )
 @_duration(
     "--extender-budget",

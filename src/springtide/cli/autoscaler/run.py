@@ -169,7 +169,7 @@ def _read_files(flags: AutoscalerFlags, settings: AutoscalerSettings) -> Decoded
     decoded = decode(files.read(paths, sys.stdin.buffer))
     if scheduler_file and decoded.scheduler is None:
         raise CommandError(
-            f"--scheduler-config-file: {scheduler_file} must hold a KubeSchedulerConfiguration.",
+            f"--scheduler-config-file: {scheduler_file} must contain a KubeSchedulerConfiguration.",
             USAGE,
         )
     if decoded.nodes or decoded.pods or decoded.manifests:

@@ -16,7 +16,7 @@ from springtide.state.reporting.text import format_monthly, format_price, format
 ALIKE_MAX: Final = 5
 """More nodes that stay for the same reason share one line. As many others are listed.
 More removable nodes are only counted by pool."""
-_POOL_HEADERS: Final = {True: "DEVICE POOL", False: "CPU POOL"}
+_POOL_HEADERS: Final = {True: "DEVICE GROUP", False: "CPU GROUP"}
 _OPTIONAL: Final = ("GROUP", "UTILIZATION")
 
 

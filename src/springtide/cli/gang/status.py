@@ -32,7 +32,7 @@ def show_status(flags: StatusFlags) -> bool:
     try:
         status = msgspec.json.decode(config_map.data.get(STATUS_KEY, ""), type=GangStatus)
     except (msgspec.DecodeError, RecursionError) as error:
-        message = f"ConfigMap {namespace}/{name} holds no valid status ({error}). {remedy}"
+        message = f"ConfigMap {namespace}/{name} contains no valid status ({error}). {remedy}"
         raise CommandError(message, INCOMPLETE) from error
     print_report(status, flags.display, table=partial(_render, status))
     return not is_stale(status.time)

@@ -16,7 +16,7 @@ from springtide.cli.output.verbosity import verbose_option
 
 HELP: Final = """Print the discovered node groups as an editable NodeGroups file.
 
-Groups come from node labels and pool definitions, such as Karpenter's NodePools or the output of
+Groups come from node labels and from their definitions, such as Karpenter's NodePools or the output of
 gcloud, az and aws. NodeGroups in the input are ignored.
 
 \b

@@ -44,7 +44,7 @@ def print_groups(flags: GroupsFlags) -> None:
     warn(problem_reports((*decoded.problems, *published.problems, *discovery.problems)))
     if any(problem.is_blocking for problem in (*published.problems, *discovery.problems)):
         raise CommandError(
-            "A pool definition is invalid. Correct it or remove it from the input.", USAGE
+            "A node group's definition is invalid. Correct it or remove it from the input.", USAGE
         )
     has_groups = bool(discovery.groups())
     terminal = standard_output()
@@ -56,7 +56,7 @@ def print_groups(flags: GroupsFlags) -> None:
         for line in textwrap.wrap(escape_controls(note), _COMMENT_WIDTH, break_on_hyphens=False):
             write_comment(f"# {line}")
     if not has_groups:
-        raise CommandError("No node group was found. Name the pool label with --group-by-label.", 1)
+        raise CommandError("No node group was found. Name its node label with --group-by-label.", 1)
     terminal.write(
         formats.as_documents(list(published.documents or [discovery.document]), flags.output)
     )

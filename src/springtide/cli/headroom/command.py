@@ -54,7 +54,7 @@ Exit codes: 0 success, 1 incomplete result, 2 invalid usage or input, 3 cluster 
     "--groups",
     multiple=True,
     type=click.Path(),
-    help="NodeGroups file whose groups are used as pools. May be repeated.",
+    help="NodeGroups file by whose groups the nodes are listed. May be repeated.",
 )
 @option(
     "--requests",
@@ -92,11 +92,10 @@ Exit codes: 0 success, 1 incomplete result, 2 invalid usage or input, 3 cluster 
     metavar="LABEL",
     default="",
     show_default="node groups, else node.kubernetes.io/instance-type, else devices",
-    help="Group nodes into pools by this label, by node group ('group') or by device type "
-    "('devices').",
+    help="Group nodes by this label, by node group ('group') or by device type ('devices').",
 )
 @format_option(FORMATS, "Output format; 'name' prints only the shapes that fit.")
-@click.option("--chart", is_flag=True, help="Show each pool's device usage as a bar chart.")
+@click.option("--chart", is_flag=True, help="Show each group's device usage as a bar chart.")
 @click.option(
     "--svg", type=click.Path(dir_okay=False), help="Write the device usage chart to this SVG file."
 )

@@ -89,10 +89,10 @@ def _gangs(report: HeadroomReport, style: TableStyle) -> list[str]:
 def _pools(report: HeadroomReport, style: TableStyle) -> list[str]:
     pools, plain = report.pools, [pool for pool in report.pools if not pool.devices]
     if POOLS_MAX < len(plain) < len(pools) and not style.is_wide:
-        others = PoolReport(name=f"{len(plain)} other pools", nodes=sum(p.nodes for p in plain))
+        others = PoolReport(name=f"{len(plain)} other groups", nodes=sum(p.nodes for p in plain))
         pools = (*(pool for pool in pools if pool.devices), others)
     rows = [row for pool in pools for row in _pool_rows(pool)]
-    headers = ["POOL", "NODES", "DEVICES", "UNUSED", "MEMORY IN USE", "CORES IN USE"]
+    headers = ["GROUP", "NODES", "DEVICES", "UNUSED", "MEMORY IN USE", "CORES IN USE"]
     if not any(pool.devices for pool in report.pools):
         headers, rows = headers[:2], [row[:2] for row in rows]
     optional = ("CORES IN USE", "MEMORY IN USE", "NODES")
@@ -150,12 +150,12 @@ def _queries(report: HeadroomReport, source: Source, style: TableStyle) -> list[
         ("MORE", [_more(query) for query in queries]),
         *([("REQUESTS", [query.text for query in queries])] if is_workloads else ()),
         ("MAX/NODE", [_on_one_node(query, style) for query in queries]),
-        *([("POOLS", [_pool_counts(query, style) for query in queries])] if has_pools else ()),
+        *([("GROUPS", [_pool_counts(query, style) for query in queries])] if has_pools else ()),
         ("LIMITED BY", [_limits(query, style) for query in queries]),
     ]
     headers = [header for header, _ in columns]
     rows = list(zip(*(cells for _, cells in columns), strict=True))
-    optional = ("POOLS", "PODS", "MAX/NODE", "LIMITED BY") if is_workloads else ("POOLS",)
+    optional = ("GROUPS", "PODS", "MAX/NODE", "LIMITED BY") if is_workloads else ("GROUPS",)
     return rows_table(headers, rows, style, colour="green", optional=optional)
 
 

@@ -93,7 +93,7 @@ pods denied.
     default=1000,
     show_default=True,
     metavar="N",
-    help="Most nodes that one step adds to a group; 0 is unlimited.",
+    help="Most nodes that one iteration of the planner adds to a group; 0 is unlimited.",
 )
 @capacity_options
 @click.option(

@@ -284,7 +284,7 @@ def _remarks(report: PlanReport, style: TableStyle) -> list[str]:
     lines = note_lines(report.input, style, report.not_evaluated)
     if report.pending > len(report.fitting) and not report.groups:
         lines += paragraph(
-            "No node group was given or discovered: name the pool label with --group-by-label, "
+            "No node group was given or discovered: name its node label with --group-by-label, "
             "or pass a NodeGroups file with --groups.",
             width=style.width,
         )

@@ -29,7 +29,7 @@ MATCHES, DIFFERS = 0, 1
 CAPTURE: Final = """Generate DeviceProfiles from existing nodes, to predict the devices of new ones.
 
 By default, all nodes with registered devices are captured, in one profile per value of the --by
-label. A profile holds what its nodes have in common. Accepts the same input as 'springtide plan',
+label. A profile contains what its nodes have in common. Accepts the same input as 'springtide plan',
 including a live cluster with --kubeconfig, --context or -A. Read-only.
 
 \b

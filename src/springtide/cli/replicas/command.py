@@ -15,7 +15,7 @@ HELP: Final = "Scale stateful services safely."
 ADAPTER_HELP: Final = """Serve replica metrics from Prometheus to HorizontalPodAutoscalers.
 
 Serves the desired count and the highest index that holds state. An uncertain value is an error,
-which makes the HPA hold.
+which makes the HPA keep its count.
 
 \b
   springtide replicas adapter --config adapter.yaml
@@ -23,7 +23,7 @@ which makes the HPA hold.
 
 Exit codes: 0 stopped by a signal, 2 invalid usage or configuration, 3 cluster unreachable.
 """
-EXECUTE_HELP: Final = """Start and stop members outside Kubernetes to match the desired count.
+EXECUTE_HELP: Final = """Start and stop members to match the desired count, without an HPA.
 
 Manages local processes or systemd units by index, or passes the count to a command, a webhook or
 a workload's scale subresource. It never stops a member that is Ready or whose state is unknown.
@@ -79,9 +79,7 @@ for _command in MEMBER_COMMANDS:
     replicas.add_command(_command)
 
 
-@replicas.command(
-    "execute", help=EXECUTE_HELP, short_help="Start and stop members outside Kubernetes."
-)
+@replicas.command("execute", help=EXECUTE_HELP, short_help="Start and stop members without an HPA.")
 @click.option("--config", required=True, metavar="FILE", help="ReplicasExecutorConfiguration file.")
 def execute(*, config: str) -> None:
     from springtide.cli.replicas import executor  # noqa: PLC0415

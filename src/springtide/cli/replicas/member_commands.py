@@ -214,7 +214,11 @@ def configuration(*, url: str, token_file: str, request_timeout: float, output: 
 )
 @click.argument("number", metavar="N|none")
 @member_options
-@click.option("--force", is_flag=True, help="Skip stabilization windows and scale-down holds.")
+@click.option(
+    "--force",
+    is_flag=True,
+    help="Skip stabilization windows and the rules that delay a scale-down.",
+)
 def order(*, number: str, url: str, token_file: str, request_timeout: float, force: bool) -> None:
     if number != "none" and not number.isdecimal():
         raise click.UsageError(f'Invalid replica count "{number}"; pass a number or none.')

@@ -70,7 +70,7 @@ class FormatOrFileParam(SuggestingChoice):
     "--anonymise",
     aliases=["--anonymize"],
     is_flag=True,
-    help="Keep only allowlisted fields and words, and replace other text with pseudonyms.",
+    help="Keep only allowlisted fields and values, and replace other text with pseudonyms.",
 )
 @click.option(
     "--keep-arguments",

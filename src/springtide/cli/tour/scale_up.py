@@ -13,7 +13,7 @@ from springtide.state.reporting.reporter import Reporter
 from springtide.state.reporting.text import join_words
 
 CASES: Final = {
-    "Warm pool": "shared-cards/warm-pool.yaml",
+    "Warm group": "shared-cards/warm-pool.yaml",
     "From zero": "shared-cards/from-zero.yaml",
 }
 
@@ -33,7 +33,7 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
         details=details,
         simulated="the cluster. The planner is the one that Springtide's autoscaler runs. The stock "
         "autoscaler is a model, which `springtide why` also uses. By default, it expects no GPU "
-        "memory in an empty pool. If you declare the totals, it can add nodes, but t4 then seems "
+        "memory in an empty node group. If you declare the totals, it can add nodes, but t4 then seems "
         "to fit too.",
         next_step='the guide "Autoscale HAMi" (docs/guides/autoscale-hami.md) adds Springtide '
         "beside your autoscaler. This command only reads, and shows the nodes that your pending "
@@ -71,4 +71,4 @@ def _pools(case: ScaleUpComparison, style: TableStyle) -> list[str]:
         else:
             why = details[0] if details else group.why
         rows.append((group.name, sizes, f"{group.size_before} → {group.size_after}", why))
-    return indented_table(("POOL", "CARDS OF A NODE", "NODES", "WHY"), rows, style)
+    return indented_table(("GROUP", "CARDS OF A NODE", "NODES", "WHY"), rows, style)

@@ -25,7 +25,7 @@ from springtide.cli.output.verbosity import verbose_option
 from springtide.cli.prometheus_options import PROMETHEUS_SECTION, prometheus_options
 
 LABEL_PREFIX: Final = "label:"
-HELP: Final = """Show which GPUs and NPUs are wasted, who holds the others, and what they cost.
+HELP: Final = """Show which GPUs and NPUs are wasted, who uses the others, and what they cost.
 
 Counts allocations; --prometheus adds measured use. Reads files, standard input or a live cluster.
 Read-only.

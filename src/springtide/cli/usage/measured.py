@@ -12,7 +12,7 @@ def measured_table(use: MeasuredUse | UnsetType, by: str, style: TableStyle) -> 
     if use is UNSET:
         return []
     by = by if by in {"workload", "label"} else "namespace"
-    headers = (by.upper(), "HOURS HELD", "HOURS USED", "USE", "MEMORY IN USE")
+    headers = (by.upper(), "HOURS ALLOCATED", "HOURS USED", "USE", "MEMORY IN USE")
     cells = [(row.name, *_hours(row), _memory(row)) for row in getattr(use, f"{by}s")]
     lines = sparse_table(headers, cells, style, optional=("HOURS USED",))
     return [*paragraphs([use.summary], style), *lines]

@@ -90,7 +90,7 @@ def _breakdown(report: UsageReport, by: str, counts: Sequence[str], style: Table
     ]
     headers = (by.upper(), "PODS", "DEVICES", "MEMORY", price, "MODELS")
     return sparse_table(headers, rows, style, optional=("MODELS", "MEMORY")) or [
-        f"No {by} holds a device."
+        f"No {by} has a device."
     ]
 
 

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 import click
 
 from springtide.apps.why.report import (
-    HELD_UP,
+    STUCK,
     VERDICT_TITLES,
     Advice,
     JobWhy,
@@ -125,7 +125,7 @@ def _pod(item: PodWhy, style: TableStyle) -> list[str]:
     if not item.obstacle and item.last_message:
         evidence.append(f"Last scheduler message: {item.last_message}")
     if others := len(item.pods) - 1:
-        evidence.append(f"The same holds for {pluralize(others, 'other pod')}.")
+        evidence.append(f"The same applies to {pluralize(others, 'other pod')}.")
     advice = list(islice(pod_advice(item), ADVICE_MAX))
     return [*headline, *_evidence(evidence, style), *_advice(advice, style)]
 
@@ -196,7 +196,7 @@ def _cause_table(
 def _cause_row(cause: WaitingCause, now_s: float) -> _Row:
     title, colour = _UNJUDGED, _WAITS
     if cause.kind == "Overdue":
-        title, colour = HELD_UP, "red"
+        title, colour = STUCK, "red"
     elif cause.verdict:
         title, colour = VERDICT_TITLES[cause.verdict], _COLOURS.get(cause.verdict, _WAITS)
     cells = (
@@ -257,7 +257,7 @@ def _row(job: JobWhy, now_s: float) -> tuple[str, str, str, str]:
         wants += " +" if len(job.wants) > 1 else ""
     name, verdict = (
         job.job.partition("/")[2],
-        HELD_UP if job.overdue else VERDICT_TITLES[job.verdict],
+        STUCK if job.overdue else VERDICT_TITLES[job.verdict],
     )
     return (
         escape_controls(name),

@@ -135,7 +135,7 @@ class History:
             held = [
                 (
                     nodes.difference(self.cache.preferred(job.owner).values()),
-                    f"held for the evicted job {gang.key}",
+                    f"reserved for the evicted job {gang.key}",
                 )
                 for gang, nodes in (holds if job.pending and job.resource else ())
                 if gang.queue == job.queue and gang.priority >= job.priority

@@ -55,7 +55,7 @@ class Hold(msgspec.Struct, frozen=True):
     @property
     def exclusion(self) -> tuple[frozenset[str], str]:
         """Return the entry of `Job.excluded` for other jobs."""
-        return self.nodes, f"held for the starved job {self.job.key}"
+        return self.nodes, f"reserved for the starved job {self.job.key}"
 
 
 class Starvation:

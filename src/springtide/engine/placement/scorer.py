@@ -1,7 +1,7 @@
 """Scores pending pods with the score plugins of their scheduler profile.
 
 Score plugins read pod labels and affinity terms that filters do not need. They get an index of
-their own, which holds only the running pods that can affect the pods being scored.
+their own, which has room for only the running pods that can affect the pods being scored.
 """
 
 from collections import defaultdict

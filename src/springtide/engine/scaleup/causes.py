@@ -128,7 +128,7 @@ def holder_cause(
         pod.key for _, pods in device_holders(rejection, ledger, rows, running_pods) for pod in pods
     )
     names = ", ".join(islice(keys, _HOLDERS_MAX))
-    return names and f"devices held by {names}{' and others' if any(keys) else ''}"
+    return names and f"devices used by {names}{' and others' if any(keys) else ''}"
 
 
 def untolerated(node: Node, tolerations: Sequence[Toleration]) -> list[Taint]:

@@ -311,7 +311,7 @@ class GroupEvaluator:
             return CLUSTER_FULL
         reason = "estimation time limit reached"
         if self._state.is_cut_off:
-            reason = f"plan limit of {ROUNDS_MAX} steps reached"
+            reason = f"plan limit of {ROUNDS_MAX} iterations reached"
         elif candidate.group.name in self._state.rejected:
             reason = self._state.rejected[candidate.group.name]
         return Rejection(rule=LIMIT, reasons=(reason,))

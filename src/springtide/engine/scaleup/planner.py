@@ -254,7 +254,7 @@ class _Planner:
         """Scale up until no group helps, and return the unplaced pods. The counts are for progress."""
         unplaced = pods
         for round_number in range(ROUNDS_MAX):
-            self.progress.begin(f"Planning: step {round_number + 1}")
+            self.progress.begin(f"Planning: iteration {round_number + 1}")
             self.progress.placed(placed + len(pods) - len(unplaced), total)
             # Revisit what the last round may have changed: its pods can satisfy or break the
             # affinity and topology spread constraints of the others, and use up their quota.

@@ -201,7 +201,7 @@ class SessionStore:
         if total + nodes > limit:
             self.counts.rejected += 1
             raise SessionCapacityError(
-                f"sessions hold {total} nodes in total, and the limit is {limit}; retry after "
+                f"sessions have {total} nodes in total, and the limit is {limit}; retry after "
                 "other sessions close"
             )
 

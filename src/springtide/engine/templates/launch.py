@@ -70,7 +70,7 @@ def launch_rejection(
     rejection = None
     if needs_request(template) and not spec.has_request:
         rejection = _rejection(
-            "the pool has queued provisioning, and grows only for a ProvisioningRequest",
+            "the node pool has queued provisioning, and grows only for a ProvisioningRequest",
             "submit the job with one, as Kueue's admission check does",
         )
     elif pool:
@@ -83,7 +83,7 @@ def launch_rejection(
         return rejection
     resource = next(filter(accelerator_family, pod_requests(spec)), "")
     reason = f"a new node would advertise no {resource}, as {group.missing_device_plugin}"
-    return _rejection(reason, "run the device plugin on the pool's nodes") if resource else None
+    return _rejection(reason, "run the device plugin on the group's nodes") if resource else None
 
 
 def companion_remedy(*, is_karpenter: bool) -> str:

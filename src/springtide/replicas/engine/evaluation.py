@@ -127,7 +127,7 @@ def _explain_windows(raw: int, stabilized: int, windows: StabilizationWindows) -
     if stabilized == raw:
         return f"Result: {stabilized}."
     window_ms = windows.up_ms if raw > stabilized else windows.down_ms
-    return f"The {window_ms / 1000:g} s stabilization window holds the count at {stabilized}."
+    return f"The {window_ms / 1000:g} s stabilization window keeps the count at {stabilized}."
 
 
 def limit_step(raw: int, *, current: int, limits: ReplicaLimits) -> int:

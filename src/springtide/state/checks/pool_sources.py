@@ -1,4 +1,4 @@
-"""Infers from a cluster's nodes which pool definitions the input lacks, and how to get them."""
+"""Infers from a cluster's nodes which node group definitions the input lacks, and how to get them."""
 
 from typing import Final
 
@@ -50,7 +50,7 @@ _AUTO_PROVISIONED_LABELS: Final = frozenset(
         node_labels.ARCH,
     }
 )
-_NOT_READ: Final = "empty pools were not read."
+_NOT_READ: Final = "empty node groups were not read."
 
 
 def unmodelled_provisioner(decoded: DecodedInput) -> str:
@@ -114,7 +114,7 @@ def missing_pools(decoded: DecodedInput) -> str:
     is_listed = _lists_all_pools(decoded)
     if node_labels.GKE_POOL in keys or GKE_NODE_POOL in kinds:
         # Only the cluster's description shows whether node auto-provisioning is on.
-        doubt = "GKE may auto-provision a pool." if is_listed else _NOT_READ
+        doubt = "GKE may auto-provision a node pool." if is_listed else _NOT_READ
         return f"{doubt} {_ADD_GKE_CLUSTER}"
     if is_listed or not kinds.isdisjoint({*_DEFINING_KINDS, STATUS_CONFIG_MAP}):
         return ""

@@ -124,7 +124,7 @@ def _renamed_devices(item: SizedGroup, nodes: Sequence[Node]) -> str:
         if family and others and name not in others:
             return (
                 f"A new node of group {item.group.name} is assumed to offer {name}, but the "
-                f"nodes of pool {pool} offer {join_words(others)} instead. Request that, or "
+                f"existing nodes of {pool} offer {join_words(others)} instead. Request that, or "
                 "set template.capacity in the output of `springtide groups`."
             )
     return ""

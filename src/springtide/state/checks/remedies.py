@@ -95,12 +95,12 @@ def accelerator_remedy(
         return (
             f"The device plugin {pod.key} runs, but finds no device. If node {pod.node_name} has "
             "any, read that pod's log, and check the driver and the container runtime. Otherwise "
-            "create a pool that has them, or add its definition to the input."
+            "create a node group that has them, or add its definition to the input."
         )
     return (
         f"No node or node group in the input offers {' or '.join(absent)}. If a node has such "
         "devices, check its driver and that its device plugin runs and finds them. Otherwise create "
-        "such a pool; if it exists and has no nodes, add its definition to the input."
+        "such a group; if it exists and has no nodes, add its definition to the input."
     )
 
 

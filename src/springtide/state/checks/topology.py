@@ -102,7 +102,7 @@ class TopologyChecks:
             placed = predictor.place(pods, allowed=mask([domain])).placed
             if max(gang.minimum, 1) <= len(placed) < len(pods):
                 yield (
-                    f"its gang {gang.key} may start in {domain.name}, which holds only "
+                    f"its gang {gang.key} may start in {domain.name}, which has room for only "
                     f"{len(placed)} of its unequal pods; that depends on their order. Raise its "
                     "minCount, or make the pods equal."
                 )

@@ -35,7 +35,7 @@ class Contest(NamedTuple):
     @property
     def remedy(self) -> str:
         return (
-            f"Give {self.scheduler} its own pools, with the taint "
+            f"Give {self.scheduler} its own node groups, with the taint "
             f"{SCHEDULER_TAINT}={self.scheduler}:NoSchedule. Its pods must select them, and no other "
             "scheduler's device pods may tolerate the taint."
         )

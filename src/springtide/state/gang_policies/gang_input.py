@@ -171,7 +171,7 @@ def _read_node(
         node, resource, reports, in_use=in_use, tracks_free_chips=config.tracks_free_chips
     )
     if not all(grant.chips for grant in active):
-        npu = replace(npu, error="a pod holds chips that its annotations do not name")
+        npu = replace(npu, error="a pod uses chips that its annotations do not name")
     elif not npu.cores_per_chip and free_mask(npu, active).bit_count() > max(free_count, 0):
         npu = replace(npu, error="the device list and the kubelet disagree on the free chips")
     return _NodeEntry(npu, grants)

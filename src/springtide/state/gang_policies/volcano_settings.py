@@ -58,7 +58,7 @@ def _job_settings(job: Job) -> Iterator[tuple[str, str]]:
                 yield key, f"{_IGNORED}; {_REMEDIES[key]}."
     for key, text, effect in (
         (COOLDOWN, cooldown_of(job, job.tasks[0].pod), "the job is never preempted"),
-        (WAITING_TIME, job.annotations.get(WAITING_TIME), "the job holds no nodes"),
+        (WAITING_TIME, job.annotations.get(WAITING_TIME), "the job reserves no nodes"),
     ):
         if text is not None and duration_s(text) == inf:
             yield key, f"the value is not a duration, so {effect}; use one such as 30m."

@@ -580,4 +580,6 @@ def _uids(job: Job) -> tuple[str, ...]:
 
 
 def _watch(workload: Workload) -> str:
-    return f"`kubectl get workloads.{kueue_keys.GROUP} -n {workload.namespace}` shows what the queue holds."
+    return (
+        f"`kubectl get workloads.{kueue_keys.GROUP} -n {workload.namespace}` shows what is queued."
+    )

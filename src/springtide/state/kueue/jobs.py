@@ -267,7 +267,7 @@ class _JobFinder:
             return unknown("its Workload cannot be read", problem)
         if stored is not None and stored.has_quota:
             return unknown(
-                "the manifest changes a job that holds quota",
+                "the manifest changes a job that uses quota",
                 "To check it as a new job, give it another name.",
             )
         size = parse_size(first.annotations.get(kueue_keys.POD_GROUP_SIZE, ""))

@@ -194,7 +194,7 @@ def _describe_shortfalls(admission: Admission) -> str:
     if others := len(first.holders) - len(holders):
         holders.append(pluralize(others, "other job"))
     needed = join_words(list(dict.fromkeys(amounts)))
-    held = f", held by {join_words(holders)}" if holders else ""
+    held = f", used by {join_words(holders)}" if holders else ""
     behind = f"; {admission.behind} is ahead of it" if admission.behind else ""
     limit = admission.limit or f"quota in {_queue_name(admission)}"
     return f"waits for {needed} of {limit}{held}{behind}"

@@ -104,7 +104,7 @@ class AutoscalerSteps:
         word = self.stock.reported_obstacle(pod, fact.message)
         if not word:
             return None
-        remedy = self.stock.remedy(actor, "the empty pool")
+        remedy = self.stock.remedy(actor, "the empty node group")
         stall = self._judge(
             Step.ADD_NODE, actor, timeline, word=word, has_failed=True, remedy=remedy
         )

@@ -38,7 +38,7 @@ class QueueSteps:
                     Step.LEAVE,
                     workload.full_label.replace("/", " ", 1),
                     self._since(workload.evicted_at),
-                    word="Kueue has evicted it, but it still holds its quota",
+                    word="Kueue has evicted it, but it still uses its quota",
                     remedy=f"Check why the pods of {workload.label} do not stop, or delete it.",
                 )
         for workload, ended in self._finished:
@@ -47,7 +47,7 @@ class QueueSteps:
                     Step.ADMIT,
                     KUEUE,
                     self._since(ended),
-                    word=f"{workload.label} has finished, but still holds its quota",
+                    word=f"{workload.label} has finished, but still uses its quota",
                     controller=_KUEUE_PODS,
                 )
         return None

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from springtide.state.timeline.workloads import WorkloadSteps
 
 
-class Prediction(msgspec.Struct, frozen=True, kw_only=True):
+class PodPrediction(msgspec.Struct, frozen=True, kw_only=True):
     """Where an unscheduled pod would go: it `fits` an existing node, or needs one of a `group`.
 
     That node is requested already if it `is_upcoming`. A group that is unknown is ''.
@@ -97,12 +97,12 @@ class Steps:
             (label, e) for label, e in events if not stock.is_other_refusal(e.reason, e.message)
         ]
 
-    def stall(self, pod: Pod, prediction: Prediction) -> Stall | None:
+    def stall(self, pod: Pod, prediction: PodPrediction) -> Stall | None:
         """Return the pod's next step, if that is overdue or has failed."""
         step = self.next(pod, prediction)
         return step if isinstance(step, Stall) else None
 
-    def next(self, pod: Pod, prediction: Prediction) -> Stall | Delay | None:
+    def next(self, pod: Pod, prediction: PodPrediction) -> Stall | Delay | None:
         """Return what there is to say about the pod's next step."""
         if pod.is_finished or pod.is_terminating or virtual_owner(pod):
             return None
@@ -119,7 +119,7 @@ class Steps:
             self._siblings[key] = self._unscheduled(pod, prediction)
         return self._siblings[key]
 
-    def _unscheduled(self, pod: Pod, prediction: Prediction) -> Stall | Delay | None:
+    def _unscheduled(self, pod: Pod, prediction: PodPrediction) -> Stall | Delay | None:
         admission, is_new = self._state.admissions.get(pod.uid), self._owners.is_manifest(pod)
         entry = self._owners.workload(pod) if is_new else None
         is_stored = not is_new or (entry is not None and not entry.is_manifest)
@@ -145,7 +145,7 @@ class Steps:
         stalls = (item for item in (step, volume, node) if isinstance(item, Stall))
         return next(stalls, step or volume or node)
 
-    def _released(self, pod: Pod, prediction: Prediction) -> Stall | Delay | None:
+    def _released(self, pod: Pod, prediction: PodPrediction) -> Stall | Delay | None:
         scheduler = self.scheduler
         group = scheduler.pod_group(pod)
         if group and (group.api, group.phase) == (GangApi.VOLCANO, "Pending"):
@@ -163,7 +163,7 @@ class Steps:
         """Return the step of pods that should be gone, if the room that they hold is enough."""
         if (holder := self.holder_among(self._terminating, pods)) is None:
             return None
-        word = f"it is terminating, and still holds its room on node {holder.node_name}"
+        word = f"it is terminating, and still occupies its room on node {holder.node_name}"
         return self.own_pods.leave(holder, word)
 
     def holder_among(self, leaving: Sequence[Pod], pods: Sequence[Pod]) -> Pod | None:

@@ -57,9 +57,9 @@ def dra_devices(ledger: Ledger, objects: DraObjects, pods: Iterable[Pod]) -> Dra
 
 def _uncountable_reason(pool: ResourcePool) -> str:
     if pool.error:
-        return f"the pool is invalid: {pool.error}"
+        return f"the resource pool is invalid: {pool.error}"
     if pool.is_incomplete:
-        return "some of the pool's ResourceSlices are missing; read them again"
+        return "some of the resource pool's ResourceSlices are missing; read them again"
     if not pool.only_node:
         return "several nodes share them; `springtide why` evaluates a pod that claims one"
     return ""

@@ -99,9 +99,9 @@ class GroupEntry(_Strict, frozen=True, kw_only=True):
     ignored_taints: tuple[str, ...] = ()
     """Taints of existing nodes that new nodes will not have."""
     zero_or_max: bool = False
-    """Scale from zero to `maxSize` in one step."""
+    """Scale from zero to `maxSize` at once."""
     scale_up_blocked_by: str = ""
-    """A reason, such as a pool's failing condition, for which plans add no node."""
+    """A reason, such as a NodePool's failing condition, for which plans add no node."""
     in_backoff: bool = False
     """That reason is a failed scale-up, which is retried, so a job waits for it."""
     instance_type: str = ""

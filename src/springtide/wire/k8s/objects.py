@@ -73,7 +73,7 @@ from springtide.wire.validation import without_nulls
 if TYPE_CHECKING:
     from springtide.model.kueue import HeldJob, KueueConfig, KueueObjects, Workload
     from springtide.wire.k8s.controllers.applied import AppliedObjects
-    from springtide.wire.k8s.controllers.desired import Step
+    from springtide.wire.k8s.controllers.desired import JobPhase
     from springtide.wire.k8s.controllers.expansion import WorkloadExpander
     from springtide.wire.k8s.controllers.missing import MissingPods
     from springtide.wire.k8s.controllers.rollouts import Rollout
@@ -143,7 +143,7 @@ class ObjectCollector:
         self.held_jobs: list[HeldJob] = []
         self.suspended_pods: set[str] = set()
         self.rollouts: list[Rollout] = []
-        self.steps: dict[str, tuple[Step, ...]] = {}
+        self.phases: dict[str, tuple[JobPhase, ...]] = {}
         self.applied: AppliedObjects | None = None
         self._scalers: list[tuple[str, Any]] = []
         self.rejections: dict[str, str] = {}
@@ -592,8 +592,8 @@ class ObjectCollector:
                 self.sources[f"Pod/{keys[0]}"] = entry.source
             else:
                 keys = tuple(self._add_missing(missing, expander))
-                if steps := missing.steps(keys):
-                    self.steps[entry.key.label] = steps
+                if phases := missing.phases(keys):
+                    self.phases[entry.key.label] = phases
             if missing.state.is_suspended:
                 self.suspended_pods.update(keys)
             if missing.rollout:

@@ -57,7 +57,9 @@ class AgentPool(Schema, frozen=True):
 def to_pool(pool: AgentPool, origin: Origin) -> PoolSpec:
     """Return the pool, or raise InvalidDocumentError."""
     if pool.enable_auto_scaling and pool.max_count is None:
-        reason = "a pool with enableAutoScaling needs it; print the pool with all its fields."
+        reason = (
+            "a node pool with enableAutoScaling needs it; print the node pool with all its fields."
+        )
         raise origin.error(("maxCount",), reason)
     instance = catalog.instance_type(pool.vm_size)
     types = (instance.name if instance else pool.vm_size,) if pool.vm_size else ()

@@ -124,7 +124,7 @@ class PoolDefinitions:
 def _validate(spec: PoolSpec, origin: Origin) -> None:
     if spec.label and label_value_errors(spec.name):
         reason = (
-            f"no node can have the label {spec.label[0]}={spec.name!r}; correct the pool's name."
+            f"no node can have the label {spec.label[0]}={spec.name!r}; correct the group's name."
         )
         raise origin.error((), reason)
     if spec.max_size is not None and spec.min_size > spec.max_size:

@@ -266,9 +266,7 @@ def to_pool(pool: NodePool, origin: Origin) -> PoolSpec:
         zone_sizes = scaling.min_node_count, scaling.max_node_count
         min_size, max_size = (size * len(zones) for size in zone_sizes)
     else:
-        reason = (
-            "the sizes are per zone, but no zone is listed; print the pool with all its fields."
-        )
+        reason = "the sizes are per zone, but no zone is listed; print the node pool with all its fields."
         raise origin.error(("locations",), reason)
     blocked_by = "" if scaling.enabled else AUTOSCALING_OFF
     if pool.status in _FAILED:

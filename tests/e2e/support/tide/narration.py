@@ -13,7 +13,7 @@ SENTENCES = {
     Kind.NODE_READY: "node {name} is ready",
     Kind.NODE_REMOVED: "node {name} is removed",
     Kind.POD_WAITS: "{name} waits: {text}",
-    Kind.POD_NOMINATED: "{name} holds {node}",
+    Kind.POD_NOMINATED: "{name} reserves {node}",
     Kind.POD_BOUND: "{name} starts on {node}",
     Kind.POD_DRAINS: "{name} drains",
     Kind.POD_EVICTED: "{name} is evicted from {node}",

@@ -18,10 +18,10 @@ COMMAND = [sys.executable, "-m", "springtide", "plan", "-", "-o", "name"]
 
 def test_text_shows_the_phase_and_the_placed_count() -> None:
     state = ProgressState()
-    state.begin("Planning: step 3")
+    state.begin("Planning: iteration 3")
     state.placed(1204, 2000)
 
-    assert state.text(80) == "Planning: step 3, 1,204 of 2,000 pods placed…"
+    assert state.text(80) == "Planning: iteration 3, 1,204 of 2,000 pods placed…"
 
 
 def test_new_phase_resets_the_placed_count() -> None:
@@ -56,7 +56,7 @@ def test_short_work_shows_nothing() -> None:
     terminal = io.StringIO()
 
     with ProgressLine(terminal) as progress:
-        progress.begin("Planning: step 1")
+        progress.begin("Planning: iteration 1")
 
     assert terminal.getvalue() == ""
 
@@ -65,7 +65,7 @@ def test_hidden_progress_line_starts_no_thread() -> None:
     threads = threading.active_count()
 
     with ProgressLine(io.StringIO(), is_shown=False) as progress:
-        progress.begin("Planning: step 1")
+        progress.begin("Planning: iteration 1")
         threads_during = threading.active_count()
 
     assert threads_during == threads

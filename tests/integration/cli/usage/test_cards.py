@@ -281,7 +281,7 @@ def test_held_device_of_another_vendor_is_no_problem(usage):
 
     report = usage("unnamed-quiet", cloud_node("a", "g5.xlarge", 1), *other)
 
-    assert "1 held device could not be judged" in report["measured"]["summary"]
+    assert "1 allocated device could not be judged" in report["measured"]["summary"]
 
 
 def test_pod_that_is_not_named_has_its_part_of_a_shared_card(usage):
@@ -299,7 +299,7 @@ def test_own_query_may_have_several_series_for_a_device(url, now_s, tmp_path, ca
     query = f'max by(UUID, exported_namespace, exported_pod) ({GPU_UTIL}{{case="twins"}}) / 100'
 
     assert run(["usage", str(tmp_path), "--prometheus", url, "--prometheus-query", query]) == 0
-    assert "Running pods hold the only device" in capsys.readouterr().out
+    assert "Running pods have the only device" in capsys.readouterr().out
 
 
 def test_host_may_be_the_pod_of_the_exporter(usage):
@@ -332,7 +332,7 @@ def test_pod_on_more_cards_than_it_holds_is_a_contradiction(usage):
     report = usage("twins", *one_card(), code=1)
 
     assert (said(report), report["measured"]["total"]["allocatedHours"]) == ([], 0)
-    assert "default/p on 2 cards, but the pod holds 1" in report["problems"][0]["message"]
+    assert "default/p on 2 cards, but the pod has 1" in report["problems"][0]["message"]
     assert "--prometheus-matcher" in report["problems"][0]["message"]
 
 

@@ -105,13 +105,13 @@ def test_password_is_not_quoted_as_it_was_sent(usage, api):
 @pytest.mark.parametrize(
     ("environment", "flags", "message"),
     [
-        ({TOKEN: f"Bearer {SECRET}"}, [], "must hold only the token"),
+        ({TOKEN: f"Bearer {SECRET}"}, [], "must contain only the token"),
         ({HEADERS: SECRET}, [], "line 1: write one `Name: value`"),
         ({HEADERS: f"A: 1\nB: {SECRET}\u00e9"}, [], "line 2: write one"),
         ({HEADERS: "A: 1\na: 2"}, [], "line 2: the header a is set already"),
         ({TOKEN: SECRET, HEADERS: "Authorization: x"}, [], "or the header Authorization"),
         ({}, ["--prometheus-token-file", SECRET], "--prometheus-token-file cannot be read"),
-        ({}, ["--prometheus-token-file", "/dev/null"], "must hold only the token"),
+        ({}, ["--prometheus-token-file", "/dev/null"], "must contain only the token"),
         ({}, ["--prometheus-headers-file", "/dev/zero"], "larger than 64 KiB"),
         ({}, ["--prometheus-matcher", "prod"], "pass matchers such as cluster=prod"),
         ({}, ["--prometheus-matcher", "a=b", "--prometheus-query", "up"], "Put it in the query"),

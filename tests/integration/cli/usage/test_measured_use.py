@@ -104,7 +104,7 @@ def test_only_devices_that_are_measured_to_do_no_work_are_unused(report):
     assert {owner: item["cost"]["monthlyPrice"] for owner, item in items.items()} == {
         f"Pod/{pod}": 730 for pod in ("train/half", "lab/notebook", "mig/quiet", "honor/quiet")
     }
-    assert items["Pod/train/half"]["problem"].endswith("the workload holds 1 more.")
+    assert items["Pod/train/half"]["problem"].endswith("the workload has 1 more.")
     assert items["Pod/lab/notebook"]["remedy"].startswith("Stop it, or let it request no device")
     assert items["Pod/honor/quiet"]["remedy"].startswith("Ask its owner")
     (light,) = (item for item in report["notWaste"] if item["kind"] == "LowUse")
@@ -120,7 +120,7 @@ def test_devices_without_enough_recent_samples_are_unknown(report):
         "Pod/lab/lost",
         "Pod/lab/no-exporter",
     }
-    assert "3 held devices could not be judged" in report["measured"]["summary"]
+    assert "3 allocated devices could not be judged" in report["measured"]["summary"]
 
 
 def test_table_of_one_namespace_shows_its_waste_and_hours(url, cluster, capsys):
@@ -130,7 +130,7 @@ def test_table_of_one_namespace_shows_its_waste_and_hours(url, cluster, capsys):
 
     lines = [" ".join(line.split()) for line in capsys.readouterr().out.splitlines()]
     assert "Unused 1 730 Pod/mig/quiet" in lines
-    assert lines[lines.index("NAMESPACE HOURS HELD HOURS USED USE") + 1 :][:2] == [
+    assert lines[lines.index("NAMESPACE HOURS ALLOCATED HOURS USED USE") + 1 :][:2] == [
         "mig 4.0 1.2 30%",
         "",
     ]

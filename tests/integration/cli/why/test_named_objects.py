@@ -46,7 +46,7 @@ def test_a_named_deployment_is_read(why, name, is_owner):
     )
 
     assert (code, lists) == (1, [DEPLOYMENTS])
-    assert "Deployment default/chat (1 pod of 1 GPU) is held up" in text
+    assert "Deployment default/chat (1 pod of 1 GPU) is stuck" in text
 
 
 @RIGHTS

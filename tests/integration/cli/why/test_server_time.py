@@ -28,4 +28,4 @@ def test_a_step_is_late_by_the_servers_clock(way, time, is_late, tmp_path, capsy
         run(["why", "job/train", *source])
 
     text = " ".join(capsys.readouterr().out.split())
-    assert ("held up" in text, "in 20 minutes" in text) == (is_late, is_late)
+    assert ("stuck" in text, "in 20 minutes" in text) == (is_late, is_late)

@@ -261,7 +261,7 @@ def test_pull_that_may_yet_work_is_waited_for(wait, message, seconds):
 def test_overdue_step_is_reported_when_it_falls_due_and_the_wait_goes_on(wait):
     wait.put(JOB)
     assert wait.run("job/w", script=starts_later(wait, 200), timeout="1h") == 0
-    assert f"{at(2)}  is held up: kube-controller-manager has not created its pods" in wait.out
+    assert f"{at(2)}  is stuck: kube-controller-manager has not created its pods" in wait.out
     assert wait.evaluations["whole"] <= 3
 
 
@@ -638,7 +638,7 @@ def test_the_wait_outlasts_a_hold_of_the_gang_scheduler(wait):
 
     assert wait.run("job/w", script=starts_later(wait, 900), timeout="20m") == 0
     assert "evicted for Pod other/holder" in " ".join(wait.out.split())
-    assert "held up" not in wait.out
+    assert "stuck" not in wait.out
 
 
 @pytest.mark.parametrize("preempt", ["true", "false"])

@@ -75,4 +75,4 @@ def test_only_an_oversized_later_step_ends_the_wait_before_it_is_due(wait, spec,
     wait.put(owner, *running(owner, "load"))
     assert wait.run("jobset/w", "--patience=5s", timeout="20s") == 1
     assert last in wait.lines[-1]
-    assert ("its later step train" in wait.out) == (spec != pod_spec(8))
+    assert ("its later phase train" in wait.out) == (spec != pod_spec(8))

@@ -73,7 +73,7 @@ def test_a_plan_fails_if_the_group_has_no_room_for_spare_nodes(options: PlanRequ
     (problem,) = report.problems
     assert problem.is_blocking
     assert "MostAllocated" in problem.message
-    assert f"held in {int(100 * scheduling(report).share_held)}% of the" in problem.message
+    assert f"worked in {int(100 * scheduling(report).share_held)}% of the" in problem.message
     assert 0 < scheduling(report).share_held < 1
     assert "lets all of them run" not in report.summary
     assert "placement hints" not in text(report)

@@ -218,7 +218,7 @@ def test_an_accelerator_that_nothing_offers_points_to_pools_without_nodes():
 
     assert result.remedy.startswith(f"No node or node group in the input offers {GPU}. If a")
     assert "its device plugin" in result.remedy
-    assert "create such a pool" in result.remedy
+    assert "create such a group" in result.remedy
     assert "No single change" not in result.chain
 
 

@@ -359,7 +359,7 @@ def test_pool_that_cannot_scale_gets_no_node(report, pool, phrase):
         ([eks(amiType="AL2023_x86_64_STANDARD")], {}, "whose size is unknown"),
         ([eks(), EKS_NODE], {ZONE: "us-east-1a"}, "the zone of a new node of group gpu"),
         ([eks(), EKS_NODE], {"a": "b"}, "aws eks describe-nodegroup"),
-        ([gke()], {"a": "b"}, "GKE may auto-provision a pool"),
+        ([gke()], {"a": "b"}, "GKE may auto-provision a node pool"),
         (
             [GKE_CLUSTER | {"autoscaling": {"enableNodeAutoprovisioning": True}}],
             {},
@@ -408,7 +408,7 @@ def test_mixed_eks_group_is_planned_with_its_smallest_type(groups):
             "did you mean",
         ),
         ([gke(name=None)], '"name"', "required field is missing"),
-        ([gke(zones="")], "locations", "print the pool with all its fields"),
+        ([gke(zones="")], "locations", "print the node pool with all its fields"),
         ([aks(name="ok"), aks(nodeTaints=["sku=gpu"])], "sku=gpu", "key=value:NoSchedule"),
         ([eks(nodegroupName="ok"), eks(diskSize="big")], "big", "expected an integer"),
     ],
@@ -429,7 +429,7 @@ def test_malformed_pool_is_rejected_with_its_line(cli, tmp_path, *, pools, line,
 def test_pool_whose_name_no_node_can_have_is_rejected(cli):
     code, error = cli("plan", [aks(name="gpu ")])
     assert code == 2
-    assert "correct the pool's name" in " ".join(error.split())
+    assert "correct the group's name" in " ".join(error.split())
 
 
 def test_truncated_pool_file_in_a_directory_is_not_skipped(cli, tmp_path):

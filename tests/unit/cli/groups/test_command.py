@@ -165,7 +165,7 @@ def test_bare_metal_hami_nodes_are_grouped_by_hardware(plan):
     nodes = [node(name, {"gpu": "on"}, hami_mib=mib) for name, mib in [("a", 16000), ("b", 40000)]]
     result = plan([*nodes, *pods(2, {GPU: "1", "nvidia.com/gpumem": "30000"})])
     assert added(result) == {"gpu-like-b": 1}
-    assert "No pool label" in notes(result)
+    assert "No node group label" in notes(result)
 
 
 def test_node_that_lost_a_gpu_does_not_block_its_pool(plan):

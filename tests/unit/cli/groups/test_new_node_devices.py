@@ -38,7 +38,7 @@ def manifest(amounts):
 def test_label_for_hami_counts_as_set_by_hand_only_if_the_definition_lacks_it(cli, pools, is_named):
     code, text = cli("plan", [SHARED, HAMI_PLUGIN, *pools, *pods(2, SHARE)])
 
-    assert ("requires gpu=on, which pool gpu does not set" in text) == is_named
+    assert ("requires gpu=on, which node group gpu does not set" in text) == is_named
     assert code == is_named
 
 

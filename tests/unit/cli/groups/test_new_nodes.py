@@ -359,7 +359,7 @@ def test_node_pool_of_another_cloud_may_launch_other_types(plan):
         (node("gk3-prod-pool-1-abcd", {GKE_POOL: "pool-1"}), "GKE Autopilot may create"),
         (
             node("a", {"kops.k8s.io/instancegroup": "cpu"}),
-            "empty pools were not read",
+            "empty node groups were not read",
         ),
         (machine_node("a", "cpu-x7k2p"), "kubectl get machinedeployments,machinepools"),
         (openshift_node("cpu-x7k2p"), "kubectl get machinesets.machine.openshift.io"),

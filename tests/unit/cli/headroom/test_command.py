@@ -229,7 +229,7 @@ def test_headings_can_be_left_out(capsys: Captured) -> None:
     table = capsys.readouterr().out
 
     assert first.startswith("team-a/web,Pods,")
-    assert "POOL " not in table
+    assert "GROUP " not in table
 
 
 def test_name_output_lists_requests_with_headroom(capsys: Captured) -> None:

@@ -204,7 +204,7 @@ def test_plan_gives_no_causes_for_nodes_that_the_pod_does_not_select(reports):
 
     (stuck,) = reports.json("plan", objects)[1]["stuck"]
 
-    assert stuck["causes"] == ["On node a: devices held by default/x-0."]
+    assert stuck["causes"] == ["On node a: devices used by default/x-0."]
 
 
 def test_advice_quotes_a_request_as_it_is_written(reports):

@@ -60,8 +60,8 @@ def test_the_label_is_overdue_two_minutes_after_a_node_has_room(
 
     code, text = answer(reports, objects, name, *ALLOW_ALL)
 
-    assert ("held up: the autoscaler has not labelled a node for it" in text) == is_late, text
-    assert ("held up" in text, code) == (is_late, int(is_late))
+    assert ("stuck: the autoscaler has not labelled a node for it" in text) == is_late, text
+    assert ("stuck" in text, code) == (is_late, int(is_late))
 
 
 def test_nothing_is_owed_while_a_node_with_the_label_has_room(reports):

@@ -93,18 +93,18 @@ def test_the_first_sentence_names_the_cause(case, capsys):
 @pytest.mark.parametrize(
     ("case", "names", "said", "unsaid"),
     [
-        ("drop-selector", "-n ml job/caption", "to run on l4-large", "Add a pool"),
+        ("drop-selector", "-n ml job/caption", "to run on l4-large", "Add a node group"),
         ("drop-selector", "-n ml job/notebook", "where the volume of claim", "Drop"),
         (
             "leftover-holds-gpus",
             "-n ml pytorchjob/phase-2",
             "phase-1 (a job that has finished)",
-            "held up",
+            "stuck",
         ),
-        ("misspelt-claim", "-n ml job/train", "nearest is ml/home", "held up"),
+        ("misspelt-claim", "-n ml job/train", "nearest is ml/home", "stuck"),
         ("must-end-lender", "job/ml/j", "once ml/x1 and ml/x2 have ended", "within"),
-        ("namespace-quota", "-n ml job/train", "Wait for ml/other", "held up"),
-        ("plugin-finds-nothing", "-n default gpu-pod", "daemonset-0 runs", "such a pool"),
+        ("namespace-quota", "-n ml job/train", "Wait for ml/other", "stuck"),
+        ("plugin-finds-nothing", "-n default gpu-pod", "daemonset-0 runs", "such a group"),
         ("stock-out", "-n ml job/train", "in use by ml/other", "https://"),
         ("stock-out", "-n ml job/small", "starts now", "warning"),
         ("time-backoff", "", "number 2 in line", "within"),

@@ -186,7 +186,7 @@ def test_a_victim_that_does_not_leave_is_a_finding(nominated):
 
     (message,) = findings([*evicting(nominated), later])
 
-    assert "still holds its room" in message
+    assert "still occupies its room" in message
 
 
 @pytest.mark.parametrize("objects", PEAKS.values(), ids=PEAKS)
@@ -196,7 +196,7 @@ def test_at_a_peak_the_evicted_job_waits_and_nobody_is_blamed(reports, objects):
 
     assert (job["verdict"], job["starting"], job["overdue"]) == ("WaitsForNodes", 0, None)
     assert "It was evicted for Job default/chat." in job["answer"]
-    assert (code, "held up" in rank, "evicted for Job" in rank) == (1, False, True)
+    assert (code, "stuck" in rank, "evicted for Job" in rank) == (1, False, True)
     assert findings(objects) == []
 
 
@@ -204,7 +204,7 @@ def test_at_a_peak_the_evicted_job_waits_and_nobody_is_blamed(reports, objects):
 def test_a_refusal_that_the_peak_does_not_explain_is_a_finding(ranks, max_size):
     (message,) = findings(peak("a", [""] * ranks, max_size=max_size))
 
-    assert "held up" in message
+    assert "stuck" in message
 
 
 def test_a_hold_of_a_scheduler_that_is_down_is_a_finding():

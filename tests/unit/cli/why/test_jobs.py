@@ -86,7 +86,7 @@ def test_a_waiting_job_names_the_missing_quota_and_its_holders(command, verdict)
     assert (shortfall["resource"], shortfall["requested"], shortfall["missing"]) == (GPU, 8, 2)
     assert " ".join(text.split()).startswith(
         "Job default/train (1 pod of 8 GPUs) waits for 2 more nvidia.com/gpu of quota in Volcano's "
-        "queue team, held by "
+        "queue team, used by "
         "default/etl (8) and default/eval (2). To start it now, raise the capability of queue team "
         "to 18 nvidia.com/gpu."
     )

@@ -251,7 +251,7 @@ def test_the_answer_tells_a_starting_node_from_a_stuck_one(reports, minutes, fac
     )
 
     for answer in (entry["answer"], job["answer"]):
-        assert answer.startswith("It is held up: Karpenter" if minutes else "It waits for node b")
+        assert answer.startswith("It is stuck: Karpenter" if minutes else "It waits for node b")
         assert fact in answer
     assert ("Repair or delete node b" in entry["remedy"]) == (minutes < 0)
 

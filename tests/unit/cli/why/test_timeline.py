@@ -896,7 +896,7 @@ def test_a_ray_job_is_due_once_its_cluster_is_ready(ask, status, codes, text, bl
 def test_a_ray_job_that_is_late_is_listed_without_a_name(reports):
     code, text = reports.text("why", [*nodes(), ray_job(), SHARED, pod("head", SHARED)])
 
-    assert (code, text.startswith("RayJob ml/w is held up")) == (1, True)
+    assert (code, text.startswith("RayJob ml/w is stuck")) == (1, True)
 
 
 def test_a_ray_job_waits_for_the_room_that_its_selected_cluster_lacks(ask):

@@ -149,7 +149,7 @@ def test_finished_job_is_named_and_says_what_it_holds():
     assert advice(*items).startswith("Delete RayJob default/tune (8 GPUs:")
     for name in "rayjob/tune", "raycluster/tune-abcde":
         job = job_of(items, name)
-        assert job["answer"].endswith("It still holds 8 GPUs.")
+        assert job["answer"].endswith("It still occupies 8 GPUs.")
         assert "spec.shutdownAfterJobFinishes" in job["remedy"]
 
 

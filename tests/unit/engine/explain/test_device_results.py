@@ -9,7 +9,7 @@ from springtide.model.pod import Pod
 from tests.support.builders.records import card, cards, node, pod, term
 from tests.support.harness.explain import ExplainCluster, running_pod
 
-HELD = "; devices held by default/r"
+HELD = "; devices used by default/r"
 
 
 def descriptions(pending: Pod, *nodes: Node, placed: tuple[Pod, ...] = ()) -> list[str]:

@@ -330,7 +330,7 @@ def test_an_evicted_gang_holds_its_nodes_until_the_hold_expires():
     cluster.now_s += 60
     expired = cluster.cycle()
 
-    assert "held for the evicted job default/gang" in held.waiting["default/small"].message
+    assert "reserved for the evicted job default/gang" in held.waiting["default/small"].message
     assert {assignment.job for assignment in held.assignments} == {"default/high", "default/urgent"}
     assert [assignment.job for assignment in expired.assignments] == ["default/small"]
 

@@ -113,8 +113,8 @@ def test_progress_is_reported_and_does_not_change_the_plan() -> None:
 
     assert result == run_plan(pending, [sized("g", SMALL)], ledger=ledger)
     assert progress.phases == [
-        "Planning: step 1",
-        "Planning: step 2",
+        "Planning: iteration 1",
+        "Planning: iteration 2",
         "Explaining unschedulable pods",
     ]
     assert progress.counts == [(1, 4), (2, 4), (2, 4), (3, 4)]
@@ -670,7 +670,7 @@ def test_step_limit_is_reported() -> None:
 
     (stuck,) = result.unschedulable
     assert len(stuck.pods) == 1
-    assert stuck.on_groups[0][1].text == f"plan limit of {ROUNDS_MAX} steps reached"
+    assert stuck.on_groups[0][1].text == f"plan limit of {ROUNDS_MAX} iterations reached"
 
 
 @pytest.mark.sampled

@@ -332,7 +332,7 @@ async def test_store_outage_changes_no_label_or_count() -> None:
 
         assert soon == [4] * 4
         assert labels == [(True, True)] * 4
-        # An unconfirmed status is not exported, so the HPA holds.
+        # An unconfirmed status is not exported, so the HPA keeps its count.
         assert late == [None] * 4
         assert len(leaders) == 1
         assert waited_s >= 59

@@ -281,7 +281,7 @@ def test_why_suggests_the_smallest_quota_and_the_largest_request() -> None:
     assert changes[ChangeKind.ASK_LESS, "nvidia.com/gpu"] == ("2", "1")
     assert explanation.verdicts[0].sentence == (
         "1 of 2 devices would fit, 2 requested; 1 of 2 devices would exceed the quota; namespace "
-        "team has 3000 of 6000 nvidia.com/gpumem left; devices held by team/r1"
+        "team has 3000 of 6000 nvidia.com/gpumem left; devices used by team/r1"
     )
 
 

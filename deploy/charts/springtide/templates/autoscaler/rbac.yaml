@@ -64,7 +64,7 @@
   - {apiGroups: [karpenter.k8s.gcp], resources: [gcenodeclasses], verbs: [list]}
   - {apiGroups: [karpenter.sh], resources: [nodeclaims], verbs: [list, create, delete]}
   {{- else if eq .cloudProvider "placeholder" }}
-  # For Cluster Autoscaler's pools, limits and backoffs.
+  # For Cluster Autoscaler's groups, limits and backoffs.
   - {apiGroups: [""], resources: [configmaps], resourceNames: [cluster-autoscaler-status], verbs: [get]}
   {{- else if eq .cloudProvider "kwok" }}
   - {apiGroups: [""], resources: [nodes], verbs: [create, delete]}

@@ -247,7 +247,7 @@ function devicePanel(nodes, selected) {
       Cores: total.cores && ((each) => each.cores),
     }),
     !device.shares.length && muted("No pods."),
-    isOwnerless(device) && muted("It is not known which of the node's pods holds it."),
+    isOwnerless(device) && muted("It is not known which of the node's pods uses it."),
     !device.id &&
       !use?.isCertain &&
       !isOwnerless(device) &&

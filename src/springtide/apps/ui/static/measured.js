@@ -45,7 +45,7 @@ function chart({ start, end, periods }) {
       h("div", null, periods.map(column)),
       h("p", null, h("small", null, at(start)), h("small", null, at(end))),
     ),
-    legend({ allocated: "Used", free: "Held, not used" }),
+    legend({ allocated: "Used", free: "Allocated, not used" }),
     periods.some((each) => each.allocated === null) && muted("Hatched periods have no samples."),
   ];
 }
@@ -58,7 +58,7 @@ function namespaces(rows) {
     Namespace: {
       show: ({ name }) => viewLink({ view: "usage", rows: "workloads", q: `/${name}/` }, name),
     },
-    Held: hours("allocatedHours"),
+    Allocated: hours("allocatedHours"),
     Used: hours("usedHours"),
     Use: {
       value: use,

@@ -2,7 +2,7 @@
 
 /** `color` is a CSS variable. That of a state which `isMarked` is also a mark in heatmap.js. */
 export const STATES = {
-  Running: { label: "Running", color: "allocated", meaning: "A running pod holds it." },
+  Running: { label: "Running", color: "allocated", meaning: "A running pod has it." },
   Unrequested: {
     label: "Unrequested",
     color: "unrequested",
@@ -19,21 +19,21 @@ export const STATES = {
     label: "Unknown",
     color: "unknown",
     isMarked: true,
-    meaning: "No known pod holds it, but it may be in use.",
+    meaning: "No known pod has it, but it may be in use.",
   },
   Unused: {
     label: "Unused",
     color: "unused",
     isMarked: true,
-    meaning: "A running pod holds it, but it does no work.",
+    meaning: "A running pod has it, but it does no work.",
   },
   NotRunning: {
     label: "Not running",
     color: "stopped",
     isMarked: true,
-    meaning: "It is held, but nothing runs on it.",
+    meaning: "It is allocated, but nothing runs on it.",
   },
-  Idle: { label: "Idle", color: "free", meaning: "No pod holds it." },
+  Idle: { label: "Idle", color: "free", meaning: "No pod has it." },
   Unavailable: {
     label: "Unavailable",
     color: "offline",

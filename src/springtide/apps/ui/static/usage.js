@@ -68,7 +68,7 @@ export function usageView() {
         muted(
           usage[name].length
             ? "Nothing matches."
-            : `No ${LISTS[name].toLowerCase()} holds a device.`,
+            : `No ${LISTS[name].toLowerCase()} has a device.`,
         ),
       !hasDevices && rows.length > 0 && muted("A shared device and its cost count in part."),
     ),

@@ -29,7 +29,7 @@ import {
 const REASON_COLORS = ["orange", "purple", "yellow", "red", "sky"];
 const FITS = "Fits";
 const TONES = {
-  "Held up": "error",
+  Stuck: "error",
   Never: "error",
   WaitsForNodes: "warning",
   WaitsForQuota: "warning",

@@ -117,7 +117,7 @@ class MeasuredCluster:
                 f", as for {pluralize(len(contested) - 1, 'other pod')}" if contested[1:] else ""
             )
             yield (
-                f"it shows {holder.name} on {len(cards)} cards, but the pod holds "
+                f"it shows {holder.name} on {len(cards)} cards, but the pod has "
                 f"{len(holder.cards)}{others}. These are not judged. {self._other_clusters()}"
             )
 

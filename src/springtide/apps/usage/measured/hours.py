@@ -258,7 +258,7 @@ class HourCounter:
         count = format_devices(sum(each.unknown for each in self._workloads.values()))
         if count == "0":
             return text
-        return f"{text} {count} held device{'' if count == '1' else 's'} could not be judged."
+        return f"{text} {count} allocated device{'' if count == '1' else 's'} could not be judged."
 
 
 class _Prices:

@@ -46,7 +46,7 @@ def unused(accounts: Sequence[NodeAccount], *, with_nodes: bool) -> Iterator[Was
             models=_models(members),
             nodes=tuple(dict.fromkeys(member.node for member in members)),
             problem=wording.no_work(cards)
-            + (f"; the workload holds {others} more." if has_others else "."),
+            + (f"; the workload has {others} more." if has_others else "."),
             remedy=wording.unused_remedy(cards, has_others=has_others),
         )
     for account in accounts if with_nodes else ():

@@ -38,7 +38,9 @@ class Credentials(msgspec.Struct, frozen=True, kw_only=True):
         if not (token or self.token_file):
             return headers
         if not re.fullmatch("[!-~]+", token):
-            raise CredentialsError(f"{source} must hold only the token, as one word of ASCII.")
+            raise CredentialsError(
+                f"{source} must contain only the token, in ASCII and without spaces."
+            )
         if AUTHORIZATION in headers:
             raise CredentialsError(f"Pass either {source} or the header Authorization.")
         return headers | {AUTHORIZATION: f"Bearer {token}"}

@@ -26,7 +26,7 @@ from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.step import Delay, Stall
 from springtide.state.reporting.text import join_words
-from springtide.state.timeline.steps import Prediction
+from springtide.state.timeline.steps import PodPrediction
 
 VICTIMS_NAMED_MAX: Final = 3
 
@@ -84,7 +84,7 @@ class Victims(msgspec.Struct, frozen=True, kw_only=True):
         return join_words(names)
 
 
-class Stage(Enum):
+class NextAction(Enum):
     """What has to happen next, and so which steps of the timeline can speak against a cause."""
 
     NONE = auto()
@@ -107,7 +107,7 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
     victims: Victims | None = None
     kind: ClassVar[str]
     """Its name in the report, which is public API."""
-    stage: ClassVar[Stage] = Stage.SCHEDULE
+    next_action: ClassVar[NextAction] = NextAction.SCHEDULE
     is_prediction: ClassVar[bool] = False
     """It is worded as certain, and has no wording of its own for a doubt."""
     is_deletion: ClassVar[bool] = False
@@ -158,7 +158,7 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
         alone = self.explained_pod()
         return bool(alone and alone.obstacle and alone.obstacle.limit)
 
-    def pod_prediction(self, planned: Prediction, /) -> Prediction:
+    def pod_prediction(self, planned: PodPrediction, /) -> PodPrediction:
         """Return what happens next to a pod, given what the plan expects for it."""
         return planned
 

@@ -63,7 +63,9 @@ def _answer(entry: PodWhy, forecast: PodForecast, victims: Victims | None) -> st
     if forecast.node:
         if entry.fits or not forecast.takes_held_room:
             return ""
-        return f"It fits on {forecast.node}, whose hold for another job does not apply to it."
+        return (
+            f"It fits on {forecast.node}, whose reservation for another job does not apply to it."
+        )
     if victims:
         may_buy = any(change.kind is ChangeKind.ADD_NODE for change in entry.changes)
         return "" if may_buy and victims.delay_s else f"It {victims.describe_start()}."

@@ -22,7 +22,7 @@ from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_fit import uses_policies
 from springtide.state.prediction import scoring_input
 from springtide.state.reporting.upcoming import upcoming_names
-from springtide.state.timeline.steps import Prediction
+from springtide.state.timeline.steps import PodPrediction
 
 
 class JobPlanner:
@@ -214,10 +214,10 @@ class JobPlan:
                 awaited.setdefault(group, []).append(self._upcoming[node])
         return awaited
 
-    def prediction(self, pod: Pod) -> Prediction:
+    def prediction(self, pod: Pod) -> PodPrediction:
         group, node = self.new_nodes.get(pod.key, ("", ""))
         is_upcoming = node in self._upcoming
-        return Prediction(
+        return PodPrediction(
             fits=pod.key in self.now,
             group=group or None,
             is_upcoming=is_upcoming,

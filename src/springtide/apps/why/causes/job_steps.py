@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from springtide.apps.why.causes.base import Cause, Stage
+from springtide.apps.why.causes.base import Cause, NextAction
 from springtide.apps.why.causes.job_plan import JobPlan
 from springtide.apps.why.causes.starting import OwnPods, Scheduled
 from springtide.apps.why.report import STARTING, Verdict
@@ -22,7 +22,7 @@ from springtide.state.pod_owners import PodOwners
 from springtide.state.timeline.kubelet import CRASH
 from springtide.state.timeline.own_pods import most_urgent
 from springtide.state.timeline.readiness import NOT_READY, STARTING_UP, is_ready
-from springtide.state.timeline.steps import Prediction
+from springtide.state.timeline.steps import PodPrediction
 from springtide.state.timeline.workloads import cluster_of, live_pods
 from springtide.wire.k8s.controllers.status import Phase, status_of
 from springtide.wire.k8s.controllers.table import row_of
@@ -57,14 +57,14 @@ class JobSteps:
         self, job: SelectedJob, cause: Cause, planned: JobPlan | None, pending: Sequence[Pod]
     ) -> Observed:
         """Return what the timeline makes of the predicted `cause`."""
-        if cause.stage is Stage.NONE:
+        if cause.next_action is NextAction.NONE:
             return Observed(cause)
         step = self.next_step(job, cause, planned, pending)
         entry = self._owners.stored(job.kind, job.namespace, job.name)
         if entry and (word := self._steps.running.reported(entry)):
-            step = _with_operators_word(step, word, has_nodes=cause.stage is Stage.START)
+            step = _with_operators_word(step, word, has_nodes=cause.next_action is NextAction.START)
         if isinstance(step, Stall):
-            if cause.stage is Stage.START:
+            if cause.next_action is NextAction.START:
                 cause = Scheduled(pod=step.pod.partition("/")[2])
             return Observed(cause, stall=step, pod=step.pod)
         # Earlier attempts count against one that has only begun.
@@ -86,9 +86,9 @@ class JobSteps:
         self, job: SelectedJob, cause: Cause, planned: JobPlan | None, pending: Sequence[Pod]
     ) -> Stall | Delay | None:
         steps = self._steps
-        if cause.stage is Stage.CREATE:
+        if cause.next_action is NextAction.CREATE:
             return custom_stall(self._evaluation, job.kind, job.namespace, job.name)
-        if cause.stage is Stage.START:
+        if cause.next_action is NextAction.START:
             return steps.running.of_job(job.kind, job.namespace, job.name, job.pods)
         if cause.awaits_leaving_pods and (leaving := steps.leaving(pending)):
             return leaving
@@ -192,8 +192,8 @@ def _overruling(entry: WorkloadEntry, pods: Sequence[Pod]) -> str:
     return text
 
 
-def _prediction(pod: Pod, cause: Cause, planned: JobPlan | None) -> Prediction:
-    return cause.pod_prediction(planned.prediction(pod)) if planned else Prediction()
+def _prediction(pod: Pod, cause: Cause, planned: JobPlan | None) -> PodPrediction:
+    return cause.pod_prediction(planned.prediction(pod)) if planned else PodPrediction()
 
 
 def _with_delay(job: SelectedJob, cause: Cause, delay: Delay) -> Observed:
@@ -207,7 +207,7 @@ def _with_delay(job: SelectedJob, cause: Cause, delay: Delay) -> Observed:
             remedy=delay.remedy,
             is_blocking=True,
         )
-        if cause.stage is Stage.START:
+        if cause.next_action is NextAction.START:
             cause = OwnPods(text=f"may be stuck: {delay.text}")
         return Observed(cause, delay=delay, doubt=doubt)
     if delay.kind is DelayKind.START:

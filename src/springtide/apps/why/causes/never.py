@@ -6,7 +6,7 @@ from typing import ClassVar, Final
 
 import msgspec
 
-from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, Stage, quoted_remedy
+from springtide.apps.why.causes.base import Cause, Diagnosis, NextAction, Remedy, quoted_remedy
 from springtide.apps.why.causes.room import Growth, LeftOut
 from springtide.apps.why.report import Advice, ObstacleReport, PodWhy, Verdict
 from springtide.apps.why.wording.advice import pod_advice, sentence
@@ -45,7 +45,7 @@ class PodDenied(Never, frozen=True, kw_only=True):
     pod: str
     denial: str
     kind: ClassVar[str] = "PodDenied"
-    stage: ClassVar[Stage] = Stage.NONE
+    next_action: ClassVar[NextAction] = NextAction.NONE
     is_denial: ClassVar[bool] = True
 
     def reason(self, _job: Diagnosis) -> str:

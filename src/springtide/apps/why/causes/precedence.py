@@ -53,7 +53,7 @@ _HELD: Final = {
 }
 
 
-class Finding(NamedTuple):
+class FoundCause(NamedTuple):
     """A cause, and the `problems` of the evidence for it. A queue's cause has its own `wait`."""
 
     cause: Cause
@@ -61,7 +61,7 @@ class Finding(NamedTuple):
     wait: Wait | None = None
 
 
-_Finder = Callable[[], Finding | None]
+_Finder = Callable[[], FoundCause | None]
 
 
 class JobCauses:
@@ -81,7 +81,7 @@ class JobCauses:
         self.stopped = cluster.statuses.cause(job)
         self.capacity_object = cluster.capacity_objects.get(job.label)
 
-    def first(self) -> Finding:
+    def first(self) -> FoundCause:
         """Return the first cause that applies."""
         found = _first(self._precedence())
         if found.cause.verdict is Verdict.NEVER and not self.stopped:
@@ -190,23 +190,23 @@ class JobCauses:
         jobs = by_workload(pod for pod in victims.values() if not pod.is_terminating)
         return Victims(by="kube-scheduler", jobs=jobs) if jobs else None
 
-    def _stopped(self) -> Finding | None:
-        return Finding(self.stopped) if self.stopped else None
+    def _stopped(self) -> FoundCause | None:
+        return FoundCause(self.stopped) if self.stopped else None
 
-    def _ended_request(self) -> Finding | None:
+    def _ended_request(self) -> FoundCause | None:
         item = self.capacity_object
         if item is None:
             return None
         if item.is_terminating:
-            return Finding(Deleted())
+            return FoundCause(Deleted())
         if _final_status(item) is None:
             return None
-        return Finding(BufferNotReady() if isinstance(item, CapacityBuffer) else RequestEnded())
+        return FoundCause(BufferNotReady() if isinstance(item, CapacityBuffer) else RequestEnded())
 
-    def _scheduled(self) -> Finding | None:
-        return None if self.pending else Finding(self._cluster.statuses.scheduled(self._job))
+    def _scheduled(self) -> FoundCause | None:
+        return None if self.pending else FoundCause(self._cluster.statuses.scheduled(self._job))
 
-    def _rollout(self) -> Finding | None:
+    def _rollout(self) -> FoundCause | None:
         job = self._job
         if not self._evaluation.has_old_pods(job.label, job.pods):
             return None
@@ -227,33 +227,33 @@ class JobCauses:
             old_pods=old_pods,
             workload_kind=job.kind,
         )
-        return Finding(cause, found.problems)
+        return FoundCause(cause, found.problems)
 
-    def _pod_blocked(self) -> Finding | None:
+    def _pod_blocked(self) -> FoundCause | None:
         for pod in self.pending:
             gap = self._evaluation.blocker(pod)
             # A pod that the API server denies is never created, whatever would block it then.
             if gap and not gap.passes and not self._pod_denied():
-                return Finding(PodBlocked.by(gap))
+                return FoundCause(PodBlocked.by(gap))
         return None
 
-    def _queue_refuses(self) -> Finding | None:
+    def _queue_refuses(self) -> FoundCause | None:
         """The queue never admits the job, or its decision is unknown."""
         for hold in self._holds:
             if hold.state is not AdmissionState.WAITING:
                 return self._held(hold)
         return None
 
-    def _promised(self) -> Finding | None:
+    def _promised(self) -> FoundCause | None:
         """The gang scheduler has chosen the nodes, and waits for other pods to leave them."""
         waiting = [item for item in self.forecasts if not item.node]
         if not waiting or not all(item.is_promised for item in waiting):
             return None
         if self._victims:
-            return Finding(Preemption(victims=self._victims))
-        return Finding(NodesHeld(text=describe_wait(waiting[0].wait)))
+            return FoundCause(Preemption(victims=self._victims))
+        return FoundCause(NodesHeld(text=describe_wait(waiting[0].wait)))
 
-    def _gang_cycle(self) -> Finding | None:
+    def _gang_cycle(self) -> FoundCause | None:
         if not self.forecasts or any(map(self._evaluation.blocker, self.pending)):
             return None
         waiting = [item for item in self.forecasts if not item.node]
@@ -261,9 +261,9 @@ class JobCauses:
             return None if self._holds or self._has_rival() else self._placed(HasRoom())
         unserved = [item for item in waiting if not item.victims]
         if not unserved:
-            return Finding(Preemption(victims=self._victims)) if self._victims else None
+            return FoundCause(Preemption(victims=self._victims)) if self._victims else None
         if self._fits_now:
-            return Finding(self._with_victims(NodesHeld(text=describe_wait(unserved[0].wait))))
+            return FoundCause(self._with_victims(NodesHeld(text=describe_wait(unserved[0].wait))))
         return None
 
     def _has_rival(self) -> bool:
@@ -274,23 +274,25 @@ class JobCauses:
             for pod, node in self._plan.plan.on_existing
         )
 
-    def _pod_not_evaluated(self) -> Finding | None:
+    def _pod_not_evaluated(self) -> FoundCause | None:
         for pod in self._unplaced:
             if pod.key in self._plan.blocked and not promised_pods([pod]):
-                return Finding(PodNotEvaluated(pod=pod.name, obstacle=self._plan.blocked[pod.key]))
+                return FoundCause(
+                    PodNotEvaluated(pod=pod.name, obstacle=self._plan.blocked[pod.key])
+                )
         return None
 
-    def _pod_denied(self) -> Finding | None:
+    def _pod_denied(self) -> FoundCause | None:
         cause = self._on_idle_nodes
-        return Finding(cause) if cause and cause.is_denial else None
+        return FoundCause(cause) if cause and cause.is_denial else None
 
-    def _kueue_finds_no_room(self) -> Finding | None:
+    def _kueue_finds_no_room(self) -> FoundCause | None:
         """The planner may find a packing that Kueue does not try."""
         if not (self._fits_now and any(item.lacks_room for item in self.admissions)):
             return None
         return self._placed(self._details.nodes_in_use(NodesInUse()))
 
-    def _nominated(self) -> Finding | None:
+    def _nominated(self) -> FoundCause | None:
         """The pods are promised room that is not free yet."""
         if not self._fits_now:
             return None
@@ -305,16 +307,16 @@ class JobCauses:
             return self._placed(self._details.nodes_in_use(NodesInUse(alone=alone)))
         return None
 
-    def _volume_in_use(self) -> Finding | None:
+    def _volume_in_use(self) -> FoundCause | None:
         if self._unplaced:
             return None
         gap = next(filter(None, map(self._evaluation.blocker, self.pending)), None)
-        return Finding(PodBlocked.by(gap)) if gap else None
+        return FoundCause(PodBlocked.by(gap)) if gap else None
 
-    def _has_room(self) -> Finding | None:
+    def _has_room(self) -> FoundCause | None:
         return self._placed(HasRoom()) if self._fits_now else None
 
-    def _preemption(self) -> Finding | None:
+    def _preemption(self) -> FoundCause | None:
         by_pod = self._evaluation.preemptions.victims
         if self._victims is None or any(pod.uid not in by_pod for pod in self.pending):
             return None
@@ -323,9 +325,9 @@ class JobCauses:
         evicts_own = any(pod.uid in evicted for pod in job.pods)
         if evicts_own and not self._evaluation.has_old_pods(job.label, job.pods):
             return None
-        return Finding(Preemption(victims=self._victims))
+        return FoundCause(Preemption(victims=self._victims))
 
-    def _scale_up_failed(self) -> Finding | None:
+    def _scale_up_failed(self) -> FoundCause | None:
         if self._holds:
             return None
         if not self._unplaced:
@@ -339,18 +341,18 @@ class JobCauses:
         # The autoscaler has found a group for the pod, even if the input shows none.
         if cause is None and (never is None or never.needs_other_pool):
             cause = self._reported_failure(self._unplaced)
-        return Finding(self._with_victims(self._details.with_pod(cause))) if cause else None
+        return FoundCause(self._with_victims(self._details.with_pod(cause))) if cause else None
 
-    def _never(self) -> Finding | None:
+    def _never(self) -> FoundCause | None:
         if self._on_idle_nodes is None:
             return None
         cause = with_arrivals(self._on_idle_nodes, self._cluster, self._job, self._unplaced)
         # What is on its way does not depend on pools that the input lacks.
         if cause and cause.verdict not in {Verdict.NEVER, Verdict.UNKNOWN}:
-            return Finding(cause)
+            return FoundCause(cause)
         return self._left_out(cause) if cause else None
 
-    def _queue(self) -> Finding | None:
+    def _queue(self) -> FoundCause | None:
         if not self._holds:
             return None
         found = self._held(self._holds[0])
@@ -359,7 +361,7 @@ class JobCauses:
             return self._left_out(found.cause)._replace(wait=found.wait)
         return found
 
-    def _namespace_quota(self) -> Finding | None:
+    def _namespace_quota(self) -> FoundCause | None:
         for pod in self._unplaced:
             if pod.key in self._plan.denied:
                 denial, holders = self._plan.denied[pod.key], self._details.quota_holders(pod)
@@ -370,7 +372,7 @@ class JobCauses:
         holders = self._details.quota_holders(self._unplaced[0])
         return self._left_out(NamespaceQuota(obstacle=obstacle, holders=holders))
 
-    def _volume_is_provisioned(self) -> Finding | None:
+    def _volume_is_provisioned(self) -> FoundCause | None:
         if not self._unplaced:
             return None
         claim = self._evaluation.steps.scheduler.awaited_claim(self._unplaced[0])
@@ -379,14 +381,14 @@ class JobCauses:
         text = f"StorageClass {claim.class_name} is provisioning claim {claim.key}"
         return self._left_out(PodBlocked(verdict=Verdict.WAITS_FOR_NODES, obstacle=text, remedy=""))
 
-    def _nodes_in_use(self) -> Finding | None:
+    def _nodes_in_use(self) -> FoundCause | None:
         if not self._unplaced:
             return None
         pod = self._unplaced[0]
         cause = NodesInUse(left_out=self._plan.left_out(pod), preemption=self._details.outlook(pod))
         return self._left_out(self._details.nodes_in_use(cause))
 
-    def _new_nodes(self) -> Finding:
+    def _new_nodes(self) -> FoundCause:
         added, awaited = self._plan.added(self.pending), self._plan.awaited(self.pending)
         snapshot, groups = self._evaluation.state.snapshot, {*added, *awaited}
         problems = list(pool_problems(self._decoded, snapshot, unplaced=(), scaled_up=groups))
@@ -398,16 +400,16 @@ class JobCauses:
         cause = self._details.scale_up(ScaleUp(added=added, has_autoscaler=has_autoscaler))
         return self._placed(cause, problems)
 
-    def _placed(self, cause: Cause, problems: Sequence[InputProblem] = ()) -> Finding:
+    def _placed(self, cause: Cause, problems: Sequence[InputProblem] = ()) -> FoundCause:
         """Return the finding for a job whose pods the plan places, which the scheduler may not."""
         problems = [*self._plan.problems_of(self.pending), *problems]
-        return Finding(self._with_victims(cause), problems)
+        return FoundCause(self._with_victims(cause), problems)
 
-    def _left_out(self, cause: Cause) -> Finding:
+    def _left_out(self, cause: Cause) -> FoundCause:
         """Return the finding for a job with an unplaced pod, which a pool that was not read may take."""
         snapshot = self._evaluation.state.snapshot
         problems = pool_problems(self._decoded, snapshot, unplaced=self._unplaced, scaled_up=())
-        return Finding(self._with_victims(cause), list(problems))
+        return FoundCause(self._with_victims(cause), list(problems))
 
     def _with_victims(self, cause: Cause) -> Cause:
         """kube-scheduler preempts for a pod even if the job's other pods then wait."""
@@ -415,15 +417,15 @@ class JobCauses:
             return replace(cause, victims=self._victims)
         return cause
 
-    def _held(self, hold: Admission) -> Finding:
+    def _held(self, hold: Admission) -> FoundCause:
         verdict = Verdict.WAITS_FOR_NODES if hold.lacks_room else _HELD[hold.state]
         cause = Queue(verdict=verdict, hold=hold)
         if verdict is Verdict.NEVER:
-            return Finding(replace(cause, outlook=hold.outlook))
+            return FoundCause(replace(cause, outlook=hold.outlook))
         if verdict not in WAITING:
-            return Finding(cause)
+            return FoundCause(cause)
         cause, wait = self._details.queue(cause, self.wait)
-        return Finding(cause, wait=wait)
+        return FoundCause(cause, wait=wait)
 
     def _failed_group(self) -> ScaleUpFailed | None:
         statuses, obstacle = self._decoded.scale_ups, self._plan.obstacle(self._unplaced[0])
@@ -443,7 +445,7 @@ class JobCauses:
         return None
 
 
-def _first(finders: Sequence[_Finder]) -> Finding:
+def _first(finders: Sequence[_Finder]) -> FoundCause:
     for finder in finders:
         if found := finder():
             return found
@@ -463,7 +465,7 @@ def quoted_status(item: ProvisioningRequest | CapacityBuffer) -> Condition | Non
 
 
 def _final_status(item: ProvisioningRequest | CapacityBuffer) -> Condition | None:
-    """Return the condition by which it holds no capacity, whatever room there is."""
+    """Return the condition by which it reserves no capacity, whatever room there is."""
     if isinstance(item, CapacityBuffer):
         ready = item.condition(READY_FOR_PROVISIONING)
         return ready if ready and ready.status == "False" else None

@@ -59,13 +59,13 @@ class Queue(Cause, frozen=True, kw_only=True):
         if hold.state is not AdmissionState.WAITING or not hold.shortfalls:
             return hold.cause
         if self.idle:
-            return f"{self.idle.job} holds the quota of the queue {hold.queue}, but does not run"
+            return f"{self.idle.job} uses the quota of the queue {hold.queue}, but does not run"
         first = min(hold.shortfalls, key=lambda item: device_rank(item.resource))
         missing = format_quantity(first.resource, first.missing, "more", rounding=ceil)
         text = f"the queue {hold.queue} lacks quota for {missing}"
         if hold.limit:
             text = f"it needs {missing} of {hold.limit}"
-        return f"{text}; {len(first.holders)} jobs hold it" if first.holders[1:] else text
+        return f"{text}; {len(first.holders)} jobs use it" if first.holders[1:] else text
 
     def counts_starting(self) -> bool:
         return self.verdict is not Verdict.NEVER

@@ -22,7 +22,7 @@ from springtide.model.rejection import Rejection
 from springtide.model.step import Step
 from springtide.state.reporting.text import format_price, join_words, with_detail
 from springtide.state.timeline.autoscalers import AFTER_FAILURE
-from springtide.state.timeline.steps import Prediction
+from springtide.state.timeline.steps import PodPrediction
 
 _WITHOUT_NEW_NODES: Final = {
     ChangeKind.SHARE_DEVICES,
@@ -105,7 +105,9 @@ class LacksRoom(Cause, frozen=True, kw_only=True):
         if fitting > 0:
             return f"there is room for only {fitting} of its {pluralize(pending, 'pod')}"
         if pending > 1:
-            return f"the free room does not hold its {pending} pods beside the other pending ones"
+            return (
+                f"the free room is too small for its {pending} pods beside the other pending ones"
+            )
         return "other pending pods take the free room first"
 
     def changes(self, job: Diagnosis) -> list[ChangeReport]:
@@ -204,8 +206,8 @@ class ScaleUpFailed(LacksRoom, frozen=True, kw_only=True):
             return super().describe_later(job)
         return " ".join(map(sentence, filter(None, (self._retry(), self.shortage(job)))))
 
-    def pod_prediction(self, planned: Prediction) -> Prediction:
-        return planned if planned.fits else Prediction(group=self.group)
+    def pod_prediction(self, planned: PodPrediction) -> PodPrediction:
+        return planned if planned.fits else PodPrediction(group=self.group)
 
     def _retry(self) -> str:
         if self.retry_s is None:
@@ -293,8 +295,8 @@ class NodesHeld(Cause, frozen=True, kw_only=True):
     def reason(self, _job: Diagnosis) -> str:
         return self.text
 
-    def pod_prediction(self, _planned: Prediction) -> Prediction:
-        return Prediction()
+    def pod_prediction(self, _planned: PodPrediction) -> PodPrediction:
+        return PodPrediction()
 
 
 class ChipHoldersUnknown(Cause, frozen=True, kw_only=True):

@@ -5,14 +5,14 @@ from typing import ClassVar
 
 import msgspec
 
-from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, Stage, quoted_remedy
+from springtide.apps.why.causes.base import Cause, Diagnosis, NextAction, Remedy, quoted_remedy
 from springtide.apps.why.report import Verdict
 from springtide.base.formatting import pluralize
 from springtide.model.outlook import Outlook
 from springtide.model.problem import InputProblem
 from springtide.model.timeline import Fact
 from springtide.state.reporting.upcoming import describe_awaited
-from springtide.state.timeline.steps import Prediction
+from springtide.state.timeline.steps import PodPrediction
 
 
 class Scheduled(Cause, frozen=True, kw_only=True):
@@ -26,7 +26,7 @@ class Scheduled(Cause, frozen=True, kw_only=True):
     empty_roles: tuple[str, ...] = ()
     """Its groups of pods that have no replicas."""
     kind: ClassVar[str] = "Scheduled"
-    stage: ClassVar[Stage] = Stage.START
+    next_action: ClassVar[NextAction] = NextAction.START
 
     def describe(self, job: Diagnosis) -> str:
         if self.pod:
@@ -54,7 +54,7 @@ class LeftOver(msgspec.Struct, frozen=True, kw_only=True):
 
     def describe(self) -> str:
         """Return what follows a clause on the job's end."""
-        return f". It still holds {self.devices}" if self.devices else ""
+        return f". It still occupies {self.devices}" if self.devices else ""
 
 
 class Finished(Cause, frozen=True, kw_only=True):
@@ -65,7 +65,7 @@ class Finished(Cause, frozen=True, kw_only=True):
     how: str
     left_over: LeftOver = LeftOver()
     kind: ClassVar[str] = "Finished"
-    stage: ClassVar[Stage] = Stage.NONE
+    next_action: ClassVar[NextAction] = NextAction.NONE
 
     def describe(self, _job: Diagnosis) -> str:
         return f"has {self.how}{self.left_over.describe()}"
@@ -101,8 +101,8 @@ class HasRoom(Cause, frozen=True, kw_only=True):
     def describe_later(self, _job: Diagnosis) -> str:
         return "There is room for it."
 
-    def pod_prediction(self, _planned: Prediction) -> Prediction:
-        return Prediction(fits=True)
+    def pod_prediction(self, _planned: PodPrediction) -> PodPrediction:
+        return PodPrediction(fits=True)
 
     def describe_doubted(self, job: Diagnosis, _doubt: InputProblem) -> str:
         return f"has room now, but may not start: {job.doubt_clause}"
@@ -144,8 +144,8 @@ class NodeRequested(Cause, frozen=True, kw_only=True):
     def reason(self, _job: Diagnosis) -> str:
         return f"{self.request.actor} reports {self.request.word}"
 
-    def pod_prediction(self, planned: Prediction) -> Prediction:
-        return planned if planned.fits else Prediction(group="", is_upcoming=True)
+    def pod_prediction(self, planned: PodPrediction) -> PodPrediction:
+        return planned if planned.fits else PodPrediction(group="", is_upcoming=True)
 
 
 class Preemption(Cause, frozen=True, kw_only=True):
@@ -160,9 +160,9 @@ class Preemption(Cause, frozen=True, kw_only=True):
         assert self.victims is not None
         return self.victims.describe_start()
 
-    def pod_prediction(self, _planned: Prediction) -> Prediction:
+    def pod_prediction(self, _planned: PodPrediction) -> PodPrediction:
         # The plan does not preempt.
-        return Prediction()
+        return PodPrediction()
 
     def counts_starting(self) -> bool:
         return True

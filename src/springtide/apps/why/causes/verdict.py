@@ -12,7 +12,7 @@ from springtide.apps.why.causes.cluster import JobCluster, explainer_in
 from springtide.apps.why.causes.gang_forecast import describe_eviction
 from springtide.apps.why.causes.job_plan import JobPlanner
 from springtide.apps.why.causes.job_steps import JobSteps
-from springtide.apps.why.causes.precedence import Finding, JobCauses, quoted_status
+from springtide.apps.why.causes.precedence import FoundCause, JobCauses, quoted_status
 from springtide.apps.why.causes.reused_nodes import ReusedNodes
 from springtide.apps.why.causes.starting import Preemption
 from springtide.apps.why.causes.wasted import WastedRoom
@@ -103,14 +103,14 @@ class JobEvaluator:
         )
         return diagnosis, problems
 
-    def _later_step(self, job: SelectedJob) -> Finding | None:
+    def _later_step(self, job: SelectedJob) -> FoundCause | None:
         """Find a step that would not start even if nothing else ran, before the job gets there."""
-        from springtide.state.later_steps import at_step, later_steps  # noqa: PLC0415 - rarely needed
+        from springtide.state.later_phases import at_phase, later_phases  # noqa: PLC0415 - rarely needed
 
         if (entry := self._cluster.owners.stored(job.kind, job.namespace, job.name)) is None:
             return None
-        for missing in later_steps(self._evaluation, entry):
-            then = at_step(self._evaluation, missing)
+        for missing in later_phases(self._evaluation, entry):
+            then = at_phase(self._evaluation, missing)
             part = replace(job, pods=then.decoded.manifests)
             unchecked = list(then.check(part.pods, with_certain=False))
             evaluator = self._in(then, [part], advises=self._cluster.advises)
@@ -122,7 +122,7 @@ class JobEvaluator:
                 step = replace(step, cause=replace(step.cause, outlook=Outlook.WAITING))
             role, outlook = missing.roles[0].role.name, step.cause.outlook
             cause = LaterStep(verdict=Verdict.NEVER, outlook=outlook, role=role, step=step)
-            return Finding(cause, problems)
+            return FoundCause(cause, problems)
         return None
 
     def _is_recent(self, pending: Sequence[Pod]) -> bool:
@@ -140,7 +140,7 @@ class JobEvaluator:
             return None
         return self._wasted.advice(job, pending)
 
-    def _moves(self, causes: JobCauses, found: Finding) -> tuple[ReusedNode, ...]:
+    def _moves(self, causes: JobCauses, found: FoundCause) -> tuple[ReusedNode, ...]:
         # A job that has room only in some orders of arrival comes with a problem.
         is_at_risk = found.cause.verdict is Verdict.STARTS_NOW and found.problems
         if self._reused and (is_at_risk or found.cause.moves_may_help):
@@ -194,7 +194,7 @@ class JobEvaluator:
 
 
 def _still_open(
-    known: Sequence[InputProblem], causes: JobCauses, found: Finding
+    known: Sequence[InputProblem], causes: JobCauses, found: FoundCause
 ) -> Sequence[InputProblem]:
     if found.cause.verdict is not Verdict.NEVER:
         return known
@@ -211,7 +211,7 @@ def _of_rival(problem: InputProblem) -> InputProblem:
     return InputProblem(source="", object="", message=message, is_blocking=True)
 
 
-def _starting(causes: JobCauses, found: Finding) -> int:
+def _starting(causes: JobCauses, found: FoundCause) -> int:
     """Count the pods that start now. A nominated one may still wait for its victims."""
     if causes.planned is None:
         return 0

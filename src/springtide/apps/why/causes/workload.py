@@ -3,7 +3,7 @@
 from collections.abc import Container, Iterator, Sequence
 from typing import ClassVar, Final
 
-from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, Stage, quoted_remedy
+from springtide.apps.why.causes.base import Cause, Diagnosis, NextAction, Remedy, quoted_remedy
 from springtide.apps.why.causes.starting import LeftOver
 from springtide.apps.why.report import Advice, PodWhy, Verdict
 from springtide.base.formatting import pluralize
@@ -28,7 +28,7 @@ class Rejected(Cause, frozen=True, kw_only=True):
     outlook: Outlook = Outlook.NEVER
     rejection: str
     kind: ClassVar[str] = "Rejected"
-    stage: ClassVar[Stage] = Stage.NONE
+    next_action: ClassVar[NextAction] = NextAction.NONE
 
     def describe(self, _job: Diagnosis) -> str:
         is_stored = self.rejection.startswith(NOT_STARTED)
@@ -50,7 +50,7 @@ class Paused(Cause, frozen=True, kw_only=True):
 class NotEvaluated(Cause, frozen=True, kw_only=True):
     verdict: Verdict = Verdict.UNKNOWN
     kind: ClassVar[str] = "NotEvaluated"
-    stage: ClassVar[Stage] = Stage.CREATE
+    next_action: ClassVar[NextAction] = NextAction.CREATE
 
     def describe(self, _job: Diagnosis) -> str:
         return "gets no verdict, because no pod of it could be evaluated"
@@ -73,7 +73,7 @@ class Failed(Cause, frozen=True, kw_only=True):
     container: Failure | None = None
     left_over: LeftOver = LeftOver()
     kind: ClassVar[str] = "Failed"
-    stage: ClassVar[Stage] = Stage.NONE
+    next_action: ClassVar[NextAction] = NextAction.NONE
 
     def describe(self, _job: Diagnosis) -> str:
         text = f"has failed, and starts no more pods: {quote(self.state, self.message)}"
@@ -126,7 +126,7 @@ class LaterStep(Cause, frozen=True, kw_only=True):
     kind: ClassVar[str] = "LaterStep"
 
     def describe(self, _job: Diagnosis) -> str:
-        return f"has begun, but its later step {self.role} {self.step.cause.describe(self.step)}"
+        return f"has begun, but its later phase {self.role} {self.step.cause.describe(self.step)}"
 
     def explained_pod(self) -> PodWhy | None:
         return self.step.cause.explained_pod()
@@ -142,7 +142,7 @@ class ManagedElsewhere(Cause, frozen=True, kw_only=True):
     verdict: Verdict = Verdict.UNKNOWN
     manager: str
     kind: ClassVar[str] = "ManagedElsewhere"
-    stage: ClassVar[Stage] = Stage.NONE
+    next_action: ClassVar[NextAction] = NextAction.NONE
 
     def describe(self, _job: Diagnosis) -> str:
         return f"is left to {self.manager} by its field managedBy, and needs no room here"
@@ -228,7 +228,7 @@ class Deleted(Cause, frozen=True, kw_only=True):
     verdict: Verdict = Verdict.NEVER
     outlook: Outlook = Outlook.DELETED
     kind: ClassVar[str] = "Deleted"
-    stage: ClassVar[Stage] = Stage.NONE
+    next_action: ClassVar[NextAction] = NextAction.NONE
     is_deletion: ClassVar[bool] = True
 
     def describe(self, _job: Diagnosis) -> str:
@@ -241,7 +241,7 @@ class RequestEnded(Cause, frozen=True, kw_only=True):
     kind: ClassVar[str] = "RequestEnded"
 
     def describe(self, _job: Diagnosis) -> str:
-        return "has ended, and holds no capacity"
+        return "has ended, and reserves no capacity"
 
     def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
         return (Remedy("NewRequest", "Create a new request."),)
@@ -253,4 +253,4 @@ class BufferNotReady(Cause, frozen=True, kw_only=True):
     kind: ClassVar[str] = "BufferNotReady"
 
     def describe(self, _job: Diagnosis) -> str:
-        return "holds no capacity"
+        return "reserves no capacity"

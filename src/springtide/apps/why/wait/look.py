@@ -18,7 +18,7 @@ from springtide.base.clock import Clock
 from springtide.model.outlook import Outlook
 from springtide.model.pod import Pod
 from springtide.state.evaluation import Evaluation
-from springtide.state.later_steps import later_steps
+from springtide.state.later_phases import later_phases
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.job_endings import ending_of
 
@@ -60,7 +60,7 @@ def look_at_own(decoded: DecodedInput, targets: Sequence[Target], request: WhyRe
         # Who is late, and why, may show only in the nodes or in a controller's pods.
         needs_cluster = bool(verdict.pending or verdict.overdue)
         if verdict.outlook is Outlook.WAITING and (entry := target.entry(decoded)):
-            needs_cluster = needs_cluster or any(later_steps(evaluation, entry))
+            needs_cluster = needs_cluster or any(later_phases(evaluation, entry))
         # Without a prediction, only the events tell of a scale-up.
         answer = " ".join((verdict.answer, *verdict.evidence))
         standing = _standing(job, verdict)

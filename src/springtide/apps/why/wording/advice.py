@@ -89,12 +89,16 @@ def _for_unsuitable_nodes(
 ) -> Advice | None:
     # A pod that selects its pool would not select a new one.
     if obstacle.kind is ObstacleKind.TOO_SMALL and not any(item.pool for item in changes):
-        return Advice(kind=ADD_NODES, text=f"Add a pool whose nodes have more {obstacle.resource}.")
+        return Advice(
+            kind=ADD_NODES, text=f"Add a node group whose nodes have more {obstacle.resource}."
+        )
     if obstacle.kind is ObstacleKind.NOT_OFFERED and obstacle.resource and not changes:
         text = f"Make the nodes advertise {obstacle.resource}, or remove that request."
         return Advice(kind=OTHER, text=text)
     if obstacle.kind is ObstacleKind.SELECTOR:
-        return Advice(kind=ADD_NODES, text="Correct the selector, or add a pool that matches it.")
+        return Advice(
+            kind=ADD_NODES, text="Correct the selector, or add a node group that matches it."
+        )
     return None
 
 

@@ -365,7 +365,7 @@ class _Obstacles:
         """Yield a sentence that names the pods behind a row's rejection."""
         node, residents = self._trial.name(row), self._inputs.evictable.residents
         if holders := self._holders(item, row):
-            yield f"On {node}, the devices are held by {holders}."
+            yield f"On {node}, the devices are used by {holders}."
         elif self._inputs.searches:
             pods = conflicting_pods(self._pod, item.rejection, row, self._trial, residents)
             if keys := sorted({pod.key for pod in pods}):

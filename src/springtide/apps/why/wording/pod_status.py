@@ -29,7 +29,7 @@ from springtide.state.reporting.sections import GroupVerdict
 from springtide.state.timeline.containers import pod_failure
 from springtide.state.timeline.scheduler import SCHEDULER_ERROR
 from springtide.state.timeline.scheduler_activity import is_untried
-from springtide.state.timeline.steps import Prediction, Steps
+from springtide.state.timeline.steps import PodPrediction, Steps
 
 _OBSTACLES: Final = frozenset(
     {Step.LEAVE, Step.CREATE_VOLUME, Step.JOIN, Step.RESTART, Step.ROLL_OUT, Step.RUN}
@@ -39,7 +39,7 @@ _OBSTACLES: Final = frozenset(
 def describe_status(selected: SelectedPod, state: ClusterState, steps: Steps) -> PodWhy:
     """Return the entry for a pod that is not evaluated against nodes."""
     pod, remedy, failure = selected.pod, "", ""
-    step = steps.next(pod, Prediction()) if pod.node_name and not selected.is_applied else None
+    step = steps.next(pod, PodPrediction()) if pod.node_name and not selected.is_applied else None
     if selected.is_applied:
         text = f"It names node {selected.node}, whose kubelet has room for it."
     elif isinstance(step, Delay):
@@ -158,7 +158,7 @@ def with_stall(entry: PodWhy, stall: Stall) -> PodWhy:
 
 def describe_stall(stall: Stall) -> str:
     """Return what follows "It"."""
-    return f"is held up: {stall.describe()}."
+    return f"is stuck: {stall.describe()}."
 
 
 def explains_all(stall: Stall) -> bool:

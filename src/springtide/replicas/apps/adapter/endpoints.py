@@ -26,7 +26,7 @@ def _error_response(description: str) -> Content:
 _AUTH_ERRORS: Final = {
     401: _error_response("The request is not authenticated."),
     403: _error_response("The user is not authorized."),
-    503: _error_response("Temporarily unavailable; the HPA holds."),
+    503: _error_response("Temporarily unavailable; the HPA keeps its count."),
 }
 _SELECTOR: Final = Parameter(
     name="labelSelector", description="Label selector that identifies one workload."

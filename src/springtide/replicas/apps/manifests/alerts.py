@@ -198,7 +198,7 @@ def _monitoring_alerts(scope: AlertScope) -> Iterator[Alert]:
         severity="critical",
         summary=f"None of the {{{{ $value }}}} pods of {_WORKLOAD} exports a desired replica "
         "count.",
-        description="The HPA holds its current count. Check that the pods are scraped, that "
+        description="The HPA keeps its current count. Check that the pods are scraped, that "
         f"{_EXPECTED} is exported under this name, and that a status exists.",
     )
     yield Alert(
@@ -222,7 +222,7 @@ def _monitoring_alerts(scope: AlertScope) -> Iterator[Alert]:
         expression=_error_ratio_expression(),
         for_s=NO_LEADER_S,
         summary="{{ $value | humanizePercentage }} of the requests for {{ $labels.metric }} fail.",
-        description="HPAs hold their current count. Check springtide_adapter_answers_total for "
+        description="HPAs keep their current count. Check springtide_adapter_answers_total for "
         "the reasons, and springtide_adapter_queries_total for Prometheus errors.",
     )
 

@@ -111,7 +111,7 @@ def _lint_configuration(
 ) -> Iterator[LintFinding]:
     if settings.knobs.mode is ControllerMode.OBSERVE:
         reason = (
-            "observe mode exports no desired count, so the HPA holds; switch to active when you "
+            "observe mode exports no desired count, so the HPA keeps its count; switch to active when you "
             "are ready to scale."
         )
         yield lint_warning(origin, LintRule.OBSERVE, ("mode",), reason)

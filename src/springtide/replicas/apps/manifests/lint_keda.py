@@ -198,7 +198,7 @@ def _check_overrides(scaled: SourcedObject[ScaledObject]) -> Iterator[LintFindin
         reason = "with 0 replicas no member can request a scale-up; remove this field."
         yield lint_error(origin, LintRule.ZERO, ("spec", "idleReplicaCount"), reason)
     if spec.fallback:
-        reason = "this replaces the floor while Prometheus is down; remove it, so the HPA holds."
+        reason = "this replaces the floor while Prometheus is down; remove it, so the HPA keeps its count."
         yield lint_error(origin, LintRule.FOREIGN, ("spec", "fallback"), reason)
     if spec.advanced.scaling_modifiers.formula:
         reason = "a formula replaces the desired count and the floor; remove it."

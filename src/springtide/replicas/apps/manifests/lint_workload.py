@@ -103,7 +103,7 @@ def _check_pod_management(target: SourcedObject[WorkloadManifest]) -> Iterator[L
             LintRule.ORDER,
             ("spec", "minReadySeconds"),
             (
-                f"each step waits another {spec.min_ready_seconds} s for the previous pod and may "
+                f"each new pod waits another {spec.min_ready_seconds} s for the previous pod and may "
                 "stall; remove this, or set podManagementPolicy to Parallel."
             ),
         )

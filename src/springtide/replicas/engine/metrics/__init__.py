@@ -1,6 +1,6 @@
 """Computes the metric values that the adapter serves.
 
-A value can delete pods, whereas an error makes the HPA hold. Uncertain data therefore yields a
+A value can delete pods, whereas an error makes the HPA keep its count. Uncertain data therefore yields a
 rejection with a reason.
 """
 

@@ -55,7 +55,7 @@ class ObjectEntry(Strict, frozen=True, kw_only=True):
     kind: Literal["StatefulSet", "Deployment", "ReplicaSet"] = "StatefulSet"
     """Workload kind, unless the selector has `hpa_target_kind`."""
     name_label: str = "hpa_target_name"
-    """Label that holds the workload's name."""
+    """Label that contains the workload's name."""
 
 
 class MetricEntry(Strict, frozen=True, kw_only=True):
@@ -68,7 +68,7 @@ class MetricEntry(Strict, frozen=True, kw_only=True):
     aggregator: Literal["max", "min", "sum"] = "max"
     """Combines samples. Must be `max` unless the role is `plain`."""
     namespace_label: str = "k8s_namespace_name"
-    """Label that holds the namespace."""
+    """Label that contains the namespace."""
     member_label: str = "instance"
     """Label that distinguishes members."""
     required_selector: tuple[str, ...] = ("hpa_target_name",)

@@ -125,9 +125,9 @@ class PrometheusSourceEntry(PrometheusEntry, frozen=True, kw_only=True):
     generation_series: tuple[str, ...] = ("hpa_status_generation", "hpa_status_generation_count")
     """Names of the status generation."""
     target_label: str = "hpa_target_name"
-    """Label that holds the workload's name."""
+    """Label that contains the workload's name."""
     namespace_label: str = "k8s_namespace_name"
-    """Label that holds the namespace."""
+    """Label that contains the namespace."""
     member_label: str = "instance"
     """Label that distinguishes members."""
     max_age: str = "60s"

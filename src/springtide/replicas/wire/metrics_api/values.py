@@ -92,7 +92,7 @@ def external_list(
 
 
 def empty_external_list() -> bytes:
-    """Encode an empty list, which makes the HPA hold as an error does."""
+    """Encode an empty list, which makes the HPA keep its count as an error does."""
     return msgspec.json.encode(ExternalMetricValueList(items=[]))
 
 

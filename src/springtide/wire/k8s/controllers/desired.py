@@ -93,7 +93,7 @@ class DesiredState(msgspec.Struct, frozen=True, kw_only=True):
     continues: bool = False
 
 
-class Step(NamedTuple):
+class JobPhase(NamedTuple):
     """The `roles` that run together once the `completed` ones have ended, and their pods' keys."""
 
     roles: tuple[str, ...]
@@ -101,19 +101,21 @@ class Step(NamedTuple):
     pods: frozenset[str]
 
 
-def steps_of(roles: Sequence[WorkloadRole], keys: Mapping[str, Sequence[str]]) -> tuple[Step, ...]:
-    """Return the steps of the roles with these pods, if any of them waits for another to complete."""
+def phases_of(
+    roles: Sequence[WorkloadRole], keys: Mapping[str, Sequence[str]]
+) -> tuple[JobPhase, ...]:
+    """Return the phases of the roles with these pods, if any of them waits for another to complete."""
     ended: dict[str, frozenset[str]] = {}
     for role in roles:
         own = {name for name, milestone in role.after if milestone is Milestone.COMPLETE}
         ended[role.name] = frozenset(own.union(*(ended.get(name, ()) for name, _ in role.after)))
-    steps: dict[tuple[str, ...], Step] = {}
+    phases: dict[tuple[str, ...], JobPhase] = {}
     for done in (*ended.values(), frozenset[str]().union(*ended.values())):
         names = tuple(name for name in keys if name not in done and ended[name] <= done)
         pods = frozenset(key for name in names for key in keys[name])
-        if names and names not in steps:
-            steps[names] = Step(names, tuple(name for name in ended if name in done), pods)
-    return tuple(steps.values()) if len(steps) > 1 else ()
+        if names and names not in phases:
+            phases[names] = JobPhase(names, tuple(name for name in ended if name in done), pods)
+    return tuple(phases.values()) if len(phases) > 1 else ()
 
 
 def missing_runtime(

@@ -19,10 +19,10 @@ from springtide.wire.k8s.controllers.desired import (
     NOT_PLANNED,
     Caveat,
     DesiredState,
+    JobPhase,
     Milestone,
-    Step,
     WorkloadRole,
-    steps_of,
+    phases_of,
 )
 from springtide.wire.k8s.controllers.fields import Field
 from springtide.wire.k8s.controllers.operators.jobset import JOB_SET
@@ -54,7 +54,7 @@ _JOB_NAME_LABELS: Final = ("job-name", "batch.kubernetes.io/job-name")
 _REPLACES_TERMINATING: Final = frozenset({"Deployment", "ReplicaSet", "ReplicationController"})
 
 LATER_PODS_MAX: Final = 10_000
-"""A larger step is not checked before it is due."""
+"""A larger phase is not checked before it is due."""
 ApplyManifest = Callable[
     [WorkloadEntry, DesiredState, Sequence[Pod], Sequence[schema.CustomResource], list[Caveat]],
     tuple[DesiredState, "Rollout | None"],
@@ -84,12 +84,12 @@ class MissingPods(msgspec.Struct, frozen=True):
         """Return how many pods are missing."""
         return sum(role.count for role in self.roles)
 
-    def steps(self, keys: Iterable[str]) -> tuple[Step, ...]:
-        """Return the steps in which the pods with these keys run, unless one gang needs them all."""
+    def phases(self, keys: Iterable[str]) -> tuple[JobPhase, ...]:
+        """Return the phases in which the pods with these keys run, unless one gang needs them all."""
         state, remaining = self.state, iter(keys)
         if not state.is_sequential or (state.gangs and not state.is_self_grouped):
             return ()
-        return steps_of(
+        return phases_of(
             state.roles, {r.role.name: [*islice(remaining, r.count)] for r in self.roles}
         )
 
@@ -235,7 +235,7 @@ def _missing_roles(
     is_under_way = (state.continues or not entry.is_manifest) and not state.is_suspended
     if is_under_way and state.managed_by:
         return  # Its pods need no room in this cluster.
-    later = _later_steps(state.roles, by_role) if is_under_way else ()
+    later = _later_phases(state.roles, by_role) if is_under_way else ()
     for role, role_pods in zip(state.roles, by_role, strict=True):
         if role.name in later:
             continue
@@ -265,18 +265,18 @@ def later_pods(
 ) -> Iterator[MissingPods]:
     """Yield the pods of each role that `find_missing` leaves for later."""
     by_role = pods_by_role(entry, state.roles, list(pods))
-    later = _later_steps(state.roles, by_role)
+    later = _later_phases(state.roles, by_role)
     for role, existing in zip(state.roles, by_role, strict=True):
         if role.name in later and not existing and role.count <= LATER_PODS_MAX:
             alone = replace(state, roles=(replace(role, after=()),))
-            # A malformed template is reported once its step is due.
+            # A malformed template is reported once its phase is due.
             with suppress(MalformedObjectError):
                 if roles := tuple(_missing_roles(entry, alone, [], DecodeCache(), [])):
                     yield MissingPods(entry, state, roles, ())
 
 
-def _later_steps(roles: Sequence[WorkloadRole], by_role: Sequence[Sequence[Pod]]) -> set[str]:
-    """Return the roles that need no room yet, because a step before them has still to complete."""
+def _later_phases(roles: Sequence[WorkloadRole], by_role: Sequence[Sequence[Pod]]) -> set[str]:
+    """Return the roles that need no room yet, because a phase before them has still to complete."""
     unfinished = set()
     for role, pods in zip(roles, by_role, strict=True):
         succeeded = max(sum(pod.phase == "Succeeded" for pod in pods), role.status_count)

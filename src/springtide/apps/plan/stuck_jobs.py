@@ -11,12 +11,12 @@ from springtide.model.step import Stall
 from springtide.state.evaluation import Evaluation
 from springtide.state.pod_owners import workload_name
 from springtide.state.reporting.upcoming import upcoming_names
-from springtide.state.timeline.steps import Prediction
+from springtide.state.timeline.steps import PodPrediction
 
 NOTES_MAX: Final = 2
 
 
-class HeldUp(NamedTuple):
+class StuckJobs(NamedTuple):
     """Each problem and note names one job that an actor holds up. `caveat` follows the plan's summary."""
 
     problems: list[InputProblem]
@@ -24,12 +24,12 @@ class HeldUp(NamedTuple):
     caveat: str
 
 
-def held_up(evaluation: Evaluation, plan: ScaleUpPlan) -> HeldUp:
+def stuck_jobs(evaluation: Evaluation, plan: ScaleUpPlan) -> StuckJobs:
     predictions = _predictions(evaluation, plan)
     by_actor: dict[tuple[str, bool, bool], dict[str, Stall]] = {}
     unserved = 0
     for pod in evaluation.state.snapshot.pending:
-        if stall := evaluation.steps.stall(pod, predictions.get(pod.key, Prediction())):
+        if stall := evaluation.steps.stall(pod, predictions.get(pod.key, PodPrediction())):
             has_refused = stall.has_failed and not stall.is_predicted
             is_blocking = has_refused and stall.step.role == "Provisioner"
             jobs = by_actor.setdefault((stall.actor, is_blocking, stall.needs_companion), {})
@@ -41,9 +41,9 @@ def held_up(evaluation: Evaluation, plan: ScaleUpPlan) -> HeldUp:
     for (_, is_blocking, needs_companion), jobs in by_actor.items():
         job, stall = next(iter(jobs.items()))
         others = (
-            f" It also holds up {pluralize(len(jobs) - 1, 'other job')}." if len(jobs) > 1 else ""
+            f" It also blocks {pluralize(len(jobs) - 1, 'other job')}." if len(jobs) > 1 else ""
         )
-        note = f"{job.replace('/', ' ', 1)} is held up: {stall.describe()}.{others}"
+        note = f"{job.replace('/', ' ', 1)} is stuck: {stall.describe()}.{others}"
         if is_blocking:
             message = f"{stall.describe()}. {stall.remedy}{others}"
             problems.append(InputProblem(source="", object=job, message=message, is_blocking=True))
@@ -56,16 +56,16 @@ def held_up(evaluation: Evaluation, plan: ScaleUpPlan) -> HeldUp:
     if unserved:
         pods = pluralize(unserved, "pod")
         caveat = f"Without companion mode, the cluster's autoscaler will not add a node for {pods}."
-    return HeldUp(problems, notes[:NOTES_MAX], caveat)
+    return StuckJobs(problems, notes[:NOTES_MAX], caveat)
 
 
-def _predictions(evaluation: Evaluation, plan: ScaleUpPlan) -> dict[str, Prediction]:
+def _predictions(evaluation: Evaluation, plan: ScaleUpPlan) -> dict[str, PodPrediction]:
     snapshot = evaluation.state.snapshot
-    upcoming, fits = upcoming_names(snapshot.groups), Prediction(fits=True)
+    upcoming, fits = upcoming_names(snapshot.groups), PodPrediction(fits=True)
     predictions = {pod.key: fits for pod, _ in plan.on_existing}
     for step in plan.steps:
         for node in step.nodes:
-            prediction = Prediction(
+            prediction = PodPrediction(
                 group=step.group.name, is_upcoming=node.name in upcoming, apparent_room=""
             )
             predictions |= {pod.key: prediction for pod in node.pods}

@@ -1,4 +1,4 @@
-"""The steps of a running job that have no pods yet, and so are in no plan."""
+"""The phases of a running job that have no pods yet, and so are in no plan."""
 
 from collections.abc import Iterator
 
@@ -17,33 +17,33 @@ from springtide.wire.k8s.pod_admission.templates import claim_suffixes, role_tem
 from springtide.wire.k8s.workloads import WorkloadEntry
 
 
-def later_steps(evaluation: Evaluation, entry: WorkloadEntry) -> Iterator[MissingPods]:
+def later_phases(evaluation: Evaluation, entry: WorkloadEntry) -> Iterator[MissingPods]:
     """Yield the pods of each role of a stored job that waits for another to complete."""
     timelines = evaluation.steps.timelines
     for member in (entry, *timelines.children(entry)):
         state = stored_state(member)
-        # A job that leaves its steps to a child may not show their templates.
+        # A job that leaves its phases to a child may not show their templates.
         if state.is_sequential and not any(item.is_blocking for item in state.caveats):
             yield from later_pods(member, state, timelines.pods(member))
 
 
-def at_step(evaluation: Evaluation, step: MissingPods) -> Evaluation:
-    """Return the cluster once the job's pods have ended, with those of the step as its only demand."""
+def at_phase(evaluation: Evaluation, phase: MissingPods) -> Evaluation:
+    """Return the cluster once the job's pods have ended, with those of the phase as its only demand."""
     decoded = evaluation.decoded
     pending = [pod for pod in decoded.pods if not pod.node_name]
-    decoded = without_pods(decoded, [*pending, *evaluation.steps.timelines.pods(step.entry)])
+    decoded = without_pods(decoded, [*pending, *evaluation.steps.timelines.pods(phase.entry)])
     expander = WorkloadExpander(DecodeCache(), (pod.key for pod in decoded.pods), ())
     pods, templates = [], {}
-    for part, created in expander.expand(step):
-        template = role_template(step, part, part.role.raw)
+    for part, created in expander.expand(phase):
+        template = role_template(phase, part, part.role.raw)
         for pod in created:
-            # The gang of the whole job would count the pods of its other steps.
+            # The gang of the whole job would count the pods of its other phases.
             pods.append(replace(pod, gang_links=()))
             templates[pod.key] = template
-    suffixes = dict(zip(templates, claim_suffixes(step), strict=False))
+    suffixes = dict(zip(templates, claim_suffixes(phase), strict=False))
     admission = replace(decoded.admission, templates=templates, claim_suffixes=suffixes)
     decoded = replace(
-        decoded, manifests=tuple(pods), admission=admission, rollouts=(), steps={}, held_jobs=()
+        decoded, manifests=tuple(pods), admission=admission, rollouts=(), phases={}, held_jobs=()
     )
     return evaluate(
         admit(decoded), evaluation.policies, scope=Scope(), demand=Demand.NONE, queues=Queues.NONE
