@@ -24,6 +24,11 @@ nav:
       - guides/optimize-cost.md
       - guides/consolidate.md
       - guides/snapshots.md
+      - reference/why.md
+      - reference/why-wait.md
+      - reference/usage.md
+      - reference/measured-use.md
+      - reference/consolidation.md
   - Planner:
       - concepts/planning.md
       - concepts/device-model.md

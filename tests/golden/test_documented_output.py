@@ -18,8 +18,15 @@ DOCUMENTS = [
     *sorted((ROOT / "docs").rglob("*.md")),
     *sorted((ROOT / "examples").rglob("README.md")),
 ]
+ON_A_TERMINAL = {
+    ROOT / "README.md",
+    ROOT / "docs/guides/check-a-job.md",
+    ROOT / "docs/guides/consolidate.md",
+    ROOT / "docs/guides/usage.md",
+}
+"""These show a terminal of 80 columns, and the others a pipe."""
 BLOCK = re.compile(
-    r"^```\w*\n\$ (?P<command>springtide (?:plan|gang \w+|headroom|usage|replay|profile \w+|why [^\n]*-f) examples/[^\n]*)\n"
+    r"^```\w*\n\$ (?P<command>springtide (?:plan|gang \w+|headroom|usage|consolidate|replay|profile \w+|why [^\n]*-f) examples/[^\n]*)\n"
     r"(?P<shown>.*?)^```$",
     re.MULTILINE | re.DOTALL,
 )
@@ -37,12 +44,14 @@ def test_documented_output_matches_the_program(
     path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     text = path.read_text(encoding="utf-8")
-    if path == ROOT / "README.md":  # It shows a terminal of 80 columns.
+    if path in ON_A_TERMINAL:
         monkeypatch.setattr("sys.stdout.isatty", lambda: True)
         monkeypatch.setenv("COLUMNS", "80")
         monkeypatch.setenv("NO_COLOR", "1")
 
     def regenerate(block: re.Match[str]) -> str:
+        if "--prometheus" in block["command"]:  # The examples have no samples.
+            return block[0]
         with contextlib.chdir(ROOT):
             run(shlex.split(block["command"])[1:])
         output = capsys.readouterr().out
