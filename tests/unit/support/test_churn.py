@@ -320,13 +320,13 @@ def test_pod_that_fits_no_new_node_excuses_one_trial(script, scale_ups):
     assert script.finish() == [GROWTH] * (scale_ups - 1)
 
 
-@pytest.mark.parametrize(("bought_s", "is_reported"), [(11, False), (13, True)])
-def test_deleted_pod_excuses_a_trial_for_one_loop(script, bought_s, is_reported):
+@pytest.mark.parametrize(("deleted_s", "is_reported"), [(2, False), (0, True)])
+def test_deleted_pod_excuses_a_trial_for_one_loop(script, deleted_s, is_reported):
     script.change("a", "metadata", "labels", **{RESERVED: "true"})
     script.create("picky-1", 8, selector={RESERVED: "true"})
     script.delete("picky-1")
-    script.history[-1] = script.history[-1]._replace(time_s=10)
-    script.history.append(scale_up("gpu-a", bought_s, 0))
+    script.history[-1] = script.history[-1]._replace(time_s=deleted_s)
+    script.history.append(scale_up("gpu-a", 3, 0))
     assert script.finish() == [GROWTH] * is_reported
 
 
