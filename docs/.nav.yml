@@ -36,6 +36,7 @@ nav:
       - concepts/kueue.md
       - concepts/volcano.md
       - concepts/topology.md
+      - reference/node-groups.md
       - reference/workloads.md
       - reference/admission.md
       - reference/exporters.md
@@ -56,12 +57,15 @@ nav:
       - concepts/autoscaler.md
       - guides/provisioning-requests.md
       - guides/capacity-buffers.md
+      - reference/providers.md
+      - reference/booking-label.md
   - Gang scheduler:
       - guides/share-a-cluster.md
       - concepts/return-to-node.md
       - guides/plan-gangs.md
       - reference/gang-scheduling.md
       - reference/gang-topologies.md
+      - reference/pulls-in-advance.md
   - Replicas:
       - concepts/replicas.md
       - guides/replicas-inference.md
@@ -92,4 +96,5 @@ nav:
       - development/architecture.md
       - development/extending.md
       - development/dependencies.md
+      - development/verification.md
       - development/benchmarks.md

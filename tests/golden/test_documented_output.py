@@ -20,8 +20,10 @@ DOCUMENTS = [
 ]
 ON_A_TERMINAL = {
     ROOT / "README.md",
+    ROOT / "docs/concepts/planning.md",
     ROOT / "docs/guides/check-a-job.md",
     ROOT / "docs/guides/consolidate.md",
+    ROOT / "docs/guides/node-groups.md",
     ROOT / "docs/guides/usage.md",
 }
 """These show a terminal of 80 columns, and the others a pipe."""
