@@ -345,7 +345,7 @@ sys.exit(run(["why", "tunejob/w", "-o", "json", "-f", "-"]))
 )
 def test_module_in_the_guide_is_enough_for_a_new_kind(phase, code, words):
     guide = (ROOT / "docs/development/extending.md").read_text()
-    module = re.search(r"## Add a workload kind.*?```python(.*?)```", guide, re.DOTALL)[1]
+    module = re.search(r"## Add an operator.*?```python(.*?)```", guide, re.DOTALL)[1]
     value = manifest("example.org/v1", "TuneJob", {"replicas": 1, "template": template()})
 
     done = subprocess.run(

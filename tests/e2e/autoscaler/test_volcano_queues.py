@@ -125,7 +125,9 @@ def test_jobs_start_as_predicted_and_only_admitted_ones_get_nodes(sandbox, plane
     merge(plane, f"{QUEUES}/team", {"spec": {"capability": {GPU: 32}}})
     # Volcano keeps a fair share free for the pod of the other queue, although that cannot start.
     assert_settled(pods=4, nodes=4)
-    assert why("vcjob/train")["verdict"] == "Unknown"
+    waiting = why("vcjob/train")
+    assert (waiting["verdict"], waiting["behind"]) == ("WaitsForQuota", "default/plain")
+    assert [shortfall["missing"] for shortfall in waiting["shortfalls"]] == [4]
     merge(plane, f"{QUEUES}/full", {"spec": {"capability": {GPU: 8}}})
     assert_settled(pods=7, nodes=5)
     assert why("vcjob/train")["verdict"] == "Scheduled"

@@ -238,7 +238,7 @@ def _prepaid(removable: Sequence[NodeOutcome], currency: str) -> str:
     if None not in prices:
         billed += f" ({format_monthly(sum(filter(None, prices)) * HOURS_PER_MONTH, currency)})"
     if len(prices) == len(removable):
-        return f" This saves nothing: the capacity is reserved, and {billed}."
+        return f" This saves nothing: the capacity is reserved in the cloud, and {billed}."
     return f" The reservation of {pluralize(len(prices), 'node')} among them {billed}."
 
 

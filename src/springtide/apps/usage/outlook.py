@@ -90,7 +90,7 @@ def _advice(pool: PoolOutcome, currency: str) -> str:
     # 2. What a reservation costs is certain, whatever the input lacks.
     if pool.is_prepaid or pool.prepaid_nodes:
         subject = "It is" if pool.is_prepaid else "The nodes that can go are"
-        paid = f"{subject} reserved, and paid for anyway"
+        paid = f"{subject} reserved in the cloud, and paid for anyway"
         return f"{paid}. {_waiting(pool)}" if pool.waiting else f"{paid}: give it more work."
     # 3. Every other advice says that no node can go, which must be known.
     if pool.unevaluated_nodes:
