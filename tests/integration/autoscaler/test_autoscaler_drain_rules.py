@@ -151,7 +151,7 @@ async def test_status_lists_a_bounded_number_of_idle_nodes_and_no_busy_one():
     assert [node.reason for node in status.idle_nodes] == ["NodeGroupMinSizeReached"] * 50
     text = " ".join(_render(status, 80, is_old=False).split())
     names = ", ".join(node.name for node in status.idle_nodes)
-    assert f"idle nodes {names} stays: its group would fall below the minimum size." in text
+    assert f"underused nodes {names} stays: its group would fall below the minimum size." in text
     assert "And 9 more: springtide consolidate" in text
 
 

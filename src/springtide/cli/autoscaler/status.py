@@ -67,7 +67,7 @@ def _render(status: AutoscalerStatus, width: int | None, *, is_old: bool) -> str
     for node in status.idle_nodes:
         idle.setdefault(node.message, []).append(node.name)
     for message, names in idle.items():
-        subject = "Each of the idle nodes" if names[1:] else "Idle node"
+        subject = "Each of the underused nodes" if names[1:] else "Underused node"
         notes.append(f"{subject} {', '.join(names)} stays: {message}.")
     if omitted := status.omitted_idle_nodes:
         notes.append(f"And {omitted} more: springtide consolidate -o wide")
