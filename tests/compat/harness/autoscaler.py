@@ -8,6 +8,7 @@ from tests.compat.harness.loopback import free_endpoint
 from tests.compat.harness.metrics import sample
 from tests.compat.harness.workspace import SPRINGTIDE
 
+COMPANION_STATUS = "springtide-autoscaler-status"
 REQUESTS_AND_BUFFERS = ("--enable-provisioning-requests", "--capacity-buffer-controller-enabled")
 QUICK_SCALE_DOWN = (
     "--scale-down-unneeded-time=1s",
@@ -28,6 +29,17 @@ def run_autoscaler(workspace, fixtures, cluster, provider, *flags):
     command += ["--address", endpoint.address, "--scan-interval=1s", *flags]
     with workspace.running(command, lambda: endpoint.get("/readyz").status == 200):
         until(lambda: loops(endpoint) >= 4)
+        yield endpoint
+
+
+@contextmanager
+def run_companion(workspace, cluster, provider):
+    """Yield the endpoint of a companion that discovers its groups."""
+    endpoint = free_endpoint()
+    command = [SPRINGTIDE, "autoscaler", "--cloud-provider", provider]
+    command += ["--kubeconfig", cluster.kubeconfig, "--address", endpoint.address]
+    command += ["--scan-interval=1s", "--status-config-map-name", COMPANION_STATUS]
+    with workspace.running(command, lambda: endpoint.get("/readyz").status == 200):
         yield endpoint
 
 

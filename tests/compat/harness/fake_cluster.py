@@ -57,6 +57,7 @@ class FakeCluster:
     def __init__(self, items):
         self.kubeconfig = None
         self.is_open = True
+        self.forbidden_plurals = set()
         self.changed = threading.Condition()
         self._objects = {}
         # Every version of every object. A resource version is a length of this list.
@@ -105,6 +106,8 @@ class FakeCluster:
             request.reply(200, {"major": "1", "minor": "37", "gitVersion": "v1.37.2"})
         elif url.path.endswith("reviews"):
             request.reply(201, {"status": {"allowed": True} | ADMINISTRATOR})
+        elif route and route["plural"] in self.forbidden_plurals:
+            request.reply(*failure(403, "Forbidden"))
         elif route and self._has_group(route["group"] or ""):
             self._respond_for_resource(request, route, dict(parse_qsl(url.query)))
         else:

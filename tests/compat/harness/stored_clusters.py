@@ -12,7 +12,7 @@ UNIX_TIME = re.compile(r"\b1\d{9}\b")
 DATE_TIME = re.compile(r"\d{4}-\d\d-\d\d(?P<separator>[T ])\d\d:\d\d:\d\d")
 
 
-def stored_objects(fixtures, name) -> list[dict]:
+def stored_objects(fixtures, name, *, moves_replica_status=False) -> list[dict]:
     """Return the objects, with their times moved forward as if they had just been written."""
     stored = read_json(fixtures / f"stored/{name}.cluster.json.gz")
     age_s = int(now_s() - stored["savedAt"])
@@ -26,12 +26,25 @@ def stored_objects(fixtures, name) -> list[dict]:
         moved = datetime.fromisoformat(match[0]) + timedelta(seconds=age_s)
         return moved.isoformat(match["separator"])
 
-    # The times in a replica status are compared, so they stay.
-    statuses = [item for item in stored["items"] if name_of(item).endswith("-hpa-status")]
+    # Most checks of a replica status compare its times, so they stay.
+    statuses = []
+    if not moves_replica_status:
+        statuses = [item for item in stored["items"] if name_of(item).endswith("-hpa-status")]
     text = json.dumps([item for item in stored["items"] if item not in statuses])
     text = UNIX_TIME.sub(move_unix_time, text)
     text = DATE_TIME.sub(move_date_time, text)
     return json.loads(text) + statuses
+
+
+def without_fields(value, *names):
+    """Return a control: a copy without these keys, also in the JSON that its strings contain."""
+    if isinstance(value, dict):
+        return {key: without_fields(value[key], *names) for key in value if key not in names}
+    if isinstance(value, list):
+        return [without_fields(each, *names) for each in value]
+    if isinstance(value, str) and value.startswith(('{"', '[{"')):
+        return json.dumps(without_fields(json.loads(value), *names))
+    return value
 
 
 def store_objects(path, items, omitted_kinds=("Event", "Lease")) -> None:

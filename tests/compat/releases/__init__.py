@@ -1,6 +1,6 @@
 """The releases, oldest first."""
 
-from tests.compat.releases import v0_1_0, v0_1_0_post1, v0_2_0, v0_2_0_post1, v0_3_0, v0_4_0
+from tests.compat.releases import v0_1_0, v0_1_0_post1, v0_2_0, v0_2_0_post1, v0_3_0, v0_4_0, v0_5_0
 
 RELEASES = (
     v0_1_0.RELEASE,
@@ -9,4 +9,5 @@ RELEASES = (
     v0_2_0_post1.RELEASE,
     v0_3_0.RELEASE,
     v0_4_0.RELEASE,
+    v0_5_0.RELEASE,
 )
