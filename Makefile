@@ -227,8 +227,10 @@ e2e-matrix: controlplane $(MATRIX:%=$(CACHE)/kubernetes-%/bin/kube-apiserver) ##
 	$(PYTEST) --fail-on-skip tests/e2e/extender/test_matrix.py $(ARGS)
 
 .PHONY: soak
-soak: controlplane addons operators keda kubectl kubelet haproxy llama-server ## Run the long tests: memory growth, mixed versions, long simulations, all examples of properties
-	$(PYTEST) --hypothesis-profile=soak -m "soak or exhaustive or hypothesis" $(ARGS)
+soak: controlplane addons operators keda kubectl kubelet haproxy llama-server ## Run the long tests that ARGS selects; all take hours, so CONTRIBUTING.md lists parts such as soak-upgrade
+	$(PYTEST) --hypothesis-profile=soak -m "soak or hypothesis" $(ARGS)
+
+include tests/soak/parts.mk
 
 .PHONY: lock
 lock: setup ## Compile requirements/*.txt from pyproject.toml (ARGS=--upgrade takes newer versions)

@@ -10,7 +10,12 @@ from examples.rooms import demo
 from examples.rooms.process_manager import ROOT, ProcessManager
 from tests.support.harness.etcd import MISSING, program
 
-RELEASE_COMMITS = {"0.1.0": "b7ea037", "0.1.0.post1": "a459451d", "0.2.0": "c36da886"}
+RELEASE_COMMITS = {
+    "0.1.0": "b7ea037",
+    "0.1.0.post1": "a459451d",
+    "0.2.0": "c36da886",
+    "0.4.0": "9a566694",
+}
 
 pytestmark = [pytest.mark.skipif(not program(), reason=MISSING), pytest.mark.timeout(400)]
 
