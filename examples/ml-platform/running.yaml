@@ -29,7 +29,7 @@ items:
   spec: {<<: *llama-spec, nodeName: ip-10-42-21-88.ec2.internal}
   status: *llama-status
 
-# It has been crashing for days, and holds eight H100s.
+# It has been crashing for days, and has eight H100s.
 - apiVersion: v1
   kind: Pod
   metadata:

@@ -1,4 +1,4 @@
-# Two empty pools, and six pods of 20 GiB. A t4 node has more GPU memory in total, but on four cards.
+# Two empty node groups, and six pods of 20 GiB. A t4 node has more GPU memory in total, but on four cards.
 apiVersion: springtide.io/v1alpha1
 kind: NodeGroups
 groups:

@@ -1,4 +1,4 @@
-# One node with four T4 cards of 15 GiB, and six pods of 9 GiB. Each card holds one pod.
+# One node with four T4 cards of 15 GiB, and six pods of 9 GiB. Each card has room for one pod.
 apiVersion: springtide.io/v1alpha1
 kind: NodeGroups
 groups:

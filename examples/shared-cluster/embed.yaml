@@ -1,4 +1,4 @@
-# A small model on part of a card. It has no toleration, so it stays off the gang scheduler's pools.
+# A small model on part of a card. It has no toleration, so it stays off the gang scheduler's node groups.
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: embed, namespace: default}

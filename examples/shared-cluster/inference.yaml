@@ -1,4 +1,4 @@
-# The server of examples/inference on the gang scheduler's pools, before `springtide replicas manifest` patches it.
+# The server of examples/inference on the gang scheduler's node groups, before `springtide replicas manifest` patches it.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

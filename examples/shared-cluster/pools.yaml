@@ -1,4 +1,4 @@
-# The pools of `make sandbox ARGS=tidal`. Give your own pools the same labels and taint.
+# The node groups of `make sandbox ARGS=tidal`. Give your own node groups the same labels and taint.
 apiVersion: springtide.io/v1alpha1
 kind: NodeGroups
 groups:

@@ -1,10 +1,10 @@
 # The chart's values for docs/guides/share-a-cluster.md. Set your own provider and Prometheus.
 
-# Places the pods that share cards, outside the gang scheduler's pools.
+# Places the pods that share cards, outside the gang scheduler's node groups.
 extender:
   enabled: true
 
-# Places training and inference on the pools with the taint
+# Places training and inference on the node groups with the taint
 # springtide.io/scheduler=springtide-gang:NoSchedule.
 gang:
   enabled: true
@@ -23,7 +23,7 @@ autoscaler:
   cloudProvider: clusterapi
   flags:
     node-group-auto-discovery: "clusterapi:namespace=prod,clusterName=gpu"
-    # Only a pending pod can hold a node, and a Job takes up to 10 minutes to recreate evicted pods.
+    # Only a pending pod can reserve a node, and a Job takes up to 10 minutes to recreate evicted pods.
     scale-down-unneeded-time: 15m
 
 # Scales inference to the count that its sidecars ask for.

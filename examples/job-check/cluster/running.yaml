@@ -1,4 +1,4 @@
-# One job runs on two nodes, and holds 16 GPUs of the queue research.
+# One job runs on two nodes, and uses 16 GPUs of the queue research.
 apiVersion: kueue.x-k8s.io/v1beta2
 kind: Workload
 metadata:

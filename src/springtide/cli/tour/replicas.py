@@ -24,7 +24,7 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
     without = (
         f"Sessions last {format_age(SCENARIO.session_mean_s)} on average, and have no limit. By "
         f"default, the HorizontalPodAutoscaler (HPA) waits {format_age(PlainService.hpa_window_s)} "
-        "after the load has fallen, and then deletes a replica whatever it holds:"
+        "after the load has fallen, and then deletes a replica even if it has sessions:"
     )
     with_us = (
         "Springtide gives each replica two labels. Without Target, it gets no new session. It keeps "
@@ -39,7 +39,7 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
     )
     return Chapter(
         title="Scale a service down without losing its sessions",
-        problem="When the load falls, Kubernetes deletes replicas that still hold sessions, and "
+        problem="When the load falls, Kubernetes deletes replicas that still have sessions, and "
         f"cuts those that outlast the grace period of {format_age(SCENARIO.grace_s)}.",
         outcome=[
             ("Replicas", _replicas(plain), _replicas(ours)),
