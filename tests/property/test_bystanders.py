@@ -233,6 +233,9 @@ def test_adding_the_true_owners_of_pods_never_turns_a_failure_into_a_success(que
 
         codes = [questions.ask([*objects, *chain[:n]], *question)[0] for n in range(len(chain) + 1)]
 
-        assert codes == sorted(codes), (seed, question)
         failures += codes[0]
+        if status["phase"] == "Failed" and question[1].startswith("replicaset/"):
+            # The one exception: only the ReplicaSet shows that a pod which just failed is replaced.
+            assert codes.pop(0) == 1, (seed, question)
+        assert codes == sorted(codes), (seed, question)
     assert failures > len(seeds) // 4
