@@ -236,6 +236,6 @@ def test_adding_the_true_owners_of_pods_never_turns_a_failure_into_a_success(que
         failures += codes[0]
         if status["phase"] == "Failed" and question[1].startswith("replicaset/"):
             # The one exception: only the ReplicaSet shows that a pod which just failed is replaced.
-            assert codes.pop(0) == 1, (seed, question)
+            assert codes.pop(0) == int("--allow-waiting" not in question), (seed, question)
         assert codes == sorted(codes), (seed, question)
     assert failures > len(seeds) // 4
