@@ -20,12 +20,12 @@ rules:
   # The status, protection records and application values.
   - apiGroups: [""]
     resources: [configmaps]
-    resourceNames: [chat-hpa-status, chat-hpa-records, chat-hpa-values]
+    resourceNames: [chat-hpa-status, chat-hpa-records, chat-hpa-values, chat-hpa-status-observe]
     verbs: [get, list, watch, patch]
   # The leader lock.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    resourceNames: [chat-hpa-leader]
+    resourceNames: [chat-hpa-leader, chat-hpa-leader-observe]
     verbs: [get, list, watch, update]
   # `create` cannot be restricted by name. To drop this rule, create the four objects yourself.
   - apiGroups: [""]

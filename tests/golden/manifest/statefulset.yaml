@@ -27,6 +27,7 @@ rules:
   - chat-hpa-status
   - chat-hpa-records
   - chat-hpa-values
+  - chat-hpa-status-observe
   verbs:
   - get
   - list
@@ -38,6 +39,7 @@ rules:
   - leases
   resourceNames:
   - chat-hpa-leader
+  - chat-hpa-leader-observe
   verbs:
   - get
   - list

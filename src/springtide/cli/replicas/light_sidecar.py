@@ -14,7 +14,7 @@ from springtide.edge.kube.credentials import context_namespace
 from springtide.edge.kube.factory import open_cluster
 from springtide.edge.serving import ListenError
 from springtide.replicas.apps.sidecar.light import LightSidecar
-from springtide.replicas.apps.sidecar.pod_client import PodClient
+from springtide.replicas.member.pod_client import PodClient
 from springtide.replicas.wire.config.durations import parse_ms
 from springtide.replicas.wire.config.member import application_from_flags
 from springtide.runtime.service import open_listeners, serve, shutdown_event

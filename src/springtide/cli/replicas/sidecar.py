@@ -1,7 +1,6 @@
 """Implementation of `springtide replicas run`."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from functools import partial
 from typing import Final
@@ -26,9 +25,9 @@ from springtide.replicas.member.configuration import (
     watch_configuration,
 )
 from springtide.replicas.member.factory import PodEnvironment, SystemServices, open_controller
+from springtide.replicas.member.pod_reader import pod_reader
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.wire.config.durations import parse_ms
-from springtide.replicas.wire.sidecar_pod import SidecarPod
 from springtide.runtime.service import open_listeners
 from springtide.wire.errors import InvalidDocumentError
 
@@ -120,31 +119,8 @@ def _handlers(
         log=system.log,
         requests=requests,
         drain=application.drain,
-        read_pod=_pod_reader(controller, loaded, system.log),
+        read_pod=pod_reader(loaded.document, controller.identity, system.log),
     )
-
-
-def _pod_reader(
-    controller: ReplicaController, loaded: MemberConfiguration, log: Log
-) -> Callable[[], Awaitable[SidecarPod | None]] | None:
-    entry = loaded.document.store
-    if entry is None or entry.kubernetes is None:
-        return None
-    # Imported late: members on etcd do not need them.
-    from springtide.edge import kube  # noqa: PLC0415
-    from springtide.replicas.apps.sidecar.pod_client import PodClient  # noqa: PLC0415
-
-    options = kube.ConnectionOptions(
-        kubeconfig=entry.kubernetes.kubeconfig, context=entry.kubernetes.context
-    )
-    identity = controller.identity
-    pod = PodClient(
-        partial(kube.open_cluster, options),
-        name=identity.name,
-        namespace=identity.namespace,
-        log=log,
-    )
-    return pod.read_for_hook
 
 
 def _registry(

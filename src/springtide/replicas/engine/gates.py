@@ -1,7 +1,7 @@
 """Decides when a member may gain its labels and when it must drop them.
 
-A scale-down, a stop and a planned shutdown each set a Target and a Ready deadline; the earliest
-applies. A lost status never drains a member.
+A scale-down, a stop, a withdrawal and a planned shutdown each set a Target and a Ready deadline; the
+earliest applies. A lost status never drains a member.
 """
 
 import msgspec
@@ -47,7 +47,12 @@ class LabelPlan(msgspec.Struct, frozen=True, kw_only=True):
     stop_target_ms: int | None = None
     stop_ready_ms: int | None = None
     shutdown_ms: int | None = None
+    withdrawal_ready_ms: int | None = None
     is_available: bool = True
+
+    @property
+    def is_withdrawn(self) -> bool:
+        return self.withdrawal_ready_ms is not None
 
     @property
     def is_stopping(self) -> bool:
@@ -71,7 +76,7 @@ def evaluate_gates(rules: LabelRules, plan: LabelPlan, checks: ChecksPolled) -> 
         return is_reached(at_ms, now_ms=checks.now_ms, is_strict=rules.is_strict_time)
 
     is_frozen = plan.status is not None and not plan.is_status_known
-    is_staying = should_serve(rules, plan)
+    is_staying = should_serve(rules, plan) and not plan.is_withdrawn
     target_deadline_ms = _earliest(_target_deadlines(rules, plan, is_frozen=is_frozen))
     ready_deadline_ms = _earliest(_ready_deadlines(rules, plan, is_frozen=is_frozen))
     passes_ready_check = checks.ready in {CheckResult.YES, CheckResult.ABSENT}
@@ -84,7 +89,7 @@ def evaluate_gates(rules: LabelRules, plan: LabelPlan, checks: ChecksPolled) -> 
         and not is_frozen
         and passes_ready_check
         and is_past(_ready_ms(rules, plan, checks)),
-        must_drop_target=is_past(target_deadline_ms) or not plan.is_available,
+        must_drop_target=is_past(target_deadline_ms) or not plan.is_available or plan.is_withdrawn,
         must_drop_ready=is_past(ready_deadline_ms),
         ready_deadline_ms=ready_deadline_ms,
     )
@@ -167,7 +172,7 @@ def _ready_deadlines(rules: LabelRules, plan: LabelPlan, *, is_frozen: bool) -> 
     by_shutdown = None
     if plan.shutdown_ms is not None:
         by_shutdown = plan.shutdown_ms + rules.schedule.period_ms
-    return [by_status, plan.stop_ready_ms, by_shutdown]
+    return [by_status, plan.stop_ready_ms, by_shutdown, plan.withdrawal_ready_ms]
 
 
 def _earliest(times: list[int | None]) -> int | None:

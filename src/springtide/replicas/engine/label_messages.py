@@ -54,6 +54,19 @@ class StopRequested(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     ready_offset_ms: int | None = None
 
 
+class WithdrawalBegan(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+    """The pod is or may be deleted. Target ends now, and Ready no earlier than `ready_ms`."""
+
+    ready_ms: int
+    cause: str
+
+
+class WithdrawalCancelled(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+    """The pod stays."""
+
+    cause: str
+
+
 class ShutdownPlanned(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     """An operator scheduled this member's drain."""
 
@@ -105,6 +118,8 @@ Event: TypeAlias = (
     | StatusLost
     | IndexKnown
     | StopRequested
+    | WithdrawalBegan
+    | WithdrawalCancelled
     | ShutdownPlanned
     | AvailabilityChanged
 )

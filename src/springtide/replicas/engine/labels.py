@@ -1,7 +1,8 @@
 """State machine for a member's labels: Target (takes new state) and Ready (may serve).
 
 Target is set first and dropped first. Ready stays while the stateful check is true or unknown.
-While the status is unknown, only a stop changes the labels. The application moves the state itself.
+While the status is unknown, only a stop or a withdrawal changes the labels.
+The application moves the state itself.
 """
 
 from typing import TypeAlias, assert_never
@@ -33,6 +34,8 @@ from springtide.replicas.engine.label_messages import (
     StatusLost,
     StopRequested,
     WarnUnprotected,
+    WithdrawalBegan,
+    WithdrawalCancelled,
 )
 
 
@@ -79,6 +82,8 @@ def step(rules: LabelRules, state: LabelState, event: Event) -> Transition:
             plan = replace(state.plan, is_available=is_available)
         case StopRequested():
             plan = _plan_stop(rules, state.plan, event)
+        case WithdrawalBegan() | WithdrawalCancelled():
+            plan = _plan_withdrawal(state.plan, event)
         case _:
             assert_never(event)
     return _with_plan(state, plan), ()
@@ -113,6 +118,15 @@ def _plan_stop(rules: LabelRules, plan: LabelPlan, event: StopRequested) -> Labe
         target_ms = min(target_ms, plan.stop_target_ms)
         ready_ms = min(ready_ms, plan.stop_ready_ms)
     return replace(plan, stop_target_ms=target_ms, stop_ready_ms=ready_ms)
+
+
+def _plan_withdrawal(plan: LabelPlan, event: WithdrawalBegan | WithdrawalCancelled) -> LabelPlan:
+    """A second hook keeps the deadline of the first, and a stop makes the withdrawal final."""
+    if isinstance(event, WithdrawalBegan) and not plan.is_withdrawn:
+        return replace(plan, withdrawal_ready_ms=event.ready_ms)
+    if isinstance(event, WithdrawalCancelled) and not plan.is_stopping:
+        return replace(plan, withdrawal_ready_ms=None)
+    return plan
 
 
 def _on_poll(rules: LabelRules, state: LabelState, checks: ChecksPolled) -> Transition:

@@ -23,6 +23,7 @@ from springtide.replicas.member.metric_poller import Metrics, NoMetrics, PolicyP
 from springtide.replicas.member.overrides import ManualOverrides
 from springtide.replicas.member.provider_registry import ReplicaProvider
 from springtide.replicas.member.snapshot import Snapshot
+from springtide.replicas.member.withdrawal import Withdrawal
 from springtide.replicas.model.behavior import ControllerMode
 from springtide.replicas.model.member import Member
 from springtide.replicas.model.settings import ReplicaSettings
@@ -76,6 +77,7 @@ class ReplicaController:
             random_permille=drawn_permille or _random_permille,
         )
         self.overrides = ManualOverrides(self._context, self._components)
+        self.withdrawal = Withdrawal(self._context, self._components)
         self._hooks = _Hooks({}, {})
         self._task: asyncio.Task[None] | None = None
         self._drained = asyncio.Event()
@@ -340,10 +342,7 @@ class ReplicaController:
         changed.clear()
 
     def _is_drained(self) -> bool:
-        state = self._components.labels.state
-        if not state.plan.is_stopping or state.is_ready or not self._components.labels.is_idle:
-            return False
-        return self._components.snapshots.has_lingered()
+        return self._components.labels.state.plan.is_stopping and self.withdrawal.is_complete
 
     async def _leave(self) -> None:
         try:

@@ -4,7 +4,6 @@ import asyncio
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager
-from functools import partial
 from typing import Any
 
 from springtide._compat.members import deprecated_aliases
@@ -22,10 +21,11 @@ from springtide.replicas.member.controller import ReplicaController
 from springtide.replicas.member.events import Kind
 from springtide.replicas.member.exporter import MemberExporter, MetricNaming, built_in_load
 from springtide.replicas.member.factory import PodEnvironment, SystemServices, open_controller
-from springtide.replicas.member.handlers import handle_prestop
 from springtide.replicas.member.observers import Observe, Observers
+from springtide.replicas.member.pod_reader import pod_reader
+from springtide.replicas.member.prestop import PreStopHook
 from springtide.replicas.member.shutdown import run_until_stopped
-from springtide.replicas.wire.config.member import ProcessEntry
+from springtide.replicas.wire.config.entries import ReplicasDocument
 from springtide.runtime.health import metrics_route
 from springtide.runtime.service import Service, open_listeners, serve_http
 from springtide.wire.openapi import Endpoint
@@ -107,7 +107,7 @@ async def start_member(
         for policy, observe in (metrics or {}).items():
             member.observers.add(policy, observe)
         if config.document.process.metrics_bind_address:
-            await stack.enter_async_context(_serve(member, config.document.process, log))
+            await stack.enter_async_context(_serve(member, config.document, log))
         await controller.start()
         stack.push_async_callback(controller.close)
         watch = watch_configuration(
@@ -157,11 +157,15 @@ def _pod_identity(name: str, address: str) -> PodEnvironment:
 
 
 @asynccontextmanager
-async def _serve(member: EmbeddedMember, entry: ProcessEntry, log: Log) -> AsyncIterator[None]:
+async def _serve(
+    member: EmbeddedMember, document: ReplicasDocument, log: Log
+) -> AsyncIterator[None]:
+    entry, controller = document.process, member.controller
+    hook = PreStopHook(controller, pod_reader(document, controller.identity, log), log=log)
     routes = [metrics_route(member.registry)]
     if entry.prestop_on_metrics:
         prestop = Endpoint(method="GET", path="/hpa/prestop", summary="Drain", responses={})
-        routes.append(Route(endpoint=prestop, answer=partial(handle_prestop, member.controller)))
+        routes.append(Route(endpoint=prestop, answer=hook.answer))
     stop = asyncio.Event()
     with open_listeners(entry.metrics_bind_address) as listeners:
         # A task group would wrap the application's exceptions in an ExceptionGroup.
@@ -171,3 +175,4 @@ async def _serve(member: EmbeddedMember, entry: ProcessEntry, log: Log) -> Async
         finally:
             stop.set()
             await serving
+            hook.close()

@@ -68,7 +68,7 @@ class LabelPublisher:
         self._published = (False, False)
         self._has_target = False
         self._has_ready = False
-        self._has_served = False
+        self.has_served = False
         self._may_hold_state = True
         self._unready_ms = context.clocks.monotonic_ms()
         self.on_change: Callable[[], object] = _noop
@@ -89,7 +89,7 @@ class LabelPublisher:
     @property
     def is_starting(self) -> bool:
         """Whether this member has never been Ready, and is or may be meant to serve."""
-        if self._has_served:
+        if self.has_served:
             return False
         return self.state.plan.index is None or should_serve(self._rules(), self.state.plan)
 
@@ -237,7 +237,7 @@ class LabelPublisher:
                 await notify(events.TargetChanged(is_target=is_target))
             case NotifyReady(is_ready=is_ready):
                 self._has_ready = is_ready
-                self._has_served = self._has_served or is_ready
+                self.has_served = self.has_served or is_ready
                 self._count(READY_LABEL, is_on=is_ready)
                 self.on_change()
                 await notify(events.ReadyChanged(is_ready=is_ready))
@@ -268,7 +268,7 @@ class LabelPublisher:
         *,
         retries_forever: bool = True,
     ) -> None:
-        """Retry a store operation; give up after LEAVING_S_MAX if stopping or a label is lost."""
+        """Retry a store operation; give up after LEAVING_S_MAX if leaving or a label is lost."""
         clock = self._context.clocks.clock
         started_s = clock.monotonic_s()
         delays_s = backoff_delays(RETRY_S_MIN, RETRY_S_MAX)
@@ -277,7 +277,8 @@ class LabelPublisher:
                 return await attempt()
             except StoreFault as error:
                 self._context.count_backend_error(operation, str(error))
-            may_give_up = not retries_forever or self.state.plan.is_stopping
+            plan = self.state.plan
+            may_give_up = not retries_forever or plan.is_stopping or plan.is_withdrawn
             if may_give_up and clock.monotonic_s() - started_s > LEAVING_S_MAX:
                 return await self._context.report(UNPUBLISHED)
             await asyncio.sleep(next(delays_s))

@@ -1,20 +1,209 @@
-"""The timeout and the responses of the preStop hook."""
+"""The preStop hook of both sidecars and of the embedded member.
 
-from typing import Final
+The kubelet sends no credentials, and also runs the hook after a failed liveness probe. So a request
+proves nothing, and the pod's own state decides.
+"""
 
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, Final, Protocol
+
+from springtide.edge.json_log import Log
 from springtide.edge.serving import HttpRequest, HttpResponse, text_response
 from springtide.replicas.model.limits import DRAIN_S_MAX
+from springtide.replicas.wire.sidecar_pod import SidecarPod
+
+if TYPE_CHECKING:
+    from springtide.replicas.member.controller import ReplicaController
 
 PRESTOP_S: Final = 60.0
+PROXY_DELAY_S: Final = 5.0
+"""How long proxies may still send requests to a deleted pod."""
+REREAD_S: Final = 2.0
+RETURN_S: Final = 30.0
+"""A pod stays if no SIGTERM follows its last hook within this time.
+
+A native sidecar gets its signal only once the application has exited.
+"""
 DRAINED: Final = text_response("drained", 200)
+NOT_DELETED: Final = text_response("The pod is not being deleted, so nothing was drained.", 200)
 TIMED_OUT: Final = text_response("Timed out; this member is still draining.", 504)
+_LOCALHOST: Final = frozenset({"127.0.0.1", "::1", "::ffff:127.0.0.1"})
+"""Not all of loopback: Istio forwards the requests of other pods from 127.0.0.6."""
+
+ReadPod = Callable[[], Awaitable[SidecarPod | None]]
+"""Returns the member's own pod, or None if the API server cannot say."""
 
 
-def prestop_timeout_s(request: HttpRequest) -> float | HttpResponse:
-    """Return the hook's timeout, or the rejection of an invalid one."""
-    invalid = text_response(f"timeout must be from 0 to {DRAIN_S_MAX:g} seconds.", 400)
+class DrainCall(Protocol):
+    """Tells the application to take no more work, which cannot be undone."""
+
+    async def run(self, *, wait_s_min: float) -> None:
+        """Start or join the drain, and return when the work has ended."""
+        ...
+
+    async def wait(self) -> None:
+        """Wait for a drain that is running."""
+        ...
+
+
+class PreStopHook:
+    """The light mode has no `controller`, and a member outside Kubernetes no `read_pod`."""
+
+    def __init__(
+        self,
+        controller: ReplicaController | None,
+        read_pod: ReadPod | None,
+        *,
+        log: Log,
+        drain: DrainCall | None = None,
+        wait_until_idle: Callable[[], Awaitable[None]] | None = None,
+    ) -> None:
+        self._controller = controller
+        self._read_pod = read_pod or _unknown_pod
+        self._log = log
+        self._drain = drain
+        self._wait_until_idle = wait_until_idle
+        self._calls: set[asyncio.Task[HttpResponse]] = set()
+        self._last_call_ended_s = 0.0
+        self._verdict: asyncio.Task[SidecarPod | None] | None = None
+        self.exit_requested = asyncio.Event()
+
+    async def answer(self, request: HttpRequest, *, is_admin: bool = False) -> HttpResponse:
+        """Serve `/hpa/prestop`. The admin listener has authorized its callers."""
+        timeout_s = _timeout_s(request)
+        if timeout_s is None:
+            return text_response(f"timeout must be from 0 to {DRAIN_S_MAX:g} seconds.", 400)
+        return await self.run(
+            timeout_s,
+            is_trusted=is_admin or request.address in _LOCALHOST,
+            wants_exit=request.query.get("exit", [""])[0] == "true",
+        )
+
+    async def run(
+        self, timeout_s: float, *, is_trusted: bool = False, wants_exit: bool = False
+    ) -> HttpResponse:
+        """Return once the container may be stopped. The defaults are those of the kubelet's call."""
+        # A trusted caller's order holds even if its timeout is too short to read the pod.
+        if is_trusted and self._controller is not None:
+            if wants_exit:
+                self.exit_requested.set()
+            await self._controller.stop(prestop=True)
+        call = asyncio.create_task(self._decide(is_trusted=is_trusted, wants_exit=wants_exit))
+        self._calls.add(call)
+        try:
+            return await asyncio.wait_for(call, timeout_s)
+        except TimeoutError:
+            return TIMED_OUT
+        finally:
+            self._calls.discard(call)
+            self._last_call_ended_s = asyncio.get_running_loop().time()
+
+    async def is_pod_deleted(self) -> bool:
+        pod = await self._read_pod()
+        return pod is not None and pod.is_terminating
+
+    async def stop_member(self) -> None:
+        """Start the final drain of a deleted pod's member."""
+        if self._controller is not None:
+            self._controller.withdrawal.begin(PROXY_DELAY_S)
+            await self._controller.stop(prestop=True)
+
+    async def wait_for_calls(self) -> None:
+        """Wait for the open hooks. Their containers would get SIGTERM if this process ended."""
+        while self._calls:
+            await asyncio.wait(self._calls)
+
+    def close(self) -> None:
+        if self._verdict is not None:
+            self._verdict.cancel()
+
+    async def _decide(self, *, is_trusted: bool, wants_exit: bool) -> HttpResponse:
+        pod = await self._read_pod()
+        # 1. Anyone may have sent this, so nothing final happens until the pod's state is known.
+        if pod is None and not is_trusted:
+            pod = await self._drain_reversibly()
+            if pod is None:
+                return DRAINED
+        # 2. A deleted pod has no round to wait for, whoever asks.
+        if pod is not None and pod.is_terminating:
+            await self.stop_member()
+            await self._wait_for_work(calls_drain=True, wait_s_min=PROXY_DELAY_S)
+            return DRAINED
+        # 3. A member that was ordered to drain follows the round schedule. Its application may
+        # outlive it, and is told only if it asks itself and the pod is not known to stay.
+        if is_trusted and self._controller is not None:
+            await self._wait_for_work(calls_drain=pod is None and wants_exit, wait_s_min=0)
+            return DRAINED
+        # 4. In the light mode, a trusted caller's word only stands in for an unreadable pod.
+        if pod is None:
+            await self._wait_for_work(calls_drain=True, wait_s_min=PROXY_DELAY_S)
+            return DRAINED
+        # 5. The pod stays: a container restarts, or the caller is not the kubelet.
+        return NOT_DELETED
+
+    async def _wait_for_work(self, *, calls_drain: bool, wait_s_min: float) -> None:
+        # These run together: a worker holds state until it is told to take no more.
+        async with asyncio.TaskGroup() as group:
+            if calls_drain and self._drain is not None:
+                group.create_task(self._drain.run(wait_s_min=wait_s_min))
+            await asyncio.sleep(wait_s_min)
+            if self._controller is not None:
+                await self._controller.withdrawal.wait()
+        # Another hook may have made the call.
+        if self._drain is not None:
+            await self._drain.wait()
+        # A connection that was kept alive can bring requests to a pod that has left its Service.
+        if self._wait_until_idle is not None:
+            await self._wait_until_idle()
+
+    async def _drain_reversibly(self) -> SidecarPod | None:
+        """Return the pod once it can be read, or None if the work ends first."""
+        if self._verdict is None or self._verdict.done():
+            self._verdict = asyncio.create_task(self._withdraw_until_known())
+        verdict = self._verdict
+        work = asyncio.create_task(self._wait_for_work(calls_drain=False, wait_s_min=PROXY_DELAY_S))
+        try:
+            await asyncio.wait([verdict, work], return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            work.cancel()
+        if verdict.done():
+            return verdict.result()
+        await work
+        return None
+
+    async def _withdraw_until_known(self) -> SidecarPod | None:
+        """Keep the member out of service until it is clear whether its pod stays."""
+        self._log("deletion_unknown", message="Draining until it is clear whether the pod stays.")
+        if self._controller is not None:
+            self._controller.withdrawal.begin(PROXY_DELAY_S)
+        pod = None
+        try:
+            while pod is None and self._may_get_sigterm():
+                await asyncio.sleep(REREAD_S)
+                pod = await self._read_pod()
+            if pod is not None and pod.is_terminating:
+                await self.stop_member()
+        finally:
+            if self._controller is not None:
+                self._controller.withdrawal.cancel()
+        return pod
+
+    def _may_get_sigterm(self) -> bool:
+        now_s = asyncio.get_running_loop().time()
+        return bool(self._calls) or now_s < self._last_call_ended_s + RETURN_S
+
+
+async def _unknown_pod() -> None:
+    return None
+
+
+def _timeout_s(request: HttpRequest) -> float | None:
+    """Return the hook's timeout, or None if it is invalid."""
     try:
         timeout_s = float(request.query.get("timeout", [""])[0] or PRESTOP_S)
     except ValueError:
-        return invalid
-    return timeout_s if 0 <= timeout_s <= DRAIN_S_MAX else invalid
+        return None
+    return timeout_s if 0 <= timeout_s <= DRAIN_S_MAX else None

@@ -1,6 +1,6 @@
 """Graceful shutdown of a member.
 
-The preStop hook and SIGTERM both start a drain, and the earlier deadlines apply. Closing before it
+SIGTERM starts a drain, or makes that of the preStop hook final. Closing before it
 completes counts as a forced exit.
 """
 

@@ -1,6 +1,7 @@
 """What a sidecar reads of its own pod."""
 
 import msgspec
+from msgspec.structs import replace
 
 
 class _Owner(msgspec.Struct, frozen=True):
@@ -27,6 +28,9 @@ class _Status(msgspec.Struct, frozen=True, rename="camel"):
 class SidecarPod(msgspec.Struct, frozen=True):
     metadata: _Metadata
     status: _Status = _Status()
+
+    def as_deleted(self) -> "SidecarPod":
+        return replace(self, metadata=replace(self.metadata, deletion_timestamp="unknown"))
 
     @property
     def is_terminating(self) -> bool:

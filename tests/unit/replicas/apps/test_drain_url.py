@@ -27,7 +27,7 @@ def hook_of(entry, worker, is_deleted=None):
     application = ApplicationClient(entry, worker, log=MemberLog())
     pod = None if is_deleted is None else Mock(is_terminating=is_deleted)
     handlers = SidecarHandlers(
-        Mock(stop=AsyncMock(), drained=partial(asyncio.sleep, 1)),
+        Mock(stop=AsyncMock(), withdrawal=Mock(wait=partial(asyncio.sleep, 1))),
         {},
         registry=CollectorRegistry(),
         token_file="",
@@ -54,7 +54,7 @@ def hook_of(entry, worker, is_deleted=None):
 )
 async def test_url_is_called_only_when_the_pod_stops(entry, is_deleted, exits, calls):
     worker = FakeWorker()
-    assert await hook_of(entry, worker, is_deleted)(exits) == (200, 1)
+    assert await hook_of(entry, worker, is_deleted)(exits) == (200, 6 if is_deleted else 1)
     assert len(worker.calls) == calls
 
 

@@ -10,7 +10,7 @@ from springtide.edge.cluster.errors import ClusterUnreachableError, ForbiddenErr
 from springtide.edge.serving import HttpRequest
 from springtide.model.deletion_costs import COST_ANNOTATION, cost_patch
 from springtide.replicas.apps.sidecar.light import LightSidecar
-from springtide.replicas.apps.sidecar.pod_client import PodClient
+from springtide.replicas.member.pod_client import PodClient
 from springtide.replicas.wire.config.member import application_from_flags
 from tests.support.fakes.sidecar_pod import DRAIN, PAGE, REFUSED, FakePod, FakeWorker, set_later
 from tests.support.harness.members import MemberLog
@@ -37,11 +37,13 @@ class Rig:
         yield
         assert task.cancel()
 
-    async def hook(self, seconds="100"):
+    async def hook(self, seconds="100", address="10.0.0.1"):
         """Return the status and the seconds that it took."""
         loop = asyncio.get_running_loop()
         start_s = loop.time()
-        response = await self.sidecar.prestop(HttpRequest(path="", query={"timeout": [seconds]}))
+        response = await self.sidecar.prestop(
+            HttpRequest(path="", address=address, query={"timeout": [seconds]})
+        )
         return response.status, round(loop.time() - start_s)
 
     async def delete(self):
@@ -250,12 +252,31 @@ async def test_hooks_in_a_pod_that_stays_drain_nothing_and_share_their_reads(rig
 
 @pytest.mark.parametrize(
     ("fault", "took_s"),
-    [({"delay_s": 60}, 7), ({"error": ForbiddenError("No.")}, 5), ({"uid": "2"}, 5)],
+    [({"delay_s": 60}, 7), ({"error": ForbiddenError("No.")}, 5)],
 )
-async def test_hook_drains_if_its_pod_cannot_be_read(rig, fault, took_s):
+@pytest.mark.parametrize(("address", "calls"), [("127.0.0.1", ["POST"]), ("10.0.0.1", [])])
+async def test_unreadable_pod_gets_the_drain_call_only_from_localhost(
+    *, rig, fault, took_s, address, calls
+):
     async with rig.running():
         vars(rig.pod).update(fault)
-        assert await rig.hook() == (200, took_s)
+        assert await rig.hook(address=address) == (200, took_s)
+    assert rig.worker.calls == calls
+
+
+async def test_hook_waits_for_work_and_makes_the_drain_call_once_the_deletion_is_known(rig):
+    async with rig.running():
+        rig.worker.page, rig.pod.error = "running 1", ForbiddenError("No.")
+        set_later(19, rig.pod, error=None)
+        set_later(29.5, rig.worker, page="running 0")
+        assert await rig.delete() == (200, 30)
+    assert rig.worker.calls == ["POST"]
+
+
+async def test_pod_that_was_replaced_counts_as_deleted(rig):
+    async with rig.running():
+        rig.pod.uid = "2"
+        assert await rig.hook() == (200, 5)
     assert rig.worker.calls == ["POST"]
 
 

@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from typing import Final
 
 from springtide.replicas.apps.manifests.options import Document, ManifestOptions, object_name
-from springtide.replicas.model.behavior import ControllerMode
 from springtide.replicas.model.object_names import store_object_names
 from springtide.replicas.model.settings import ReplicaSettings
 
@@ -42,13 +41,16 @@ def _light_rules(settings: ReplicaSettings) -> list[Document]:
 
 
 def _member_rules(settings: ReplicaSettings) -> list[Document]:
-    workload, is_observing = settings.workload, settings.knobs.mode is ControllerMode.OBSERVE
-    names = store_object_names(workload.name, is_observing=is_observing)
+    workload = settings.workload
+    # While a change of the mode rolls out, the old pods and the new ones share this Role.
+    active = store_object_names(workload.name)
+    observed = store_object_names(workload.name, is_observing=True)
+    config_maps = [active.status, active.records, active.values, observed.status]
     return [
         # Each member watches its peers and labels its own pod.
         _rule("", ["pods"], _PATCH_VERBS),
-        _rule("", ["configmaps"], _PATCH_VERBS, names=[names.status, names.records, names.values]),
-        _rule("coordination.k8s.io", ["leases"], _UPDATE_VERBS, names=[names.lock]),
+        _rule("", ["configmaps"], _PATCH_VERBS, names=config_maps),
+        _rule("coordination.k8s.io", ["leases"], _UPDATE_VERBS, names=[active.lock, observed.lock]),
         # RBAC cannot restrict `create` by resource name.
         _rule("", ["configmaps"], ["create"]),
         _rule("coordination.k8s.io", ["leases"], ["create"]),

@@ -7,9 +7,9 @@ from typing import Final
 from springtide.base.backoff import backoff_delay
 from springtide.edge.cluster.errors import ClusterError, ConflictError
 from springtide.edge.json_log import Log
-from springtide.replicas.apps.sidecar.pod_client import PodClient, explain
-from springtide.replicas.apps.sidecar.problems import ProblemLog
 from springtide.replicas.engine.load_costs import cost_of, next_cost
+from springtide.replicas.member.pod_client import PodClient, explain
+from springtide.replicas.member.problems import ProblemLog
 
 RESYNC_S: Final = 300.0
 """How long it can take to notice that somebody has removed a cost."""

@@ -6,8 +6,8 @@ from typing import Final, Protocol
 
 from springtide.edge.http import CallbackClient, HttpError, HttpStatusError
 from springtide.edge.json_log import Log
-from springtide.replicas.apps.sidecar.problems import ProblemLog
 from springtide.replicas.apps.sidecar.requests import POLL_S
+from springtide.replicas.member.problems import ProblemLog
 from springtide.replicas.model.limits import DRAIN_S_MAX
 
 _WRONG_METHOD: Final = (HTTPStatus.METHOD_NOT_ALLOWED, HTTPStatus.NOT_IMPLEMENTED)
@@ -33,14 +33,12 @@ class ApplicationDrain:
         checks: DrainChecks,
         *,
         setting: str,
-        wait_s_min: float = 0.0,
         log: Log,
     ) -> None:
         self._url = url
         self._client = client
         self._checks = checks
         self._setting = setting
-        self._wait_s_min = wait_s_min
         self._log = log
         self._task: asyncio.Task[None] | None = None
         self._hooks = 0
@@ -49,10 +47,10 @@ class ApplicationDrain:
     def is_running(self) -> bool:
         return self._task is not None
 
-    async def run(self) -> None:
+    async def run(self, *, wait_s_min: float) -> None:
         """Start or join the drain, and return when the work has ended."""
         if self._task is None:
-            self._task = asyncio.create_task(self._drain())
+            self._task = asyncio.create_task(self._drain(wait_s_min))
         task = self._task
         self._hooks += 1
         try:
@@ -69,10 +67,10 @@ class ApplicationDrain:
         if self._task is not None:
             await asyncio.wait([self._task])
 
-    async def _drain(self) -> None:
+    async def _drain(self, wait_s_min: float) -> None:
         self._log("application_draining")
         loop = asyncio.get_running_loop()
-        earliest_s = loop.time() + self._wait_s_min
+        earliest_s = loop.time() + wait_s_min
         problems = ProblemLog(self._log, "drain_not_accepted")
         error = await self._call() if self._url else None
         while True:

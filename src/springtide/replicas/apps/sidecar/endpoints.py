@@ -78,14 +78,17 @@ PRESTOP: Final = Endpoint(
     path="/hpa/prestop",
     summary="Drain this member and wait for completion",
     responses={
-        200: Content(media_type=TEXT, description="The member has drained."),
+        200: Content(media_type=TEXT, description="The member has drained, or its pod stays."),
         504: Content(media_type=TEXT, description="Timed out; the drain continues."),
         400: Content(media_type=TEXT, description="The timeout is invalid."),
         **_UNAUTHORIZED,
     },
     parameters=(
         Parameter(name="timeout", description="Timeout in seconds; defaults to 60."),
-        Parameter(name="exit", description="If true, the process exits after draining."),
+        Parameter(
+            name="exit",
+            description="If true, the process exits after a drain ordered from localhost or the admin API.",
+        ),
     ),
 )
 STARTED: Final = Endpoint(

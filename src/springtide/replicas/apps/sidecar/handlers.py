@@ -1,8 +1,8 @@
 """HTTP handlers of the sidecar."""
 
-import asyncio
 import hmac
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Final, TypeVar
 
 import msgspec
@@ -25,8 +25,7 @@ from springtide.replicas.apps.sidecar.drain import ApplicationDrain
 from springtide.replicas.apps.sidecar.requests import RequestCounter
 from springtide.replicas.apps.sidecar.responses import to_member_page, to_status_page
 from springtide.replicas.member.configuration import redact
-from springtide.replicas.member.handlers import handle_prestop
-from springtide.replicas.member.prestop import prestop_timeout_s
+from springtide.replicas.member.prestop import PreStopHook, ReadPod
 from springtide.replicas.model.limits import REPLICAS_MAX, RoundSchedule
 from springtide.replicas.store import StoreFault
 from springtide.replicas.wire.sidecar_api import (
@@ -38,7 +37,6 @@ from springtide.replicas.wire.sidecar_api import (
     ShutdownAsked,
     ThawAsked,
 )
-from springtide.replicas.wire.sidecar_pod import SidecarPod
 from springtide.runtime.health import (
     OPENAPI,
     VERSION_ROUTE,
@@ -71,18 +69,21 @@ class SidecarHandlers:
         log: Log,
         requests: RequestCounter | None = None,
         drain: ApplicationDrain | None = None,
-        read_pod: Callable[[], Awaitable[SidecarPod | None]] | None = None,
+        read_pod: ReadPod | None = None,
     ) -> None:
         self._controller = controller
         self.configuration = configuration
         self.registry = registry
-        self.exit_requested = asyncio.Event()
         self._token_file = token_file
         self._prestop_on_metrics = prestop_on_metrics
         self._log = log
-        self._requests = requests
-        self._drain = drain
-        self._read_pod = read_pod
+        self.hook = PreStopHook(
+            controller,
+            read_pod,
+            log=log,
+            drain=drain,
+            wait_until_idle=None if requests is None else requests.wait_until_idle,
+        )
 
     def routes(self) -> tuple[Route, ...]:
         """Return the routes of the admin listener."""
@@ -90,7 +91,7 @@ class SidecarHandlers:
             Route(endpoint=endpoints.STATUS, answer=self._status),
             Route(endpoint=endpoints.MEMBERS, answer=self._members),
             Route(endpoint=endpoints.CONFIGURATION, answer=self._configuration),
-            Route(endpoint=endpoints.PRESTOP, answer=self._prestop),
+            Route(endpoint=endpoints.PRESTOP, answer=partial(self.hook.answer, is_admin=True)),
             self._override_route(endpoints.REPLICAS, OrderAsked, self._replicas),
             self._override_route(endpoints.SCHEDULE, ScheduleAsked, self._schedule),
             self._override_route(endpoints.SHUTDOWN, ShutdownAsked, self._shutdown),
@@ -103,7 +104,7 @@ class SidecarHandlers:
     def metrics_routes(self, *, has_prestop: bool | None = None) -> tuple[Route, ...]:
         """Return the routes of the metrics listener, with the preStop hook if enabled."""
         wants_prestop = self._prestop_on_metrics if has_prestop is None else has_prestop
-        prestop = Route(endpoint=endpoints.PRESTOP, answer=self._prestop)
+        prestop = Route(endpoint=endpoints.PRESTOP, answer=self.hook.answer)
         return (
             *probe_routes(self._checks),
             Route(endpoint=endpoints.STARTED, answer=self._started),
@@ -157,39 +158,6 @@ class SidecarHandlers:
                 "This member is not Ready yet; see `springtide replicas status`.", 503
             )
         return text_response("ok", 200)
-
-    async def _prestop(self, request: HttpRequest) -> HttpResponse:
-        is_application_hook = _query_parameter(request, "exit") == "true"
-        if is_application_hook:
-            self.exit_requested.set()
-        if isinstance(rejection := prestop_timeout_s(request), HttpResponse):
-            return rejection
-        # The two drains run together: a worker holds state until it is told to take no more.
-        draining = asyncio.create_task(
-            self._drain_application(is_application_hook=is_application_hook)
-        )
-
-        async def wait_until_idle() -> None:
-            if self._drain is not None:
-                await draining
-                # Another hook may have started the drain.
-                await self._drain.wait()
-            if self._requests is not None:
-                await self._requests.wait_until_idle()
-
-        try:
-            return await handle_prestop(self._controller, request, wait_until_idle=wait_until_idle)
-        finally:
-            draining.cancel()
-
-    async def _drain_application(self, *, is_application_hook: bool) -> None:
-        """The drain URL cannot be undone, so the restart of one container must not call it."""
-        if self._drain is None:
-            return
-        pod = None if self._read_pod is None else await self._read_pod()
-        is_stopping = is_application_hook if pod is None else pod.is_terminating
-        if is_stopping:
-            await self._drain.run()
 
     async def _replicas(self, request: OrderAsked) -> str:
         if request.replicas is not None and not 1 <= request.replicas <= REPLICAS_MAX:

@@ -18,18 +18,17 @@ from springtide.replicas.apps.sidecar.cost_writer import CostWriter
 from springtide.replicas.apps.sidecar.drain import ApplicationDrain
 from springtide.replicas.apps.sidecar.endpoints import PRESTOP
 from springtide.replicas.apps.sidecar.light_counter import LightCounter
-from springtide.replicas.apps.sidecar.pod_client import PodClient
-from springtide.replicas.apps.sidecar.problems import ProblemLog
 from springtide.replicas.apps.sidecar.requests import METRIC
-from springtide.replicas.member.prestop import DRAINED, TIMED_OUT, prestop_timeout_s
+from springtide.replicas.member.pod_client import PodClient
+from springtide.replicas.member.prestop import TIMED_OUT, PreStopHook
+from springtide.replicas.member.problems import ProblemLog
 from springtide.replicas.wire.config.member import ApplicationEntry
+from springtide.replicas.wire.sidecar_pod import SidecarPod
 from springtide.runtime.health import VERSION_ROUTE, ReadinessChecks, metrics_route, probe_routes
 from springtide.runtime.service import Service
 
 LOAD_POLL_S: Final = 4.0
 """Polls take most of the CPU time. Work that starts between two of them still has the hook."""
-PROXY_DELAY_S: Final = 5.0
-"""How long proxies may still send requests to a deleted pod."""
 HOOK_WAIT_S: Final = 10.0
 """How long a sidecar that starts in a deleted pod waits for hooks."""
 
@@ -55,10 +54,15 @@ class LightSidecar(Collector):
             client,
             self._requests,
             setting="--drain-url",
-            wait_s_min=PROXY_DELAY_S,
             log=log,
         )
-        self._hooks: set[asyncio.Task[HttpResponse]] = set()
+        self._hook = PreStopHook(
+            None,
+            self._read_pod,
+            log=log,
+            drain=self._drain,
+            wait_until_idle=self._requests.wait_until_idle,
+        )
 
     def service(self) -> Service:
         registry = CollectorRegistry()
@@ -74,7 +78,7 @@ class LightSidecar(Collector):
             error_response=_no_route,
             tasks=[self.follow_load],
             readiness=readiness,
-            before_drain=self._wait_for_hooks,
+            before_drain=self._hook.wait_for_calls,
         )
 
     def collect(self) -> Iterator[GaugeMetricFamily]:
@@ -95,6 +99,7 @@ class LightSidecar(Collector):
                     self._stop.set()
                 await asyncio.sleep(LOAD_POLL_S)
         finally:
+            self._hook.close()
             self._requests.close()
 
     async def _read_load(self) -> float | None:
@@ -114,38 +119,22 @@ class LightSidecar(Collector):
         return load
 
     async def prestop(self, request: HttpRequest) -> HttpResponse:
-        timeout_s = prestop_timeout_s(request)
-        if isinstance(timeout_s, HttpResponse):
-            return timeout_s
-        hook = asyncio.create_task(self._drain_if_deleted())
-        self._hooks.add(hook)
-        try:
-            return await asyncio.wait_for(hook, timeout_s)
-        except TimeoutError:
+        response = await self._hook.answer(request)
+        if response is TIMED_OUT:
             message = (
                 "The drain timed out with work left; raise the hook's timeout and the grace period."
                 if self._requests.load
                 else "The drain timed out; see the earlier messages on the page and the drain URL."
             )
             self._log("drain_timed_out", is_fault=True, message=message, load=self._requests.load)
-            return TIMED_OUT
-        finally:
-            self._hooks.discard(hook)
+        return response
 
-    async def _drain_if_deleted(self) -> HttpResponse:
+    async def _read_pod(self) -> SidecarPod | None:
         pod = await self._pod.read_for_hook()
-        # The kubelet also runs the hook after a failed probe, and any client can call it.
-        if pod is not None and not pod.is_terminating:
-            return text_response("The pod is not being deleted, so nothing was drained.", 200)
         # Only the status from before the drain counts: a draining server may fail its probe.
         if not self._drain.is_running:
             self._requests.is_pod_unready = pod is not None and not pod.are_containers_ready
-        await self._drain.run()
-        return DRAINED
-
-    async def _wait_for_hooks(self) -> None:
-        while self._hooks:
-            await asyncio.wait(self._hooks)
+        return pod
 
 
 def _no_route(text: str, status: int) -> HttpResponse:

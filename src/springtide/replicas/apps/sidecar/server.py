@@ -30,6 +30,7 @@ class SidecarServer:
         self._controller = controller
         self._application = application
         self._handlers = surface
+        self._hook = surface.hook
         self._grace_s = grace_s
         self._log = log
 
@@ -53,8 +54,9 @@ class SidecarServer:
             await self._controller.start()
             self._log("serving", host=endpoints.calls.host, port=endpoints.calls.port)
             was_drained = await run_until_stopped(self._controller, grace_s=self._grace_s)
-            if was_drained and self._application.drain is not None:
-                await self._application.drain.wait()
+            if was_drained:
+                await self._hook.wait_for_calls()
+        self._hook.close()
         self._log("stopped", was_drained=was_drained)
         return was_drained
 
@@ -70,18 +72,20 @@ class SidecarServer:
             own = next(
                 (member for member in snapshot.members if member.boot == snapshot.boot), None
             )
-        if own.is_stopping and not self._controller.snapshot().is_stopping:
-            await self._controller.stop(prestop=True)
-            self._handlers.exit_requested.set()
+        if self._controller.snapshot().is_stopping:
+            return
+        # Only the Kubernetes store shows a deletion.
+        if own.is_stopping or await self._hook.is_pod_deleted():
+            await self._hook.stop_member()
+            self._hook.exit_requested.set()
 
     async def _exit_after_drain(self) -> None:
-        """Exit if the kubelet stopped only the application, as it does after a failed liveness probe.
+        """Exit if no SIGTERM follows a drain that was ordered with `exit=true`.
 
-        A drain is final, so the member needs a restart to serve again.
+        That drain is final, so the member needs a restart to serve again.
         """
-        await self._handlers.exit_requested.wait()
+        await self._hook.exit_requested.wait()
         await self._controller.drained()
-        if self._application.drain is not None:
-            await self._application.drain.wait()
+        await self._hook.wait_for_calls()
         await asyncio.sleep(SIGTERM_WAIT_S)
         signal.raise_signal(signal.SIGTERM)

@@ -144,7 +144,7 @@ class ProcessEntry(Strict, frozen=True, kw_only=True):
     token_file: str = ""
     """Bearer token of the admin API. Required unless it listens on loopback."""
     prestop_on_metrics: bool = False
-    """Serve `/hpa/prestop` on the metrics port for the kubelet. Any client can then drain."""
+    """Serve `/hpa/prestop` on the metrics port for the kubelet. It drains a deleted pod."""
 
 
 class MemberSections(Protocol):

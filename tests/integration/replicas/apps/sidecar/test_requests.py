@@ -10,11 +10,10 @@ import pytest
 import trustme
 
 from springtide.edge.http import CallbackClient, HttpError
-from springtide.edge.serving import HttpRequest
 from springtide.replicas.apps.sidecar import ApplicationClient, application
 from springtide.replicas.apps.sidecar.requests import RequestCounter
 from springtide.replicas.member.callbacks import Callback, Failed
-from springtide.replicas.member.handlers import handle_prestop
+from springtide.replicas.member.prestop import PreStopHook
 from springtide.replicas.wire.config.member import ApplicationEntry, RequestsEntry
 from tests.support.fakes.inference_server import RUNNING, WAITING, InferenceServer, Stream
 from tests.support.fakes.scripted_server import ScriptedReply, scripted_server
@@ -229,14 +228,6 @@ async def test_ready_check_names_the_url_that_timed_out():
     assert result == Failed(f'Get "{server.url}/health": no response within 2 s')
 
 
-class DrainedController:
-    async def stop(self, *, prestop):
-        assert prestop
-
-    async def drained(self):
-        pass
-
-
 @pytest.mark.exhaustive
 @BOTH_PAGES
 async def test_prestop_of_a_drained_member_waits_for_a_late_request(is_multiprocess):
@@ -248,10 +239,10 @@ async def test_prestop_of_a_drained_member_waits_for_a_late_request(is_multiproc
             requests = counter(f"http://127.0.0.1:{server.address[1]}", client)
 
             async def prestop(timeout_s):
-                request = HttpRequest(path="/", query={"timeout": [str(timeout_s)]})
-                response = await handle_prestop(
-                    DrainedController(), request, wait_until_idle=requests.wait_until_idle
+                hook = PreStopHook(
+                    AsyncMock(), None, log=MemberLog(), wait_until_idle=requests.wait_until_idle
                 )
+                response = await hook.run(timeout_s, is_trusted=True)
                 return response.status
 
             stream = await asyncio.to_thread(Stream, server.address)

@@ -1,4 +1,4 @@
-"""Reads a sidecar's own pod, and writes its deletion cost."""
+"""Reads this process's own pod, and writes the light mode's deletion cost."""
 
 import asyncio
 import math
@@ -18,8 +18,8 @@ from springtide.edge.cluster.errors import (
     NotFoundError,
 )
 from springtide.edge.json_log import Log
-from springtide.replicas.apps.sidecar.problems import ProblemLog
 from springtide.replicas.engine.load_costs import load_cost_patch
+from springtide.replicas.member.problems import ProblemLog
 from springtide.replicas.wire.sidecar_pod import SidecarPod
 
 HOOK_READ_S_MAX: Final = 2.0
@@ -39,6 +39,7 @@ class PodClient:
         self._hook_lock = asyncio.Lock()
         self._hook_read_s = -math.inf
         self._hook_pod: SidecarPod | None = None
+        self._last_pod: SidecarPod | None = None
         self.was_terminating_at_start = False
 
     async def read_for_hook(self) -> SidecarPod | None:
@@ -69,6 +70,9 @@ class PodClient:
             async with self._cluster(HOOK_READ_S_MAX) as cluster:
                 pod = await self._read(cluster)
         except ClusterError as error:
+            # A forced deletion removes the object first. One that was never seen may be misnamed.
+            if isinstance(error, NotFoundError) and self._last_pod is not None:
+                return self._last_pod.as_deleted()
             self._problems.report(f"The hook cannot tell if the pod is deleted. {explain(error)}")
             return None
         self._problems.clear()
@@ -81,6 +85,7 @@ class PodClient:
             self.was_terminating_at_start = pod.is_terminating
         if pod.metadata.uid != self._target.uid:
             raise NotFoundError(f"{self._target} was replaced by another pod of that name.")
+        self._last_pod = pod
         return pod
 
     @asynccontextmanager

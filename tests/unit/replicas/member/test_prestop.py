@@ -1,0 +1,127 @@
+"""The preStop hook of a member whose start delay and period are a minute each."""
+
+import asyncio
+from contextlib import asynccontextmanager, closing
+
+import pytest
+
+from springtide.edge.cluster.errors import ForbiddenError
+from springtide.edge.serving import HttpRequest
+from springtide.replicas.member.pod_client import PodClient
+from springtide.replicas.member.prestop import DRAINED, NOT_DELETED, TIMED_OUT, PreStopHook
+from springtide.replicas.member.shutdown import drain
+from tests.support.fakes.sidecar_pod import FakePod, set_later
+from tests.support.harness.members import fleet, seconds_until
+
+pytestmark = pytest.mark.virtual_time
+SERVING, MOVING, OUT = (True, True), (False, True), (False, False)
+DENIED = ForbiddenError("No.")
+
+
+@asynccontextmanager
+async def serving(*, is_in_pod=True, is_loaded=True):
+    async with fleet(1) as members:
+        member, pod = members.members["chat-0"], FakePod()
+        member.is_loaded = is_loaded
+        client = PodClient(pod.connect, name="chat", namespace="ml", log=member.log)
+        read_pod = client.read_for_hook if is_in_pod else None
+        await seconds_until(lambda: member.labels == (True, is_loaded))
+        with closing(PreStopHook(member.controller, read_pod, log=member.log)) as hook:
+            yield member, pod, hook
+
+
+async def call(hook, *, seconds="300", address="10.0.0.1", is_admin=False):
+    """Return the response and the seconds that it took."""
+    loop = asyncio.get_running_loop()
+    start_s = loop.time()
+    request = HttpRequest(path="", address=address, query={"timeout": [seconds], "exit": ["true"]})
+    response = await hook.answer(request, is_admin=is_admin)
+    return response, pytest.approx(loop.time() - start_s, abs=1.5)
+
+
+@pytest.mark.parametrize("address", ["10.0.0.1", "127.0.0.6", ""])
+async def test_pod_that_stays_is_not_drained(address):
+    async with serving() as (member, _, hook):
+        assert await call(hook, address=address) == (NOT_DELETED, 0)
+        await asyncio.sleep(130)
+        assert member.labels == SERVING
+        assert not hook.exit_requested.is_set()
+
+
+@pytest.mark.parametrize(
+    "caller", [{"address": "127.0.0.1"}, {"address": "::1"}, {"is_admin": True}]
+)
+async def test_trusted_call_drains_a_pod_that_stays_on_the_round_schedule(caller):
+    async with serving() as (member, _, hook):
+        member.holds_state = False
+        assert await call(hook, seconds="0", **caller) == (TIMED_OUT, 0)
+        assert await seconds_until(lambda: member.labels == OUT) == pytest.approx(120, abs=1)
+        assert hook.exit_requested.is_set()
+
+
+@pytest.mark.parametrize("error", [None, DENIED])
+async def test_deleted_pod_without_state_waits_only_for_proxies_even_after_sigterm(error):
+    async with serving() as (member, pod, hook):
+        member.holds_state, pod.is_deleted, pod.error = False, True, error
+        assert await call(hook) == (DRAINED, 5)
+        assert await drain(member.controller, timeout_s=0.5)
+        await asyncio.sleep(60)
+        assert (member.labels, member.controller.snapshot().floor) == (OUT, 0)
+
+
+async def test_deleted_pod_loses_target_at_once_and_goes_when_its_state_has_moved():
+    async with serving() as (member, pod, hook):
+        pod.is_deleted = True
+        assert await call(hook, seconds="0.5") == (TIMED_OUT, 0.5)
+        assert member.labels == MOVING
+        set_later(20, member, holds_state=False)
+        assert await call(hook) == (DRAINED, 20)
+
+
+async def test_deleted_pod_without_a_stateful_check_keeps_its_period():
+    async with serving() as (member, pod, hook):
+        member.controller.set_stateful_check(None)
+        pod.is_deleted = True
+        assert await call(hook) == (DRAINED, 60)
+
+
+async def test_deleted_pod_waits_for_state_from_before_its_member_started():
+    async with serving(is_loaded=False) as (member, pod, hook):
+        pod.is_deleted = True
+        set_later(20, member, holds_state=False)
+        assert await call(hook) == (DRAINED, 20)
+
+
+@pytest.mark.parametrize(
+    ("is_deleted", "result", "labels"),
+    [(False, (NOT_DELETED, 50), SERVING), (True, (TIMED_OUT, 60), MOVING)],
+)
+async def test_unreadable_pod_drains_until_the_api_server_says(is_deleted, result, labels):
+    async with serving() as (member, pod, hook):
+        pod.is_deleted, pod.error = is_deleted, DENIED
+        set_later(49, pod, error=None)
+        calling = asyncio.create_task(call(hook, seconds="60"))
+        await asyncio.sleep(45)
+        assert member.labels == MOVING
+        assert await calling == result
+        await asyncio.sleep(1)
+        assert (member.labels, member.controller.snapshot().is_stopping) == (labels, is_deleted)
+
+
+@pytest.mark.parametrize("is_in_pod", [True, False])
+@pytest.mark.parametrize(("holds_state", "labels"), [(True, MOVING), (False, OUT)])
+async def test_member_returns_if_no_sigterm_follows_the_hook(is_in_pod, holds_state, labels):
+    async with serving(is_in_pod=is_in_pod) as (member, pod, hook):
+        member.holds_state, pod.error = holds_state, DENIED
+        for _ in range(2):
+            await call(hook, seconds="10")
+            assert member.labels == labels
+            assert 29 < await seconds_until(lambda: member.labels == SERVING) < 34
+        assert member.controller.snapshot().floor == 1
+        assert not hook.exit_requested.is_set()
+
+
+async def test_reversible_drain_does_not_pass_the_probe_of_a_starting_member():
+    async with serving(is_in_pod=False, is_loaded=False) as (member, _, hook):
+        await call(hook, seconds="10")
+        assert member.controller.snapshot().is_starting
