@@ -2,12 +2,12 @@
 
 A check that does not return `true` or `false` in time fails safe, as in the library. Events are
 delivered in order and retried until accepted. State changes are coalesced, so an application that
-was down receives only the latest state.
+was down receives only the latest state. One that restarts receives that state again.
 """
 
 import asyncio
-from collections import deque
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Any, Final, Never, assert_never
 
 import msgspec
@@ -29,6 +29,7 @@ from springtide.replicas import (
     TargetChanged,
 )
 from springtide.replicas.apps.sidecar.drain import ApplicationDrain
+from springtide.replicas.apps.sidecar.listener_watch import ListenerWatch
 from springtide.replicas.apps.sidecar.requests import (
     RequestCounter,
     UnhealthyServerError,
@@ -46,7 +47,7 @@ CHECK_MARGIN_S: Final = 1.0
 """A check outlasts its request, so that a timeout is reported with the URL."""
 
 EVENTS_MAX: Final = 1000
-"""Queue limit; the oldest event is dropped first."""
+"""Queue limit; the oldest event that is not state is dropped first."""
 RETRY_S_MIN: Final = 0.2
 RETRY_S_MAX: Final = 5.0
 _COALESCED: Final = (TargetChanged, ReadyChanged, LeaderChanged, MembersChanged, RoundChanged)
@@ -58,7 +59,10 @@ class ApplicationClient:
         self._entry = entry
         self._client = calling
         self._log = log
-        self._events: deque[MemberEvent] = deque(maxlen=EVENTS_MAX)
+        self._events: list[MemberEvent] = []
+        self._state: list[MemberEvent] = []
+        self._was_refused = False
+        self._is_down = False
         self._wakeup = asyncio.Event()
         self.requests = None if entry.requests is None else RequestCounter(entry.requests, calling)
         self._gauges_check = BackgroundCheck(self._has_gauges, meanwhile=False)
@@ -86,16 +90,29 @@ class ApplicationClient:
 
     async def run(self) -> Never:
         """Deliver events until cancelled."""
+        # Without an events URL, nothing is ever queued, and no socket needs watching.
+        await self._wakeup.wait()
+        listener = ListenerWatch(self._entry.events)
+        delays_s = backoff_delays(RETRY_S_MIN, RETRY_S_MAX)
         while True:
-            await self._wakeup.wait()
             self._wakeup.clear()
-            while self._events:
-                await self._notify(self._events.popleft())
+            # The state is not simply repeated on a timer: an application may act on each event.
+            if listener.has_new_socket() or self._was_refused:
+                self._was_refused = False
+                self._queue_state()
+            if not self._events:
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(PROBE_PERIOD_S):
+                        await self._wakeup.wait()
+            elif await self._deliver_first():
+                delays_s = backoff_delays(RETRY_S_MIN, RETRY_S_MAX)
+            else:
+                await asyncio.sleep(next(delays_s))
 
     async def probe(self, controller: ReplicaController) -> None:
         """Probe the application until cancelled, if it has a check."""
         if self._entry.ready or self._entry.stateful or self.requests is not None:
-            await probe_application(controller, self._is_ready)
+            await probe_application(controller, self._probe_once)
 
     async def count_requests(self, controller: ReplicaController) -> None:
         """Poll the server's request count until cancelled, if it has one."""
@@ -120,6 +137,17 @@ class ApplicationClient:
             return False
         return True
 
+    async def _probe_once(self) -> bool:
+        try:
+            is_ready = await self._is_ready()
+        except HttpError as error:
+            self._is_down |= is_refused(error)
+            raise
+        # Only on its return: the events may go to another process, which is up all the while.
+        self._was_refused |= self._is_down
+        self._is_down = False
+        return is_ready
+
     async def _is_ready(self) -> bool:
         if self.requests is not None:
             if self.requests.has_health:
@@ -136,28 +164,33 @@ class ApplicationClient:
 
     def _put(self, event: MemberEvent) -> None:
         if isinstance(event, _COALESCED):
-            self._events = deque(
-                (queued for queued in self._events if type(queued) is not type(event)), EVENTS_MAX
-            )
+            self._events = [old for old in self._events if type(old) is not type(event)]
+            self._state = [old for old in self._state if type(old) is not type(event)]
+            self._state.append(event)
         self._events.append(event)
+        if len(self._events) > EVENTS_MAX:
+            oldest = next(old for old in self._events if not isinstance(old, _COALESCED))
+            self._events.remove(oldest)
         self._wakeup.set()
 
-    async def _notify(self, event: MemberEvent) -> None:
-        delays_s = backoff_delays(RETRY_S_MIN, RETRY_S_MAX)
-        body = msgspec.json.encode(event_payload(event))
-        while not self._is_outdated(event):
-            try:
-                await self._client.post(self._entry.events, body)
-            except HttpError as error:
-                self._log("news_not_taken", is_fault=True, why=str(error))
-            else:
-                return
-            await asyncio.sleep(next(delays_s))
+    def _queue_state(self) -> None:
+        """Queue the state that was already delivered. It is older than what waits, so it goes first."""
+        delivered = [event for event in self._state if event not in self._events]
+        self._events = delivered + self._events
 
-    def _is_outdated(self, event: MemberEvent) -> bool:
-        """Return whether a newer event of the same kind is queued."""
-        is_coalesced = isinstance(event, _COALESCED)
-        return is_coalesced and any(type(queued) is type(event) for queued in self._events)
+    async def _deliver_first(self) -> bool:
+        """Return whether the application accepted the oldest event."""
+        event = self._events[0]
+        try:
+            await self._client.post(self._entry.events, msgspec.json.encode(event_payload(event)))
+        except HttpError as error:
+            self._was_refused |= is_refused(error)
+            self._log("news_not_taken", is_fault=True, why=str(error))
+            return False
+        # A newer event may have replaced it during the request.
+        if self._events[0] is event:
+            del self._events[0]
+        return True
 
 
 class _StatefulChecks:
