@@ -321,6 +321,19 @@ def test_pods_are_replaced_only_for_settings_that_they_read_at_their_start(injec
     assert first == reloaded != restarted
 
 
+def test_entering_or_leaving_observe_mode_replaces_the_pods_and_keeps_the_checksum(inject):
+    active = inject([workload()], config=CONFIG)
+    observing = inject(active.text, config=CONFIG | {"mode": "observe"})
+
+    before, after = (
+        output.only("Deployment")["spec"]["template"]["metadata"]["annotations"]
+        for output in (active, observing)
+    )
+    assert list(before) == ["springtide.io/configuration-checksum"]
+    assert after == before | {"springtide.io/observing": "true"}
+    assert inject(observing.text, config=CONFIG).text == active.text
+
+
 def test_option_overrides_the_file_which_overrides_the_server(inject):
     config = (
         CONFIG | nest("controller.stopGrace", "1h") | nest("application.requests.gauges", ["own"])

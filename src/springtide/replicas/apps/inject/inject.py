@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from springtide.replicas.apps.inject import container
 from springtide.replicas.apps.inject.checks import check_injection
 from springtide.replicas.apps.inject.choice import choose_workload
-from springtide.replicas.apps.inject.modes import SidecarSetup, full_mode, light_mode
+from springtide.replicas.apps.inject.modes import OBSERVING, SidecarSetup, full_mode, light_mode
 from springtide.replicas.apps.inject.request import InjectRequest
 from springtide.replicas.apps.inject.servers import check_server
 from springtide.replicas.apps.manifests import LintFinding, build_patch, compose, lint
@@ -117,6 +117,9 @@ def _patch(
     workload = container.add_container(workload, pod, sidecar, setup.volumes)
     if setup.annotations:
         workload = merge(workload, nest("spec.template.metadata.annotations", setup.annotations))
+        if OBSERVING not in setup.annotations:
+            # An earlier run may have set it.
+            workload["spec"]["template"]["metadata"]["annotations"].pop(OBSERVING, None)
     existing = chart.own_account or pod.account
     account = choices.service_account or existing or f"{chart.name}-replicas"
     # The input may be a part of what is installed, and so lack a budget, or an account that turns

@@ -15,6 +15,7 @@ from springtide.replicas.apps.manifests.configuration import ManifestInput, conf
 from springtide.replicas.apps.manifests.options import Document, ManifestOptions
 from springtide.replicas.apps.manifests.patch import ACCOUNT_FOLDER
 from springtide.replicas.apps.manifests.validation import validate_settings
+from springtide.replicas.model.behavior import ControllerMode
 from springtide.replicas.model.limits import DRAIN_S_MAX
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.model.workload import WorkloadIdentity
@@ -31,6 +32,11 @@ from springtide.wire.validation import FieldPath, without_nulls
 DRAIN_S: Final = 900
 CHECKSUM: Final = "springtide.io/configuration-checksum"
 """On the pod template: `v1/` and a hash of the sections that a sidecar reads only at its start."""
+OBSERVING: Final = "springtide.io/observing"
+"""On the pod template in observe mode, which a sidecar enters or leaves only by a restart.
+
+The mode is not in the checksum, because that of an unchanged configuration must stay the same.
+"""
 _READ_AT_START: Final = ("store", "prometheus", "application", "process")
 _CONFIG_VOLUME: Final = "springtide-config"
 _CONFIG_FOLDER: Final = "/etc/springtide/replicas"
@@ -112,6 +118,9 @@ def full_mode(chart: Chart, request: InjectRequest, written: Manifest) -> Sideca
         "metadata": {"name": name, "namespace": chart.namespace},
         "data": {_CONFIG_FILE: f"{text}\n"},
     }
+    annotations = {CHECKSUM: _checksum(value)}
+    if config.settings.knobs.mode is ControllerMode.OBSERVE:
+        annotations[OBSERVING] = "true"
     return SidecarSetup(
         settings=config.settings,
         options=replace(options, container=_container_name(chart, config)),
@@ -120,7 +129,7 @@ def full_mode(chart: Chart, request: InjectRequest, written: Manifest) -> Sideca
         arguments=(f"--config={_CONFIG_FOLDER}/{_CONFIG_FILE}",),
         mounts=({"name": _CONFIG_VOLUME, "mountPath": _CONFIG_FOLDER, "readOnly": True}, *mounts),
         volumes=({"name": _CONFIG_VOLUME, "configMap": {"name": name}},),
-        annotations={CHECKSUM: _checksum(value)},
+        annotations=annotations,
         objects=(config_map,),
         warnings=(*config.warning_lines, *warnings),
     )
