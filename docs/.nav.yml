@@ -69,6 +69,7 @@ nav:
   - Replicas:
       - concepts/replicas.md
       - guides/replicas-inference.md
+      - guides/replicas-state.md
       - guides/replicas-sidecar.md
       - guides/embed-replicas.md
       - guides/replicas-rollout.md
@@ -76,6 +77,7 @@ nav:
       - guides/replicas-executors.md
       - guides/replicas-runbooks.md
       - reference/replicas-inject.md
+      - reference/replicas-events.md
       - reference/replicas-manifest.md
       - reference/replicas-light-mode.md
       - reference/replicas-servers.md

@@ -1,7 +1,7 @@
-# The unpatched workload: the application and the replicas sidecar.
+# The room server of ../room-server, without Springtide.
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: chat, namespace: game}
+metadata: {name: chat, namespace: default}
 spec:
   serviceName: chat
   podManagementPolicy: Parallel
@@ -12,17 +12,13 @@ spec:
       labels: {app: chat}
     spec:
       containers:
-        - name: replicas
-          image: springtide
-          args: [replicas, run, --config=/config/chat.yaml]
-          ports:
-            - {name: metrics, containerPort: 9399}
-          volumeMounts:
-            - {name: config, mountPath: /config}
         - name: chat
           image: registry.invalid/chat:1
+          env:
+            # The kubelet sets this variable if the Service is older than the pod.
+            - {name: SERVICE_HOST, value: $(CHAT_SERVICE_HOST)}
           ports:
             - {name: chat, containerPort: 8080}
-      volumes:
-        - name: config
-          configMap: {name: chat-replicas}
+          readinessProbe:
+            httpGet: {path: /metrics, port: chat}
+            periodSeconds: 2

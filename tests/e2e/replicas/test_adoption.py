@@ -14,14 +14,13 @@ pytestmark = pytest.mark.timeout(300)
 def plane(planes):
     plane = planes(PlaneOptions())
     install_monitoring_crds(plane)
-    plane.create("/api/v1/namespaces", {"metadata": {"name": "game"}})
     return plane
 
 
 @pytest.fixture
 def shell(plane, tmp_path):
     shell = Shell(tmp_path, KUBECONFIG=str(plane.kubeconfig("admin")))
-    shell.run("kubectl delete statefulsets,secrets --all -n game")
+    shell.run("kubectl delete statefulsets,secrets --all")
     return shell
 
 
@@ -37,7 +36,7 @@ def manifest(replicas_field):
 
 
 def count(shell):
-    return int(shell.run("kubectl get statefulset chat -n game -o jsonpath={.spec.replicas}"))
+    return int(shell.run("kubectl get statefulset chat -o jsonpath={.spec.replicas}"))
 
 
 @pytest.mark.parametrize(("follows_advice", "expected"), [(True, 3), (False, 1)])
@@ -60,7 +59,7 @@ def test_editing_the_last_applied_manifest_keeps_the_count(shell):
     shell.run("kubectl apply -f running.yaml")
 
     editor = "KUBE_EDITOR='sed -i.bak /replicas:/d'"
-    shell.run(f"{editor} kubectl apply edit-last-applied statefulset chat -n game")
+    shell.run(f"{editor} kubectl apply edit-last-applied statefulset chat")
     shell.run("kubectl apply -f statefulset.yaml")
 
     assert count(shell) == 3
@@ -83,7 +82,7 @@ def test_helm_keeps_the_count_only_with_the_advice(plane, shell, flag, step, exp
 
     def upgrade(replicas_field):
         (chart / "templates/chat.yaml").write_text(manifest(replicas_field))
-        access = ("--kubeconfig", plane.kubeconfig("admin"), "-n", "game")
+        access = ("--kubeconfig", plane.kubeconfig("admin"))
         helm("upgrade", "--install", "chat", chart, flag, *access)
 
     field = advice("lookup") if step == "lookup" else ""
@@ -93,6 +92,6 @@ def test_helm_keeps_the_count_only_with_the_advice(plane, shell, flag, step, exp
     upgrade(field)
     assert count(shell) == expected
 
-    shell.run("kubectl scale statefulset chat -n game --replicas=5")
+    shell.run("kubectl scale statefulset chat --replicas=5")
     upgrade(field)
     assert count(shell) == 5

@@ -15,14 +15,14 @@ from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.replicas.monitoring_crds import install_monitoring_crds
 from tests.support.harness.rollout_guide import Shell, blocks, guide
 
-HPAS: Final = "/apis/autoscaling/v2/namespaces/game/horizontalpodautoscalers"
-SKIPPED: Final = re.compile(r"kubectl exec|rollout status|--raw| -w$|delete pod|--as=NAME")
+HPAS: Final = "/apis/autoscaling/v2/namespaces/default/horizontalpodautoscalers"
+SKIPPED: Final = re.compile(r"kubectl exec|rollout status|kubectl wait")
 COMMANDS_MIN: Final = 15
 
 pytestmark = pytest.mark.timeout(300)
 
 
-def test_guide_steps_succeed_and_end_with_scale_down_enabled(
+def test_guide_steps_succeed_and_only_the_fourth_enables_scale_down(
     planes: PlaneFactory, tmp_path: Path
 ) -> None:
     plane = planes(PlaneOptions())
@@ -31,18 +31,17 @@ def test_guide_steps_succeed_and_end_with_scale_down_enabled(
     steps = guide().partition("## Operations")[0]
     policies, count = [], 0
 
-    for is_offline, commands in blocks(steps):
+    for _, commands in blocks(steps):
         for command in commands:
-            is_runnable = command.startswith("kubectl ") and not SKIPPED.search(command)
-            if not is_offline and not is_runnable:
+            if SKIPPED.search(command):
                 continue
             shell.run(command)
             count += 1
-            if "-f objects.yaml" in command:
+            if "replicas inject" in command:
                 policies.append(scale_down_policy(plane))
 
     assert count >= COMMANDS_MIN
-    assert policies == ["", "", "Disabled", "Max"]
+    assert policies == ["", "", "Disabled", "Max", ""]
 
 
 def scale_down_policy(plane: ControlPlane) -> str:

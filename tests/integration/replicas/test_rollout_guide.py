@@ -6,11 +6,11 @@ from typing import Any, Final
 
 import pytest
 
-from springtide.replicas.member.configuration import read_configuration
+from springtide.cli.main import run
 from springtide.replicas.wire.config.executor import read_executor
 from springtide.wire import yaml
 from springtide.wire.origin import Origin
-from tests.support.harness.rollout_guide import FILES, ROOT, Shell, blocks, guide
+from tests.support.harness.rollout_guide import FILES, ROOT, STATE_GUIDE, blocks, guide
 
 ALERTS: Final = ROOT / "deploy" / "alerts" / "replicas.yaml"
 SUBCOMMAND: Final = re.compile(r"springtide replicas ([a-z-]+)")
@@ -23,40 +23,37 @@ def documents(path: Path) -> list[Any]:
     return [document.value for document in yaml.load_documents(path.read_bytes(), path.name)]
 
 
-@pytest.mark.e2e
-def test_offline_commands_succeed_in_order(tmp_path: Path) -> None:
-    """The manifests allow no scale-down before the last step."""
-    shell = Shell(tmp_path)
+def test_only_the_fourth_step_allows_a_scale_down(capsys, monkeypatch) -> None:
+    monkeypatch.chdir(FILES)
     rules = []
-    for is_offline, commands in blocks(guide()):
-        if is_offline:
-            shell.run("\n".join(commands))
-            rules += [
-                manifest["spec"]["behavior"]["scaleDown"]["selectPolicy"]
-                for manifest in documents(shell.folder / "objects.yaml")
-                if manifest["kind"] == "HorizontalPodAutoscaler"
-            ]
+    for arguments in re.findall(r"(?m)^springtide (.*) \| kubectl apply", guide()):
+        assert run(arguments.split()) == 0
+        # An HPA has the rule for scaling up first.
+        rules.append(re.findall(r"selectPolicy: (\w+)", capsys.readouterr().out)[1:])
 
-    # Steps three and four; the first two print no autoscaler.
-    assert rules == ["Disabled", "Max"]
+    assert rules == [[], [], ["Disabled"], ["Max"], []]
+
+
+def test_state_guide_quotes_the_configuration() -> None:
+    _, lines = blocks(STATE_GUIDE.read_text("utf-8"))[0]
+
+    assert "\n".join(lines) in (FILES / "chat.yaml").read_text()
 
 
 def test_files_of_the_guide_are_valid() -> None:
-    config = read_configuration(str(FILES / "chat.yaml"))
+    (config,) = documents(FILES / "chat.yaml")
     (executor,) = documents(FILES / "executor.yaml")
 
-    assert config.settings.knobs.mode == "observe"
+    assert config["mode"] == "observe"
     assert read_executor(executor, origin=Origin(source="executor.yaml")).workload == "chat"
 
 
 def test_every_command_in_the_guide_exists(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    from springtide.cli.main import run  # noqa: PLC0415 - it prepares the terminal when imported
-
     names = set(SUBCOMMAND.findall(guide()))
 
-    assert {"manifest", "status", "members", "override", "execute", "resume"} <= names
+    assert {"inject", "manifest", "status", "members", "override", "execute", "resume"} <= names
     assert {name: run(["replicas", name, "--help"]) for name in names} == dict.fromkeys(names, 0)
     capsys.readouterr()
 

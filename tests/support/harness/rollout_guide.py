@@ -15,6 +15,7 @@ from tools.kubectl import find_kubectl
 
 ROOT: Final = Path(__file__).resolve().parents[3]
 GUIDE: Final = ROOT / "docs" / "guides/replicas-rollout.md"
+STATE_GUIDE: Final = ROOT / "docs" / "guides/replicas-state.md"
 FILES: Final = ROOT / "examples" / "replicas-rollout"
 BLOCK: Final = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 COMMAND_S_MAX: Final = 60
@@ -27,6 +28,16 @@ def guide() -> str:
 def blocks(text: str) -> list[tuple[bool, list[str]]]:
     """Return the commands of each block, and whether they need no cluster."""
     return [(language == "sh", block.splitlines()) for language, block in BLOCK.findall(text)]
+
+
+def commands(text: str, heading: str) -> list[str]:
+    """Return the lines of the command blocks between this heading and the next one."""
+    (section,) = [part for part in re.split(r"(?m)^#+ ", text) if part.startswith(heading)]
+    lines = []
+    for language, block in BLOCK.findall(section):
+        if not language:
+            lines += block.splitlines()
+    return lines
 
 
 class Shell:
@@ -50,7 +61,7 @@ class Shell:
             **environment,
         }
 
-    def run(self, command: str) -> str:
+    def run(self, command: str, *, timeout_s: float = COMMAND_S_MAX) -> str:
         """Run a command, assert success and return its output."""
         result = subprocess.run(
             ["/bin/sh", "-e", "-c", command],
@@ -59,7 +70,7 @@ class Shell:
             capture_output=True,
             text=True,
             check=False,
-            timeout=COMMAND_S_MAX,
+            timeout=timeout_s,
         )
         assert result.returncode == 0, f"{command}\n{result.stderr}"
         return result.stdout

@@ -1,0 +1,3 @@
+module room-server
+
+go 1.22
