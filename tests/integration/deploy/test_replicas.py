@@ -45,13 +45,17 @@ def required_permission(request: ReceivedRequest) -> Permission:
     return matched["group"] or "", resource, "" if resource == "pods" else name, verb
 
 
-async def exercise_store(api: KubeApi) -> None:
+async def exercise_store(api: KubeApi, *, is_observing: bool) -> None:
     """Call every store operation that a member uses."""
     clock = LoopClock()
     store = KubernetesStore(
         KubeCluster(DirectTransport(api), waiting=InformerTiming(clock=clock, rng=SeededRng(1))),
         KubernetesStoreConfig(
-            namespace="default", pod="chat-0", workload="chat", selector="app=chat"
+            namespace="default",
+            pod="chat-0",
+            workload="chat",
+            selector="app=chat",
+            is_observing=is_observing,
         ),
         pace=KubernetesStoreTiming(clock=clock, calendar=MachineWallClock(), rng=SeededRng(1)),
     )
@@ -80,7 +84,7 @@ async def exercise_store(api: KubeApi) -> None:
     await asyncio.wait([watch])
 
 
-def test_member_role_grants_exactly_the_permissions_used() -> None:
+def test_member_role_grants_exactly_the_permissions_used_in_both_modes() -> None:
     objects = ObjectStore()
     objects.create(
         ("", "pods"), "default", {"metadata": {"name": "chat-0", "labels": {"app": "chat"}}}
@@ -89,7 +93,8 @@ def test_member_role_grants_exactly_the_permissions_used() -> None:
     objects.create(("apps", "statefulsets"), "default", workload)
     api = KubeApi(objects)
 
-    run(exercise_store(api))
+    run(exercise_store(api, is_observing=True))
+    run(exercise_store(api, is_observing=False))
 
     assert {required_permission(request) for request in api.requests} == set(granted_permissions())
 

@@ -1,4 +1,4 @@
-"""Emits deduplicated store events while the watch cache is valid."""
+"""Emits deduplicated store events while the watch cache is valid, and members while the pods are."""
 
 from springtide.model.config_map import ConfigMap
 from springtide.replicas.store.events import (
@@ -12,7 +12,7 @@ from springtide.replicas.store.events import (
     ValuesRead,
 )
 from springtide.replicas.store.kubernetes.status import status_read
-from springtide.replicas.store.kubernetes.watch_cache import KubernetesWatchCache
+from springtide.replicas.store.kubernetes.watch_cache import KubernetesWatchCache, WatchedResource
 from springtide.replicas.store.port import MEMBERS_S_MIN, StoreEventHandler
 from springtide.replicas.store.watched_folders import WatchedFolders
 from springtide.replicas.wire.config_maps import read_records
@@ -43,7 +43,7 @@ class KubernetesNotifier:
     def on_unavailable(self, reason: str) -> None:
         """Report an outage once. The full state is emitted again after it."""
         self._is_confirmed = False
-        self._status = self._members = self._records = self._lock = None
+        self._status = self._records = self._lock = None
         self._values = _NO_VALUES
         if not self._is_unavailable:
             self._is_unavailable = True
@@ -52,6 +52,8 @@ class KubernetesNotifier:
     def confirm(self, now_s: float) -> None:
         """Emit pending changes and `Confirmed`, after a successful read of the status."""
         if self._cache.is_valid:
+            if self._is_unavailable:
+                self._members = None
             self._is_confirmed, self._is_unavailable = True, False
             self.emit(now_s)
             self._deliver(Confirmed())
@@ -59,6 +61,9 @@ class KubernetesNotifier:
     def emit(self, now_s: float) -> float | None:
         """Emit pending changes; return when to call again if no event arrives."""
         if not (self._is_confirmed and self._cache.is_valid):
+            # Applications hand their state to these peers, whether or not the status is readable.
+            if self._is_unavailable and self._cache.is_watching(WatchedResource.PODS):
+                return self._emit_members(now_s)
             return None
         self._emit_status()
         wait_s = self._emit_members(now_s)

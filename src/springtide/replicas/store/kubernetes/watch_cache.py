@@ -78,6 +78,10 @@ class KubernetesWatchCache:
         """Whether all required watches have synced and are connected."""
         return self._required <= self._synced and not self._interrupted
 
+    def is_watching(self, resource: WatchedResource) -> bool:
+        """Return whether this one watch has synced and is connected."""
+        return resource in self._synced and resource not in self._interrupted
+
     def require_values(self) -> None:
         """Require the values watch from now on."""
         self._required.add(WatchedResource.VALUES)

@@ -160,7 +160,7 @@ class KubernetesWatcher:
             self._notifier.on_unavailable(error)
         else:
             self._notifier.confirm(self._timing.now_s())
-            self._changed.set()
+        self._changed.set()
         return not error
 
     async def _read_status(self) -> None:

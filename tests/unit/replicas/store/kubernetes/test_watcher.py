@@ -98,6 +98,24 @@ def test_failed_read_emits_unavailable_although_the_watches_are_up() -> None:
     run_scenario(scenario)
 
 
+@pytest.mark.parametrize("denied", [MAPS, "/apis/coordination.k8s.io/v1/namespaces/t/leases"])
+def test_members_are_emitted_while_only_the_pods_can_be_read(denied: str) -> None:
+    async def scenario(namespace: FakeNamespace) -> None:
+        async with watching(namespace.store()) as events:
+            namespace.fail(denied, 403, times=1000)
+            namespace.api.fail_watches("cut")
+            await asyncio.sleep(CONFIRM_S + 1)
+            mark = events.mark
+            namespace.pod("chat-1")
+            await asyncio.sleep(CONFIRM_S + 1)
+
+            (event,) = events.all[mark:]
+            assert isinstance(event, MembersRead)
+            assert [member.name for member in event.members] == ["chat-0", "chat-1"]
+
+    run_scenario(scenario)
+
+
 def test_unresponsive_server_emits_unavailable_within_the_confirm_interval() -> None:
     """A watch alone would be silent for minutes."""
 
