@@ -56,7 +56,7 @@ def test_promtool_accepts_every_rule(scope: AlertScope, promtool: str, tmp_path:
 
     output = run_promtool(promtool, "check", "rules", str(path))
 
-    assert "SUCCESS: 13 rules found" in output
+    assert "SUCCESS: 14 rules found" in output
 
 
 GOOD: Final[Series] = {
@@ -79,6 +79,17 @@ GOOD: Final[Series] = {
 """A healthy workload, with one sample a minute for an hour."""
 LEADER_SERIES: Final = 'hpa_leader{{{0},instance="chat-{1}"}}'
 
+
+def members(*states: tuple[str, str]) -> Series:
+    """Return for each member whether it could serve, and whether it is Target."""
+    series = {}
+    for ordinal, (could_serve, is_target) in enumerate(states):
+        labels = f'{WORKLOAD},instance="chat-{ordinal}"'
+        series[f"hpa_could_serve{{{labels}}}"] = f"{could_serve}x60"
+        series[f"hpa_scaling_target{{{labels}}}"] = f"{is_target}x60"
+    return series
+
+
 BAD: Final[dict[str, tuple[Series, set[str]]]] = {
     "nothing": ({}, set()),
     "an unknown input": (
@@ -91,6 +102,13 @@ BAD: Final[dict[str, tuple[Series, set[str]]]] = {
     ),
     "an old status": ({f"hpa_status_age_seconds{{{MEMBER}}}": "121x60"}, {"StatusOld"}),
     "no leader": ({LEADER_SERIES.format(WORKLOAD, 0): "0x60"}, {"NoLeader"}),
+    "no target": (members(("1", "0"), ("1", "0")), {"NoTarget"}),
+    "only a starting target": (members(("1", "0"), ("0", "1")), {"NoTarget"}),
+    "no target for a moment": (members(("1", "1x28 0")), set()),
+    "a scale-down": (members(("1", "1"), ("1", "0")), set()),
+    "a target of an earlier release": (members(("_", "1"), ("1", "0")), set()),
+    "starting pods": (members(("0", "0")), set()),
+    "drain_all or observe": (members(("_", "0")), set()),
     "two leaders": ({LEADER_SERIES.format(WORKLOAD, 1): "1x60"}, {"TwoLeaders"}),
     "a late drain": ({f"hpa_drain_overdue_seconds{{{MEMBER}}}": "301x60"}, {"DrainOverdue"}),
     "a wrong deletion": ({f"hpa_scale_down_frozen{{{MEMBER}}}": "1x60"}, {"ScaleDownFrozen"}),

@@ -139,6 +139,14 @@ spec:
   groups:
   - name: chat-replicas
     rules:
+    - alert: SpringtideReplicasNoTarget
+      expr: count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (hpa_could_serve{k8s_namespace_name="game",hpa_target_name="chat"} == 1)) unless on (k8s_namespace_name, hpa_target_name) (hpa_scaling_target{k8s_namespace_name="game",hpa_target_name="chat"} == 1 unless on (k8s_namespace_name, hpa_target_name, instance) hpa_could_serve{k8s_namespace_name="game",hpa_target_name="chat"} == 0)
+      for: 3m
+      labels:
+        severity: critical
+      annotations:
+        summary: None of the {{ $value }} ready pods of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} is Target.
+        description: Nothing takes new work, and a Service that selects the labels is empty. Check `springtide replicas status` in a pod, and restart members that were told to drain.
     - alert: SpringtideReplicasInputUnknown
       expr: max by (k8s_namespace_name, hpa_target_name, policy, direction) (hpa_policy_valid{k8s_namespace_name="game",hpa_target_name="chat"}) == 0
       for: 1m

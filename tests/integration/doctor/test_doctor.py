@@ -688,3 +688,58 @@ def test_member_without_a_readable_configuration_is_noted(policy, volume):
 
     assert not report.findings
     assert "Pod/game/chat-0, so its policies were not checked" in report.notes[0]
+
+
+def add_labelled_member(
+    cluster, *, target="0", ready="True", since="23:56:59", mode="active", **metadata
+):
+    """Each pod belongs to another ReplicaSet of one Deployment."""
+    add_member(cluster, {}, MOUNTED)
+    cluster.files["chat"] = {"chat.yaml": json.dumps(configuration(mode=mode))}
+    pod, revision = cluster.pods[-1], f"r{len(cluster.pods)}"
+    owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": f"chat-{revision}"}
+    pod["metadata"] |= {
+        "name": f"chat-{revision}-a",
+        "labels": {"pod-template-hash": revision, "hpa_scaling_target": target},
+        "ownerReferences": [owner | {"uid": revision, "controller": True}],
+        **metadata,
+    }
+    condition = {"type": "Ready", "status": ready, "lastTransitionTime": f"2025-12-31T{since}Z"}
+    pod["status"]["conditions"] = [condition]
+
+
+@pytest.mark.parametrize(
+    ("pods", "count"),
+    [
+        pytest.param([{}, {}], 1, id="all drained"),
+        pytest.param([{}, {"target": "1", "ready": "False"}], 1, id="only an unready target"),
+        pytest.param([{}, {"target": "1"}], 0, id="a target of another revision"),
+        pytest.param([{"ready": "False"}], 0, id="starting"),
+        pytest.param([{"since": "23:57:01"}], 0, id="just ready"),
+        pytest.param([{"deletionTimestamp": "2026-01-01T00:10:00Z"}], 0, id="deleted"),
+        pytest.param([{"mode": "drain_all"}], 0, id="drain_all"),
+        pytest.param([{"mode": "observe"}], 0, id="observe"),
+        pytest.param([{"labels": {}}], 0, id="etcd"),
+        pytest.param([{"labels": {}, "annotations": {}}], 0, id="light mode"),
+    ],
+)
+def test_ready_pods_without_a_target_are_reported(pods, count):
+    cluster = Cluster()
+    for pod in pods:
+        add_labelled_member(cluster, **pod)
+
+    report = cluster.report()
+
+    assert [finding.object for finding in report.findings] == ["Deployment/game/chat"] * count
+    assert not report.notes
+
+
+def test_ready_pods_without_a_target_are_a_note_if_their_mode_is_unknown():
+    cluster = Cluster()
+    add_labelled_member(cluster)
+    cluster.files.clear()
+
+    report = cluster.report()
+
+    assert not report.findings
+    assert "Deployment/game/chat has ready pods, but none is Target" in report.notes[0]

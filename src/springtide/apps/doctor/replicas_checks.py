@@ -1,4 +1,4 @@
-"""Checks of stateful replicas: who serves the metrics APIs, and the members' policies."""
+"""Checks of stateful replicas: who serves the metrics APIs, and the members' policies and labels."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -8,7 +8,11 @@ from springtide.apps.doctor.installation_checks import check_certificate
 from springtide.apps.doctor.probes import ClusterProbes
 from springtide.apps.doctor.report import Finding
 from springtide.base.annotations import REPLICA
+from springtide.base.timestamps import format_timestamp
 from springtide.model.pod import Pod
+from springtide.replicas.apps.manifests.alerts import NO_TARGET_S
+from springtide.replicas.model.behavior import ControllerMode
+from springtide.replicas.model.member import TARGET_LABEL
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.wire.config.entries import KIND
 from springtide.replicas.wire.config.replicas import read_replicas
@@ -112,17 +116,17 @@ async def _has_upstream(probes: ClusterProbes, adapter: Deployment) -> bool:
     return any(document.get("upstream") for _, document in documents)
 
 
-async def check_member_policies(
-    probes: ClusterProbes, pods: Sequence[Pod], notes: list[str]
+async def check_members(
+    probes: ClusterProbes, pods: Sequence[Pod], now_s: float, notes: list[str]
 ) -> None:
     """Read each workload's configuration from the ConfigMaps of its newest member."""
-    newest: dict[str, Pod] = {}
+    workloads: dict[str, list[Pod]] = {}
     for pod in sorted(pods, key=lambda pod: pod.created):
         if REPLICA in pod.annotations and not pod.is_finished:
-            kind, name = (pod.owner.kind, pod.owner.name) if pod.owner else ("Pod", pod.name)
-            newest[f"{kind}/{pod.namespace}/{name}"] = pod
+            workloads.setdefault(_workload_of(pod), []).append(pod)
     unchecked = []
-    for workload, pod in sorted(newest.items()):
+    for workload, members in sorted(workloads.items()):
+        pod = members[-1]
         template = await probes.read(pod.namespace, "pods", pod.name, PodTemplate)
         files = await probes.mounted_files(pod.namespace, template) if template else []
         configurations = list(_member_settings(files))
@@ -130,10 +134,47 @@ async def check_member_policies(
             unchecked.append(workload)
         for label, settings in configurations:
             probes.findings += _check_policies(label, settings)
+        if _lacks_target(members, now_s):
+            modes = {settings.knobs.mode for _, settings in configurations}
+            probes.findings += _report_no_target(workload, modes, notes)
     if unchecked:
         notes.append(
             f"No ConfigMap has a valid {KIND} for {', '.join(unchecked)}, so its policies were not "
             "checked. Run springtide replicas status in one of its pods."
+        )
+
+
+def _workload_of(pod: Pod) -> str:
+    if pod.owner is None:
+        return f"Pod/{pod.namespace}/{pod.name}"
+    kind, name = pod.owner.kind, pod.owner.name
+    # In an update, the pods of several ReplicaSets serve together.
+    if kind == "ReplicaSet" and (revision := pod.labels.get("pod-template-hash")):
+        kind, name = "Deployment", name.removesuffix(f"-{revision}")
+    return f"{kind}/{pod.namespace}/{name}"
+
+
+def _lacks_target(members: Sequence[Pod], now_s: float) -> bool:
+    ready = [pod for pod in members if pod.ready == "True" and not pod.is_terminating]
+    # A member on etcd does not label its pod, so it may be Target.
+    if any(pod.labels.get(TARGET_LABEL) != "0" for pod in ready):
+        return False
+    # Without our probe, a pod is ready before its member has started.
+    since = format_timestamp(now_s - NO_TARGET_S)
+    return any(pod.ready_since <= since for pod in ready)
+
+
+def _report_no_target(
+    workload: str, modes: set[ControllerMode], notes: list[str]
+) -> Iterator[Finding]:
+    remedy = "Run springtide replicas status in a pod, and restart members that were told to drain."
+    if modes == {ControllerMode.ACTIVE}:
+        message = "It has ready pods, but none is Target, so it takes no new work."
+        yield Finding("availability", workload, message, remedy)
+    elif not modes or ControllerMode.ACTIVE in modes:
+        notes.append(
+            f"{workload} has ready pods, but none is Target, which is right only if its mode is "
+            f"drain_all. {remedy}"
         )
 
 

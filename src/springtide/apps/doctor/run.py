@@ -11,7 +11,7 @@ from springtide.apps.doctor.pending_checks import check_pending
 from springtide.apps.doctor.plugin_checks import check_plugins
 from springtide.apps.doctor.pod_checks import check_plugin_pods
 from springtide.apps.doctor.probes import CORE_PERMISSIONS, HAMI_WEBHOOK, ClusterProbes
-from springtide.apps.doctor.replicas_checks import check_member_policies, check_metrics_apis
+from springtide.apps.doctor.replicas_checks import check_members, check_metrics_apis
 from springtide.apps.doctor.report import DoctorReport, Finding
 from springtide.apps.doctor.scale_up_checks import check_scale_ups, check_status
 from springtide.apps.doctor.scheduler_checks import check_schedulers
@@ -70,7 +70,7 @@ async def diagnose(
     services = await probes.items(api.API_SERVICES, api.ListPage[api.ApiService])
     if services is not None and listed is not None:
         await check_metrics_apis(probes, services, deployments, now_s, outlook)
-    await check_member_policies(probes, decoded.pods, notes)
+    await check_members(probes, decoded.pods, now_s, notes)
     for deployment in installed:
         await probes.check_permissions(deployment, checks.lease_of(deployment, decoded))
     webhooks = await _check_webhooks(probes, components, now_s)

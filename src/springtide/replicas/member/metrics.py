@@ -14,6 +14,7 @@ from springtide.replicas.engine.export import (
 from springtide.replicas.engine.queries import HEARTBEAT
 from springtide.replicas.member import metric_rows
 from springtide.replicas.member.metric_rows import Rows
+from springtide.replicas.member.snapshot import Snapshot
 from springtide.replicas.model.behavior import ControllerMode
 from springtide.replicas.model.policy import MetricKind
 
@@ -27,6 +28,15 @@ class MemberMetric(msgspec.Struct, frozen=True, kw_only=True):
     labels: tuple[str, ...] = ()
     kind: MetricKind = MetricKind.GAUGE
     has_suffix: bool = False
+
+
+def _could_serve(snapshot: Snapshot) -> bool | None:
+    if snapshot.mode is not ControllerMode.ACTIVE:
+        return None
+    for member in snapshot.members:
+        if member.boot == snapshot.boot:
+            return member.is_alive and member.is_pod_ready and not snapshot.is_starting
+    return None
 
 
 MEMBER_METRICS: Final = (
@@ -85,6 +95,12 @@ MEMBER_METRICS: Final = (
         name="hpa_scaling_ready",
         text="Whether this member may serve.",
         rows=metric_rows.single(lambda inputs: inputs.snapshot.is_ready),
+    ),
+    MemberMetric(
+        name="hpa_could_serve",
+        text="Whether this member has started in a ready pod that is not deleted; absent unless the "
+        "mode is active.",
+        rows=metric_rows.single(lambda inputs: _could_serve(inputs.snapshot)),
     ),
     MemberMetric(
         name="hpa_leader",

@@ -70,12 +70,12 @@ def configuration(identity: StackIdentity, server: Server) -> Object:
     }
 
 
-def config_map(identity: StackIdentity, server: Server) -> Object:
+def config_map(identity: StackIdentity, document: Object) -> Object:
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
         "metadata": {"name": identity.name},
-        "data": {"replicas.json": json.dumps(configuration(identity, server)), "token": TOKEN},
+        "data": {"replicas.json": json.dumps(document), "token": TOKEN},
     }
 
 

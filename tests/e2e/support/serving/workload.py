@@ -38,6 +38,8 @@ class ServingWorkload:
         self._identity = StackIdentity(name=self.name, kind=kind)
         self.extra_patch: Object = {}
         """Is applied after the generated patch, when Springtide is installed."""
+        self.settings: Object = {}
+        """Replaces sections of the members' configuration."""
         self._releases = itertools.count(1)
 
     def start(self, replicas: int, protection: Protection = Protection.SPRINGTIDE) -> set[str]:
@@ -60,7 +62,8 @@ class ServingWorkload:
         """Apply the workload with the patch and the objects of `replicas manifest`."""
         server = self.cluster.server
         config = self.plane.layout.file(f"{self.name}-config.json")
-        config.write_text(json.dumps(manifests.configuration(self._identity, server)))
+        document = manifests.configuration(self._identity, server) | self.settings
+        config.write_text(json.dumps(document))
         file = self.plane.layout.file(f"{self.name}-workload.json")
         body = manifests.workload(self._identity, server, Protection.SPRINGTIDE, replicas)
         file.write_text(json.dumps(body))
@@ -84,7 +87,7 @@ class ServingWorkload:
         scale_down["stabilizationWindowSeconds"] = 2
         scale_down["policies"][0]["periodSeconds"] = 2
         self.cluster.prometheus.scrape(objects.pop("PodMonitor"))
-        config_map = manifests.config_map(self._identity, server)
+        config_map = manifests.config_map(self._identity, document)
         patch = json.dumps(self.extra_patch)
         patched = self.kubectl("patch", "--local", "-f", str(file), "--patch", patch, "-o", "json")
         self.apply(config_map, *objects.values(), json.loads(patched))

@@ -1,6 +1,7 @@
 """`springtide replicas manifest` on a whole chart, whose sidecar was written by hand."""
 
 import pytest
+import yaml
 
 from springtide.wire.k8s.controllers.fields import merge, nest
 from tests.support.builders import charts
@@ -153,3 +154,46 @@ def test_placeholders_in_other_objects_are_no_error(manifest):
         "RoleBinding",
         "PodMonitor",
     ]
+
+
+def test_sidecar_without_urls_gets_the_probe(manifest):
+    assert "/hpa/started" in manifest([workload()], "--patch", CONFIG | {"application": {}}).text
+
+
+@pytest.mark.parametrize(("path", "warns"), [("/readyz", True), ("/hpa/started", False)])
+def test_own_probe_that_does_not_wait_for_the_member_gets_a_warning(manifest, path, warns):
+    probe = {"name": "replicas", "readinessProbe": {"httpGet": {"path": path, "port": 9399}}}
+    probed = merge(workload(), nest("spec.template.spec.containers", [probe]))
+
+    assert ("its own readiness probe" in manifest([probed], "--check").errors) is warns
+
+
+@pytest.mark.parametrize("is_published", [True, False])
+def test_ready_check_that_may_wait_for_peers_gets_warnings(manifest, is_published):
+    config = CONFIG | {
+        "workload": {"name": "chat", "kind": "StatefulSet"},
+        "application": {"ready": "http://127.0.0.1:8000/ready"},
+    }
+    del config["deployment"]
+    peers = service(clusterIP="None", publishNotReadyAddresses=is_published)
+
+    warnings = manifest([workload() | {"kind": "StatefulSet"}, peers], "--check", config).errors
+
+    assert ("its DNS name" in warnings) is not is_published
+    assert "The next pod starts only once" in warnings
+
+
+def test_role_is_the_same_in_every_mode(manifest):
+    roles = []
+    for mode in ("observe", "active", "drain_all"):
+        printed = manifest([workload()], config=CONFIG | {"mode": mode}).text
+        roles += [item for item in yaml.safe_load_all(printed) if item["kind"] == "Role"]
+
+    assert roles == [roles[0]] * 3
+
+
+def test_probe_uses_the_number_of_a_port_that_the_sidecar_does_not_name(manifest):
+    patch = yaml.safe_load(manifest([workload(sidecar_port="other")], "--patch").text)
+
+    sidecar = patch["spec"]["template"]["spec"]["containers"][-1]
+    assert sidecar["readinessProbe"]["httpGet"]["port"] == 9399

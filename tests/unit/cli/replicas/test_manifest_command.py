@@ -191,15 +191,15 @@ def test_kubernetes_store_supplies_the_pod_selector(tmp_path: Path, capsys: Capt
     assert "process.prestopOnMetrics: the preStop hook" in printed.err
 
 
-def test_etcd_store_gets_no_role(
+def test_role_for_etcd_does_not_replace_that_of_the_kubernetes_store(
     tmp_path: Path, capsys: Captured, workload_flags: list[str]
 ) -> None:
     code = run_manifest(tmp_path, *workload_flags, store=ETCD, process={"prestopOnMetrics": True})
 
     printed = capsys.readouterr()
-    kinds = [item["kind"] for item in yaml.safe_load_all(printed.out)]
+    names = {item["kind"]: item["metadata"]["name"] for item in yaml.safe_load_all(printed.out)}
     assert (code, printed.err) == (0, "")
-    assert "Role" not in kinds
+    assert names["Role"] == names["RoleBinding"] == "chat-replicas-hook"
 
 
 def test_the_patch_protects_etcd_members_from_node_scale_down(tmp_path, capsys, workload_flags):
@@ -400,9 +400,10 @@ REQUESTS = {"requests": {"url": "http://127.0.0.1:8000/metrics", "gauges": ["run
     [
         (REQUESTS, None, "/hpa/started"),
         (REQUESTS, {"exec": {"command": ["true"]}}, None),
-        ({"ready": "http://127.0.0.1:8000/ready"}, None, None),
+        ({"ready": "http://127.0.0.1:8000/ready"}, None, "/hpa/started"),
+        ({}, None, None),
     ],
-    ids=["unmodified server", "own probe", "application with peers"],
+    ids=["unmodified server", "own probe", "application with peers", "embedded"],
 )
 def test_patch_makes_an_update_wait_for_the_labels(tmp_path, capsys, application, own_probe, path):
     manifest = workload()

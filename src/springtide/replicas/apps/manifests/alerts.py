@@ -21,6 +21,7 @@ PULL_S: Final = 180
 PULLS: Final = 3
 STATUS_AGE_S_MAX: Final = 120
 NO_LEADER_S: Final = 60
+NO_TARGET_S: Final = 180
 CLOCK_OFFSET_S_MAX: Final = 5
 DRAIN_OVERDUE_S_MAX: Final = 300
 MISSING_S: Final = 300
@@ -90,7 +91,27 @@ def scope_of(settings: ReplicaSettings, options: ManifestOptions) -> AlertScope:
 
 
 def alerts(scope: AlertScope) -> tuple[Alert, ...]:
-    return (*_decision_alerts(scope), *_scaling_alerts(scope), *_monitoring_alerts(scope))
+    return (
+        _no_target_alert(scope),
+        *_decision_alerts(scope),
+        *_scaling_alerts(scope),
+        *_monitoring_alerts(scope),
+    )
+
+
+def _no_target_alert(scope: AlertScope) -> Alert:
+    could_serve = scope.member_selector("hpa_could_serve")
+    # A starting member is Target before it serves. One of an earlier release lacks the first gauge.
+    targets = f"{scope.member_selector('hpa_scaling_target')} == 1 unless on ({WORKLOAD_LABELS}, instance) {could_serve} == 0"
+    return Alert(
+        name="SpringtideReplicasNoTarget",
+        expression=f"{_count_pods(f'{could_serve} == 1')} unless on ({WORKLOAD_LABELS}) ({targets})",
+        for_s=NO_TARGET_S,
+        severity="critical",
+        summary=f"None of the {{{{ $value }}}} ready pods of {_WORKLOAD} is Target.",
+        description="Nothing takes new work, and a Service that selects the labels is empty. Check "
+        "`springtide replicas status` in a pod, and restart members that were told to drain.",
+    )
 
 
 def _decision_alerts(scope: AlertScope) -> Iterator[Alert]:

@@ -48,9 +48,8 @@ def compose(
 
 def _documents(settings: ReplicaSettings, options: ManifestOptions) -> Iterator[Document]:
     yield build_service_account(options)
-    if options.in_cluster:
-        yield build_role(settings, options)
-        yield build_role_binding(settings, options)
+    yield build_role(settings, options)
+    yield build_role_binding(settings, options)
     if options.is_light:
         return
     yield build_disruption_budget(settings, options)

@@ -53,9 +53,6 @@ def configure(choices: ManifestOptions, config: ManifestInput) -> ManifestOption
     uses_etcd = store is not None and cluster is None
     port = process.metrics_bind_address.rpartition(":")[2]
     number = int(port) if port.isdecimal() else 0
-    # The pods of other StatefulSets may need their DNS names, which only a ready pod has, in order
-    # to become Ready.
-    needs_probe = application.requests is not None or config.settings.is_coordinated
     return replace(
         choices,
         met_by=read_selector(cluster.selector if cluster else "", "store.kubernetes.selector"),
@@ -64,7 +61,8 @@ def configure(choices: ManifestOptions, config: ManifestInput) -> ManifestOption
         uses_token=cluster is not None and not cluster.kubeconfig,
         reaches=store is None or process.prestop_on_metrics or bool(choices.prestop_port),
         is_sidecar=bool(application.urls),
-        needs_probe=needs_probe and bool(application.urls),
+        needs_probe=bool(process.metrics_bind_address),
+        has_ready_url=bool(application.ready),
         metrics_number=number,
         prestop_number=0 if choices.prestop_port else number,
         grace_s_min=config.grace_s_min,

@@ -12,7 +12,12 @@ from springtide.replicas.apps.manifests.finding import (
     lint_error,
     lint_warning,
 )
-from springtide.replicas.apps.manifests.options import DEFAULT_ACCOUNTS, ManifestOptions
+from springtide.replicas.apps.manifests.options import (
+    DEFAULT_ACCOUNTS,
+    ManifestOptions,
+    container_of,
+)
+from springtide.replicas.apps.manifests.patch import STARTED
 from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL
 from springtide.replicas.wire.workload_schema import NetworkRules
 from springtide.wire.k8s.schema import LabelSelector
@@ -30,6 +35,7 @@ def lint_chart(chart: Chart, options: ManifestOptions, config: Origin) -> Iterat
         path = (*POD, "automountServiceAccountToken")
         yield check_error(chart.target.origin, LintRule.ACCOUNT, path, reason)
     yield from _check_services(chart, options)
+    yield from _check_probe(chart, options)
     yield from _check_network(chart, options)
 
 
@@ -92,6 +98,38 @@ def _check_services(chart: Chart, options: ManifestOptions) -> Iterator[LintFind
             yield lint_warning(service.origin, LintRule.SERVICE, ("spec", "selector"), reason)
         elif spec.publish_not_ready_addresses:
             reason = f"the Service {name} keeps sending requests to a deleted pod; turn this off."
+            path = ("spec", "publishNotReadyAddresses")
+            yield lint_warning(service.origin, LintRule.SERVICE, path, reason)
+
+
+def _check_probe(chart: Chart, options: ManifestOptions) -> Iterator[LintFinding]:
+    """Our probe keeps a pod unready until its member is Ready. The user's own is never replaced."""
+    member = container_of(chart.target.value, options.container)
+    if member is None or options.is_light or not options.is_sidecar:
+        return
+    if member.readiness_probe and STARTED not in str(member.readiness_probe):
+        reason = (
+            f"{member.name} has its own readiness probe, so an update may delete the next pod "
+            f"before this one serves; remove the probe so that ours is added, or make it call {STARTED}."
+        )
+        yield chart.warning(LintRule.UPDATE, POD, reason)
+    elif chart.kind == "StatefulSet" and options.has_ready_url:
+        yield from _check_peer_names(chart)
+
+
+def _check_peer_names(chart: Chart) -> Iterator[LintFinding]:
+    for service in chart.services:
+        spec = service.value.spec
+        is_for_clients = TARGET_LABEL in spec.selector or READY_LABEL in spec.selector
+        if (
+            spec.cluster_ip == "None"
+            and not is_for_clients
+            and not spec.publish_not_ready_addresses
+        ):
+            reason = (
+                f"the Service {service.value.metadata.name} gives a pod its DNS name only once "
+                "application.ready is true; if that needs the pods' names, turn this on."
+            )
             path = ("spec", "publishNotReadyAddresses")
             yield lint_warning(service.origin, LintRule.SERVICE, path, reason)
 

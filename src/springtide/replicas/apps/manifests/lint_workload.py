@@ -25,7 +25,7 @@ def lint_workload(
     yield from lint_pods(target, settings, options)
     if target.value.kind == "StatefulSet" and not options.is_light:
         yield from _check_ordinals(target, options)
-        yield from _check_pod_management(target)
+        yield from _check_pod_management(target, options)
         yield from _check_volumes(target)
         yield from _check_update_strategy(target, options)
 
@@ -87,16 +87,16 @@ def _check_ordinals(
         yield lint_error(target.origin, LintRule.ORDINALS, ("spec", "ordinals", "start"), reason)
 
 
-def _check_pod_management(target: SourcedObject[WorkloadManifest]) -> Iterator[LintFinding]:
+def _check_pod_management(
+    target: SourcedObject[WorkloadManifest], options: ManifestOptions
+) -> Iterator[LintFinding]:
     spec = target.value.spec
     if spec.pod_management_policy != "OrderedReady":
         return
-    yield lint_warning(
-        target.origin,
-        LintRule.ORDER,
-        ("spec", "podManagementPolicy"),
-        ("one unready pod blocks all scaling; use Parallel, unless members must start in order."),
-    )
+    reason = "one unready pod blocks all scaling; use Parallel, unless members must start in order."
+    if options.has_ready_url:
+        reason += " The next pod starts only once application.ready is true, so that must not wait for it."
+    yield lint_warning(target.origin, LintRule.ORDER, ("spec", "podManagementPolicy"), reason)
     if spec.min_ready_seconds > 0:
         yield lint_warning(
             target.origin,

@@ -52,11 +52,12 @@ class ManifestOptions(msgspec.Struct, frozen=True, kw_only=True):
     - `floor`: the highest index that holds state, if known.
     - `grace_s_min`: the configured `controller.stopGrace`.
     - `met_by`: the pod selector of the Kubernetes store.
-    - `in_cluster`: members use the Kubernetes API and need RBAC permissions.
+    - `in_cluster`: members use the Kubernetes API for more than their hook.
     - `uses_etcd`: members register in etcd, so they do not annotate their pods.
     - `reaches`: the kubelet can reach the preStop endpoint.
     - `has_hook`: the member's container has its own preStop hook, which is kept.
-    - `needs_probe`: the member's container gets a readiness probe, unless it has one.
+    - `needs_probe`: a sidecar's container gets a readiness probe, unless it has one.
+    - `has_ready_url`: the application decides when its member is Ready, and may wait for peers.
     - `app_containers`: containers next to a sidecar, which need the hook too unless they are in
       `hooked_containers`. They use `prestop_number`, because the kubelet resolves port names per
       container.
@@ -84,6 +85,8 @@ class ManifestOptions(msgspec.Struct, frozen=True, kw_only=True):
     prestop_port: str = ""
     has_hook: bool = False
     needs_probe: bool = False
+    probe_port: str = ""
+    has_ready_url: bool = False
     stop_s: int = STOP_S
     grace_s_min: int = 0
     monitor_labels: Mapping[str, str] = {}
@@ -141,6 +144,9 @@ def resolve_options(
         raise MissingOptionError(
             f"--app-container {container} is the member's container: name the sidecar with --container."
         )
+    # An embedded member serves no probe. A sidecar without URLs is known only by its command.
+    runs_sidecar = choices.is_sidecar or (member is not None and member is pod.sidecar)
+    has_probe = member is not None and bool(member.readiness_probe)
     return replace(
         choices,
         namespace=_namespace(choices, manifest, name),
@@ -157,8 +163,9 @@ def resolve_options(
         hooked_containers=tuple(
             candidate.name for candidate in pod.containers if candidate.lifecycle.pre_stop
         ),
+        probe_port=_probe_port(member, choices),
         has_hook=member is not None and bool(member.lifecycle.pre_stop),
-        needs_probe=choices.needs_probe and (member is None or not member.readiness_probe),
+        needs_probe=choices.needs_probe and runs_sidecar and not has_probe,
     )
 
 
@@ -174,6 +181,13 @@ def container_of(manifest: WorkloadManifest, name: str) -> WorkloadContainer | N
         return pod.sidecar
     containers = pod.long_running
     return next((container for container in containers if not name or container.name == name), None)
+
+
+def _probe_port(member: WorkloadContainer | None, choices: ManifestOptions) -> str:
+    """A probe on a name that its own container lacks would keep the pod unready."""
+    if member is None or any(port.name == choices.metrics_port for port in member.ports):
+        return choices.metrics_port
+    return str(choices.metrics_number or choices.metrics_port)
 
 
 def _port_number(member: WorkloadContainer | None, port: str, default: int) -> int:

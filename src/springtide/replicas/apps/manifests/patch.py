@@ -54,6 +54,7 @@ def build_patch(settings: ReplicaSettings, choices: ManifestOptions) -> Document
     }
     if choices.needs_probe:
         container["readinessProbe"] = _probe(choices)
+    # A sidecar up to 0.5.0 also drains for a failed liveness probe, and must then restart.
     query = "" if choices.is_light else "&exit=true"
     # The kubelet stops containers in parallel, and a hook delays only its own container.
     applications = [
@@ -111,7 +112,7 @@ def _port(text: str) -> str | int:
 def _probe(options: ManifestOptions) -> Document:
     """An update deletes an old pod once a new one is ready, which must then have its labels."""
     return {
-        "httpGet": {"path": STARTED, "port": _port(options.metrics_port)},
+        "httpGet": {"path": STARTED, "port": _port(options.probe_port)},
         "periodSeconds": 1,
         "timeoutSeconds": 5,
         # Only the first success matters. A sidecar that is short of CPU later must not take its

@@ -30,8 +30,17 @@ def build_role(settings: ReplicaSettings, options: ManifestOptions) -> Document:
         "apiVersion": f"{_GROUP}/v1",
         "kind": "Role",
         "metadata": _metadata(settings, options),
-        "rules": _light_rules(settings) if options.is_light else _member_rules(settings),
+        "rules": _rules(settings, options),
     }
+
+
+def _rules(settings: ReplicaSettings, options: ManifestOptions) -> list[Document]:
+    if options.is_light:
+        return _light_rules(settings)
+    if options.in_cluster:
+        return _member_rules(settings)
+    # The hook of a member on etcd asks whether its pod is deleted.
+    return [_rule("", ["pods"], ["get"])]
 
 
 def _light_rules(settings: ReplicaSettings) -> list[Document]:
@@ -84,4 +93,6 @@ def _rule(
 
 
 def _metadata(settings: ReplicaSettings, options: ManifestOptions) -> Document:
-    return object_name(f"{settings.workload.name}-replicas", options)
+    # In a move to etcd, the small Role must not overwrite the one that the old pods need.
+    suffix = "replicas" if options.in_cluster else "replicas-hook"
+    return object_name(f"{settings.workload.name}-{suffix}", options)

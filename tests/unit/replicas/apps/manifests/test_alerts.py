@@ -17,6 +17,7 @@ from tests.support.builders.replica_manifests import resolved_options, settings
 
 KNOWN_METRICS = {
     "hpa_clock_offset_seconds", "hpa_drain_overdue_seconds", "hpa_expect_replicas", "hpa_leader",
+    "hpa_could_serve", "hpa_scaling_target",
     "hpa_policy_valid", "hpa_stateful_index", "hpa_status_age_seconds", "up",
     "kube_horizontalpodautoscaler_spec_max_replicas", "kube_statefulset_replicas",
     "springtide_adapter_answers_total", "hpa_policy_never_scales_down", "hpa_scale_down_frozen",
@@ -25,6 +26,7 @@ EXPECTED_ALERTS = {
     "input unknown": "SpringtideReplicasInputUnknown",
     "never scales down": "SpringtideReplicasNeverScalesDown",
     "status age": "SpringtideReplicasStatusOld",
+    "no target": "SpringtideReplicasNoTarget",
     "no leader": "SpringtideReplicasNoLeader",
     "two leaders": "SpringtideReplicasTwoLeaders",
     "drain overdue": "SpringtideReplicasDrainOverdue",
@@ -116,4 +118,4 @@ def test_rules_are_written_as_a_file_and_as_an_object() -> None:
     assert [rule["alert"] for rule in group["rules"]] == [
         rule["alert"] for rule in workload_group["rules"]
     ]
-    assert {rule.get("for") for rule in workload_group["rules"]} == {None, "1m", "5m", "15m"}
+    assert {rule.get("for") for rule in workload_group["rules"]} == {None, "1m", "3m", "5m", "15m"}

@@ -149,10 +149,12 @@ def test_role_grants_only_pod_labelling_and_access_to_the_store(kind: str) -> No
     assert all(names for key, names in named.items() if key[2] != "create")
 
 
-def test_no_rbac_is_generated_for_a_store_outside_the_cluster() -> None:
+def test_role_for_a_store_outside_the_cluster_only_reads_pods() -> None:
     objects = composed(resolved_options(in_cluster=False))
 
-    assert objects.keys().isdisjoint({"Role", "RoleBinding"})
+    assert objects["Role"]["rules"] == [
+        {"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}
+    ]
 
 
 def test_the_account_is_that_of_the_workload() -> None:
