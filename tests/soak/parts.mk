@@ -4,10 +4,11 @@
 SOAK_ALONE = $(PYTEST) -m soak $(ARGS)
 SOAK = $(SOAK_ALONE) -n $(E2E_JOBS) --dist=worksteal
 REAL_NODE := tests/e2e/kubelet/test_real_node.py
+SCALE_DOWN := tests/e2e/serving/test_scale_down.py
 REAL_SERVERS := tests/e2e/serving/test_real_servers.py
 
 .PHONY: $(addprefix soak-,install upgrade memory properties simulations autoscaler tide races \
-	strays kubelet llama replicas kueue topology lives verify)
+	strays kubelet llama replicas scale-down kueue topology lives verify)
 
 soak-install: controlplane kubectl kubelet
 	$(SOAK) tests/e2e/chart tests/e2e/kubelet/test_image.py
@@ -43,7 +44,10 @@ soak-llama: controlplane kubectl kubelet llama-server
 	$(SOAK) $(REAL_SERVERS) -k "not upgrade"
 
 soak-replicas: keda kubectl kubelet haproxy
-	$(SOAK) tests/e2e/replicas tests/e2e/serving --ignore=$(REAL_SERVERS)
+	$(SOAK) tests/e2e/replicas tests/e2e/serving --ignore=$(REAL_SERVERS) --ignore=$(SCALE_DOWN)
+
+soak-scale-down: controlplane kubectl kubelet haproxy
+	$(SOAK) $(SCALE_DOWN)
 
 # One of these times the controllers, so they run one after another.
 soak-kueue: addons operators kubectl

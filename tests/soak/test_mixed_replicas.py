@@ -15,6 +15,7 @@ RELEASE_COMMITS = {
     "0.1.0.post1": "a459451d",
     "0.2.0": "c36da886",
     "0.4.0": "9a566694",
+    "0.5.0": "797783e8",
 }
 
 pytestmark = [pytest.mark.skipif(not program(), reason=MISSING), pytest.mark.timeout(400)]

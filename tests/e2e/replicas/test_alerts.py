@@ -111,6 +111,8 @@ BAD: Final[dict[str, tuple[Series, set[str]]]] = {
     "drain_all or observe": (members(("_", "0")), set()),
     "two leaders": ({LEADER_SERIES.format(WORKLOAD, 1): "1x60"}, {"TwoLeaders"}),
     "a late drain": ({f"hpa_drain_overdue_seconds{{{MEMBER}}}": "301x60"}, {"DrainOverdue"}),
+    "a long hold": ({f"hpa_scale_down_held{{{MEMBER}}}": "1x60"}, {"ScaleDownHeld"}),
+    "a short hold": ({f"hpa_scale_down_held{{{MEMBER}}}": "0x27 1x3"}, set()),
     "a wrong deletion": ({f"hpa_scale_down_frozen{{{MEMBER}}}": "1x60"}, {"ScaleDownFrozen"}),
     "a clock behind": ({f"hpa_clock_offset_seconds{{{MEMBER}}}": "-6x60"}, {"ClockOff"}),
     "a limit that was lowered": (

@@ -185,11 +185,18 @@ def test_wrong_victim_freezes_a_deployment_until_an_operator_thaws_it(
     assert_stable(town, count, for_s=REFRESH_S)
     since_s = time.monotonic()
 
+    # Only state that outlasts the hook is lost.
+    for pod in town.running.values():
+        pod.application.auto_drain = False
     # The HPA would undo a manual scale.
     stack.kubectl("delete", "hpa/town")
     stack.kubectl("scale", "deployment/town", f"--replicas={count - 1}")
     (victim,) = eventually(lambda: stack.watch.deletions("town-", since_s=since_s), bool)
-    _, status = eventually(town.leader, lambda leader: bool(leader[1].get("complaints")))
+    _, status = eventually(
+        town.leader,
+        lambda leader: "deleted while serving" in str(leader[1].get("complaints")),
+        timeout_s=120,
+    )
     town.apply("--allow-scale-down")
     # Two pods may briefly report the load while one takes it over, which adds members.
     eventually(town.replicas, lambda counts: min(counts) >= count, timeout_s=90)

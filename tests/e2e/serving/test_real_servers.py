@@ -45,6 +45,8 @@ UPDATES_MAX, CRASHES_MAX = 8, 24
 
 RELEASE_WITH_RANKS = "9a566694"
 """0.4.0, whose members leave a Deployment's Service by their rank."""
+RELEASE_WITH_VICTIMS = "797783e8"
+"""0.5.0."""
 
 both_kinds = pytest.mark.parametrize("kind", ["StatefulSet", "Deployment"])
 deployment = pytest.mark.parametrize("kind", ["Deployment"])
@@ -267,20 +269,21 @@ def test_pod_busy_with_long_prompts_stays_an_endpoint_and_a_second_starts(worklo
         assert busy in ready
 
 
-def released_sidecar(cluster: ServingCluster) -> dict:
+def released_sidecar(cluster: ServingCluster, commit: str) -> dict:
     """Put the release's source on the node, and return the patch that makes the sidecar run it."""
-    folder, box = "/run/released", cluster.node.sandbox
-    archive = ["git", "archive", RELEASE_WITH_RANKS, "src"]
+    folder, box = f"/run/released-{commit}", cluster.node.sandbox
+    archive = ["git", "archive", commit, "src"]
     box.write(f"{folder}/src.tar", subprocess.check_output(archive, cwd=Path(__file__).parents[3]))
     box.run("busybox", "tar", "-xf", f"{folder}/src.tar", "-C", folder)
     sidecar = {
         "name": SIDECAR,
         "env": [{"name": "PYTHONPATH", "value": f"{folder}/src"}],
         "volumeMounts": [{"name": "released", "mountPath": folder}],
-        "readinessProbe": None,
-        # With this ID, a new pod would take an old one's rank whatever their names are.
-        "args": ["replicas", "run", "--config=/config/replicas.json", "--id=1"],
     }
+    if commit == RELEASE_WITH_RANKS:
+        sidecar["readinessProbe"] = None
+        # With this ID, a new pod would take an old one's rank whatever their names are.
+        sidecar["args"] = ["replicas", "run", "--config=/config/replicas.json", "--id=1"]
     volume = {"name": "released", "hostPath": {"path": folder}}
     return {"spec": {"template": {"spec": {"containers": [sidecar], "volumes": [volume]}}}}
 
@@ -292,7 +295,7 @@ def released_sidecar(cluster: ServingCluster) -> dict:
     [("Deployment", 1, 1), ("Deployment", 3, 3), ("StatefulSet", 3, 2)],
 )
 def test_upgrade_from_members_with_ranks_keeps_the_endpoints(workload, replicas, endpoints_min):
-    workload.extra_patch = released_sidecar(workload.cluster)
+    workload.extra_patch = released_sidecar(workload.cluster, RELEASE_WITH_RANKS)
     start(workload, replicas)
     for pod in workload.pods().values():
         assert "followsVictims" not in pod["metadata"]["annotations"][ANNOTATION]
@@ -306,3 +309,26 @@ def test_upgrade_from_members_with_ranks_keeps_the_endpoints(workload, replicas,
     with step(workload, "scale-down", endpoints_min=1):
         workload.clients.keep(CLIENTS_FOR_PODS[1])
         workload.wait_for_pods(1)
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("cluster", SERVERS[1:], indirect=True)
+@both_kinds
+def test_upgrade_in_the_middle_of_a_released_scale_down_cuts_no_session(workload):
+    workload.extra_patch = released_sidecar(workload.cluster, RELEASE_WITH_VICTIMS)
+    first, second, third = start(workload, 3)
+    workload.extra_patch = {}
+    # The update of a StatefulSet takes its drained pods for available, so two must stay.
+    workload.plane.patch(f"{HPAS}/{workload.name}", {"spec": {"minReplicas": 2}})
+    workload.settings = {"replicas": {"min": 2, "max": 4}}
+
+    with step(workload, "upgrade", endpoints_min=1):
+        holding = workload.clients.holding
+        with holding(first, 1), holding(second, 1), holding(third, 1):
+            workload.clients.keep(CLIENTS_FOR_PODS[1])
+            eventually(workload.endpoints.ready, lambda ready: len(ready) == 2, timeout_s=WAIT_S)
+            workload.install_springtide(3)
+            deletions = partial(workload.cluster.pod_watch.deletions, f"{workload.name}-")
+            eventually(deletions, bool, timeout_s=WAIT_S)
+        workload.wait_for_rollout()
+        workload.wait_for_pods(2)

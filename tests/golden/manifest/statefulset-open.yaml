@@ -196,6 +196,14 @@ spec:
       annotations:
         summary: The drain of {{ $labels.instance }} of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} is overdue by {{ $value | humanizeDuration }}.
         description: This member and all lower indexes stay until it drains. Check its remaining state; if that cannot be saved, make its stateful check return false.
+    - alert: SpringtideReplicasScaleDownHeld
+      expr: max by (k8s_namespace_name, hpa_target_name) (hpa_scale_down_held{k8s_namespace_name="game",hpa_target_name="chat"}) == 1
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: '{{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} keeps more pods than its load needs.'
+        description: An update, a pod that does not serve, or an outage holds the scale-down. Check the reason with `springtide replicas status` on the leader.
     - alert: SpringtideReplicasScaleDownFrozen
       expr: max by (k8s_namespace_name, hpa_target_name) (hpa_scale_down_frozen{k8s_namespace_name="game",hpa_target_name="chat"}) == 1
       labels:

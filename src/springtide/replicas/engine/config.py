@@ -10,7 +10,7 @@ from springtide.replicas.engine.leadership import LeadershipTiming
 from springtide.replicas.engine.policy_limits import PolicyWindows
 from springtide.replicas.engine.queries import QueryConfig, with_defaults
 from springtide.replicas.engine.recovery import RecoveryConfig
-from springtide.replicas.engine.rounds import RoundConfig
+from springtide.replicas.engine.round_config import RoundConfig
 from springtide.replicas.engine.stabilization import StabilizationWindows, reset_windows
 from springtide.replicas.model.behavior import ControllerMode, IndexAllocation
 from springtide.replicas.model.policy import MetricPolicy
@@ -99,6 +99,7 @@ def recovery_config(settings: ReplicaSettings) -> RecoveryConfig:
     is_observing = settings.knobs.mode is ControllerMode.OBSERVE
     return RecoveryConfig(
         window_down_ms=settings.windows.down_ms,
+        wait_ms_max=settings.windows.down_ms + settings.unavailable_timeout_ms,
         compares_labels=settings.labels.is_led and not is_observing,
         knobs=settings.knobs,
     )

@@ -12,6 +12,8 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.replicas.engine import providers, round_messages, rounds
+from springtide.replicas.engine.deployment.plan import DeploymentPlan
+from springtide.replicas.engine.deployment.view import DeploymentView
 from springtide.replicas.engine.evaluation import ReplicaCounts, ReplicaEvaluation, evaluate
 from springtide.replicas.engine.holds import apply_holds, describe_down, replicas_for
 from springtide.replicas.engine.legacy_evaluation import LegacyWindows, evaluate_legacy
@@ -28,8 +30,9 @@ from springtide.replicas.engine.providers import (
     ProviderReturned,
 )
 from springtide.replicas.engine.readings import apply_fallbacks, describe_unknowns, policy_readings
+from springtide.replicas.engine.round_config import RoundConfig
 from springtide.replicas.engine.round_messages import Decided, PrimeWindows
-from springtide.replicas.engine.rounds import RoundConfig, RoundState
+from springtide.replicas.engine.rounds import RoundState
 from springtide.replicas.engine.stabilization import (
     StabilizationWindows,
     reset_if_idle,
@@ -37,8 +40,8 @@ from springtide.replicas.engine.stabilization import (
 )
 from springtide.replicas.engine.suggestions import ReplicaSuggestion, combine
 from springtide.replicas.engine.validity import PolicyValues
-from springtide.replicas.engine.workload_changes import DeploymentView
 from springtide.replicas.model.behavior import Rounding, WindowMode
+from springtide.replicas.model.limits import REPLICAS_MAX
 from springtide.replicas.model.policy import MetricPolicy
 
 
@@ -53,7 +56,8 @@ class EvaluationDue(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
     A policy that is missing from `values` is unknown. Each entry of `holds` is a reason that
     blocks scale-down. `down` has the indexes that have been unavailable for too long to block it.
-    `notes` start the explanation. `are_victims_drained` and `deployment` are as in `Decided`.
+    `highest_up` is the highest other index with a member. `notes` start the explanation.
+    `are_victims_drained` and `deployment` are as in `Decided`.
     """
 
     values: dict[str, PolicyValues]
@@ -65,6 +69,7 @@ class EvaluationDue(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     holds: tuple[str, ...] = ()
     are_victims_drained: bool = False
     down: frozenset[int] = frozenset()
+    highest_up: int = REPLICAS_MAX
     notes: tuple[str, ...] = ()
     deployment: DeploymentView | None = None
 
@@ -93,23 +98,25 @@ class DecisionState(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Evaluated(msgspec.Struct, frozen=True):
-    """Report an evaluation's result and explanation."""
+    """Report an evaluation's result and explanation. It `is_held` above the count of the load."""
 
     replicas: int
     suggestion: ReplicaSuggestion
     why: str
+    is_held: bool = False
 
 
 Event: TypeAlias = (
     EvaluationDue | ProviderReturned | ProviderFailed | OverrideSet | round_messages.Event
 )
-Command: TypeAlias = (
+RunnerCommand: TypeAlias = (
     CallProvider
     | Evaluated
     | round_messages.PutStatus
     | round_messages.ReadStatus
     | round_messages.ReportProblem
 )
+Command: TypeAlias = RunnerCommand | DeploymentPlan
 Transition: TypeAlias = tuple[DecisionState, tuple[Command, ...]]
 
 
@@ -185,6 +192,7 @@ def _decide(
 ) -> Transition:
     status = state.rounds.status
     expect, current, why = due.observed, due.observed, ""
+    is_held = False
     if status is not None:
         expect = status.expect
         current = current_replicas(status, due.now_ms, knobs=config.rounds.knobs)
@@ -197,10 +205,16 @@ def _decide(
         )
         down = [index for index in due.down if index <= expect]
         if suggestion.down is not None:
-            suggestion = replace(suggestion, down=replicas_for(suggestion.down, down))
+            # A member that is down is no capacity, so a higher one stays in its place, if any is up.
+            needed = max(suggestion.down, min(replicas_for(suggestion.down, down), due.highest_up))
+            is_held = min(needed, expect) > max(
+                suggestion.down, due.floor, config.rounds.limits.minimum
+            )
+            suggestion = replace(suggestion, down=needed)
         state, result, message = _evaluate(config, state, due, suggestion, counts)
         hold_result = apply_holds(result, counts, due.holds, limits=config.rounds.limits)
         expect = hold_result.replicas
+        is_held = is_held or result < expect
         unknowns = describe_unknowns(config.policies, due.values)
         notes = (*due.notes, *unknowns, *state.policy_messages, *describe_down(down))
         why = " ".join([*notes, message, *hold_result.messages])
@@ -215,7 +229,7 @@ def _decide(
         deployment=due.deployment,
     )
     state, commands = _step_rounds(config, state, decided, monotonic_ms=due.monotonic_ms)
-    return state, (Evaluated(expect, suggestion, why), *commands)
+    return state, (Evaluated(expect, suggestion, why, is_held), *commands)
 
 
 def _evaluate(

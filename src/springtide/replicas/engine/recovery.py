@@ -23,10 +23,11 @@ class OutageSource(StrEnum):
 
 
 class RecoveryConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """Target labels are compared only if `compares_labels`."""
+    """Target labels are compared only if `compares_labels`. The hold ends after `wait_ms_max`."""
 
     outage_ms_min: int = 30_000
     window_down_ms: int = 0
+    wait_ms_max: int = 600_000
     compares_labels: bool = True
     knobs: ScalingBehavior = SAFE
 
@@ -36,6 +37,7 @@ class RecoveryState(msgspec.Struct, frozen=True, kw_only=True):
 
     outage_since_ms: dict[OutageSource, int] = {}
     is_due: bool = False
+    due_since_ms: int = 0
     matching_since_ms: int | None = None
     mismatch: str = ""
 
@@ -71,7 +73,7 @@ class DistributionSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     """The live and Target (`owners`) indexes, and the workload's replicas if readable.
 
     `floor` is the highest protected index, which may exceed the desired count. The indexes in
-    `down` are not waited for.
+    `down` are not waited for, nor are the `unstarted` pods, which may lack a node for long.
     """
 
     status: ScalingStatus
@@ -83,6 +85,7 @@ class DistributionSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     replicas: int | None = None
     floor: int = 0
     down: frozenset[int] = frozenset()
+    unstarted: int = 0
 
 
 class DistributionMismatch(msgspec.Struct, frozen=True):
@@ -127,7 +130,7 @@ def _member_differences(config: RecoveryConfig, distribution: DistributionSeen) 
         messages.append(f"{message}; expected {max(exported, distribution.floor)}.")
     missing = set(range(1, min(exported, distribution.status.expect) + 1)) - distribution.members
     missing -= distribution.down
-    if missing:
+    if len(missing) > distribution.unstarted:
         messages.append(f"Indexes without a live member: {format_indexes(missing)}.")
     return messages
 
@@ -166,12 +169,18 @@ def _on_available(
     state = replace(state, outage_since_ms=outages)
     if event.monotonic_ms - since_ms <= config.outage_ms_min:
         return state
-    return replace(state, is_due=True, matching_since_ms=None, mismatch="")
+    return replace(
+        state, is_due=True, due_since_ms=event.monotonic_ms, matching_since_ms=None, mismatch=""
+    )
 
 
 def _on_distribution(
     config: RecoveryConfig, state: RecoveryState, distribution: DistributionSeen
 ) -> Transition:
+    recovered = RecoveryState(outage_since_ms=state.outage_since_ms)
+    # Some differences last, such as the surge of a stuck update. Drains still protect the state.
+    if distribution.monotonic_ms - state.due_since_ms >= config.wait_ms_max:
+        return recovered, ()
     messages = differences(config, distribution)
     if messages:
         message = " ".join(messages)
@@ -180,6 +189,6 @@ def _on_distribution(
     since_ms = (
         distribution.monotonic_ms if state.matching_since_ms is None else state.matching_since_ms
     )
-    is_over = distribution.monotonic_ms - since_ms >= config.window_down_ms
-    matching = replace(state, matching_since_ms=since_ms, mismatch="")
-    return replace(matching, is_due=False, matching_since_ms=None) if is_over else matching, ()
+    if distribution.monotonic_ms - since_ms >= config.window_down_ms:
+        return recovered, ()
+    return replace(state, matching_since_ms=since_ms, mismatch=""), ()

@@ -4,7 +4,9 @@ from typing import TypeAlias
 
 import msgspec
 
-from springtide.replicas.engine.workload_changes import DeploymentView, StatefulSetView
+from springtide.replicas.engine.deployment.plan import DeploymentPlan
+from springtide.replicas.engine.deployment.view import DeploymentView
+from springtide.replicas.engine.workload_changes import StatefulSetView
 from springtide.replicas.model.limits import RoundSchedule
 from springtide.replicas.model.status import ScalingStatus
 
@@ -29,8 +31,8 @@ class StatusUnreadable(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 class Decided(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     """An evaluation finished. `observed` is the member count for the initial status.
 
-    Where victims are named, `deployment` has the pods in their order of removal. Other coordinated
-    Deployments complete a scale-down round when `are_victims_drained`.
+    Where victims are named, `deployment` has the pods. Other coordinated Deployments
+    complete a scale-down round when `are_victims_drained`.
     """
 
     replicas: int
@@ -110,4 +112,4 @@ Event: TypeAlias = (
     | NotWritten
     | LeadershipStarted
 )
-Command: TypeAlias = PutStatus | ReadStatus | PrimeWindows | ReportProblem
+Command: TypeAlias = PutStatus | ReadStatus | PrimeWindows | ReportProblem | DeploymentPlan

@@ -10,6 +10,8 @@ from typing import Final, TypeAlias, assert_never
 import msgspec
 from msgspec.structs import replace
 
+from springtide.replicas.engine.deployment.plan import LoadCount, plan_deployment
+from springtide.replicas.engine.deployment.view import DeploymentView
 from springtide.replicas.engine.phases import (
     RoundDecision,
     RoundPhase,
@@ -21,6 +23,7 @@ from springtide.replicas.engine.phases import (
     reschedule_round,
     start_round,
 )
+from springtide.replicas.engine.round_config import RoundConfig
 from springtide.replicas.engine.round_messages import (
     Command,
     Decided,
@@ -38,32 +41,13 @@ from springtide.replicas.engine.round_messages import (
     Written,
 )
 from springtide.replicas.engine.status_checks import status_problem
-from springtide.replicas.engine.victim_choice import name_victims, spare_victims
-from springtide.replicas.engine.workload_changes import (
-    DeploymentView,
-    follow_deployment,
-    follow_stateful_set,
-)
-from springtide.replicas.model.behavior import SAFE, ScalingBehavior
-from springtide.replicas.model.limits import ReplicaLimits, RoundSchedule
+from springtide.replicas.engine.workload_changes import follow_stateful_set
+from springtide.replicas.model.limits import RoundSchedule
 from springtide.replicas.model.status import ScalingStatus
 
 _SECOND_MS: Final = 1000
 ABSENT: Final = 0
 """The revision of a missing status."""
-
-
-class RoundConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """Round settings; `cancel_after_ms` 0 disables cancellation.
-
-    Gaps between evaluations of up to `idle_ms_max` never reset the windows.
-    """
-
-    schedule: RoundSchedule = RoundSchedule()
-    limits: ReplicaLimits = ReplicaLimits()
-    knobs: ScalingBehavior = SAFE
-    cancel_after_ms: int = 0
-    idle_ms_max: int = 0
 
 
 class RoundState(msgspec.Struct, frozen=True, kw_only=True):
@@ -114,15 +98,22 @@ def _on_workload(config: RoundConfig, state: RoundState, event: WorkloadSeen) ->
     if status is None or _is_busy(state) or state.revision == ABSENT or state.is_unreadable:
         return state, ()
     if isinstance(view, DeploymentView):
-        followed = follow_deployment(status, view, config.limits, now_ms=now_ms)
-    else:
-        followed = follow_stateful_set(status, view, config.limits, config.schedule, now_ms=now_ms)
-    if followed == status:
+        plan = plan_deployment(config, view, status, None, now_ms=now_ms)
+        state, commands = _put_changed(state, plan.status, decided=status.expect, now_ms=now_ms)
+        return state, (*commands, plan)
+    followed = follow_stateful_set(status, view, config.limits, config.schedule, now_ms=now_ms)
+    return _put_changed(state, followed, decided=status.expect, now_ms=now_ms)
+
+
+def _put_changed(
+    state: RoundState, status: ScalingStatus, *, decided: int, now_ms: int
+) -> Transition:
+    if status == state.status:
         return state, ()
-    state, commands = _put(state, replace(followed, written_ms=now_ms))
-    if followed.expect > status.expect:
-        # The adopted count lasts for at least a scale-down window.
-        return state, (*commands, PrimeWindows(followed.expect))
+    state, commands = _put(state, replace(status, written_ms=now_ms))
+    if status.expect > decided:
+        # An adopted count lasts for at least a scale-down window.
+        return state, (*commands, PrimeWindows(status.expect))
     return state, commands
 
 
@@ -184,24 +175,26 @@ def _on_decision(config: RoundConfig, state: RoundState, event: Decided) -> Tran
             generation = _generation_after(status, event.now_ms)
         restored = replace(status, generation=generation, written_ms=event.now_ms)
         return _put(state, restored)
+    if event.deployment is not None:
+        return _on_deployment_decision(config, state, status, event, event.deployment)
     next_status = _next_status(config, state, status, event)
-    if next_status is not None and event.deployment is not None:
-        next_status = _with_victims(status, next_status, event.deployment)
     return _put(state, next_status) if next_status is not None else (state, ())
 
 
-def _with_victims(
-    before: ScalingStatus, status: ScalingStatus, view: DeploymentView
-) -> ScalingStatus | None:
-    """Add the victims to a new round, so that they are stored with its count."""
-    if status.expect >= before.expect:
-        victims = spare_victims(view.pods, status.victims, expect=status.expect)
-    elif view.is_paused:
-        # Unlike other holds, this one also stops a forced override and a lowered maximum.
-        return None
-    else:
-        victims = name_victims(view.pods, status.victims, expect=status.expect)
-    return replace(status, victims=victims)
+def _on_deployment_decision(
+    config: RoundConfig,
+    state: RoundState,
+    status: ScalingStatus,
+    event: Decided,
+    view: DeploymentView,
+) -> Transition:
+    load: LoadCount | None = LoadCount(event.replicas, event.why)
+    if _should_cancel(config, state, status, event):
+        status, load = cancel_round(status, now_ms=event.now_ms), None
+    plan = plan_deployment(config, view, status, load, now_ms=event.now_ms)
+    decided = max(status.expect, event.replicas)
+    state, commands = _put_changed(state, plan.status, decided=decided, now_ms=event.now_ms)
+    return state, (*commands, plan)
 
 
 def _seed_status(state: RoundState, event: Decided) -> Transition:
@@ -235,16 +228,13 @@ def _next_status(
     if round_phase is not RoundPhase.DONE and _should_cancel(config, state, status, event):
         return cancel_round(status, now_ms=now_ms)
     preempts = knobs.preempt_up and event.replicas > status.expect
-    can_start = round_phase is RoundPhase.DONE or preempts
-    if not preempts and is_due(status, now_ms, knobs=knobs):
-        if event.deployment is not None:
-            # Named victims are released one by one, so a slow drain delays no other change.
-            can_start = event.replicas != status.expect
-        elif event.are_victims_drained:
-            return finish_round(status, now_ms=now_ms)
-    if not can_start:
+    if not preempts and event.are_victims_drained and is_due(status, now_ms, knobs=knobs):
+        return finish_round(status, now_ms=now_ms)
+    if not (preempts or round_phase is RoundPhase.DONE):
         return None
-    current = current_replicas(status, now_ms, knobs=knobs)
+    # Drained pods that are needed again take state during the round, so the HPA must keep them.
+    existing = min(event.replicas, status.workload_replicas or 0)
+    current = max(current_replicas(status, now_ms, knobs=knobs), existing)
     decision = RoundDecision(current=current, expect=event.replicas, why=event.why)
     return start_round(status, decision, config.schedule, now_ms=now_ms)
 

@@ -1,9 +1,8 @@
-"""Steers which pods of a Deployment are deleted on scale-down.
+"""Checks which pods a Deployment's lower count has deleted, and paces the writes of their costs.
 
-The ReplicaSet controller prefers unready pods, then the lowest deletion cost. The leader gives
-drained members a low cost and serving ones a high cost, and lowers the count by as many
-drained pods as would be picked first. If a serving pod is deleted anyway, scale-down is frozen until
-an operator resumes it.
+If such a pod ends before it has drained, its state is lost, and scale-down is frozen until an
+operator resumes it. Where the leader names no victims, as in the legacy profile, they are the
+members above the count.
 """
 
 from collections.abc import Iterable
@@ -12,49 +11,35 @@ from typing import Final, TypeAlias, assert_never
 import msgspec
 from msgspec.structs import replace
 
-DRAINED_COST: Final = -1000
-SERVING_COST: Final = 1000
+from springtide.replicas.engine.deployment.pods import DeploymentPod
+from springtide.replicas.engine.deployment.replica_sets import count_removable, deletion_costs
+
 PATCH_GAP_MS: Final = 60_000
 """Minimum interval before a pod is given the same cost again."""
-AUTOSCALER_LAG_MS: Final = 120_000
-"""How long an HPA may still act on a count that was withdrawn."""
-
-
-class DeploymentPod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """`is_ready` is the member's Ready label; `is_pod_ready` is the pod condition.
-
-    A pod `may_hold_state` without that label while its member is down or has just restarted.
-    """
-
-    name: str
-    index: int
-    is_target: bool = False
-    is_ready: bool = False
-    is_pod_ready: bool = True
-    cost: int = 0
-    may_hold_state: bool = False
 
 
 class VictimState(msgspec.Struct, frozen=True, kw_only=True):
-    """`wrong_victims` names the pods that were deleted while serving.
+    """`wrong_victims` names the pods that were deleted while serving, and did not drain.
 
-    `patches` has each pod's last cost and its time. No deletion is wrong before `excused_until_ms`.
+    `suspects` were deleted so, and may still drain. `stopping` and `drained` are from `DrainsSeen`.
+    `patches` has each pod's last cost and its time.
     """
 
     pods: tuple[DeploymentPod, ...] = ()
     expect: int = 0
     replicas: int | None = None
     expected_deletions: int = 0
-    named: tuple[str, ...] | None = None
-    is_updating: bool = False
-    excused_until_ms: int = 0
+    is_uncertain: bool = False
+    suspects: frozenset[str] = frozenset()
+    stopping: frozenset[str] = frozenset()
+    drained: frozenset[str] = frozenset()
     patches: dict[str, tuple[int, int]] = {}
     wrong_victims: tuple[str, ...] = ()
 
     @property
     def are_drained(self) -> bool:
-        """Whether it is safe to scale down to `expect`."""
-        return not self.wrong_victims and are_drained(self.pods, self.expect, self.named)
+        """Whether the members above `expect` can go."""
+        return not self.wrong_victims and are_drained(self.pods, self.expect)
 
     @property
     def holds(self) -> tuple[str, ...]:
@@ -70,7 +55,7 @@ class PodsSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
     The count must be read after the pods, so that it accounts for every deletion. Only the leader
     sets costs, but all members verify deletions, in case the leader itself is the wrong victim.
-    `named` has the victims of the status; with None, they are the indexes above `expect`.
+    If `is_planned`, the costs come with `CostsPlanned` instead.
     """
 
     pods: tuple[DeploymentPod, ...]
@@ -79,8 +64,21 @@ class PodsSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     cause: str
     replicas: int | None = None
     is_leader: bool = True
-    named: tuple[str, ...] | None = None
+    is_planned: bool = False
+    is_stale: bool = False
     is_updating: bool = False
+
+
+class DrainsSeen(msgspec.Struct, frozen=True, tag=True):
+    """Whether each member that is stopping is still Ready."""
+
+    stopping: dict[str, bool]
+
+
+class CostsPlanned(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+    pods: tuple[DeploymentPod, ...]
+    costs: dict[str, int]
+    monotonic_ms: int
 
 
 class Thawed(msgspec.Struct, frozen=True, kw_only=True, tag=True):
@@ -101,7 +99,7 @@ class WrongVictim(msgspec.Struct, frozen=True):
     message: str
 
 
-Event: TypeAlias = PodsSeen | Thawed
+Event: TypeAlias = PodsSeen | DrainsSeen | CostsPlanned | Thawed
 Command: TypeAlias = SetCost | WrongVictim
 Transition: TypeAlias = tuple[VictimState, tuple[Command, ...]]
 
@@ -111,60 +109,37 @@ def stateful_count(pods: Iterable[DeploymentPod]) -> int:
     return sum(1 for pod in pods if pod.is_ready)
 
 
-def victims(
-    pods: Iterable[DeploymentPod], expect: int, named: tuple[str, ...] | None = None
-) -> tuple[DeploymentPod, ...]:
-    """Return the named members, or else those above `expect`; the highest index comes first."""
-    if named is None:
-        surplus = [pod for pod in pods if pod.index > expect]
-    else:
-        names = set(named)
-        surplus = [pod for pod in pods if pod.name in names]
-    return tuple(sorted(surplus, key=lambda pod: -pod.index))
+def victims(pods: Iterable[DeploymentPod], expect: int) -> tuple[DeploymentPod, ...]:
+    """Return the members above `expect`; the highest index comes first."""
+    return tuple(sorted((pod for pod in pods if pod.index > expect), key=lambda pod: -pod.index))
 
 
-def safe_count(
-    pods: Iterable[DeploymentPod], expect: int, named: tuple[str, ...] | None = None
-) -> int:
-    """Return the lowest count, down to `expect`, that would delete only drained victims."""
+def are_drained(pods: Iterable[DeploymentPod], expect: int) -> bool:
+    """Return whether scaling to `expect` would delete only drained members above it."""
     all_pods = tuple(pods)
-    drained = {pod for pod in victims(all_pods, expect, named) if _is_drained(pod)}
-    first_other = min(
-        (_deletion_order(pod) for pod in all_pods if pod not in drained),
-        default=(True, SERVING_COST),
-    )
-    removable = sum(1 for pod in drained if _deletion_order(pod) < first_other)
-    return max(expect, len(all_pods) - removable)
-
-
-def are_drained(
-    pods: Iterable[DeploymentPod], expect: int, named: tuple[str, ...] | None = None
-) -> bool:
-    """Return whether scaling to `expect` would delete only drained victims."""
-    return safe_count(pods, expect, named) == expect
-
-
-def _deletion_order(pod: DeploymentPod) -> tuple[bool, int]:
-    """As `ActivePodsWithRanks` in the ReplicaSet controller, for pods that run."""
-    return pod.is_pod_ready, pod.cost
+    names = {pod.name for pod in victims(all_pods, expect)}
+    return len(all_pods) - count_removable(all_pods, names) <= expect
 
 
 def step(state: VictimState, event: Event) -> Transition:
     match event:
         case PodsSeen():
             state, wrong = _verify_deletions(_apply_remote_thaw(state, event), event)
-            if not event.is_leader:
+            if event.is_planned or not event.is_leader:
                 return state, wrong
-            state, costs = _update_costs(state, event)
-            return state, (*wrong, *costs)
+            names = {pod.name for pod in victims(event.pods, event.expect)}
+            costs = deletion_costs(event.pods, names)
+            state, writes = _write_costs(state, event.pods, costs, event.monotonic_ms)
+            return state, (*wrong, *writes)
+        case DrainsSeen(stopping=stopping):
+            drained = state.drained.union(name for name in stopping if not stopping[name])
+            return replace(state, stopping=frozenset(stopping), drained=drained), ()
+        case CostsPlanned():
+            return _write_costs(state, event.pods, event.costs, event.monotonic_ms)
         case Thawed():
             return replace(state, wrong_victims=()), ()
         case _:
             assert_never(event)
-
-
-def _is_drained(pod: DeploymentPod) -> bool:
-    return not (pod.is_target or pod.is_ready or pod.may_hold_state)
 
 
 def _apply_remote_thaw(state: VictimState, event: PodsSeen) -> VictimState:
@@ -180,14 +155,13 @@ def _verify_deletions(
     expected = _expected_deletions(state, event)
     present = {pod.name for pod in event.pods}
     deleted = [pod for pod in state.pods if pod.name not in present]
-    picked = sorted(deleted, key=lambda pod: pod.is_ready)[:expected]
-    excused_until_ms = state.excused_until_ms
-    if _has_spared_drained_pod(state, event):
-        excused_until_ms = event.monotonic_ms + AUTOSCALER_LAG_MS
-    wrong = tuple(pod.name for pod in picked if pod.is_ready)
-    # An update deletes serving pods too, and nothing tells those from a scale-down's.
-    if state.is_updating or event.is_updating or event.monotonic_ms < excused_until_ms:
-        wrong = ()
+    picked = sorted(deleted, key=_was_serving)[:expected]
+    suspects = state.suspects.union(pod.name for pod in picked if _was_serving(pod)) - state.drained
+    # An update deletes serving pods too, and during a store outage a pod can drain unseen.
+    is_uncertain = event.is_updating or event.is_stale
+    if is_uncertain or state.is_uncertain:
+        suspects = frozenset()
+    wrong = tuple(sorted(suspects - state.stopping))
     replicas = state.replicas if event.replicas is None else event.replicas
     excess = len(event.pods) - replicas if replicas is not None else 0
     state = replace(
@@ -195,19 +169,18 @@ def _verify_deletions(
         pods=event.pods,
         expect=event.expect,
         replicas=replicas,
-        named=event.named,
-        is_updating=event.is_updating,
-        excused_until_ms=excused_until_ms,
+        is_uncertain=is_uncertain,
+        suspects=suspects & state.stopping,
+        drained=state.drained & (state.stopping | present),
         expected_deletions=min(expected - len(picked), max(0, excess)),
         wrong_victims=state.wrong_victims + wrong,
     )
     return state, tuple(WrongVictim(name, _wrong_victim_message(name)) for name in wrong)
 
 
-def _has_spared_drained_pod(state: VictimState, event: PodsSeen) -> bool:
-    spared = set(state.named or ()).difference(event.named or ())
-    drained = {pod.name for pod in state.pods if pod.name in spared and _is_drained(pod)}
-    return any(pod.name in drained for pod in event.pods)
+def _was_serving(pod: DeploymentPod) -> bool:
+    """A server that has crashed keeps its Ready label, and cannot say that it has no work."""
+    return pod.is_ready and pod.is_pod_ready
 
 
 def _expected_deletions(state: VictimState, event: PodsSeen) -> int:
@@ -220,25 +193,16 @@ def _wrong_victim_message(pod: str) -> str:
     return f"{pod} was deleted while serving; scale-down is now frozen."
 
 
-def _update_costs(state: VictimState, event: PodsSeen) -> tuple[VictimState, tuple[SetCost, ...]]:
-    alive = {pod.name for pod in event.pods}
-    patches = {name: patch for name, patch in state.patches.items() if name in alive}
-    surplus = set(victims(event.pods, event.expect, event.named))
+def _write_costs(
+    state: VictimState, pods: tuple[DeploymentPod, ...], costs: dict[str, int], now_ms: int
+) -> tuple[VictimState, tuple[SetCost, ...]]:
+    patches = {name: patch for name, patch in state.patches.items() if name in costs}
     commands = []
-    for pod in event.pods:
-        cost = _cost(pod, is_victim=pod in surplus)
+    for pod in pods:
+        cost = costs.get(pod.name, pod.cost)
         last_cost, last_ms = patches.get(pod.name, (None, 0))
-        is_repeated = cost == last_cost and event.monotonic_ms - last_ms < PATCH_GAP_MS
+        is_repeated = cost == last_cost and now_ms - last_ms < PATCH_GAP_MS
         if pod.cost != cost and not is_repeated:
             commands.append(SetCost(pod.name, cost))
-            patches[pod.name] = (cost, event.monotonic_ms)
+            patches[pod.name] = (cost, now_ms)
     return replace(state, patches=patches), tuple(commands)
-
-
-def _cost(pod: DeploymentPod, *, is_victim: bool) -> int:
-    if is_victim and _is_drained(pod):
-        return DRAINED_COST
-    # An update takes a draining pod for available, so it must delete that before an endpoint.
-    if is_victim and not pod.is_target:
-        return 0
-    return SERVING_COST if pod.is_ready else 0

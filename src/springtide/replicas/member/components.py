@@ -50,7 +50,7 @@ class ControllerComponents:
             elector=self.elector,
             poller=self.poller,
             lock=lock,
-            outages=self.inputs.outages,
+            inputs=self.inputs,
             allocator=self.allocator,
             discoveries=self.discoveries,
         )

@@ -16,6 +16,7 @@ from springtide.replicas.member.callbacks import ApplicationChecks
 from springtide.replicas.member.events import Complaint, EventDispatcher
 from springtide.replicas.member.snapshot import MemberCounters, ReportedProblem
 from springtide.replicas.model.behavior import IndexAllocation
+from springtide.replicas.model.pod import WorkloadPod
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.store import Store, StoreUnreachableError
 
@@ -91,6 +92,7 @@ class MemberContext:
         self.is_running = False
         self.synced = asyncio.Event()
         """Set once the members and the protection records have been read."""
+        self.pods: tuple[WorkloadPod, ...] = ()
         self.is_updating = False
         """Whether the Deployment has pods of several templates."""
         self.unavailable_since_ms: dict[int, int] = {}

@@ -6,7 +6,7 @@ from typing import Final, assert_never
 import msgspec
 from msgspec.structs import replace
 
-from springtide.replicas.engine.decision import Command, Evaluated, Event
+from springtide.replicas.engine.decision import Evaluated, Event, RunnerCommand
 from springtide.replicas.engine.providers import CallProvider
 from springtide.replicas.engine.round_messages import (
     NotWritten,
@@ -35,6 +35,7 @@ class LastEvaluation(msgspec.Struct, frozen=True, kw_only=True):
     up: int | None = None
     down: int | None = None
     why: str = ""
+    is_held: bool = False
 
 
 class DecisionRunner:
@@ -48,14 +49,14 @@ class DecisionRunner:
         self._minimum = 0
         self.last_evaluation = LastEvaluation()
 
-    async def perform(self, command: Command) -> Event | None:
+    async def perform(self, command: RunnerCommand) -> Event | None:
         """Perform a command and return the resulting event, if any."""
         match command:
             case CallProvider():
                 return await self.providers.call(command)
             case Evaluated(suggestion=suggestion, why=why):
                 self.last_evaluation = LastEvaluation(
-                    up=suggestion.up, down=suggestion.down, why=why
+                    up=suggestion.up, down=suggestion.down, why=why, is_held=command.is_held
                 )
                 self._context.log("evaluated", replicas=command.replicas, why=why)
                 return None

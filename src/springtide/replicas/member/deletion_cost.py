@@ -1,4 +1,4 @@
-"""Sets the deletion costs of a Deployment's pods and verifies which were deleted."""
+"""Observes a Deployment's pods, writes their deletion costs and reports wrong deletions."""
 
 import asyncio
 from typing import Final
@@ -6,17 +6,20 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.replicas.engine import victims
-from springtide.replicas.engine.victim_choice import count_healthy
+from springtide.replicas.engine.config import export_rules
+from springtide.replicas.engine.deployment.plan import DeploymentPlan
+from springtide.replicas.engine.deployment.pods import DeploymentPod, counted_pods, ranked_pods
+from springtide.replicas.engine.deployment.view import DeploymentMemory, DeploymentView
+from springtide.replicas.engine.members import drains_by_rank
 from springtide.replicas.engine.victims import (
-    DeploymentPod,
+    CostsPlanned,
+    DrainsSeen,
     PodsSeen,
     SetCost,
     Thawed,
     VictimState,
     WrongVictim,
-    stateful_count,
 )
-from springtide.replicas.engine.workload_changes import DeploymentView
 from springtide.replicas.member.context import MemberContext
 from springtide.replicas.member.decision_runner import STORE_S_MAX
 from springtide.replicas.model.member import Member
@@ -25,13 +28,17 @@ from springtide.replicas.store import StoreFault
 
 CHECK_INTERVAL_MS: Final = 5_000
 """Rate limit, because each check reads the workload's scale."""
-UPDATING: Final = "The Deployment is being updated; scale-down waits until that is done or undone."
 
 
 class DeletionCoordinator:
+    """`loads` is from the leader's last evaluation, and `hold` from its last plan."""
+
     def __init__(self, context: MemberContext) -> None:
         self._context = context
-        self._short_since_ms: int | None = None
+        self._memory = DeploymentMemory()
+        self._members: tuple[Member, ...] = ()
+        self.loads: dict[str, float] = {}
+        self.hold = ""
         self.wrong_victims = 0
         self.state = VictimState()
 
@@ -44,77 +51,106 @@ class DeletionCoordinator:
         """Resume scale-down after a serving pod was deleted."""
         self.state, _ = victims.step(self.state, Thawed(cause="operator"))
 
-    @property
-    def holds(self) -> tuple[str, ...]:
-        """The reasons that block scale-down, if any."""
-        # An update spreads a lower count over its ReplicaSets, whatever the costs are.
-        if self._context.names_victims and self._context.is_updating:
-            return (UPDATING, *self.state.holds)
-        return self.state.holds
+    def on_members(self, members: tuple[Member, ...]) -> None:
+        """Note each change, because a deleted pod can drain and go between two checks."""
+        self._members = members
+        if self.is_enabled:
+            stopping = {member.name: member.is_ready for member in members if member.is_stopping}
+            self.state, _ = victims.step(self.state, DrainsSeen(stopping))
 
-    def view(self, members: tuple[Member, ...], replicas: int | None) -> DeploymentView:
-        shortage_ms = 0
-        if self._short_since_ms is not None:
-            shortage_ms = self._context.clocks.monotonic_ms() - self._short_since_ms
+    def pods(self) -> tuple[DeploymentPod, ...]:
+        if self._context.names_victims:
+            return counted_pods(self._members, self._context.pods)
+        return ranked_pods(self._members)
+
+    def observe(
+        self,
+        pods: tuple[DeploymentPod, ...],
+        status: ScalingStatus,
+        replicas: int | None,
+        *,
+        is_current: bool,
+    ) -> DeploymentView:
+        context, settings, memory = self._context, self._context.settings, self._memory
+        memory.add(pods, status, now_ms=context.clocks.monotonic_ms())
+        metric_lag_ms = export_rules(settings).linger_ms + CHECK_INTERVAL_MS
+        is_stalled = memory.is_stalled(start_ms_max=settings.unavailable_timeout_ms)
+        if replicas is None:
+            # A Role may deny the scale. The status then stands in for it, which is too vague to
+            # foresee an update's deletions.
+            replicas = max(status.current, min(status.workload_replicas or 0, len(pods)))
+            is_stalled = False
         return DeploymentView(
-            pods=self._pods(members),
+            pods=pods,
             replicas=replicas,
-            is_paused=bool(self.holds),
-            shortage_ms=shortage_ms,
+            leader=context.identity.name,
+            loads=self.loads,
+            failing=memory.failing,
+            shortage_ms=memory.shortage_ms,
+            recent_counts=memory.recent_counts(within_ms=metric_lag_ms),
+            is_stalled=is_stalled,
+            is_stale=not is_current,
+            is_frozen=bool(self.state.wrong_victims),
+            has_ranks=any(drains_by_rank(member) and member.is_alive for member in self._members),
         )
 
-    def stateful_count(
-        self, members: tuple[Member, ...], status: ScalingStatus | None
-    ) -> int | None:
+    def stateful_count(self, status: ScalingStatus | None) -> int | None:
         """Return the number of Ready members, or None without coordination."""
         if not self.is_enabled:
             return None
-        count = stateful_count(self._pods(members))
-        if self._context.settings.knobs.has_legacy_labels:
+        count = sum(member.is_ready and member.is_alive for member in self._members)
+        limit = self.floor_max(status)
+        if limit is None or self._context.settings.knobs.has_legacy_labels:
             return count
-        # An update's surge serves too. In the floor, it would raise the count and so surge again.
-        if self.state.replicas is not None:
-            return min(count, self.state.replicas)
-        if status is not None:
-            return min(count, max(status.current, status.expect))
-        return count
+        return min(count, limit)
 
-    def _pods(self, members: tuple[Member, ...]) -> tuple[DeploymentPod, ...]:
-        if not self._context.names_victims:
-            return deployment_pods(members)
-        # A pod whose member has crashed still counts for its ReplicaSet; a terminating one does not.
-        return tuple(
-            _pod(member, member.index or 0, may_hold_state=_is_unknown(member))
-            for member in members
-            if member.is_alive or not member.is_stopping
-        )
+    def floor_max(self, status: ScalingStatus | None) -> int | None:
+        """Return the limit that keeps an update's surge out of the floor.
 
-    async def reconcile(
+        There it would raise the count and so surge again, or hold up the count of a stuck update.
+        """
+        replicas = self.state.replicas
+        if status is None:
+            return replicas
+        exported = max(status.current, status.expect)
+        if replicas is None:
+            return exported
+        if self._context.names_victims and self._context.is_updating:
+            return min(replicas, exported)
+        return replicas
+
+    async def verify(
         self,
-        members: tuple[Member, ...],
+        pods: tuple[DeploymentPod, ...],
         status: ScalingStatus | None,
         replicas: int | None,
         *,
         is_leader: bool,
+        is_current: bool,
     ) -> None:
-        """Report wrongly deleted pods and, on the leader, update deletion costs."""
+        """Report wrongly deleted pods. A leader of members that drain by rank also sets costs."""
         if status is None:
             self.state = replace(self.state, replicas=replicas)
             return
         event = PodsSeen(
-            pods=self._pods(members),
+            pods=pods,
             expect=status.expect,
             monotonic_ms=self._context.clocks.monotonic_ms(),
             cause="look",
             replicas=replicas,
             is_leader=is_leader,
-            named=status.victims if self._context.names_victims else None,
+            is_stale=not is_current,
+            is_planned=self._context.names_victims,
             is_updating=self._context.is_updating,
         )
-        if count_healthy(event.pods, status.victims) >= status.expect:
-            self._short_since_ms = None
-        elif self._short_since_ms is None:
-            self._short_since_ms = event.monotonic_ms
+        await self._handle(event)
+
+    async def apply(self, plan: DeploymentPlan) -> None:
+        self.hold = plan.hold
+        now_ms = self._context.clocks.monotonic_ms()
+        await self._handle(CostsPlanned(pods=self.pods(), costs=plan.costs, monotonic_ms=now_ms))
+
+    async def _handle(self, event: victims.Event) -> None:
         self.state, commands = victims.step(self.state, event)
         for command in commands:
             match command:
@@ -133,28 +169,3 @@ class DeletionCoordinator:
             self._context.count_backend_error("set_cost", str(error))
         else:
             self._context.log("deletion_cost", pod=pod, cost=cost)
-
-
-def deployment_pods(members: tuple[Member, ...]) -> tuple[DeploymentPod, ...]:
-    """Return the live members, indexed by rank."""
-    ordered = sorted(members, key=lambda member: (member.id, member.name))
-    return tuple(
-        _pod(member, index) for index, member in enumerate(ordered, start=1) if member.is_alive
-    )
-
-
-def _is_unknown(member: Member) -> bool:
-    has_registered = member.is_alive and member.started_ms > 0
-    return member.may_hold_state or not has_registered
-
-
-def _pod(member: Member, index: int, *, may_hold_state: bool = False) -> DeploymentPod:
-    return DeploymentPod(
-        name=member.name,
-        index=index,
-        is_target=member.is_target and member.is_alive,
-        is_ready=member.is_ready and member.is_alive,
-        is_pod_ready=member.is_pod_ready,
-        cost=member.deletion_cost,
-        may_hold_state=may_hold_state,
-    )

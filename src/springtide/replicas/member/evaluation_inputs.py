@@ -7,8 +7,10 @@ from msgspec.structs import replace
 from springtide.replicas.engine import recovery
 from springtide.replicas.engine.config import follows_workload, recovery_config
 from springtide.replicas.engine.decision import EvaluationDue
+from springtide.replicas.engine.deployment.plan import UPDATING
+from springtide.replicas.engine.deployment.view import DeploymentView
 from springtide.replicas.engine.holds import clock_holds, gap_holds, loading_holds
-from springtide.replicas.engine.members import drains_by_rank, member_indexes
+from springtide.replicas.engine.members import member_indexes
 from springtide.replicas.engine.protection import floor
 from springtide.replicas.engine.recovery import (
     DistributionSeen,
@@ -17,14 +19,14 @@ from springtide.replicas.engine.recovery import (
     SourceAvailable,
     SourceUnavailable,
 )
-from springtide.replicas.engine.victim_choice import removal_order
-from springtide.replicas.engine.workload_changes import DeploymentView, StatefulSetView
+from springtide.replicas.engine.workload_changes import StatefulSetView
 from springtide.replicas.member.context import MemberContext
 from springtide.replicas.member.decision_runner import DecisionRunner
 from springtide.replicas.member.deletion_cost import CHECK_INTERVAL_MS, DeletionCoordinator
 from springtide.replicas.member.label_publisher import LabelPublisher
 from springtide.replicas.member.metric_poller import MetricPoller
 from springtide.replicas.model.member import Member
+from springtide.replicas.model.pod import PodStage
 from springtide.replicas.model.query_result import QuerySucceeded
 from springtide.replicas.model.status import ScalingStatus
 
@@ -64,6 +66,7 @@ class OutageTracker:
             replicas=replicas,
             floor=floor,
             down=self._context.down_indexes(),
+            unstarted=sum(pod.stage < PodStage.RUNNING for pod in self._context.pods),
         )
         for mismatch in self._step(event):
             self._context.log("distribution_mismatch", is_fault=True, message=mismatch.message)
@@ -98,9 +101,14 @@ class EvaluationInputs:
         minimum = 0
         if follows_workload(self._context.settings):
             minimum = await self._runner.autoscaler_minimum()
-        loads = await self._poller.member_loads() if self._context.names_victims else {}
-        members = self._poller.members
-        needs_replicas = status is None or self.outages.state.is_due
+        if self._context.names_victims:
+            self.coordinator.loads = await self._poller.member_loads()
+        members, pods, is_current = (
+            self._poller.members,
+            self.coordinator.pods(),
+            self._is_current(),
+        )
+        needs_replicas = status is None or self.outages.state.is_due or self._context.names_victims
         replicas = await self._runner.replicas() if needs_replicas else None
         if status is not None and self.outages.state.is_due:
             await self.outages.check_distribution(
@@ -121,6 +129,7 @@ class EvaluationInputs:
             holds=self._holds(members, status, down),
             are_victims_drained=self.coordinator.state.are_drained,
             down=down,
+            highest_up=max(set(member_indexes(members).values()) - down, default=0),
         )
         if minimum > self._context.settings.limits.minimum:
             # The HPA would never delete a pod that is drained below its minimum.
@@ -128,29 +137,25 @@ class EvaluationInputs:
             due = replace(due, floor=minimum, notes=(note,))
         if not self._context.names_victims:
             return due
-        # The first count excludes an update's surge. A pod that is down is the first victim, so it
-        # needs no pod in its place.
-        view = self.coordinator.view(members, replicas)
-        return replace(
-            due,
-            observed=replicas or len(view.pods),
-            down=frozenset(),
-            deployment=self._in_removal_order(view, members, loads),
-        )
+        if status is None:
+            # The first count excludes an update's surge.
+            return replace(due, observed=replicas or len(pods))
+        view = self.coordinator.observe(pods, status, replicas, is_current=is_current)
+        if view.waits_for_update:
+            due = replace(due, holds=(UPDATING, *due.holds))
+        elif self.coordinator.hold:
+            due = replace(due, notes=(*due.notes, self.coordinator.hold))
+        # A pod that is down is the first victim, so it needs no pod in its place.
+        return replace(due, down=frozenset(), deployment=view)
 
-    def _in_removal_order(
-        self, view: DeploymentView, members: tuple[Member, ...], loads: dict[str, float]
-    ) -> DeploymentView:
-        if any(drains_by_rank(member) and member.is_alive for member in members):
-            # Such members drain from the highest index, whoever is named.
-            return replace(view, pods=tuple(sorted(view.pods, key=lambda pod: -pod.index)))
-        leader = self._context.identity.name
-        return replace(view, pods=removal_order(view.pods, loads, leader=leader))
+    def _is_current(self) -> bool:
+        has_outage = OutageSource.STORE in self.outages.state.outage_since_ms
+        return self._context.synced.is_set() and not has_outage
 
     def _protected(self, status: ScalingStatus) -> int:
         """Return the count that protection requires."""
         if self._context.names_victims:
-            return self.coordinator.stateful_count(self._poller.members, status) or 0
+            return self.coordinator.stateful_count(status) or 0
         return floor(self._labels.protection.records)
 
     def record_metrics_outage(self) -> None:
@@ -167,7 +172,7 @@ class EvaluationInputs:
     async def check_workload(
         self, status: ScalingStatus | None, *, is_leader: bool
     ) -> DeploymentView | StatefulSetView | None:
-        """Coordinate a Deployment's deletions, and return the workload if the leader must follow it."""
+        """Verify a Deployment's deletions, and return the workload for a leader to follow."""
         context = self._context
         is_following = is_leader and follows_workload(context.settings)
         if not (is_following or self.coordinator.is_enabled):
@@ -176,21 +181,19 @@ class EvaluationInputs:
         if self._checked_ms is not None and now_ms - self._checked_ms < CHECK_INTERVAL_MS:
             return None
         self._checked_ms = now_ms
-        is_current = (
-            context.synced.is_set() and OutageSource.STORE not in self.outages.state.outage_since_ms
-        )
-        members = self._poller.members
+        pods, is_current = self.coordinator.pods(), self._is_current()
         # Read after the pods, so that the count accounts for every deletion.
         replicas = await self._runner.replicas()
         if self.coordinator.is_enabled:
-            await self.coordinator.reconcile(members, status, replicas, is_leader=is_leader)
-        if is_following and is_current:
-            if context.names_victims:
-                return self.coordinator.view(members, replicas)
-            if context.identity.has_ordinal and replicas:
-                return StatefulSetView(
-                    replicas=replicas, floor=floor(self._labels.protection.records)
-                )
+            await self.coordinator.verify(
+                pods, status, replicas, is_leader=is_leader, is_current=is_current
+            )
+        if status is None or not is_current:
+            return None
+        if context.names_victims:
+            return self.coordinator.observe(pods, status, replicas, is_current=True)
+        if is_following and context.identity.has_ordinal and replicas:
+            return StatefulSetView(replicas=replicas, floor=floor(self._labels.protection.records))
         return None
 
     def _holds(
@@ -204,7 +207,7 @@ class EvaluationInputs:
         has_stable_indexes = self._context.identity.has_ordinal or self._context.is_allocated
         return (
             *self.outages.state.holds,
-            *self.coordinator.holds,
+            *self.coordinator.state.holds,
             *(gap_holds(live, down) if has_stable_indexes else ()),
             *loading_holds([index for index in unavailable if index <= expect]),
             *(clock_holds(offset_ms) if offset_ms is not None else ()),

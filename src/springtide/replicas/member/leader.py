@@ -16,6 +16,7 @@ from springtide.replicas.engine.config import (
     windows_after_reload,
 )
 from springtide.replicas.engine.decision import DecisionConfig, DecisionState, Event, OverrideSet
+from springtide.replicas.engine.deployment.plan import DeploymentPlan
 from springtide.replicas.engine.leadership import LeadershipStage, Pulled
 from springtide.replicas.engine.round_messages import LeadershipStarted, WorkloadSeen
 from springtide.replicas.member.context import MemberContext
@@ -127,11 +128,14 @@ class LeaderLoop:
             await self._context.report(OVERRIDE_LOST.format(ordered=override))
 
     async def _step(self) -> None:
+        # 1. Read the status before writing it: another leader, or a failed write, may have changed it.
         if self.is_leader and not self._has_begun:
             self._has_begun = True
             await self._apply(LeadershipStarted(cause="lead"))
         elif self.is_leader and self._runner.must_read:
             await self._reread_status()
+
+        # 2. Poll the load. A follower keeps track of outages and pods too, since it may lead next.
         await self._poller.pull_due(is_leader=self.is_leader)
         self._inputs.record_metrics_outage()
         if not self.is_leader or self.elector is None:
@@ -140,11 +144,15 @@ class LeaderLoop:
         now_ms = self._context.clocks.monotonic_ms()
         if self._poller.has_polled_all:
             self.elector.handle(Pulled(now_ms=now_ms, cause="pull"))
+
+        # 3. Follow the pods every few seconds. A failure or a drain cannot wait for an evaluation.
         view = await self._inputs.check_workload(self.status, is_leader=True)
         if view is not None:
             await self._apply(
                 WorkloadSeen(view=view, now_ms=self._context.clocks.now_ms(), cause="look")
             )
+
+        # 4. Evaluate the load, once this leader has polled every policy.
         is_due = (self.next_evaluation_ms or 0) <= now_ms
         if is_due and self.elector.state.stage is LeadershipStage.LEADING:
             self.next_evaluation_ms = now_ms + self._context.settings.pull.interval_ms
@@ -177,8 +185,9 @@ class LeaderLoop:
                 return
             self.state, commands = decision.step(self._config(), self.state, events.pop(0))
             for command in commands:
-                outcome = await self._runner.perform(command)
-                if outcome is not None:
+                if isinstance(command, DeploymentPlan):
+                    await self._inputs.coordinator.apply(command)
+                elif (outcome := await self._runner.perform(command)) is not None:
                     events.append(outcome)
 
     def _config(self) -> DecisionConfig:

@@ -210,6 +210,12 @@ MEMBER_METRICS: Final = (
         kind=MetricKind.COUNTER,
     ),
     MemberMetric(
+        name="hpa_scale_down_held",
+        text="1 on the leader while surplus pods stay for another reason than a window, a round "
+        "or a drain, otherwise 0.",
+        rows=metric_rows.single(lambda inputs: inputs.snapshot.is_held),
+    ),
+    MemberMetric(
         name="hpa_scale_down_frozen",
         text="1 on the leader while a wrong deletion has stopped scale-down, otherwise 0.",
         rows=metric_rows.single(lambda inputs: inputs.snapshot.is_frozen),

@@ -91,6 +91,8 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True):
     """Whether it leads, and a wrong deletion has stopped scale-down."""
     workload_floor: int | None = None
     """The floor over all pods, or None without a current view of the store."""
+    is_held: bool = False
+    """Whether it leads, and keeps more pods than the load needs for a reason that `why` gives."""
 
     def status_age_s(self, now_ms: int) -> float | None:
         """Return the time since the store last confirmed the status."""

@@ -89,6 +89,8 @@ class SnapshotBuilder:
             tally=context.counters(wrong_victims=self._coordinator.wrong_victims),
             is_starting=labels.is_starting,
             is_frozen=leader.is_leader and bool(self._coordinator.state.wrong_victims),
+            is_held=leader.is_leader
+            and (runner.last_evaluation.is_held or bool(self._coordinator.hold)),
             workload_floor=self._workload_floor(exported, recorded=recorded),
         )
 
@@ -109,7 +111,7 @@ class SnapshotBuilder:
             has_led=self._leader.has_led,
             has_ordinal=self._context.identity.has_ordinal,
             unready_ms=self._labels.unready_ms(),
-            stateful_count=self._coordinator.stateful_count(watcher.members, self._leader.status),
+            stateful_count=self._coordinator.stateful_count(self._leader.status),
         )
 
     def _stateful_index(self, exported: ExportedValues, *, recorded: int) -> int | None:
@@ -133,13 +135,8 @@ class SnapshotBuilder:
         undrained = undrained_members(watcher.members)
         if not self._coordinator.is_enabled:
             return max(own, recorded, *(member.index or 0 for member in undrained))
-        # An update's surge must not count, or it would raise the count and so surge again.
-        replicas, status = self._coordinator.state.replicas, self._leader.status
-        if replicas is not None:
-            return min(len(undrained), replicas)
-        if status is not None:
-            return min(len(undrained), max(status.current, status.expect))
-        return None
+        limit = self._coordinator.floor_max(self._leader.status)
+        return None if limit is None else min(len(undrained), limit)
 
     def _next_evaluation_ms(self, now_ms: int) -> int | None:
         due_ms = self._leader.next_evaluation_ms

@@ -22,7 +22,7 @@ from springtide.replicas.member import events
 from springtide.replicas.member.context import MemberContext
 from springtide.replicas.member.discoveries import DiscoveryRegistry
 from springtide.replicas.member.election import DeterministicLock, MemberElector
-from springtide.replicas.member.evaluation_inputs import OutageTracker
+from springtide.replicas.member.evaluation_inputs import EvaluationInputs
 from springtide.replicas.member.index_allocator import IndexAllocator
 from springtide.replicas.member.label_publisher import LabelPublisher
 from springtide.replicas.member.leader import LeaderLoop
@@ -58,7 +58,7 @@ class StoreWatcher:
         elector: MemberElector,
         poller: MetricPoller,
         lock: DeterministicLock,
-        outages: OutageTracker,
+        inputs: EvaluationInputs,
         allocator: IndexAllocator,
         discoveries: DiscoveryRegistry,
     ) -> None:
@@ -68,7 +68,8 @@ class StoreWatcher:
         self._elector = elector
         self._poller = poller
         self._lock = lock
-        self._outages = outages
+        self._outages = inputs.outages
+        self._coordinator = inputs.coordinator
         self._allocator = allocator
         self._discoveries = discoveries
         self._events: asyncio.Queue[StoreEvent] = asyncio.Queue(EVENTS_MAX)
@@ -147,6 +148,7 @@ class StoreWatcher:
                 await self._on_status(update)
             case MembersRead(members=members):
                 self._read_members, self._context.is_updating = members, update.is_updating
+                self._context.pods = update.pods
                 self._on_members()
                 self._mark_read(MembersRead)
                 await self._report_duplicate()
@@ -220,6 +222,7 @@ class StoreWatcher:
             needs_labels=context.settings.knobs.mode is ControllerMode.ACTIVE,
         )
         self._poller.members = self.members
+        self._coordinator.on_members(self.members)
         self._discoveries.on_members(self.members)
         self._allocator.on_members(self.members)
         first = first_leader(self.members)

@@ -8,6 +8,7 @@ from typing import Final, TypeAlias
 import msgspec
 
 from springtide.replicas.model.member import Member, ProtectionRecord
+from springtide.replicas.model.pod import WorkloadPod
 from springtide.replicas.model.status import ScalingStatus
 from springtide.replicas.model.values import ValueFolder
 
@@ -32,11 +33,13 @@ class StatusDamaged(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 class MembersRead(msgspec.Struct, frozen=True, tag=True):
     """All visible members, including those of other workloads.
 
-    A Deployment `is_updating` while it has pods of several templates, started or not.
+    A Deployment `is_updating` while it has pods of several templates, started or not. `pods` has the
+    workload's pods that are not terminating, if the store knows them.
     """
 
     members: tuple[Member, ...]
     is_updating: bool = False
+    pods: tuple[WorkloadPod, ...] = ()
 
 
 class RecordsRead(msgspec.Struct, frozen=True, tag=True):

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from springtide.base.annotations import REPLICA
 from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL, Member
 from springtide.replicas.model.ordinals import ORDINAL_LABEL, pod_index, pod_ordinal
+from springtide.replicas.model.pod import PodStage, WorkloadPod
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.decode_cache import decode_typed
 
@@ -80,6 +81,7 @@ class ReplicaPod(msgspec.Struct, frozen=True, kw_only=True):
     labels: StringMap = {}
     annotation: str = ""
     revision: str = ""
+    is_scheduled: bool = False
 
     @property
     def is_active(self) -> bool:
@@ -134,8 +136,13 @@ class _Status(msgspec.Struct, frozen=True):
     )
 
 
+class _Spec(msgspec.Struct, frozen=True, rename="camel"):
+    node_name: str = ""
+
+
 class _Pod(msgspec.Struct, frozen=True):
     metadata: _Metadata = _Metadata()
+    spec: _Spec = _Spec()
     status: _Status = _Status()
 
 
@@ -167,6 +174,24 @@ def decode_replica_pod(data: bytes | msgspec.Raw, *, container: str = "") -> Rep
         labels=labels,
         annotation=metadata.annotations.get(ANNOTATION, ""),
         revision=metadata.labels.get(_REVISION_LABEL, ""),
+        is_scheduled=bool(decoded.spec.node_name),
+    )
+
+
+def workload_pod(pod: ReplicaPod, indexing: PodIndexing) -> WorkloadPod | None:
+    """Return the pod if the workload's controller counts it."""
+    # The selector may also match the members of other workloads.
+    annotation = pod.member_annotation
+    if not pod.is_active or (annotation is not None and annotation.target != indexing.target):
+        return None
+    if pod.is_ready:
+        stage = PodStage.READY
+    elif pod.phase == _PENDING:
+        stage = PodStage.PENDING if pod.is_scheduled else PodStage.UNSCHEDULED
+    else:
+        stage = PodStage.RUNNING
+    return WorkloadPod(
+        name=pod.name, stage=stage, revision=pod.revision, deletion_cost=pod.deletion_cost
     )
 
 

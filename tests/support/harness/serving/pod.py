@@ -1,11 +1,15 @@
 """A simulated pod: a server with sessions, its kubelet, and a real member on the Kubernetes store."""
 
 import asyncio
+import math
 from typing import Final
+
+import msgspec
 
 from springtide.edge.kube import InformerTiming, KubeCluster
 from springtide.edge.machine import SeededRng
 from springtide.replicas import Identity, ReplicaController
+from springtide.replicas.member.prestop import PreStopHook
 from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL
 from springtide.replicas.store.kubernetes import (
     KubernetesStore,
@@ -13,6 +17,7 @@ from springtide.replicas.store.kubernetes import (
     KubernetesStoreTiming,
 )
 from springtide.replicas.wire.pods import COST
+from springtide.replicas.wire.sidecar_pod import SidecarPod
 from springtide.runtime.virtual_time import LoopClock
 from tests.support.fakes.kube_api import DirectTransport
 from tests.support.harness.members import LoopWallClock, MemberLog
@@ -26,23 +31,29 @@ RESTART_S: Final = 10
 class ServerPod:
     """`sessions` has the times at which the open sessions end."""
 
-    def __init__(self, workload, name, *, revision, load_s, index=None):
+    def __init__(self, workload, name, *, revision, index=None):
         self.name, self.revision, self.index = name, revision, index
         self.created_s = workload.now_s
-        self.loaded_s = workload.now_s + load_s
+        self.loaded_s = math.inf
+        self.has_gpu = False
+        self.has_been_ready = False
+        self.sidecar_killed_s = -math.inf
         self.sessions = []
         self.is_terminating = False
         self.is_ready = False
         self.controller = None
         self.log = MemberLog()
         self._workload = workload
-        self._starts_s = workload.now_s + SIDECAR_START_S
+        self._starts_s = math.inf
+        self._hook = None
+        self._prestop = None
         self._restarts = 0
         self._has_passed_probe = False
         labels = {"app": "chat"}
         if index is None:
             labels["pod-template-hash"] = f"r{revision}"
-        workload.objects.create(PODS, NAMESPACE, {"metadata": {"name": name, "labels": labels}})
+        pod = {"metadata": {"name": name, "labels": labels}, "status": {"phase": "Pending"}}
+        workload.objects.create(PODS, NAMESPACE, pod)
 
     @property
     def metadata(self):
@@ -67,23 +78,32 @@ class ServerPod:
         is_selected = labels.get(TARGET_LABEL) == labels.get(READY_LABEL) == "1"
         return is_selected and self.is_ready and not self.is_terminating
 
+    def start(self, *, load_s):
+        self.has_gpu = True
+        self.loaded_s = self._workload.now_s + load_s
+        self._starts_s = self._workload.now_s + SIDECAR_START_S
+        self._patch({"spec": {"nodeName": "gpu"}})
+
     async def tick(self):
         """Do the kubelet's work; return whether the pod still exists."""
         now_s = self._workload.now_s
         self.sessions = [end_s for end_s in self.sessions if end_s > now_s]
         if self.is_terminating:
-            if self.controller is None or await self.controller.stop(prestop=True) == 0:
+            if self.controller is None or self._prestop.done():
+                self._workload.has_lost_state |= bool(self.sessions)
                 await self.close()
                 self._workload.objects.delete(PODS, NAMESPACE, self.name, {})
                 return False
         elif self.controller is None and now_s >= self._starts_s:
             self.controller = self._new_controller()
+            self._hook = PreStopHook(self.controller, self._read, log=self.log)
             self._report_status()
             await self.controller.start()
         if self.controller is not None:
             await self._do_sidecar_work()
         if self.is_ready != (self.is_loaded and self._has_passed_probe):
             self.is_ready = not self.is_ready
+            self.has_been_ready = True
             self._report_status()
         return True
 
@@ -99,6 +119,20 @@ class ServerPod:
     def delete(self):
         self.is_terminating = True
         self._patch({"metadata": {"deletionTimestamp": "2100-01-01T00:00:00Z"}})
+        if self.controller is not None and self._prestop is None:
+            self._prestop = asyncio.create_task(self._run_hook())
+
+    async def fail_liveness_probe(self, *, for_s):
+        """The kubelet runs the hook of the hung server's container, and then restarts it."""
+        self.crash_server(for_s=for_s)
+        if self.controller is not None and not self.is_terminating:
+            await self._run_hook()
+
+    async def _run_hook(self):
+        await self._hook.run(self._workload.timers.grace_s, wants_exit=True)
+
+    async def _read(self):
+        return msgspec.convert(self._workload.objects.read(PODS, NAMESPACE, self.name), SidecarPod)
 
     def crash_server(self, *, for_s):
         self.sessions = []
@@ -114,9 +148,12 @@ class ServerPod:
         self.is_ready = self._has_passed_probe = False
         self._report_status()
         self._restarts += 1
+        self.sidecar_killed_s = self._workload.now_s
         self._starts_s = self._workload.now_s + RESTART_S
 
     async def close(self):
+        if self._prestop is not None:
+            self._prestop.cancel()
         if self.controller is not None:
             await self.controller.close()
 

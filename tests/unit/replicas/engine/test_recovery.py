@@ -132,3 +132,15 @@ def test_no_targets_is_a_mismatch_unless_all_drain_or_labels_are_ignored() -> No
     assert differences(CONFIG, no_owners) != ()
     assert differences(draining, no_owners) == ()
     assert differences(ignoring_labels, no_owners) == ()
+
+
+def test_pod_that_waits_for_a_node_is_no_difference():
+    three = {"members": ALL - {4}, "owners": ALL - {4}}
+
+    assert differences(CONFIG, observed(**three))
+    assert not differences(CONFIG, observed(**three, unstarted=1))
+
+
+def test_difference_that_lasts_blocks_scale_down_only_until_the_timeout():
+    assert after(down(0), up(40), observed(639, replicas=5))[0].holds
+    assert not after(down(0), up(40), observed(640, replicas=5))[0].holds

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from springtide.replicas.engine.victims import (
     DeploymentPod,
+    DrainsSeen,
     Event,
     PodsSeen,
     SetCost,
@@ -166,16 +167,23 @@ def test_follower_sets_no_costs_but_tracks_wrong_victims() -> None:
     assert not thawed.holds
 
 
-def test_deletion_during_an_update_is_not_blamed_on_a_lower_count():
-    updating = replace(seen(*SERVING), is_updating=True)
+@pytest.mark.parametrize("doubt", ["is_updating", "is_stale"])
+def test_deletion_during_an_update_or_an_outage_is_not_blamed_on_a_lower_count(doubt):
+    before = replace(seen(*SERVING), **{doubt: True})
 
-    assert after(updating, seen(A, C, D, at_s=5, replicas=3))[0].wrong_victims == ()
+    assert after(before, seen(A, C, D, at_s=5, replicas=3))[0].wrong_victims == ()
 
 
-@pytest.mark.parametrize(("at_s", "blamed"), [(30, ()), (200, ("chat-d",))])
-def test_hpa_may_for_a_while_delete_a_released_pod_that_has_returned(at_s, blamed):
-    released = replace(seen(A, B, C, DRAINED_D, expect=3), named=("chat-d",))
-    returned = replace(seen(*SERVING, at_s=5, expect=4), named=())
-    deleted = replace(seen(A, B, C, at_s=at_s, expect=4, replicas=3), named=())
+def test_deletion_of_a_crashed_server_freezes_nothing():
+    crashed = seen(replace(A, is_pod_ready=False), B, C, DRAINED_D)
 
-    assert after(released, returned, deleted)[0].wrong_victims == blamed
+    assert after(crashed, seen(B, C, DRAINED_D, at_s=5, replicas=3))[0].wrong_victims == ()
+
+
+@pytest.mark.parametrize(("ends_ready", "blamed"), [(False, ()), (True, ("chat-d",))])
+def test_deleted_serving_pod_is_blamed_only_once_it_has_ended_undrained(ends_ready, blamed):
+    deleted = (seen(*SERVING), DrainsSeen({"chat-d": True}), seen(A, B, C, at_s=5, replicas=3))
+    gone = (DrainsSeen({"chat-d": ends_ready}), DrainsSeen({}), seen(A, B, C, at_s=10, replicas=3))
+
+    assert after(*deleted)[0].wrong_victims == ()
+    assert after(*deleted, *gone)[0].wrong_victims == blamed

@@ -1,16 +1,20 @@
-"""Updates, scale-downs and manual changes. The workload checks the endpoint law every second."""
+"""Updates, scale-downs and manual changes. The workload checks its laws every second."""
 
 import math
 
 import pytest
 
+from springtide.replicas.model.behavior import SAFE
 from springtide.replicas.model.limits import RoundSchedule
 from springtide.replicas.model.settings import LabelSettings
+from tests.support.harness.serving.timers import GUIDE, SHORT
 from tests.support.harness.serving.workload import served
+from tests.support.sampling import exhaustive
 
 pytestmark = pytest.mark.virtual_time
 
 both_kinds = pytest.mark.parametrize("kind", ["Deployment", "StatefulSet"])
+both_timers = pytest.mark.parametrize("timers", [SHORT, exhaustive(GUIDE)], ids=["short", "guide"])
 
 
 def hold_sessions(workload, *counts):
@@ -41,10 +45,11 @@ async def test_release_that_crashes_leaves_the_old_pod_serving_in_either_order_o
         orders = set()
         while len(orders) < 2:
             workload.update(crashes=True)
-            await workload.run(90)
+            await workload.run(30)
+            assert "The Deployment is being updated" in workload.snapshot().why
+            await workload.run(60)
             old, new = workload.pods
             orders.add(old.name < new.name)
-            assert "The Deployment is being updated" in workload.snapshot().why
             workload.roll_back()
             await workload.until(lambda: workload.has_settled_at(1))
 
@@ -104,7 +109,7 @@ async def test_drained_victim_goes_while_another_keeps_its_session_through_a_fai
         await workload.until(lambda: workload.pods == [busy])
 
 
-@pytest.mark.parametrize("event", ["load returns", "update", "other pod crashes"])
+@pytest.mark.parametrize("event", ["load returns", "other pod crashes"])
 async def test_draining_victim_returns_to_service_when_it_is_needed(event):
     async with served("Deployment", 2) as workload:
         victim, other = hold_sessions(workload, 1, 2)
@@ -114,8 +119,6 @@ async def test_draining_victim_returns_to_service_when_it_is_needed(event):
 
         if event == "load returns":
             workload.demand = 8
-        elif event == "update":
-            workload.update(crashes=True)
         else:
             other.crash_server(for_s=600)
 
@@ -183,12 +186,120 @@ async def test_forced_override_waits_for_the_end_of_an_update():
         await workload.until(lambda: workload.replicas == 1)
 
 
-async def test_deleting_a_serving_pod_by_scaling_freezes_scale_down_until_it_is_resumed():
+@both_timers
+async def test_update_without_a_spare_gpu_gets_one_from_the_scale_down(timers):
+    async with served("Deployment", 2, timers=timers) as workload:
+        workload.gpus = 2
+        workload.update()
+        await workload.run(60)
+        assert (len(workload.endpoints), workload.snapshot().is_held) == (2, False)
+
+        workload.demand = 1
+        await workload.until(lambda: workload.has_settled_at(1), timeout_s=1200)
+
+        assert workload.counts == [2, 1]
+        assert min(workload.endpoint_counts) == 1
+
+
+@pytest.mark.parametrize("crashes", [False, True], ids=["paused", "broken"])
+async def test_update_that_never_ends_holds_the_scale_down_only_for_a_while(crashes):
     async with served("Deployment", 3) as workload:
+        hold_sessions(workload, 0, 0, 0)
+        workload.is_paused = not crashes
+        workload.update(crashes=crashes)
+
+        await workload.until(lambda: workload.snapshot().is_held)
+        await workload.until(lambda: workload.replicas == 1)
+
+        assert min(workload.endpoint_counts) >= 1
+
+
+async def test_scale_down_goes_on_after_an_update():
+    async with served("Deployment", 3) as workload:
+        workload.demand = 1
+        await workload.until(lambda: len(workload.endpoints) == 1)
+        workload.update()
+
+        while not workload.has_settled_at(1):
+            await workload.run(1)
+            assert workload.leader is None or workload.snapshot().status.expect == 1
+        assert min(workload.endpoint_counts) == 1
+
+
+@both_timers
+@pytest.mark.parametrize("moment", ["drain", "release", "deletion"])
+async def test_one_crash_in_a_scale_down_brings_back_one_victim(moment, timers):
+    async with served("Deployment", 6, timers=timers) as workload:
+        hold_sessions(workload, 0, 0, 0, 0, 0, 0)
+        workload.set_minimum(2)
+        await workload.until(lambda: len(workload.endpoints) == 2, timeout_s=600)
+        if moment != "drain":
+            await workload.until(lambda: workload.snapshot().expected == 2)
+        if moment == "deletion":
+            await workload.run(timers.scale_down.window_s - 1)
+        failed = workload.endpoints[0]
+        failed.crash_server(for_s=180)
+        workload.endpoint_counts.clear()
+
+        await workload.until(lambda: workload.has_settled_at(2), timeout_s=330)
+        await workload.run(10)
+
+        assert failed not in workload.pods
+        assert max(workload.endpoint_counts) == 2
+        assert not workload.snapshot().is_frozen
+
+
+async def test_pod_that_flaps_does_not_hold_the_scale_down():
+    async with served("Deployment", 3) as workload:
+        _, flapping, _ = hold_sessions(workload, 0, 1, 1)
+        workload.set_minimum(2)
+        await workload.until(lambda: len(workload.endpoints) == 2)
+
+        for _ in range(8):
+            flapping.crash_server(for_s=12)
+            await workload.run(20)
+
+        assert workload.has_settled_at(2)
+
+
+async def test_members_that_are_all_down_keep_no_pod_in_each_others_place():
+    async with served("StatefulSet", 3) as workload:
+        for pod in hold_sessions(workload, 0, 0, 0):
+            pod.crash_server(for_s=math.inf)
+
+        await workload.until(lambda: workload.replicas == 1)
+
+
+async def test_drained_pod_that_the_load_needs_again_is_kept_through_the_round():
+    async with served("StatefulSet", 2, knobs=SAFE) as workload:
+        pods = hold_sessions(workload, 0, 0)
+        await workload.until(lambda: workload.snapshot().expected == 1)
+
+        workload.demand = 8
+        await workload.run(60)
+
+        assert (workload.endpoints, workload.counts) == (pods, [2])
+
+
+async def test_serving_pod_that_drains_after_a_manual_scale_down_freezes_nothing():
+    async with served("Deployment", 3) as workload:
+        workload.has_samples = False
+        workload.scale(2)
+        await workload.run(60)
+
+        assert not any(pod.controller.snapshot().tally.wrong_victims for pod in workload.pods)
+        workload.has_samples, workload.demand = True, 0
+        await workload.until(lambda: workload.has_settled_at(1))
+
+
+async def test_session_that_a_lower_count_cuts_off_freezes_scale_down_until_it_is_resumed():
+    async with served("Deployment", 3, timers=SHORT._replace(grace_s=10)) as workload:
+        hold_sessions(workload, 4, 4, 4)
         workload.scale(2)
         workload.has_samples = False
-        await workload.run(10)
-        workload.has_samples, workload.demand = True, 0
+        await workload.run(20)
+        hold_sessions(workload, 0, 0)
+        workload.has_samples = True
         await workload.run(90)
         assert workload.snapshot().is_frozen
         assert len(workload.endpoints) == 3

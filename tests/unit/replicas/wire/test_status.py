@@ -5,7 +5,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from springtide.replicas.engine.victim_choice import VICTIMS_MAX
+from springtide.replicas.engine.deployment.plan import VICTIMS_MAX
 from springtide.replicas.model.status import ScalingStatus
 from springtide.replicas.wire.status import BYTES_MAX, has_object_times, read_status, write_status
 from springtide.wire.errors import MalformedObjectError

@@ -24,6 +24,7 @@ NO_LEADER_S: Final = 60
 NO_TARGET_S: Final = 180
 CLOCK_OFFSET_S_MAX: Final = 5
 DRAIN_OVERDUE_S_MAX: Final = 300
+HELD_S: Final = 300
 MISSING_S: Final = 300
 ERROR_RATIO_MAX: Final = 0.05
 ERROR_WINDOW: Final = "5m"
@@ -178,6 +179,14 @@ def _scaling_alerts(scope: AlertScope) -> Iterator[Alert]:
         summary=f"The drain of {_MEMBER} is overdue by {{{{ $value | humanizeDuration }}}}.",
         description="This member and all lower indexes stay until it drains. Check its remaining "
         "state; if that cannot be saved, make its stateful check return false.",
+    )
+    yield Alert(
+        name="SpringtideReplicasScaleDownHeld",
+        expression=f"max by ({WORKLOAD_LABELS}) ({scope.member_selector('hpa_scale_down_held')}) == 1",
+        for_s=HELD_S,
+        summary=f"{_WORKLOAD} keeps more pods than its load needs.",
+        description="An update, a pod that does not serve, or an outage holds the scale-down. "
+        "Check the reason with `springtide replicas status` on the leader.",
     )
     yield Alert(
         name="SpringtideReplicasScaleDownFrozen",

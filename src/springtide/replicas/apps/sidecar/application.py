@@ -38,6 +38,7 @@ from springtide.replicas.apps.sidecar.requests import (
 from springtide.replicas.apps.sidecar.responses import to_member_page
 from springtide.replicas.apps.sidecar.slow_calls import BackgroundCheck
 from springtide.replicas.member.events import KINDS, kind_of
+from springtide.replicas.store import StoreFault
 from springtide.replicas.wire.config.member import ApplicationEntry
 from springtide.replicas.wire.sidecar_api import format_timestamp
 
@@ -118,6 +119,24 @@ class ApplicationClient:
         """Poll the server's request count until cancelled, if it has one."""
         if self.requests is not None:
             await self.requests.run(controller)
+
+    async def release_earlier_record(self, controller: ReplicaController) -> None:
+        """End the protection of an index whose sidecar restarted while it drained.
+
+        That member is never Ready again, so no drain ends the record of its earlier run.
+        """
+        index = controller.identity.index
+        while self._entry.stateful and index is not None:
+            await asyncio.sleep(PROBE_PERIOD_S)
+            now = controller.snapshot()
+            if now.floor < index or now.is_target or now.is_ready or now.is_starting:
+                continue
+            # An application that is not ready may still be recovering its state.
+            with suppress(HttpError, StoreFault):
+                if await self._is_ready() and not await self._client.get_boolean(
+                    self._entry.stateful
+                ):
+                    await controller.declare_recovered(holds_state=False)
 
     async def _has_loaded(self) -> bool:
         """The ready check."""

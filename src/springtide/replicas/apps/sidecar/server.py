@@ -45,6 +45,7 @@ class SidecarServer:
                 self._application.run,
                 partial(self._application.probe, self._controller),
                 partial(self._application.count_requests, self._controller),
+                partial(self._application.release_earlier_record, self._controller),
                 self._drain_if_deleted,
                 self._exit_after_drain,
             ],

@@ -17,11 +17,12 @@ from springtide.edge.cluster import (
 from springtide.model.config_map import ConfigMap
 from springtide.model.lease import Lease
 from springtide.replicas.model.member import Member
+from springtide.replicas.model.pod import WorkloadPod
 from springtide.replicas.model.values import ValueFolder, limit_values
 from springtide.replicas.store.events import MembersRead, ValuesRead
 from springtide.replicas.store.kubernetes.observed_lease import ObservedLease
 from springtide.replicas.wire.config_maps import read_values
-from springtide.replicas.wire.pods import PodIndexing, ReplicaPod, member_of
+from springtide.replicas.wire.pods import PodIndexing, ReplicaPod, member_of, workload_pod
 
 T = TypeVar("T")
 
@@ -67,7 +68,7 @@ class KubernetesWatchCache:
         self.lock = lease
         self.pod_changes = 0
         self._members: dict[str, Member] = {}
-        self._revisions: dict[str, str] = {}
+        self._pods: dict[str, WorkloadPod] = {}
         self._indexing = indexing
         self._required = set(WatchedResource) - {WatchedResource.VALUES}
         self._synced: set[WatchedResource] = set()
@@ -108,11 +109,10 @@ class KubernetesWatchCache:
         match event:
             case Added(key=key, record=pod) | Updated(key=key, record=pod):
                 self._put(self._members, key, member_of(pod, self._indexing))
-                is_counted = pod.is_active and pod.revision
-                self._put(self._revisions, key, pod.revision if is_counted else None)
+                self._put(self._pods, key, workload_pod(pod, self._indexing))
             case Deleted(key=key):
                 self._put(self._members, key, None)
-                self._put(self._revisions, key, None)
+                self._put(self._pods, key, None)
             case _:
                 pass
 
@@ -127,7 +127,9 @@ class KubernetesWatchCache:
 
     def members(self) -> MembersRead:
         members = sorted(self._members.values(), key=lambda member: (member.id, member.name))
-        return MembersRead(tuple(members), is_updating=len(set(self._revisions.values())) > 1)
+        pods = tuple(self._pods[key] for key in sorted(self._pods))
+        revisions = {pod.revision for pod in pods if pod.revision}
+        return MembersRead(tuple(members), is_updating=len(revisions) > 1, pods=pods)
 
     def _put(self, by_pod: dict[str, T], key: str, value: T | None) -> None:
         """Update what is known of a pod. Most pod status updates leave it unchanged."""

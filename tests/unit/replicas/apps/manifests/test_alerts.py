@@ -17,7 +17,7 @@ from tests.support.builders.replica_manifests import resolved_options, settings
 
 KNOWN_METRICS = {
     "hpa_clock_offset_seconds", "hpa_drain_overdue_seconds", "hpa_expect_replicas", "hpa_leader",
-    "hpa_could_serve", "hpa_scaling_target",
+    "hpa_could_serve", "hpa_scale_down_held", "hpa_scaling_target",
     "hpa_policy_valid", "hpa_stateful_index", "hpa_status_age_seconds", "up",
     "kube_horizontalpodautoscaler_spec_max_replicas", "kube_statefulset_replicas",
     "springtide_adapter_answers_total", "hpa_policy_never_scales_down", "hpa_scale_down_frozen",
@@ -33,6 +33,7 @@ EXPECTED_ALERTS = {
     "index above the limit": "SpringtideReplicasIndexAboveLimit",
     "wanted replicas missing": "SpringtideReplicasNumberMissing",
     "index missing": "SpringtideReplicasIndexMissing",
+    "held": "SpringtideReplicasScaleDownHeld",
     "frozen": "SpringtideReplicasScaleDownFrozen",
     "clock": "SpringtideReplicasClockOff",
     "adapter": "SpringtideAdapterErrors",

@@ -1,0 +1,122 @@
+"""Whatever happens to a workload, it keeps the laws on endpoints, sessions and surplus pods."""
+
+import math
+
+import pytest
+
+from tests.support.harness.serving.pod import RESTART_S
+from tests.support.harness.serving.timers import GUIDE, SHORT
+from tests.support.harness.serving.workload import SESSIONS_PER_POD, served
+from tests.support.sampling import sampled
+
+pytestmark = pytest.mark.virtual_time
+
+SEEDS = 200
+STEPS = 10
+
+
+def operate(workload, step):
+    match step:
+        case "update":
+            workload.update()
+        case "release that crashes":
+            workload.update(crashes=True)
+        case "rollback":
+            workload.roll_back()
+        case "scale by hand":
+            workload.scale(workload.rng.randint(1, 6))
+        case "change minReplicas":
+            workload.set_minimum(workload.rng.randint(1, 4))
+        case "GPUs come or go":
+            workload.gpus = workload.rng.randint(2, 6)
+
+
+async def disturb(workload, step):
+    pod = workload.rng.choice(workload.pods)
+    match step:
+        case "load rises":
+            workload.demand = min(workload.demand + 6, 5 * SESSIONS_PER_POD)
+        case "load falls":
+            workload.demand //= 3
+        case "samples come or go":
+            workload.has_samples = not workload.has_samples
+        case "pod is evicted":
+            pod.delete()
+        case "server crashes":
+            pod.crash_server(for_s=workload.rng.choice([10, 90]))
+        case "liveness probe fails":
+            await pod.fail_liveness_probe(for_s=RESTART_S + workload.load_s)
+        case "sidecar crashes":
+            await pod.kill_sidecar()
+        case "leader crashes":
+            await (workload.leader or pod).kill_sidecar()
+
+
+OPERATIONS = (
+    "update",
+    "release that crashes",
+    "rollback",
+    "scale by hand",
+    "change minReplicas",
+    "GPUs come or go",
+)
+DISTURBANCES = (
+    *("load rises", "load falls") * 2,
+    "samples come or go",
+    "pod is evicted",
+    "server crashes",
+    "liveness probe fails",
+    "sidecar crashes",
+    "leader crashes",
+)
+
+
+async def take_step(workload, step):
+    workload.surplus_law.restart()
+    if step in OPERATIONS:
+        operate(workload, step)
+    else:
+        await disturb(workload, step)
+
+
+def is_frozen_by_a_loss(workload):
+    return workload.has_lost_state and workload.leader is not None and workload.snapshot().is_frozen
+
+
+@pytest.mark.parametrize("seed", sampled(range(SEEDS), stride=51))
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet"])
+async def test_laws_hold_through_a_history_without_an_operator(kind, seed):
+    timers = GUIDE if seed % 5 == 1 else SHORT
+    pauses_s = [3, 30, 90, 180] if timers is GUIDE else [3, 15, 40, 60]
+    count = 2 + seed % 4
+    async with served(kind, count, seed=seed, timers=timers) as workload:
+        rng = workload.rng
+        workload.has_keda = rng.random() < 0.25
+        workload.load_s = rng.choice([60, 180] if timers is GUIDE else [0, 5, 30])
+        workload.gpus = rng.choice([count, count + 1, math.inf])
+
+        # The history starts in a scale-down, since random steps seldom leave time for one. Some
+        # sessions outlast its round.
+        workload.demand = 2
+        for pod in workload.pods:
+            pod.sessions = [math.inf]
+        await workload.until(lambda: len(workload.endpoints) < count, timeout_s=600)
+        for pod in workload.pods:
+            pod.sessions = [workload.now_s + rng.randint(0, 2 * pauses_s[-1])]
+        for step in rng.choices([*OPERATIONS, *DISTURBANCES], k=STEPS):
+            await workload.run(rng.choice(pauses_s))
+            await take_step(workload, step)
+
+        # The load falls. A broken release stays, and so does a shortage of GPUs.
+        workload.set_minimum(1)
+        workload.has_samples, workload.demand = True, SESSIONS_PER_POD
+        await workload.until(
+            lambda: workload.replicas == 1 or workload.surplus_law.is_excused, timeout_s=6000
+        )
+
+        await take_step(workload, "rollback")
+        workload.gpus, workload.demand = math.inf, 2 * SESSIONS_PER_POD
+        await workload.until(
+            lambda: workload.has_settled_at(2) or is_frozen_by_a_loss(workload), timeout_s=6000
+        )
+        assert max(workload.counts) <= 6
