@@ -12,6 +12,8 @@ from springtide.replicas.member.components import ControllerComponents
 from springtide.replicas.member.context import MemberContext
 
 POLL_S: Final = 0.2
+DRAINED_MS_MIN: Final = 500
+"""Peers see changes in batches, and take a member that vanishes while Ready for cut off."""
 
 
 class Withdrawal:
@@ -43,7 +45,9 @@ class Withdrawal:
         if state.is_ready or not self._labels.is_idle:
             return False
         # A deleted pod's series end with it, so it does not keep its GPU for one more scrape.
-        return state.plan.is_withdrawn or self._snapshots.has_lingered()
+        if state.plan.is_withdrawn:
+            return (self._labels.unready_ms() or 0) >= DRAINED_MS_MIN
+        return self._snapshots.has_lingered()
 
     async def wait(self) -> None:
         """Wait until the member is out of service, and its application reports no state."""

@@ -7,7 +7,7 @@ class ScalingStatus(msgspec.Struct, frozen=True, kw_only=True):
     """A round from `current` to `expect` replicas.
 
     Times are Unix milliseconds. `generation` increases with every decision. `victims` names the pods
-    that a Deployment's scale-down removes. `workload_replicas` is a StatefulSet's `spec.replicas`
+    that a Deployment's scale-down removes. `workload_replicas` is the workload's `spec.replicas`
     as the leader last saw it.
     """
 

@@ -28,7 +28,7 @@ class EndpointLaw:
         self._workload = workload
         self._expect = None
         self._chosen = set()
-        self._is_scaling_down = False
+        self._scaling_down_s = -math.inf
         self._awaiting_round = set()
         self._overdue_s = {}
         self._recent_counts = deque([0], maxlen=DECISION_S_MAX)
@@ -76,7 +76,7 @@ class EndpointLaw:
         if newest is None:
             return
         if self._expect is not None and newest.expect < self._expect:
-            self._is_scaling_down = True
+            self._scaling_down_s = workload.now_s
             self._chosen |= {pod.name for pod in workload.active}
             self._chosen |= set(range(newest.expect + 1, self._expect + 1))
         # Without `earlyReady`, the pods that a StatefulSet's round adds serve from its end.
@@ -92,10 +92,11 @@ class EndpointLaw:
             highest = max(*self._recent_counts, newest.current)
             self._chosen &= set(range(self._expect + 1, highest + 1))
         elif workload.replicas <= self._expect:
-            self._is_scaling_down = False
             self._chosen -= {pod.name for pod in workload.endpoints}
-        elif self._is_scaling_down:
-            # A pod that replaces another is as much part of the surplus.
+        elif workload.now_s - self._scaling_down_s <= _lag_s(workload) + LOOK_S_MAX:
+            # The surplus includes a pod that replaces another, or that the HPA brings back on an
+            # old sample.
+            self._scaling_down_s = workload.now_s
             self._chosen |= {pod.name for pod in workload.active}
 
 
@@ -111,9 +112,8 @@ class SessionLaw:
 
     def check(self, pod):
         workload = self._workload
-        lag_s = workload.settings.pull.scrape_interval_ms / 1000 + LOOK_S_MAX
         changed_s = max(workload.updated_s, pod.sidecar_killed_s)
-        if workload.kind == "Deployment" and workload.now_s - changed_s <= lag_s:
+        if workload.kind == "Deployment" and workload.now_s - changed_s <= _lag_s(workload):
             return
         assert not pod.sessions, (
             f"{pod.name} is deleted with a session\n{self._workload.describe()}"
@@ -178,6 +178,10 @@ class SurplusLaw:
         if not all(pod.is_healthy for pod in workload.pods) or workload.broken_revisions:
             limit_s += settings.unavailable_timeout_ms / 1000 + decision_s + step_s
         return limit_s
+
+
+def _lag_s(workload):
+    return workload.settings.pull.scrape_interval_ms / 1000 + LOOK_S_MAX
 
 
 def _is_busy(pod):

@@ -215,6 +215,13 @@ def test_count_falls_during_an_update_only_while_that_is_stuck():
     assert outcome(idle, (2, 1, "cb")) == (3, 1, "cb")
 
 
+def test_stuck_update_takes_its_lower_count_back_so_that_a_victim_can_return():
+    idle = [A, drained(B), drained(C), new(PENDING)]
+
+    assert outcome(idle, (2, 2, "cb"), is_stalled=True) == (3, 2, "cb")
+    assert outcome(idle, (3, 2, "cb"), is_stalled=True) == (3, 2, "c")
+
+
 def test_victim_of_a_stuck_update_is_from_the_replica_set_that_will_shrink():
     loads = {"a": 5, "b": 9, "c": 0}
 

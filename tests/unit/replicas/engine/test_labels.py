@@ -188,7 +188,7 @@ def test_no_event_carries_the_readiness_of_kubernetes() -> None:
     fields = {name for event_type in Event.__args__ for name in event_type.__struct_fields__}
 
     assert fields == {
-        "is_available",
+        "is_available", "ready_ms",
         "at_ms", "cause", "index", "is_prestop", "now_ms", "ready", "ready_offset_ms", "stateful",
         "status", "target_offset_ms",
     }  # fmt: skip

@@ -83,7 +83,8 @@ def plan_deployment(
         chosen = _choose(view, named, status.expect)
 
     # 4. Let no victim return while an HPA may still delete it: it would lose its new sessions.
-    victims = [*chosen, *_still_released(view, stored, named, chosen)][:VICTIMS_MAX]
+    waiting = _still_released(view, stored, named, chosen)
+    victims = [*chosen, *waiting][:VICTIMS_MAX]
     status = replace(status, victims=tuple(pod.name for pod in victims))
 
     # 5. Give an endpoint that is named late, as after an update, a whole round to move its state.
@@ -95,7 +96,7 @@ def plan_deployment(
     lowest = status.expect
     if now_ms < status.scaling_ms or view.is_stale:
         lowest = status.current
-    safe = _safe_count(view, status)
+    safe = _safe_count(view, status, is_returning=bool(waiting))
     status = replace(status, current=max(lowest, safe))
 
     # 7. Put the drained victims first in the order of deletion. Step 6 trusts only the costs that
@@ -253,17 +254,20 @@ def _still_released(
     lowest = min([stored.current, *view.recent_counts])
     if view.is_updating:
         return returning if lowest < view.replicas else []
-    uncovered = len(view.pods) - lowest - sum(pod.is_drained for pod in chosen)
+    # Such a count is met first by the other drained victims, and by pods that have yet to serve.
+    idle = {pod for pod in chosen if pod.is_drained}
+    idle.update(pod for pod in view.pods if not (pod.is_pod_ready or pod.is_ready))
+    uncovered = len(view.pods) - lowest - len(idle.difference(returning))
     return returning[: max(0, uncovered)]
 
 
-def _safe_count(view: DeploymentView, status: ScalingStatus) -> int:
+def _safe_count(view: DeploymentView, status: ScalingStatus, *, is_returning: bool) -> int:
     """Return the lowest count that keeps the desired pods, and deletes only drained victims."""
     victims = set(status.victims)
     if not view.is_updating:
         count = len(view.pods) - count_removable(view.pods, victims)
         return min(view.replicas, max(count, status.expect))
-    if view.waits_for_update or view.replicas <= status.expect:
+    if view.waits_for_update or is_returning or view.replicas <= status.expect:
         return view.replicas
     # The ReplicaSets' shares change with each step, so the count falls by one at a time.
     for revision, loss in update_losses(view.pods, view.replicas).items():
