@@ -5,6 +5,7 @@ from typing import Final, Never, assert_never
 
 from msgspec.structs import replace
 
+from springtide.replicas.engine.config import follows_workload
 from springtide.replicas.engine.label_messages import StatusKnown, StatusLost
 from springtide.replicas.engine.leadership import EligibilitySeen
 from springtide.replicas.engine.losses import LossDetector
@@ -12,6 +13,7 @@ from springtide.replicas.engine.members import (
     find_duplicate,
     first_leader,
     live_boots,
+    member_indexes,
     number_members,
     renumber_unavailable,
     track_unavailable,
@@ -111,7 +113,7 @@ class StoreWatcher:
             self._context.settings.is_enabled
             and not plan.is_stopping
             and not self._was_shut_down()
-            and (is_desired or may_lead)
+            and (is_desired or may_lead or self._are_desired_members_gone())
         )
         now_ms = self._context.clocks.monotonic_ms()
         self._elector.handle(
@@ -119,6 +121,17 @@ class StoreWatcher:
                 is_eligible=is_eligible, rank=self._rank(), now_ms=now_ms, cause="members"
             )
         )
+
+    def _are_desired_members_gone(self) -> bool:
+        """Return whether only members above the count are left to lead, as when the rest are Pending."""
+        status = self._leader.status
+        if status is None or not follows_workload(self._context.settings):
+            return False
+        indexes = member_indexes(self.members)
+        candidates = [
+            member for member in self.members if member.is_alive and not member.is_stopping
+        ]
+        return min((indexes[member.name] for member in candidates), default=0) > status.expect
 
     def _was_shut_down(self) -> bool:
         """Return whether an operator shut this member down and another can lead instead.

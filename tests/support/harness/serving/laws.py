@@ -54,10 +54,17 @@ class EndpointLaw:
         wanted = max(self._expect, workload.minimum)
         able = [pod for pod in healthy if (pod.index or 0) <= wanted]
         if len(workload.endpoints) < min(wanted, len(able)):
-            limit_s = DECISION_S_MAX + (SHORTAGE_S_MAX if workload.endpoints else LABEL_S_MAX)
             for pod in able:
                 if not pod.is_endpoint:
-                    faults[f"{pod.name} is needed again"] = (limit_s, has_leader)
+                    faults[f"{pod.name} is needed again"] = (
+                        DECISION_S_MAX + SHORTAGE_S_MAX,
+                        has_leader,
+                    )
+                if not workload.endpoints:
+                    faults[f"only {pod.name} could serve"] = (
+                        DECISION_S_MAX + LABEL_S_MAX,
+                        has_leader,
+                    )
         if healthy and not has_leader:
             faults["nobody leads"] = (LEADERLESS_S_MAX, True)
         self._enforce(faults)

@@ -270,6 +270,19 @@ async def test_members_that_are_all_down_keep_no_pod_in_each_others_place():
         await workload.until(lambda: workload.replicas == 1)
 
 
+async def test_draining_member_leads_only_while_the_desired_one_has_no_gpu():
+    async with served("StatefulSet", 2) as workload:
+        first, last = hold_sessions(workload, 0, 1)
+        await workload.until(lambda: not last.is_endpoint)
+
+        workload.gpus = 1
+        first.delete()
+        await workload.until(lambda: workload.leader is last, timeout_s=30)
+
+        workload.gpus = 2
+        await workload.until(lambda: workload.leader not in (None, last), timeout_s=30)
+
+
 async def test_drained_pod_that_the_load_needs_again_is_kept_through_the_round():
     async with served("StatefulSet", 2, knobs=SAFE) as workload:
         pods = hold_sessions(workload, 0, 0)

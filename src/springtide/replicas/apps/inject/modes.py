@@ -120,7 +120,7 @@ def full_mode(chart: Chart, request: InjectRequest, written: Manifest) -> Sideca
     }
     annotations = {CHECKSUM: _checksum(value)}
     if config.settings.knobs.mode is ControllerMode.OBSERVE:
-        annotations[OBSERVING] = "true"
+        annotations[OBSERVING] = "v1"
     return SidecarSetup(
         settings=config.settings,
         options=replace(options, container=_container_name(chart, config)),
