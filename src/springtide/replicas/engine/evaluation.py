@@ -99,10 +99,10 @@ def _explain_demand(suggestion: ReplicaSuggestion, expect: int) -> str:
 
 
 def _step(raw: int, counts: ReplicaCounts, limits: ReplicaLimits) -> StageResult:
-    limited = limit_step(raw, current=counts.current, limits=limits)
+    limited = step_toward(raw, expect=counts.expect, current=counts.current, limits=limits)
     if limited == raw:
         return StageResult(EvaluationStage.STEP, raw, "Within the step limit.")
-    step = abs(limited - counts.current)
+    step = limits.step_up_max if raw > counts.current else limits.step_down_max
     return StageResult(
         EvaluationStage.STEP,
         limited,
@@ -128,6 +128,14 @@ def _explain_windows(raw: int, stabilized: int, windows: StabilizationWindows) -
         return f"Result: {stabilized}."
     window_ms = windows.up_ms if raw > stabilized else windows.down_ms
     return f"The {window_ms / 1000:g} s stabilization window keeps the count at {stabilized}."
+
+
+def step_toward(raw: int, *, expect: int, current: int, limits: ReplicaLimits) -> int:
+    """Apply the step limit without crossing the desired count, which may be several steps ahead."""
+    limited = limit_step(raw, current=current, limits=limits)
+    if raw > expect:
+        return max(expect, limited)
+    return min(expect, limited)
 
 
 def limit_step(raw: int, *, current: int, limits: ReplicaLimits) -> int:

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 import msgspec
 from msgspec.structs import replace
 
-from springtide.replicas.engine.evaluation import limit_step
+from springtide.replicas.engine.evaluation import step_toward
 from springtide.replicas.engine.stabilization import (
     StabilizationResult,
     StabilizationWindows,
@@ -144,13 +144,9 @@ def _stabilize(
     windows = reset_if_idle(
         rule.windows, now_ms=now_ms, expect=expect, idle_ms_max=limit_input.idle_ms_max
     )
-    requested = expect if suggested is None else _one_step(suggested, limit_input, rule.limits)
+    requested = expect
+    if suggested is not None:
+        requested = step_toward(
+            suggested, expect=expect, current=limit_input.current, limits=rule.limits
+        )
     return stabilize(windows, requested, now_ms=now_ms, expect=expect)
-
-
-def _one_step(suggested: int, limit_input: PolicyLimitInput, limits: ReplicaLimits) -> int:
-    """Apply the step limit without crossing the desired count."""
-    limited = limit_step(suggested, current=limit_input.current, limits=limits)
-    if suggested > limit_input.expect:
-        return max(limit_input.expect, limited)
-    return min(limit_input.expect, limited)

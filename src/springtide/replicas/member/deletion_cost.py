@@ -129,6 +129,8 @@ class DeletionCoordinator:
         is_current: bool,
     ) -> None:
         """Report wrongly deleted pods. A leader of members that drain by rank also sets costs."""
+        if not (is_leader and self._context.names_victims):
+            self.hold = ""
         if status is None:
             self.state = replace(self.state, replicas=replicas)
             return

@@ -330,7 +330,7 @@ def test_entering_or_leaving_observe_mode_replaces_the_pods_and_keeps_the_checks
         for output in (active, observing)
     )
     assert list(before) == ["springtide.io/configuration-checksum"]
-    assert after == before | {"springtide.io/observing": "true"}
+    assert after == before | {"springtide.io/observing": "v1"}
     assert inject(observing.text, config=CONFIG).text == active.text
 
 

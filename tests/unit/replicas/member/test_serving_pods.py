@@ -3,9 +3,10 @@
 import math
 
 import pytest
+from msgspec.structs import replace
 
 from springtide.replicas.model.behavior import SAFE
-from springtide.replicas.model.limits import RoundSchedule
+from springtide.replicas.model.limits import ReplicaLimits, RoundSchedule
 from springtide.replicas.model.settings import LabelSettings
 from tests.support.harness.serving.timers import GUIDE, SHORT
 from tests.support.harness.serving.workload import served
@@ -247,6 +248,20 @@ async def test_one_crash_in_a_scale_down_brings_back_one_victim(moment, timers):
         assert failed not in workload.pods
         assert max(workload.endpoint_counts) == 2
         assert not workload.snapshot().is_frozen
+
+
+async def test_step_limit_does_not_turn_a_withdrawn_count_into_a_scale_up():
+    limits = ReplicaLimits(replicas_min=2, replicas_max=8, step_down_max=1)
+    slow_hpa = SHORT._replace(scale_down=replace(SHORT.scale_down, window_s=300))
+    async with served("Deployment", 4, limits=limits, timers=slow_hpa) as workload:
+        hold_sessions(workload, 0, 0, 0, 0)
+        await workload.until(lambda: workload.snapshot().expected == 2)
+
+        workload.endpoints[0].crash_server(for_s=60)
+        await workload.run(20)
+
+        status = workload.snapshot().status
+        assert (status.current, status.expect) == (4, 2)
 
 
 async def test_pod_that_flaps_does_not_hold_the_scale_down():
