@@ -56,7 +56,7 @@ def test_promtool_accepts_every_rule(scope: AlertScope, promtool: str, tmp_path:
 
     output = run_promtool(promtool, "check", "rules", str(path))
 
-    assert "SUCCESS: 14 rules found" in output
+    assert "SUCCESS: 15 rules found" in output
 
 
 GOOD: Final[Series] = {

@@ -7,6 +7,7 @@ directory, loopback ports and certificates, and never outlives this process.
 import json
 import signal
 import ssl
+import threading
 import urllib.error
 import urllib.request
 from collections.abc import Iterator, Mapping
@@ -57,12 +58,14 @@ class ControlPlane(msgspec.Struct, frozen=True, kw_only=True):
 
     def kubeconfig(self, user: str) -> str:
         """Write a kubeconfig for a user, who may be unknown to the server."""
-        return kubeconfig(
-            self.layout.file(f"{user}.json"),
+        # Another thread's kubectl must never find the file empty, and fall back to its default host.
+        written = kubeconfig(
+            self.layout.file(f"{user}.{threading.get_ident()}.json"),
             self.url,
             user={"token": f"{user}-token"},
             cluster={"certificate-authority": str(self.layout.file("ca.pem"))},
         )
+        return str(Path(written).replace(self.layout.file(f"{user}.json")))
 
     def request(
         self,
