@@ -61,7 +61,7 @@ def run(flags: Mapping[str, Any]) -> None:
     findings = lint(objects, settings, options, target=target, origin=origin)
     is_account_chosen = choices.service_account or "ServiceAccount" in choices.without
     if chart and output is ManifestOutput.OBJECTS and not is_account_chosen:
-        findings += tuple(check_unseen_account(chart, options))
+        findings += tuple(check_unseen_account(chart))
     report((*warnings, *config.warning_lines), findings, output)
     if not flags["check"]:
         _write(settings, options, flags)

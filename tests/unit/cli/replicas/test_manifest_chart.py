@@ -72,11 +72,15 @@ def test_pods_get_no_second_budget(manifest, selector, is_printed):
         ([workload(serviceAccountName="chat"), obj("ServiceAccount")], "", False, ""),
         ([workload(), ACCOUNT], "--service-account models", False, ""),
         ([workload()], "--service-account models", True, ""),
-        ([workload()], "", False, "is taken to exist"),
+        ([workload(), ACCOUNT], "", False, ""),
+        ([workload()], "--without ServiceAccount", False, ""),
+        ([workload()], "", True, "if models exists, the printed ServiceAccount erases"),
         ([workload(serviceAccountName="chat")], "", True, "--without ServiceAccount"),
     ],
 )
-def test_account_of_the_chart_is_not_replaced(manifest, documents, options, is_printed, words):
+def test_account_is_printed_unless_the_input_has_it(
+    manifest, documents, options, is_printed, words
+):
     output = manifest(documents, options)
 
     assert ("ServiceAccount" in output.kinds) is is_printed

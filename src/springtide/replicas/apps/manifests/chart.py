@@ -119,9 +119,7 @@ def fit_options(
     account = choices.service_account or chart.own_account
     options = resolve_options(replace(choices, service_account=account), settings, chart.target)
     account, without = options.service_account, options.without
-    # An account with the workload's name may be the one that `--patch` has set, and so be ours.
-    is_elsewhere = not choices.service_account and account != chart.name
-    if is_elsewhere or account in DEFAULT_ACCOUNTS or chart.find_account(account):
+    if account in DEFAULT_ACCOUNTS or chart.find_account(account):
         # Applying a bare one would erase its IAM role and pull secrets.
         without += ("ServiceAccount",)
     if chart.has_budget:

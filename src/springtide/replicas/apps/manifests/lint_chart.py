@@ -39,16 +39,13 @@ def lint_chart(chart: Chart, options: ManifestOptions, config: Origin) -> Iterat
     yield from _check_network(chart, options)
 
 
-def check_unseen_account(chart: Chart, options: ManifestOptions) -> Iterator[LintFinding]:
+def check_unseen_account(chart: Chart) -> Iterator[LintFinding]:
     """The pods name an account that is not in the input, so it may or may not exist."""
     account = chart.pod.account
     if account in DEFAULT_ACCOUNTS or chart.find_account(account):
         return
     reason = (
-        f"{account} is taken to exist, and is not printed; to create it, pass --service-account "
-        f"{account}."
-        if "ServiceAccount" in options.without
-        else f"if {account} exists, the printed ServiceAccount erases its annotations and pull "
+        f"if {account} exists, the printed ServiceAccount erases its annotations and pull "
         f"secrets; then pass --without ServiceAccount, and otherwise --service-account {account}."
     )
     yield chart.warning(LintRule.ACCOUNT, (*POD, "serviceAccountName"), reason)
