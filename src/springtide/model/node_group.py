@@ -2,6 +2,7 @@
 
 import math
 import re
+from collections.abc import Collection
 from typing import Final
 
 import msgspec
@@ -92,6 +93,8 @@ class NodeGroup(msgspec.Struct, frozen=True, kw_only=True):
     dra_driver: str = ""
     former_template: Node | None = None
     """`template` as earlier releases built it from the same settings. Stored hashes may cover it."""
+    merged_names: tuple[str, ...] = ()
+    """The other written groups that this one stands for."""
 
 
 def tpu_slice_hosts(topology: str, chips_per_host: int) -> int:
@@ -124,16 +127,21 @@ class PriorityRules(msgspec.Struct, frozen=True):
 
     rules: tuple[tuple[int, tuple[str, ...]], ...]
 
-    def priority_of(self, name: str) -> int:
-        """Return the highest priority whose patterns match the name, or UNRANKED."""
-        return max(
-            (
-                priority
-                for priority, patterns in self.rules
-                if any(re.search(pattern, name) for pattern in patterns)
-            ),
-            default=UNRANKED,
-        )
+    def priority_of(self, name: str, aliases: Collection[str] = ()) -> int:
+        """Return the highest priority whose patterns match a group's names, or UNRANKED."""
+        own = self._matching(name)
+        others = {rule for alias in aliases for rule in self._matching(alias)}
+        # A pattern that matches no alias was written for this very name, unlike a catch-all.
+        matched = own if own - others else others
+        return max((priority for priority, _ in matched), default=UNRANKED)
+
+    def _matching(self, name: str) -> set[tuple[int, str]]:
+        return {
+            (priority, pattern)
+            for priority, patterns in self.rules
+            for pattern in patterns
+            if re.search(pattern, name)
+        }
 
 
 def pool_name(node: Node, group: NodeGroup | None) -> str:

@@ -25,7 +25,6 @@ from springtide.model.ledger import Ledger
 from springtide.model.node import Node
 from springtide.model.node_group import (
     NodeGroup,
-    PriorityRules,
     hosts_in_slice,
 )
 from springtide.model.node_labels import GKE_TPU_TOPOLOGY
@@ -108,7 +107,7 @@ def sized_groups(
     """Resolve sizes and templates. A node belongs to the first group that selects it."""
     owners: dict[str, str] = {}
     sized = []
-    for group in decoded.groups:
+    for group in _ranked_groups(decoded):
         members = []
         for node in group_nodes(group, decoded.nodes):
             first = owners.setdefault(node.name, group.name)
@@ -117,12 +116,12 @@ def sized_groups(
             else:
                 problems.append(_overlap_problem(node, first, group.name))
         size = sum(not node.is_stopped for node in members) if group.size is None else group.size
-        ranked = _with_priority(group, decoded.priorities)
+        limited = group
         if group.limits and group.node_pool and group.node_pool.instance_types:
             like = members[0] if members else group.template
-            ranked = replace(ranked, node_pool=within_limits(group, like, decoded.nodes))
+            limited = replace(group, node_pool=within_limits(group, like, decoded.nodes))
         members.sort(key=lambda node: _sample_rank(node, inputs))
-        described = with_inferred_driver(ranked, inputs)
+        described = with_inferred_driver(limited, inputs)
         template = build_template(described, typical_first(members, group.template), inputs)
         if isinstance(template, Rejection):
             template = replace(template, detail=_empty_reason(group, decoded.nodes))
@@ -130,7 +129,7 @@ def sized_groups(
             name = f"NodeGroup/{group.name}"
             problems.append(InputProblem(source="", object=name, message=template.outliers))
         rejection = _blocker(group.scale_up_blocked_by)
-        item = SizedGroup(group=ranked, size=size, template=template, blocked_by=rejection)
+        item = SizedGroup(group=limited, size=size, template=template, blocked_by=rejection)
         if status := decoded.scale_ups.get(group.name):
             from springtide.state.upcoming_nodes import with_upcoming  # noqa: PLC0415 - rarely needed
 
@@ -202,9 +201,14 @@ def _check_forced_nodes(groups: Sequence[SizedGroup], sources: Mapping[str, str]
             raise InvalidDocumentError(sources.get(name, name), line=0, field=field, reason=reason)
 
 
-def _with_priority(group: NodeGroup, rules: PriorityRules | None) -> NodeGroup:
+def _ranked_groups(decoded: DecodedInput) -> Sequence[NodeGroup]:
     """Apply the priority expander's rules, if any."""
-    return group if rules is None else replace(group, priority=rules.priority_of(group.name))
+    if decoded.priorities is None:
+        return decoded.groups
+    from springtide.state.group_names import group_priorities  # noqa: PLC0415 - rarely needed
+
+    priorities = group_priorities(decoded.priorities, decoded.groups, decoded.nodes)
+    return [replace(group, priority=priorities[group.name]) for group in decoded.groups]
 
 
 def _overlap_problem(node: Node, first: str, second: str) -> InputProblem:

@@ -13,7 +13,7 @@ from springtide.state.cluster_state import ClusterState
 from springtide.state.gangs.definition import with_implied_groups
 from springtide.state.node_managers import Overrides, is_uninitialized, node_options
 from springtide.state.prediction import scoring_input
-from springtide.state.reporting.prices import billing_labels
+from springtide.state.reporting.prices import PriceList, billing_labels
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.replacements import replacement_policies
 
@@ -63,6 +63,7 @@ def scale_down_input(
         },
         group_of=group_of,
         prepaid=prepaid,
+        node_prices=PriceList.of(decoded).prices_by_node(),
         excluded={node.name for node in decoded.nodes if is_uninitialized(node)},
         node_options=node_options(decoded, group_of, overrides or {}),
         pod_groups=with_implied_groups(decoded.pods, decoded.pod_groups),

@@ -115,7 +115,8 @@ class GroupPublisher:
             min_size=group.min_size,
             max_size=group.max_size,
             size=sized.size,
-            price=group.price,
+            # A discovered group has the list price, which must not override a report's own prices.
+            price=None if group.is_discovered else group.price,
             priority=group.priority,
             profile="" if node and accelerator_slices(node.device_slices) else group.profile,
             ignored_taints=tuple(dict.fromkeys((*group.ignored_taints, *TRANSIENT_TAINTS))),

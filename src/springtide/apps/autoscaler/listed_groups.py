@@ -73,7 +73,11 @@ def _merge_zones(groups: dict[str, CompanionGroup]) -> list[str]:
             del groups[other.group.name]
         groups[name] = replace(
             first,
-            group=replace(first.group, max_size=sum(part.group.max_size for part in parts)),
+            group=replace(
+                first.group,
+                max_size=sum(part.group.max_size for part in parts),
+                merged_names=tuple(other.group.name for other in others),
+            ),
             labels=dict(pairs),
             variants=tuple({ZONE: part.labels[ZONE]} for part in parts),
         )

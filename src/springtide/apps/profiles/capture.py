@@ -22,7 +22,6 @@ from springtide.base.selectors import (
 from springtide.base.suggestions import closest_match
 from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.profiles.comparison import RegisteredDevices
-from springtide.engine.templates.builder import group_nodes
 from springtide.engine.templates.homogeneity import common_devices
 from springtide.model.device import Inventory
 from springtide.model.device_profile import (
@@ -32,7 +31,7 @@ from springtide.model.device_profile import (
     unrepresentable_reason,
 )
 from springtide.model.node import Node
-from springtide.model.node_group import NodeGroup
+from springtide.state.group_names import GroupNames, NamedNode
 from springtide.state.inputs import families_of
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.config.profile_encoder import UnrepresentableError, profile_object
@@ -156,27 +155,43 @@ def _set_by_selector(nodes: Sequence[Node], request: CaptureRequest) -> _NodeSet
 
 
 def _set_by_group(decoded: DecodedInput, request: CaptureRequest) -> _NodeSet:
-    group = next((group for group in decoded.groups if group.name == request.group), None)
-    if group is None:
+    named = GroupNames(decoded.groups, decoded.nodes).nodes(request.group)
+    if not named:
         names = [group.name for group in decoded.groups]
         suggestion = closest_match(request.group, names)
         hint = f"Did you mean {suggestion}?" if suggestion else "Define it with --groups FILE."
         raise CaptureError(f'--group: unknown node group "{request.group}". {hint}')
-    nodes = group_nodes(group, decoded.nodes)
+    existing = {node.name for node in decoded.nodes}
+    nodes = tuple(item.node for item in named if item.node.name in existing)
     if not nodes:
-        raise CaptureError(f"The group {group.name} has no node to capture. Select another group.")
-    name = request.name or _slug(group.name)
-    return _NodeSet(name=name, selector=_selector_of(group, nodes, request.by), nodes=nodes)
+        raise CaptureError(
+            f"The group {request.group} has no node to capture. Select another group."
+        )
+    name = request.name or _slug(request.group)
+    selector = _group_selector(named) or _shared_selector(request.group, nodes, request.by)
+    return _NodeSet(name=name, selector=selector, nodes=nodes)
 
 
-def _selector_of(group: NodeGroup, nodes: Sequence[Node], by: str) -> Selector:
-    """Return the group's selector, or one for the label that all its nodes share."""
-    if group.selector is not None and not group.provider_id_pattern:
-        return group.selector
+def _group_selector(named: Sequence[NamedNode]) -> Selector | None:
+    """Return what the selectors of the nodes' groups have in common, and what their name adds."""
+    selectors = []
+    for item in named:
+        if item.group.selector is None or item.group.provider_id_pattern:
+            return None
+        selectors.append(item.group.selector.requirements)
+    terms = [term for term in selectors[0] if all(term in other for other in selectors)]
+    for key, value in named[0].labels.items():
+        if all(item.node.labels.get(key) == value for item in named):
+            terms += _by_label(key, value).requirements
+    return Selector(requirements=tuple(dict.fromkeys(terms)))
+
+
+def _shared_selector(group: str, nodes: Sequence[Node], by: str) -> Selector:
+    """Return a selector for the label that all nodes of a group share."""
     values = {node.labels.get(by, "") for node in nodes}
     if len(values) != 1 or "" in values:
         raise CaptureError(
-            f"The nodes of the group {group.name} do not share one value of the label {by}, which "
+            f"The nodes of the group {group} do not share one value of the label {by}, which "
             "the profile needs as its selector. Pass a shared label with --by."
         )
     return _by_label(by, values.pop())

@@ -3,6 +3,7 @@
 Input order is preserved, because a plan may depend on it.
 """
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
@@ -113,7 +114,24 @@ def replace_pool_definitions(objects: Sequence[Object]) -> tuple[list[Object], t
         raise InvalidDocumentError(
             problem.object, line=0, field=problem.field, reason=problem.message
         )
-    return [*retained, _with_blockers(discovery.document, resolve_groups(decoded))], discovery.notes
+    resolved = resolve_groups(decoded)
+    retained = [_with_exact_priorities(obj, resolved) for obj in retained]
+    return [*retained, _with_blockers(discovery.document, resolved)], discovery.notes
+
+
+def _with_exact_priorities(value: Object, resolved: DecodedInput) -> Object:
+    """List the groups of each priority, because a written group is matched by one name only."""
+    text = priorities.text_of(value)
+    if text is None or resolved.priorities is None:
+        return value
+    from springtide.state.group_names import group_priorities  # noqa: PLC0415 - loads the planner
+
+    ranks = group_priorities(resolved.priorities, resolved.groups, resolved.nodes)
+    lines = []
+    for priority, _ in resolved.priorities.rules:
+        patterns = [f"^{re.escape(name)}$" for name in ranks if ranks[name] == priority]
+        lines.append(f"{priority}: {msgspec.json.encode(patterns).decode()}")
+    return {**value, "data": {**value["data"], priorities.KEY: "\n".join(lines) or text}}
 
 
 def _with_blockers(value: Object, resolved: DecodedInput) -> Object:

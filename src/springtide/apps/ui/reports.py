@@ -4,7 +4,7 @@ Sections are *counted* after each change, from the nodes that changed; *simulate
 the whole cluster; or *derived* from the latest of both.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -153,6 +153,7 @@ class ReportBuilder:
         group_by_label: str,
         previous: DecodedInput,
         prices: PriceSettings = _LIST_PRICES,
+        check_prices: Callable[[DecodedInput], None] = lambda _: None,
     ) -> None:
         self.policies = policies
         self.measurement: Measurement | None = None
@@ -160,6 +161,7 @@ class ReportBuilder:
         """For a live cluster, its API server's."""
         self._label = group_by_label
         self._prices = prices
+        self._check_prices = check_prices
         self._gangs = GangTracker(previous, policies)
         self._devices, self._usage = DeviceLister(), UsageCounter()
         self._annotator = NodeAnnotator()
@@ -170,7 +172,9 @@ class ReportBuilder:
 
     def with_groups(self, decoded: DecodedInput) -> DecodedInput:
         """Return the input as `count` and the simulations take it."""
-        return resolve_groups(replace(decoded, prices=self._prices), label=self._label)
+        decoded = resolve_groups(replace(decoded, prices=self._prices), label=self._label)
+        self._check_prices(decoded)
+        return decoded
 
     def build(self, decoded: DecodedInput, autoscaler_namespace: str | None = None) -> Sections:
         """Return all sections."""

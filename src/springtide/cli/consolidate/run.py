@@ -16,7 +16,7 @@ from springtide.cli.input import InputFlags, current_time_s, read_input
 from springtide.cli.output.formats import DisplayFlags, print_report
 from springtide.cli.output.progress import Stopwatch, open_reporter
 from springtide.cli.output.warning import print_problems
-from springtide.cli.prices import PriceFlags
+from springtide.cli.prices import PriceFlags, warn_of_unused_prices
 
 
 class ConsolidateFlags(Flags, frozen=True):
@@ -47,6 +47,7 @@ def execute(flags: ConsolidateFlags, given: Container[str]) -> ConsolidationRepo
         )
     table = partial(render, report, stopwatch.stop())
     print_report(report, flags.display, table=table, names=partial(_names, report, flags))
+    warn_of_unused_prices(decoded, flags.display)
     print_problems(report.problems, flags.display)
     return report
 

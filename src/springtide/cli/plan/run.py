@@ -15,7 +15,7 @@ from springtide.cli.output.progress import Stopwatch, open_reporter
 from springtide.cli.output.stderr import write_error
 from springtide.cli.output.warning import print_problems
 from springtide.cli.plan.table import as_names, render
-from springtide.cli.prices import PriceFlags
+from springtide.cli.prices import PriceFlags, warn_of_unused_prices
 from springtide.edge.machine import SeededRng
 from springtide.engine.scaleup.inputs import ScaleUpLimits, ScaleUpOptions
 from springtide.engine.scaleup.quotas import CapacityQuota
@@ -73,6 +73,7 @@ def execute(flags: PlanFlags) -> PlanReport:
         )
     table = partial(render, report, stopwatch.stop())
     print_report(report, flags.display, table=table, names=partial(as_names, report))
+    warn_of_unused_prices(decoded, flags.display)
     print_problems(report.problems, flags.display)
     for extender in report.extenders:
         if extender.is_missing:

@@ -15,7 +15,7 @@ from springtide.cli.input import InputFlags, file_loader, read_files, read_input
 from springtide.cli.options import ClusterOptions
 from springtide.cli.output.progress import open_reporter
 from springtide.cli.output.stderr import write_error
-from springtide.cli.prices import PriceFlags
+from springtide.cli.prices import PriceFlags, PriceWarnings
 from springtide.cli.prometheus import PrometheusFlags, measure
 from springtide.cli.serving import run_server
 from springtide.edge.files import write
@@ -46,6 +46,7 @@ def execute(flags: UiFlags) -> None:
         group_by_label=flags.input.group_by_label,
         previous=_read(flags.previous),
         prices=flags.price.to_settings(),
+        check_prices=PriceWarnings().check,
     )
     read_s = MachineWallClock().unix_s()
     if flags.export is not None:

@@ -17,7 +17,7 @@ from springtide.cli.namespace_check import require_namespace
 from springtide.cli.output.formats import DisplayFlags, print_report
 from springtide.cli.output.progress import Stopwatch, open_reporter
 from springtide.cli.output.warning import print_problems
-from springtide.cli.prices import PriceFlags
+from springtide.cli.prices import PriceFlags, warn_of_unused_prices
 from springtide.cli.prometheus import PrometheusFlags, measure
 from springtide.cli.usage.csv_rows import as_csv
 from springtide.cli.usage.table import render
@@ -70,6 +70,7 @@ def execute(flags: UsageFlags) -> UsageReport:
         ),
         csv=partial(as_csv, report, flags.by, has_headers=not flags.display.no_headers),
     )
+    warn_of_unused_prices(decoded, flags.display)
     print_problems(report.problems, flags.display)
     return report
 

@@ -132,7 +132,7 @@ def _candidates(
         is_fixed = (
             atomic_unit(cluster, name) or group.target - leaving[group.name] <= group.group.min_size
         )
-        saves_nothing = group.group.price is None or name in cluster.prepaid
+        saves_nothing = cluster.known_price(name) is None or name in cluster.prepaid
         if is_fixed or saves_nothing or check.obstacle or simulator.is_reserved(name):
             continue
         if hold := holds(name):

@@ -81,7 +81,7 @@ class ScaleDownInput(msgspec.Struct, frozen=True, kw_only=True):
     Unless a spread constraint `may_honor_taints`, drained nodes need not be tainted, which is faster.
     A node in `node_options` follows those instead of the caller's. `lifted` rules keep no node.
     The `virtual` pods hold room for requests, buffers and waiting gangs.
-    Removing a `prepaid` node saves nothing.
+    Removing a `prepaid` node saves nothing. `node_prices` override the prices of their groups.
     """
 
     tables: ClassTables
@@ -108,6 +108,7 @@ class ScaleDownInput(msgspec.Struct, frozen=True, kw_only=True):
     lifted: frozenset[Rule] = frozenset()
     virtual: Sequence[Pod] = ()
     prepaid: Collection[str] = ()
+    node_prices: Mapping[str, float | None] = {}
 
     def pods_on(self, node: str) -> Sequence[Pod]:
         """Return the pods that are bound to a node."""
@@ -117,4 +118,8 @@ class ScaleDownInput(msgspec.Struct, frozen=True, kw_only=True):
         """Return what the removal of a group's node saves per hour, or 0 if that is unknown."""
         if node in self.prepaid:
             return 0.0
-        return self.groups[self.group_of[node]].group.price or 0.0
+        return self.known_price(node) or 0.0
+
+    def known_price(self, node: str) -> float | None:
+        """Return the hourly price of a group's node, also if it is prepaid."""
+        return self.node_prices.get(node, self.groups[self.group_of[node]].group.price)

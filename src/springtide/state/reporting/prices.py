@@ -1,14 +1,15 @@
 """The hourly price of a node or group, and where it comes from.
 
-In order of precedence: the group's `price`, the price file's row for the group or for the instance
-type, and the bundled list price. An unknown price is None, with the reason.
+In order of precedence: the group's `price`, the price file's most specific row for the group, its
+row for the instance type, and the bundled list price.
+An unknown price is None, with the reason.
 """
 
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from functools import lru_cache
-from typing import Final, Self
+from functools import cached_property, lru_cache
+from typing import TYPE_CHECKING, Final, Self
 
 import msgspec
 from msgspec.structs import replace
@@ -29,6 +30,9 @@ from springtide.model.prices import (
 )
 from springtide.model.rejection import Rejection
 from springtide.wire.documents import DecodedInput
+
+if TYPE_CHECKING:
+    from springtide.state.group_names import GroupNames
 
 _CLOUDS: Final = {"aws": ("AWS", "aws:"), "azure": ("Azure", "azure:"), "gcp": ("GCP", "gce:")}
 """The name of each cloud, and the scheme of its provider IDs."""
@@ -76,13 +80,21 @@ class PriceList:
 
     def node_price(self, node: Node, group: NodeGroup | None = None) -> Price:
         """Return the price of an existing node, which belongs to `group`."""
-        return (group and self._given_price(group)) or self._type_price(node, group)
+        return (group and self._given_price(node, group)) or self._type_price(node, group)
+
+    def prices_by_node(self) -> dict[str, float | None]:
+        """Return the prices of the nodes in the groups that have rows, which may differ by zone."""
+        prices = {}
+        for name in self._rows:
+            group = self._groups[name]
+            for node in group_nodes(group, self._nodes):
+                prices[node.name] = self.node_price(node, group).hourly
+        return prices
 
     def group_price(self, name: str) -> Price:
         """Return the price of a new node of a group."""
         if name not in self._group_prices:
-            group = self._groups[name]
-            self._group_prices[name] = self._given_price(group) or self._common_price(group)
+            self._group_prices[name] = self._new_node_price(self._groups[name])
         return self._group_prices[name]
 
     def priced_groups(self) -> tuple[NodeGroup, ...]:
@@ -121,7 +133,7 @@ class PriceList:
 
     def notes(self) -> Iterator[str]:
         """Yield a warning if the price file names groups or instance types that do not exist."""
-        if names := sorted(self._settings.by_group.keys() - self._groups.keys()):
+        if names := sorted(row for row in self._settings.by_group if not self._names.nodes(row)):
             yield (
                 f"{self._settings.source} prices group {join_truncated(names)}, which the input does "
                 "not have; 'springtide groups' lists the names."
@@ -131,6 +143,18 @@ class PriceList:
                 f"{self._settings.source} prices instance type {join_truncated(names)}, which "
                 "neither the input nor the list prices have; check the spelling."
             )
+
+    @cached_property
+    def _names(self) -> "GroupNames":
+        from springtide.state.group_names import GroupNames  # noqa: PLC0415 - rarely needed
+
+        return GroupNames(list(self._groups.values()), self._nodes)
+
+    @cached_property
+    def _rows(self) -> Mapping[str, Mapping[str, str]]:
+        """Return, by group and node, the name of its row in the price file."""
+        rows = self._settings.by_group
+        return self._names.most_specific(rows) if rows else {}
 
     def _unknown_types(self) -> list[str]:
         names = {name for name, _, _ in self._settings.by_type}
@@ -153,18 +177,24 @@ class PriceList:
         detail = self.group_price(name).source
         return Rejection(rule="price", reasons=("the group has no price",), detail=detail)
 
-    def _given_price(self, group: NodeGroup) -> Price | None:
+    def _given_price(self, node: Node, group: NodeGroup) -> Price | None:
         if group.price is not None:
             return Price(group.price, "the groups' own prices")
-        hourly = self._settings.by_group.get(group.name)
+        row = self._rows.get(group.name, {}).get(node.name, group.name)
+        hourly = self._settings.by_group.get(row)
         return None if hourly is None else Price(hourly, self._settings.source)
 
-    def _common_price(self, group: NodeGroup) -> Price:
-        nodes = group_nodes(group, self._nodes) or filter(None, (group.template,))
-        prices = list(dict.fromkeys(self._type_price(node, group) for node in nodes))
-        if len({price.hourly for price in prices}) > 1:
+    def _new_node_price(self, group: NodeGroup) -> Price:
+        nodes = group_nodes(group, self._nodes) or [group.template or Node(name="")]
+        prices = [self.node_price(node, group) for node in nodes]
+        amounts = {price.hourly for price in prices}
+        if len(amounts) == 1:
+            return prices[0]
+        if None in amounts or group.name not in self._rows:
             return Price(None, "its nodes differ in price", _ADD_GROUP)
-        return prices[0] if prices else NO_TYPE
+        # The cloud picks the zone, so a plan cannot count on a cheaper one.
+        highest = max(prices, key=lambda price: price.hourly or 0.0)
+        return Price(highest.hourly, f"{highest.source} (the highest in a new node's group)")
 
     def _type_price(self, node: Node, group: NodeGroup | None) -> Price:
         labels, settings = node.labels, self._settings
