@@ -67,6 +67,12 @@ def device_containers(
     return [c.name for c in containers if requests_devices(c, pod, dra) is not Certainty.NO]
 
 
+def main_containers(pod: Pod, dra: DraObjects | None) -> list[str]:
+    """Return the containers that may request devices, or all if none does."""
+    names = device_containers(pod.spec.containers, pod, dra)
+    return names or [container.name for container in pod.spec.containers]
+
+
 def may_count_devices(resource: str) -> bool:
     """Return whether a resource may stand for accelerators, or for their memory or cores."""
     return _counts_devices(resource) is not Certainty.NO

@@ -41,6 +41,8 @@ class DelayKind(Enum):
     """A bound pod does not run. The text follows the pod's name."""
     OWN_POD = auto()
     """The job waits for one of its pods. The text follows "It"."""
+    LATER_PHASE = auto()
+    """The job works, but not yet on its last phase. The text follows "It"."""
     UNDATED = auto()
     """A step may be overdue, but the input does not show since when. The text is a clause."""
 

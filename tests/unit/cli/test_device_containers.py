@@ -105,12 +105,10 @@ def test_snapshot_keeps_which_container_uses_a_claim(flags):
 def test_why_reports_a_stopped_container_only_with_an_accelerator(trainer, driver, has_devices):
     done = {"terminated": {"exitCode": 0, "finishedAt": on_the_day("10:00")}}
     completed = cluster(trainer, {}, driver=driver, training=done)["items"]
-    crashing = cluster(trainer, {}, driver=driver, training=CRASHING)["items"]
-    crash = {"terminated": {"exitCode": 1, "finishedAt": on_the_day("11:59")}}
-    crashing[1]["status"]["containerStatuses"][0] |= {"restartCount": 9, "lastState": crash}
+    crashed = crashing("training", trainer=trainer, driver=driver)["items"]
 
     assert ("uploader keeps running" in why(completed, "train")) is has_devices
-    assert ("train" in why(crashing)) is has_devices
+    assert ("train" in why(crashed)) is has_devices
 
 
 def test_finished_job_is_left_over_with_the_devices_of_an_unknown_vendor():
@@ -140,3 +138,40 @@ def test_nearest_node_is_the_one_that_has_the_accelerators():
     nodes = [plain_node("a", {GPU: 1, RDMA: 2}), plain_node("b", {GPU: 2, RDMA: 1})]
 
     assert f"needs 2 {RDMA}" in why([*nodes, stored("train", {GPU: 2, RDMA: 2})], "train")
+
+
+def crashing(*names, trainer=CLAIM, driver="gpu.nvidia.com"):
+    objects = cluster(trainer, {}, driver=driver, **dict.fromkeys(names, CRASHING))
+    crash = {"terminated": {"exitCode": 1, "finishedAt": on_the_day("11:59")}}
+    for status in objects["items"][1]["status"]["containerStatuses"]:
+        if status["state"] == CRASHING:
+            status |= {"restartCount": 9, "lastState": crash}
+    return objects
+
+
+@pytest.mark.parametrize(
+    ("names", "text", "code"),
+    [
+        (["uploading"], "runs on node a, but a sidecar crashes: container uploader", 0),
+        (["training"], "is not running on node a: container trainer", 1),
+        (["training", "uploading"], "is not running on node a: container trainer", 1),
+    ],
+)
+def test_bare_why_fails_only_if_the_container_with_the_device_crashes(names, text, code):
+    objects = crashing(*names)
+    listed = invoke("why", objects, "-o", "name")
+
+    assert text in why(objects["items"])
+    assert (listed.exit_code, "train" in listed.stdout) == (code, bool(code))
+
+
+def test_named_pod_fails_why_with_a_crashing_sidecar():
+    result = invoke("why", crashing("uploading"), "train")
+
+    assert (result.exit_code, "a sidecar crashes" in result.stdout) == (1, True)
+
+
+def test_container_is_not_called_a_sidecar_if_nothing_tells_which_one_works():
+    objects = crashing("uploading", trainer={}, driver="")
+
+    assert "runs only in part on node a: container uploader" in why(objects["items"], "train")

@@ -183,12 +183,13 @@ def check(life: Life, moment: Moment, ask: Ask) -> Iterator[Violation]:
         yield violation(rule, detail, answer)
 
     progress = moment.progress
-    is_working = progress.has_succeeded or (moment.is_settled and progress.runs_completely)
+    runs = progress.runs_completely or progress.runs_first_phase
+    is_working = progress.has_succeeded or (moment.is_settled and runs)
     if is_working and not moment.is_faulty:
         if answer.exit_code == 0:
             answer = ask(question(life, allows_waiting=False), moment.dump)
         if answer.exit_code != 0:
-            yield violation("working-fails", "it runs completely or has succeeded", answer)
+            yield violation("working-fails", "its current phase runs, or it has succeeded", answer)
     # What fails although waiting is allowed also fails without. A state is asked about only once.
     elif answer.exit_code == 0 and moment.age_s and (problem := _not_working(progress)):
         answer = ask(question(life, allows_waiting=False), moment.dump)
@@ -272,9 +273,9 @@ def check_agreement(life: Life, moment: Moment, ask: Ask, look: Look) -> Iterato
     answer = ask(question(life, allows_waiting=False), moment.dump)
     for job in answer.jobs:
         # `why` also passes a job whose pods have yet to get the nodes that are free for them, or
-        # have all succeeded before its controller says so.
+        # have all succeeded before its controller says so. Only `--wait` needs the last phase.
         is_close = job["verdict"] == "StartsNow" or moment.progress.has_only_succeeded_pods
-        may_pass = look.outlook == "Waiting" and is_close
+        may_pass = look.outlook == "Waiting" and (is_close or moment.progress.runs_first_phase)
         if job.get("outlook") != look.outlook:
             rule, said = "outlook-differs", f"has {job.get('outlook')}"
         elif (answer.exit_code == 0) != (look.outlook in _GOOD_STATES) and not may_pass:

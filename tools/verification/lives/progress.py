@@ -144,6 +144,13 @@ class Progress:
         return self.has_all_pods and not self.is_denied
 
     @property
+    def runs_first_phase(self) -> bool:
+        """Whether a JobSet's first role works, and its second waits for that to complete."""
+        if self._life.variant != "Complete" or self._leaving or self._is_second_role_due():
+            return False
+        return len(self._kept) == 1 and is_up(self._kept[0])
+
+    @property
     def has_all_pods(self) -> bool:
         if self.workload is None or self._leaving or self._outdated():
             return False

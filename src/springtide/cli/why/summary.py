@@ -38,7 +38,7 @@ _COLOURS: Final = {
 }
 _WAITS: Final = "yellow"
 _SETTLED: Final = frozenset({State.RUNNING, State.FINISHED})
-_NOT_WAITING: Final = frozenset({State.STARTING, State.RESERVED, State.DELETED})
+_NOT_WAITING: Final = frozenset({State.STARTING, State.RUNNING, State.RESERVED, State.DELETED})
 _HEADERS: Final = ("JOB", "WANTS", "AGE", "VERDICT")
 _CAUSE_HEADERS: Final = ("OLDEST JOB", "AGE", "JOBS", "DEVICES", "VERDICT")
 _UNJUDGED: Final = "not planned"
@@ -120,7 +120,8 @@ def _format_demands(demands: Sequence[PodDemand]) -> str:
 def _pod(item: PodWhy, style: TableStyle) -> list[str]:
     each = item.wants.text if item.wants else ""
     subject = f"Pod {item.pods[0]}" + (f" ({each})" if each else "")
-    headline = _headline(subject, item.answer, "green" if item.fits else _WAITS, style)
+    colour = "green" if item.fits and not item.remedy else _WAITS
+    headline = _headline(subject, item.answer, colour, style)
     evidence = list(item.obstacle.evidence if item.obstacle else ())
     if not item.obstacle and item.last_message:
         evidence.append(f"Last scheduler message: {item.last_message}")

@@ -8,7 +8,9 @@ from springtide.base.formatting import pluralize
 from springtide.base.patterns import lazy_pattern
 from springtide.base.resource_names import MEMORY
 from springtide.base.timestamps import parse_timestamp
+from springtide.model.device_requests import device_containers, main_containers
 from springtide.model.pod import ContainerExit, ContainerStatus, Pod
+from springtide.model.resource_claims import DraObjects
 from springtide.model.resources import lookup
 from springtide.model.timeline import Fact, Mark, Stage, quote
 from springtide.state.timeline.events import RECENT_S
@@ -115,6 +117,20 @@ def container_failure(pod: Pod, now_s: float, kills: Sequence[Fact] = ()) -> Fai
     if last_exit.reason in _NEVER_RAN:
         return Failure(text, "Correct what it reports.")
     return Failure(text, f"See `{logs_command(pod, item)}`.")
+
+
+def working_containers(pod: Pod, now_s: float) -> set[str]:
+    """Return the names of the app containers that run and do not keep crashing."""
+    running = (item for item in pod.container_statuses if item.is_running and not item.is_init)
+    return {item.name for item in running if not _has_failed(pod, item, now_s)}
+
+
+def has_only_failing_sidecars(pod: Pod, dra: DraObjects, now_s: float) -> bool:
+    """Return whether containers fail in a pod, but those that have its devices work."""
+    failed = {item.name for item in pod.container_statuses if _has_failed(pod, item, now_s)}
+    if not failed or failed.intersection(device_containers(pod.spec.init_containers, pod, dra)):
+        return False
+    return working_containers(pod, now_s).issuperset(main_containers(pod, dra))
 
 
 def pod_failure(pod: Pod, now_s: float) -> Failure | None:

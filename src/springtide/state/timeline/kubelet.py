@@ -8,7 +8,12 @@ from msgspec.structs import replace
 from springtide.base.formatting import format_age
 from springtide.base.patterns import lazy_pattern
 from springtide.base.timestamps import parse_timestamp
-from springtide.model.device_requests import Certainty, device_containers, pod_requests_devices
+from springtide.model.device_requests import (
+    Certainty,
+    device_containers,
+    main_containers,
+    pod_requests_devices,
+)
 from springtide.model.outlook import Outlook
 from springtide.model.pod import Pod
 from springtide.model.resource_claims import DraObjects
@@ -23,10 +28,12 @@ from springtide.state.timeline.containers import (
     REPEATS_MIN,
     container_failure,
     container_name,
+    has_only_failing_sidecars,
     logs_command,
     rejected_attempts,
     status_error,
     status_word,
+    working_containers,
 )
 from springtide.state.timeline.events import PodEvents, is_restarting
 from springtide.state.timeline.facts import CHANGING_OWNERSHIP, PULLED, PULLING, Timelines
@@ -81,7 +88,10 @@ class KubeletSteps:
             return None
         kills = self._timelines.of_pod(pod).facts if is_restarting(pod) else ()
         if failure := container_failure(pod, self._timelines.now_s, kills):
-            return _delay(pod, CRASH, failure.text, failure.remedy, is_failing=True)
+            delay = _delay(pod, CRASH, failure.text, failure.remedy, is_failing=True)
+            if state := self._partial_state(pod):
+                return replace(delay, text=f"{state}: {failure.text}")
+            return delay
         if pod.is_starting:
             step = (not pod.ready and self.rejections(pod)) or self._starting(pod)
             return replace(step, pod=pod.key)
@@ -95,6 +105,16 @@ class KubeletSteps:
                 is_failing=bool(status_error(pod)),
             )
         return _kept_alive(pod, self._decoded.device_objects, self._timelines.now_s)
+
+    def _partial_state(self, pod: Pod) -> str:
+        """Describe a pod that may work although one of its containers fails, or return ''."""
+        dra, now_s = self._decoded.device_objects, self._timelines.now_s
+        if has_only_failing_sidecars(pod, dra, now_s):
+            return f"runs on node {pod.node_name}, but a sidecar crashes"
+        # Nothing tells which of several such containers does the work.
+        if working_containers(pod, now_s).intersection(main_containers(pod, dra)):
+            return f"runs only in part on node {pod.node_name}"
+        return ""
 
     def rejections(self, pod: Pod) -> Stall | None:
         """Return the step of a kubelet that rejects one pod of this controller after another."""

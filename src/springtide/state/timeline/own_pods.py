@@ -144,7 +144,7 @@ def urgency(step: Stall | Delay | None) -> tuple[int, float]:
         return 6, 0
     if step.is_failing:
         return 2, -step.outlook.severity
-    return {DelayKind.UNDATED: 3, DelayKind.OWN_POD: 4, DelayKind.START: 5}[step.kind], 0
+    return {DelayKind.UNDATED: 3, DelayKind.OWN_POD: 4}.get(step.kind, 5), 0
 
 
 def most_urgent(steps: Iterable[Stall | Delay | None]) -> Stall | Delay | None:

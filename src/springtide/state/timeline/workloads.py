@@ -5,6 +5,7 @@ from collections.abc import Container, Iterator, Sequence
 from contextlib import suppress
 from typing import Final
 
+from springtide.base.formatting import pluralize
 from springtide.base.kueue_keys import QUEUE_LABEL
 from springtide.base.patterns import lazy_pattern
 from springtide.model.pod import Pod
@@ -21,7 +22,13 @@ from springtide.wire.k8s import schema
 from springtide.wire.k8s.admission_input import AdmissionObjects
 from springtide.wire.k8s.controllers.desired import DesiredState, Milestone, WorkloadRole
 from springtide.wire.k8s.controllers.fields import Field, to_field
-from springtide.wire.k8s.controllers.missing import desired_state, has_ended, job_size, pods_by_role
+from springtide.wire.k8s.controllers.missing import (
+    desired_state,
+    has_ended,
+    job_size,
+    later_roles,
+    pods_by_role,
+)
 from springtide.wire.k8s.controllers.table import TABLE, WORKLOAD_KINDS, row_of
 from springtide.wire.k8s.custom_objects import conditions_of
 from springtide.wire.k8s.workloads import WorkloadEntry
@@ -124,10 +131,14 @@ class WorkloadSteps:
         """Return the wait of a workload whose pods are ready, but are not those of its last step."""
         for member in (entry, *self._timelines.children(entry)):
             if part := self._unstarted_job(member):
-                text = f"has yet to start its {part}"
-                if pods := live_pods(self._timelines.pods(member)):
+                kind, text = DelayKind.OWN_POD, f"has yet to start its {part}"
+                pods = live_pods(self._timelines.pods(member))
+                if pods and not self._unstarted_job(member, only_due=True):
+                    kind = DelayKind.LATER_PHASE
+                    text = f"runs, with {pluralize(len(pods), 'pod')}, and {text}"
+                elif pods:
                     text += f"; its pod {pods[0].name} runs"
-                return Delay(kind=DelayKind.OWN_POD, key=f"Unstarted {part}", text=text)
+                return Delay(kind=kind, key=f"Unstarted {part}", text=text)
         return None
 
     def cluster_pods(self, entry: WorkloadEntry) -> Sequence[Pod]:
@@ -172,10 +183,11 @@ class WorkloadSteps:
                 awaited += earlier_pods
         return awaited, is_complete and all(pod.node_name for pod in awaited)
 
-    def _unstarted_job(self, entry: WorkloadEntry) -> str:
+    def _unstarted_job(self, entry: WorkloadEntry, *, only_due: bool = False) -> str:
         """Name an operator's Job that is a later step, or that a restart has deleted.
 
         No status shows this, because the watch of a workload may be ahead of that of its pods.
+        `only_due` leaves out the Jobs that wait for an earlier one to complete.
         """
         row = row_of(entry.key)
         if row.child_kind != "Job":
@@ -183,11 +195,12 @@ class WorkloadSteps:
         roles = stored_state(entry).roles
         pods = self._timelines.pods(entry)
         kept = [pod for pod in pods if not pod.is_terminating and pod.phase != "Failed"]
+        by_role = pods_by_role(entry, roles, kept)
         unstaffed = {
-            role.name
-            for role, own in zip(roles, pods_by_role(entry, roles, kept), strict=True)
-            if len(own) < role.count
+            role.name for role, own in zip(roles, by_role, strict=True) if len(own) < role.count
         }
+        if only_due:
+            unstaffed -= later_roles(roles, by_role)
         jobs = Counter(
             row.role_of(job.metadata.labels)
             for child in self._timelines.children(entry)

@@ -5,7 +5,7 @@ from typing import Final
 
 from springtide.base.taints import BLOCKING_EFFECTS, DELETION_TAINT
 from springtide.base.timestamps import parse_timestamp
-from springtide.model.device_requests import device_containers
+from springtide.model.device_requests import device_containers, main_containers
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.resource_claims import DraObjects
@@ -43,12 +43,6 @@ def is_running(pod: Pod, dra: DraObjects | None = None) -> bool:
         return True
     names = [*main_containers(pod, dra), *device_containers(pod.spec.init_containers, pod, dra)]
     return any(item.is_running and item.name in names for item in pod.container_statuses)
-
-
-def main_containers(pod: Pod, dra: DraObjects | None) -> list[str]:
-    """Return the containers that may request devices, or all if none does."""
-    names = device_containers(pod.spec.containers, pod, dra)
-    return names or [container.name for container in pod.spec.containers]
 
 
 def may_be_starting(node: Node, counted: NodeDevices) -> bool:

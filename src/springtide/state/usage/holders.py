@@ -10,7 +10,12 @@ import msgspec
 
 from springtide.base.formatting import format_age, pluralize
 from springtide.base.timestamps import parse_timestamp
-from springtide.model.device_requests import Certainty, device_containers, pod_requests_devices
+from springtide.model.device_requests import (
+    Certainty,
+    device_containers,
+    main_containers,
+    pod_requests_devices,
+)
 from springtide.model.ledger import Ledger
 from springtide.model.pod import ContainerStatus, Owner, Pod, StatusReason
 from springtide.model.resource_claims import DraObjects
@@ -19,7 +24,7 @@ from springtide.state.pod_owners import PodOwners
 from springtide.state.present import is_dated, present_s
 from springtide.state.timeline.containers import has_repeated_exits
 from springtide.state.timeline.workloads import cluster_of
-from springtide.state.usage.availability import is_running, main_containers
+from springtide.state.usage.availability import is_running
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.ownership import implied_owners
 from springtide.wire.k8s.controllers.table import CLUSTER_KINDS

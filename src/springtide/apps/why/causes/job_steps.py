@@ -210,6 +210,9 @@ def _with_delay(job: SelectedJob, cause: Cause, delay: Delay) -> Observed:
         if cause.next_action is NextAction.START:
             cause = OwnPods(text=f"may be stuck: {delay.text}")
         return Observed(cause, delay=delay, doubt=doubt)
+    if delay.kind is DelayKind.LATER_PHASE:
+        # The verdict lets `why` pass, and the outlook keeps `--wait` waiting.
+        return Observed(Scheduled(outlook=Outlook.WAITING, progress=delay.text), delay=delay)
     if delay.kind is DelayKind.START:
         name = delay.pod.partition("/")[2]
         failure = f"Its pod {name} {delay.text}." if delay.is_failing else ""

@@ -25,10 +25,14 @@ class Scheduled(Cause, frozen=True, kw_only=True):
     remedy: str = ""
     empty_roles: tuple[str, ...] = ()
     """Its groups of pods that have no replicas."""
+    progress: str = ""
+    """What follows "It" for a job that works on an earlier phase than its last."""
     kind: ClassVar[str] = "Scheduled"
     next_action: ClassVar[NextAction] = NextAction.START
 
     def describe(self, job: Diagnosis) -> str:
+        if self.progress:
+            return self.progress
         if self.pod:
             return f"has been scheduled, but its pod {self.pod} {self.status}"
         if job.size:

@@ -3,6 +3,7 @@
 from collections.abc import Container, Iterable, Mapping, Sequence
 
 import msgspec
+from msgspec.structs import replace
 
 from springtide.apps.why.report import State
 from springtide.apps.why.selection.job_selection import (
@@ -24,7 +25,11 @@ from springtide.model.resource_claims import DraObjects
 from springtide.state.checks.pods import has_hidden_request
 from springtide.state.present import present_s
 from springtide.state.snapshot import ClusterSnapshot
-from springtide.state.timeline.containers import container_failure, is_rejected_by_kubelet
+from springtide.state.timeline.containers import (
+    container_failure,
+    has_only_failing_sidecars,
+    is_rejected_by_kubelet,
+)
 from springtide.wire.documents import DecodedInput
 
 _SETTLED = frozenset({State.RUNNING, State.FINISHED, State.REJECTED})
@@ -42,6 +47,8 @@ class SelectedPod(msgspec.Struct, frozen=True, kw_only=True):
     node: str = ""
     reason: str = ""
     is_applied: bool = False
+    is_notice: bool = False
+    """Nobody has asked about it and its devices work, so what is said of it fails no check."""
 
 
 def select_jobs(
@@ -94,23 +101,33 @@ def select_pods(
         return with_states(new + [pod.key for job in unchanged for pod in job.pods])
     pods = with_states(in_namespace)
     # `with_pending` asks only who gets a node.
-    listed = manifests if selection.with_pending else manifests | _crashing(decoded, pods)
-    return [item for item in pods if item.state not in _SETTLED or item.pod.key in listed]
+    crashing = {} if selection.with_pending else _crashing(decoded, pods)
+    listed = []
+    for item in pods:
+        if item.state not in _SETTLED or item.pod.key in manifests:
+            listed.append(item)
+        elif item.pod.key in crashing:
+            listed.append(crashing[item.pod.key])
+    return listed
 
 
-def _crashing(decoded: DecodedInput, pods: Sequence[SelectedPod]) -> set[str]:
-    """Return the keys of the pods that hold devices, and in which a container fails."""
+def _crashing(decoded: DecodedInput, pods: Sequence[SelectedPod]) -> dict[str, SelectedPod]:
+    """Return by key the pods that hold devices, and in which a container fails."""
     suspects = []
     for item in pods:
         pod = item.pod
         # The containers of a pod that is being deleted are meant to exit.
         is_live = item.state is State.RUNNING and not pod.is_terminating
         if is_live and pod.container_statuses and _holds_devices(pod, decoded.device_objects):
-            suspects.append(pod)
+            suspects.append(item)
     if not suspects:
-        return set()
-    now_s = present_s(decoded)
-    return {pod.key for pod in suspects if container_failure(pod, now_s)}
+        return {}
+    now_s, crashing = present_s(decoded), {}
+    for item in suspects:
+        if container_failure(item.pod, now_s):
+            is_notice = has_only_failing_sidecars(item.pod, decoded.device_objects, now_s)
+            crashing[item.pod.key] = replace(item, is_notice=is_notice)
+    return crashing
 
 
 def _holds_devices(pod: Pod, dra: DraObjects) -> bool:

@@ -44,16 +44,17 @@ def describe_status(selected: SelectedPod, state: ClusterState, steps: Steps) ->
         text = f"It names node {selected.node}, whose kubelet has room for it."
     elif isinstance(step, Delay):
         text, remedy = f"It {step.text}.", step.remedy
-        failure = step.text if step.is_failing else ""
+        failure = step.text if step.is_failing and not selected.is_notice else ""
     elif selected.state is State.FINISHED and pod.phase == "Failed":
         failure, remedy = _describe_failure(pod, steps.timelines.now_s)
         text = f"It {failure}."
     else:
         text = _sentences(selected, state)
+    is_well = selected.state in {State.RUNNING, State.FINISHED} and not (failure or step)
     return PodWhy(
         pods=(pod.key,),
         state=selected.state,
-        fits=selected.state in {State.RUNNING, State.FINISHED} and not (failure or step),
+        fits=is_well or selected.is_notice,
         node=selected.node,
         answer=text,
         chain=f"{text} {remedy}".rstrip(),

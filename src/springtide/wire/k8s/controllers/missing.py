@@ -235,7 +235,7 @@ def _missing_roles(
     is_under_way = (state.continues or not entry.is_manifest) and not state.is_suspended
     if is_under_way and state.managed_by:
         return  # Its pods need no room in this cluster.
-    later = _later_phases(state.roles, by_role) if is_under_way else ()
+    later = later_roles(state.roles, by_role) if is_under_way else ()
     for role, role_pods in zip(state.roles, by_role, strict=True):
         if role.name in later:
             continue
@@ -265,7 +265,7 @@ def later_pods(
 ) -> Iterator[MissingPods]:
     """Yield the pods of each role that `find_missing` leaves for later."""
     by_role = pods_by_role(entry, state.roles, list(pods))
-    later = _later_phases(state.roles, by_role)
+    later = later_roles(state.roles, by_role)
     for role, existing in zip(state.roles, by_role, strict=True):
         if role.name in later and not existing and role.count <= LATER_PODS_MAX:
             alone = replace(state, roles=(replace(role, after=()),))
@@ -275,7 +275,7 @@ def later_pods(
                     yield MissingPods(entry, state, roles, ())
 
 
-def _later_phases(roles: Sequence[WorkloadRole], by_role: Sequence[Sequence[Pod]]) -> set[str]:
+def later_roles(roles: Sequence[WorkloadRole], by_role: Sequence[Sequence[Pod]]) -> set[str]:
     """Return the roles that need no room yet, because a phase before them has still to complete."""
     unfinished = set()
     for role, pods in zip(roles, by_role, strict=True):
