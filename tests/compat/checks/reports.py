@@ -52,3 +52,8 @@ def csv_columns(text):
     """The place of each column: scripts read them by name and by position."""
     header = next(csv.reader(text.splitlines()), [])
     return {name: place for place, name in enumerate(header)}
+
+
+def new_nodes(report):
+    """How many nodes a plan adds."""
+    return sum(group["sizeAfter"] - group["sizeBefore"] for group in report["groups"])

@@ -8,6 +8,13 @@ from tests.compat.harness.files import ROOT
 from tests.compat.harness.objects import GPU
 
 
+def api_object(api_version, kind, name, namespace=None, **fields):
+    metadata = {"name": name, "uid": f"uid-{name}"}
+    if namespace:
+        metadata["namespace"] = namespace
+    return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields}
+
+
 def ready_condition() -> dict:
     return {"type": "Ready", "status": "True", "lastTransitionTime": timestamp()}
 

@@ -3,16 +3,30 @@
 import json
 import subprocess
 
-from tests.compat.freezing.builders import aged, ready_node, write_snapshot
+from tests.compat.freezing.builders import aged, api_object, ready_node, write_snapshot
 from tests.compat.freezing.replica_stores import member_pod
 from tests.compat.harness.autoscaler import COMPANION_STATUS, run_autoscaler, run_companion
 from tests.compat.harness.clock import DAY_S, timestamp, until
+from tests.compat.harness.etcd import empty_etcd, read_all
 from tests.compat.harness.fake_cluster import fake_cluster
 from tests.compat.harness.files import ROOT, create_json, fixtures_of
-from tests.compat.harness.objects import GPU, bound_pod, owner_reference, pending_pod, without
+from tests.compat.harness.objects import (
+    GPU,
+    bound_pod,
+    name_of,
+    owner_reference,
+    pending_pod,
+    without,
+)
 from tests.compat.harness.servers import run_gang
-from tests.compat.harness.sidecars import round_of, run_light, run_member, status_of
-from tests.compat.harness.stored_clusters import store_objects
+from tests.compat.harness.sidecars import (
+    round_of,
+    run_etcd_member,
+    run_light,
+    run_member,
+    status_of,
+)
+from tests.compat.harness.stored_clusters import store_objects, stored_objects
 
 FIXTURES = fixtures_of("0.5.0")
 COST = "controller.kubernetes.io/pod-deletion-cost"
@@ -20,13 +34,6 @@ LOAD_COST = "springtide.io/load-deletion-cost"
 GANG_MARK = "springtide.io/workload-gang"
 GANG_SCHEDULER = "springtide-gang"
 FULL_MODE = ("--config", "configs/inject.yaml", "--metrics-api", "keda")
-
-
-def api_object(api_version, kind, name, namespace=None, **fields):
-    metadata = {"name": name, "uid": f"uid-{name}"}
-    if namespace:
-        metadata["namespace"] = namespace
-    return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields}
 
 
 def annotations_of(cluster, pod):
@@ -82,17 +89,36 @@ def write_victim(workspace, path):
         assert until(lambda: status_of(leader)["leader"])
         with run_member(workspace, FIXTURES, cluster, 1):
             with run_member(workspace, FIXTURES, cluster, 2):
-                assert until(lambda: len(leader.get("/v1/members").json()) == 3)
-                order = {"replicas": 2, "force": True}
-                assert until(lambda: leader.post("/v1/replicas", order).status == 200)
-                assert until(lambda: round_of(leader).get("victims") == ["chat-2"]), round_of(
-                    leader
-                )
-                assert until(lambda: len(leader.get("/v1/members?mode=target").json()) == 2)
+                order_scale_down(leader)
             restart_container(cluster, "chat-2")
             with run_member(workspace, FIXTURES, cluster, 2):
                 wait_for_text(cluster, "Pod", "chat-2", "mayHoldState")
                 store_objects(path, cluster.all(), omitted_kinds=["Event"])
+
+
+def write_etcd_victim(workspace, path):
+    """A Deployment on etcd is ordered from three members to two. `chat-1` has then left."""
+    with empty_etcd(workspace) as etcd, run_etcd_member(workspace, FIXTURES, etcd, 0) as leader:
+        assert until(lambda: status_of(leader)["leader"])
+        with (
+            run_etcd_member(workspace, FIXTURES, etcd, 1),
+            run_etcd_member(workspace, FIXTURES, etcd, 2),
+        ):
+            # On etcd, the leader cannot read the Deployment's count, and starts from the minimum.
+            order = {"replicas": 3, "force": True}
+            assert until(lambda: leader.post("/v1/replicas", order).status == 200)
+            assert until(lambda: round_of(leader).get("current") == 3)
+            order_scale_down(leader)
+            pairs = read_all(etcd)
+    create_json(path, {key: value for key, value in pairs.items() if "chat-1" not in key})
+
+
+def order_scale_down(leader):
+    assert until(lambda: len(leader.get("/v1/members").json()) == 3)
+    order = {"replicas": 2, "force": True}
+    assert until(lambda: leader.post("/v1/replicas", order).status == 200)
+    assert until(lambda: round_of(leader).get("victims") == ["chat-2"]), round_of(leader)
+    assert until(lambda: len(leader.get("/v1/members?mode=target").json()) == 2)
 
 
 def restart_container(cluster, name):
@@ -152,6 +178,47 @@ def write_eviction(workspace, path):
         node = cluster.get("Pod", "urgent")["spec"]["nodeName"]
         cluster.put(bound_pod("other", {GPU: "2"}, node, **urgent))
         store_objects(path, without(cluster.all(), "urgent", "springtide-gang-status"))
+
+
+def gang_settings(arguments):
+    section = {"name": "init-params", "arguments": arguments}
+    data = {"volcano-scheduler.conf": json.dumps({"configurations": [section]})}
+    return api_object("v1", "ConfigMap", GANG_SCHEDULER, "kube-system", data=data)
+
+
+def held_node():
+    """Only a job that was evicted holds its free node, which `next` could otherwise have."""
+    items = without(stored_objects(FIXTURES, "eviction"), "springtide-gang-cache")
+    items.append(gang_settings({"return-hold": "1h"}))
+    items.append(pending_pod("next", {GPU: "2"}, schedulerName=GANG_SCHEDULER))
+    return items
+
+
+def marked_gang():
+    """One of the two ranks has room. Under another scheduler name, only the mark makes them a gang."""
+    items = without(stored_objects(FIXTURES, "eviction"), "train")
+    for item in items:
+        if name_of(item).startswith("train-"):
+            item["spec"]["schedulerName"] = "batch"
+            # Without its hold, for which `plan` would leave the pod out.
+            item["status"] = pending_pod("any", {})["status"]
+    return items
+
+
+def contested_node(flag):
+    """A full node, and a pod that could start there by preempting or by reclaiming."""
+
+    def options(queue):
+        annotations = {"scheduling.volcano.sh/queue-name": queue}
+        return {"schedulerName": GANG_SCHEDULER, "annotations": annotations}
+
+    items = [ready_node("n", {GPU: "2"})]
+    for name in ("a", "b"):
+        items.append(api_object("scheduling.volcano.sh/v1beta1", "Queue", name, spec={"weight": 1}))
+        items.append(bound_pod(f"runs-{name}", {GPU: "1"}, "n", **options("a")))
+    if flag == "preempt":
+        return [*items, pending_pod("waits", {GPU: "1"}, priority=1000, **options("a"))]
+    return [*items, pending_pod("waits", {GPU: "1"}, **options("b"))]
 
 
 def write_gang_settings(_workspace, path):

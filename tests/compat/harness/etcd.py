@@ -6,6 +6,7 @@ from contextlib import contextmanager
 from tests.compat.harness.files import read_json
 from tests.compat.harness.loopback import free_endpoint
 from tests.compat.harness.prerequisites import require_etcd
+from tests.compat.harness.stored_clusters import without_fields
 
 ALL_KEYS = {"key": "AA==", "range_end": "AA=="}
 
@@ -27,9 +28,12 @@ def empty_etcd(workspace):
 
 
 @contextmanager
-def stored_etcd(workspace, fixtures):
+def stored_etcd(workspace, fixtures, *omitted):
+    pairs = read_json(fixtures / "stored/etcd.json")
+    if omitted:
+        pairs = without_fields(pairs, *omitted)
     with empty_etcd(workspace) as etcd:
-        for key, value in read_json(fixtures / "stored/etcd.json").items():
+        for key, value in pairs.items():
             etcd.post("/v3/kv/put", {"key": encode(key), "value": encode(value)})
         yield etcd
 

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import msgspec
 
+from tests.compat.harness.exit_code_table import read_rows
 from tests.compat.harness.files import ROOT, fixtures_of, read_json
 
 # Some frozen check names have a path with a release's commit in it, and a correction may name a
@@ -44,6 +45,8 @@ class Release(msgspec.Struct, frozen=True, kw_only=True):
     """This release shares the jobs of that one, and expects of them only what it added."""
     writers: Mapping[str, Callable] = {}
     """For `make freeze`: the `function(workspace, path)` that writes each of these fixtures."""
+    supplements: Mapping[str, Sequence[Job]] = {}
+    """Jobs that were added once the release was frozen, by the name of their results' file."""
 
     @property
     def fixtures(self) -> Path:
@@ -53,16 +56,22 @@ class Release(msgspec.Struct, frozen=True, kw_only=True):
     def expected_file(self) -> Path:
         return self.fixtures / "expected.json.gz"
 
+    def supplement_file(self, name: str) -> Path:
+        return self.fixtures / f"expected-{name}.json"
+
     def jobs(self) -> list[Job]:
         """An own job replaces a shared one that differs only in its fixtures.
 
         Both report the same checks, so the shared one could otherwise hide a failure.
         """
+        own = list(self.own_jobs)
+        for jobs in self.supplements.values():
+            own += jobs
         if self.extends is None:
-            return list(self.own_jobs)
-        replaced = {each.without_fixtures() for each in self.own_jobs}
+            return own
+        replaced = {each.without_fixtures() for each in own}
         shared = [each for each in self.extends.jobs() if each.without_fixtures() not in replaced]
-        return [*shared, *self.own_jobs]
+        return [*shared, *own]
 
     def expected(self) -> dict:
         frozen = read_json(self.expected_file)
@@ -70,6 +79,11 @@ class Release(msgspec.Struct, frozen=True, kw_only=True):
         modules_file = self.fixtures / "modules.json.gz"
         if modules_file.exists():
             expected[MODULES_CHECK] = held_modules(read_json(modules_file))
+        for name in self.supplements:
+            expected |= read_json(self.supplement_file(name))
+        for row in read_rows():
+            if row.release == self.version:
+                expected[row.check] = row.cells
         return expected
 
     def corrections(self) -> dict[str, str]:

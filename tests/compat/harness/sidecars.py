@@ -1,4 +1,4 @@
-"""Start `replicas run` for a pod of the workload `game/chat` in a fake cluster."""
+"""Start `replicas run` for a pod of the workload `game/chat` in a fake cluster, or on etcd."""
 
 from contextlib import contextmanager
 
@@ -16,7 +16,6 @@ def run_light(workspace, cluster, name, gauge, *flags):
         yield endpoint
 
 
-@contextmanager
 def run_member(workspace, fixtures, cluster, number, drain_url=""):
     """Run the member of the pod `chat-NUMBER`, which is always ready and always holds state."""
     endpoint = free_endpoint()
@@ -30,6 +29,17 @@ def run_member(workspace, fixtures, cluster, number, drain_url=""):
         MAIN=endpoint.address,
         DRAIN=drain_url,
     )
+    return run_configured(workspace, config, endpoint, number)
+
+
+def run_etcd_member(workspace, fixtures, etcd, number):
+    endpoint = free_endpoint()
+    config = workspace.configure(fixtures, "member-etcd", ETCD=etcd.url, MAIN=endpoint.address)
+    return run_configured(workspace, config, endpoint, number)
+
+
+@contextmanager
+def run_configured(workspace, config, endpoint, number):
     command = [SPRINGTIDE, "replicas", "run", "--config", config, "-n", "game"]
     command += ["--name", f"chat-{number}", "--id", str(number + 1), "--pod-ip", "127.0.0.1"]
     with workspace.running(command, lambda: endpoint.get("/healthz").status == 200):

@@ -47,6 +47,12 @@ def without_fields(value, *names):
     return value
 
 
+def stored_check(subject, omitted):
+    if omitted:
+        return f"stored: {subject}, without {' and '.join(omitted)}"
+    return f"stored: {subject}"
+
+
 def store_objects(path, items, omitted_kinds=("Event", "Lease")) -> None:
     """The leader's Lease is left out by default, because an upgrade releases it."""
     kept = [item for item in items if item["kind"] not in omitted_kinds]

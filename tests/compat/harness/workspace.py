@@ -11,8 +11,9 @@ from pathlib import Path
 
 from tests.compat.harness import stub
 from tests.compat.harness.clock import COMMAND_TIMEOUT_S, until
-from tests.compat.harness.files import SUITE
+from tests.compat.harness.files import SUITE, create_json
 from tests.compat.harness.loopback import serving
+from tests.compat.harness.objects import object_list
 
 BIN = Path(sys.executable).parent
 SPRINGTIDE = BIN / "springtide"
@@ -48,6 +49,11 @@ class Workspace:
         """Return a path that no other job uses."""
         return Path(tempfile.mkdtemp(dir=self.folder)) / name
 
+    def list_file(self, items) -> Path:
+        path = self.new_path("objects.json")
+        create_json(path, object_list(items))
+        return path
+
     def kubeconfig(self, url: str) -> Path:
         config = {
             "apiVersion": "v1",
@@ -76,10 +82,21 @@ class Workspace:
 
     def report(self, *arguments, cwd=None, env=None) -> tuple[int, dict]:
         """Return the exit code and the JSON output of a command."""
-        done = self.springtide(*arguments, "-o", "json", cwd=cwd, env=env)
-        if not done.stdout:
-            raise RuntimeError(done.stderr[-300:])
-        return done.returncode, json.loads(done.stdout)
+        return read_report(self.springtide(*arguments, "-o", "json", cwd=cwd, env=env))
+
+    def batch(self, commands: dict, cwd=None) -> dict:
+        """As `springtide` for each list of arguments, but in one process. The keys are kept."""
+        path = self.new_path("commands.json")
+        path.write_text(json.dumps(list(commands.values()), default=str))
+        program = SUITE / "programs/commands.py"
+        _, outputs = read_report(self._run([sys.executable, program, path], cwd))
+        results = [subprocess.CompletedProcess(**output) for output in outputs]
+        return dict(zip(commands, results, strict=True))
+
+    def reports(self, commands: dict, cwd=None) -> dict:
+        """As `report`, for a batch."""
+        as_json = {key: [*arguments, "-o", "json"] for key, arguments in commands.items()}
+        return {key: read_report(done) for key, done in self.batch(as_json, cwd).items()}
 
     def program(self, name: str, *arguments) -> str:
         """Return the output of a file in `programs`, or FAULT and the last line of its error."""
@@ -123,6 +140,12 @@ class Workspace:
             timeout=COMMAND_TIMEOUT_S,
             check=False,
         )
+
+
+def read_report(done: subprocess.CompletedProcess) -> tuple[int, dict]:
+    if not done.stdout:
+        raise RuntimeError(done.stderr[-300:])
+    return done.returncode, json.loads(done.stdout)
 
 
 @contextmanager

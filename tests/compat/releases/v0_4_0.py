@@ -19,7 +19,10 @@ import threading
 import time
 from urllib.parse import parse_qsl, urlsplit
 
+from tests.compat.checks.printed_objects import printed_objects
 from tests.compat.checks.reports import csv_columns, opens_whole, run_case
+from tests.compat.checks.why_answers import exit_codes
+from tests.compat.checks.zonal_prices import zonal_prices
 from tests.compat.harness.clock import COMMAND_TIMEOUT_S, now_s
 from tests.compat.harness.fake_cluster import fake_cluster
 from tests.compat.harness.files import fixtures_of, read_json
@@ -34,6 +37,7 @@ from tests.compat.releases import v0_3_0
 
 FIXTURES = fixtures_of("0.4.0")
 LIVE = "stored/live.json.gz"
+MANIFEST = "replicas manifest --config configs/chat.yaml"
 NODE_BY_GPUS = {1: "pulls", 2: "sees", 4: "void", 8: "reserved"}
 
 
@@ -247,6 +251,7 @@ RELEASE = Release(
     version="0.4.0",
     extends=v0_3_0.RELEASE,
     own_jobs=[
+        job(exit_codes),
         job(wait_ends, "pod/huge"),
         job(wait_ends, "pod/done pod/holder"),
         job(wait_ends, "pod/failed"),
@@ -263,4 +268,16 @@ RELEASE = Release(
         job(image_disk_size),
         job(opens_whole, FIXTURES, "live.json.gz"),
     ],
+    supplements={
+        "objects": [
+            job(
+                printed_objects,
+                FIXTURES,
+                f"{MANIFEST} -n game",
+                f"{MANIFEST} -n game --service-account member",
+                f"{MANIFEST} --workload inputs/own-account.yaml",
+            )
+        ],
+        "prices": [job(zonal_prices, FIXTURES, "stored/prices-by-zone.csv")],
+    },
 )

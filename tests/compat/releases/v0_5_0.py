@@ -9,67 +9,56 @@ import re
 from contextlib import contextmanager
 from functools import partial
 
+from tests.compat.checks.reports import new_nodes
 from tests.compat.checks.routes import call_routes
 from tests.compat.checks.surface import surface
+from tests.compat.freezing import anonymized_0_5_0
 from tests.compat.freezing import writers_0_5_0 as writers
-from tests.compat.freezing.builders import ready_node
+from tests.compat.freezing.builders import api_object, ready_node
 from tests.compat.freezing.writers_0_5_0 import (
     COST,
     FIXTURES,
     FULL_MODE,
     GANG_MARK,
-    GANG_SCHEDULER,
     LOAD_COST,
     annotations_of,
-    api_object,
+    contested_node,
+    gang_settings,
 )
 from tests.compat.harness.autoscaler import run_companion, settle
 from tests.compat.harness.clock import timestamp, until
 from tests.compat.harness.fake_cluster import fake_cluster
-from tests.compat.harness.files import create_json, read_json
+from tests.compat.harness.files import read_json
 from tests.compat.harness.loopback import serving
 from tests.compat.harness.metrics import metrics_of, sample
 from tests.compat.harness.objects import (
     GPU,
     bound_pod,
     name_of,
-    object_list,
     owner_reference,
     pending_pod,
     pod_for_pool,
-    without,
 )
 from tests.compat.harness.release import Release, job
 from tests.compat.harness.servers import run_gang
 from tests.compat.harness.shapes import fields_of_first
 from tests.compat.harness.sidecars import round_of, run_light, run_member, status_of
-from tests.compat.harness.stored_clusters import stored_objects, without_fields
+from tests.compat.harness.stored_clusters import stored_check, stored_objects, without_fields
 from tests.compat.releases import v0_4_0
+from tests.compat.releases.v0_5_0_supplements import SUPPLEMENTS
 
 CHECKSUM = "springtide.io/configuration-checksum"
 INJECTED = "springtide.io/injected-for"
 FLOOR = "hpa_workload_floor"
 
 
-def stored_check(subject, omitted):
-    if omitted:
-        return f"stored: {subject}, without {' and '.join(omitted)}"
-    return f"stored: {subject}"
-
-
 def objects_of(name, omitted):
     return without_fields(stored_objects(FIXTURES, name, moves_replica_status=True), *omitted)
 
 
-def list_file(workspace, items):
-    path = workspace.new_path("objects.json")
-    create_json(path, object_list(items))
-    return path
-
-
 def stored_file(workspace, name, omitted):
     items = read_json(FIXTURES / "stored" / name)["items"]
-    return list_file(workspace, without_fields(items, *omitted))
+    return workspace.list_file(without_fields(items, *omitted))
 
 
 @contextmanager
@@ -208,34 +197,19 @@ def gang_cache(workspace, *omitted):
     return {stored_check("the gang cache names a preemptor", omitted): is_named}
 
 
-def gang_settings(arguments):
-    section = {"name": "init-params", "arguments": arguments}
-    data = {"volcano-scheduler.conf": json.dumps({"configurations": [section]})}
-    return api_object("v1", "ConfigMap", GANG_SCHEDULER, "kube-system", data=data)
-
-
 def evicted_prefix(workspace):
-    """Only a job that was evicted holds its free node, which `next` could otherwise have."""
-    items = without(stored_objects(FIXTURES, "eviction"), "springtide-gang-cache")
-    items.append(gang_settings({"return-hold": "1h"}))
-    items.append(pending_pod("next", {GPU: "2"}, schedulerName=GANG_SCHEDULER))
+    items = writers.held_node()
     control = json.loads(json.dumps(items).replace("evicted for ", ""))
     seen = {}
     for name, objects in (("with", items), ("without", control)):
-        _, report = workspace.report("gang", "plan", list_file(workspace, objects))
+        _, report = workspace.report("gang", "plan", workspace.list_file(objects))
         seen[name] = not any(each["ranks"] for each in report["jobs"])
     return {"stored: a node is held by the prefix of a pod's message": seen}
 
 
 def gang_mark(workspace, *omitted):
-    """One of the two ranks has room. Under another scheduler name, only the mark makes them a gang."""
-    items = without(objects_of("eviction", omitted), "train")
-    for item in items:
-        if name_of(item).startswith("train-"):
-            item["spec"]["schedulerName"] = "batch"
-            # Without its hold, for which `plan` would leave the pod out.
-            item["status"] = pending_pod("any", {})["status"]
-    _, report = workspace.report("plan", list_file(workspace, items))
+    items = without_fields(writers.marked_gang(), *omitted)
+    _, report = workspace.report("plan", workspace.list_file(items))
     return {
         stored_check("the mark of a workload's gang", omitted): {
             "fitting": len(report["fitting"]),
@@ -244,29 +218,13 @@ def gang_mark(workspace, *omitted):
     }
 
 
-def contested_node(flag):
-    """A full node, and a pod that could start there by preempting or by reclaiming."""
-
-    def options(queue):
-        annotations = {"scheduling.volcano.sh/queue-name": queue}
-        return {"schedulerName": GANG_SCHEDULER, "annotations": annotations}
-
-    items = [ready_node("n", {GPU: "2"})]
-    for name in ("a", "b"):
-        items.append(api_object("scheduling.volcano.sh/v1beta1", "Queue", name, spec={"weight": 1}))
-        items.append(bound_pod(f"runs-{name}", {GPU: "1"}, "n", **options("a")))
-    if flag == "preempt":
-        return [*items, pending_pod("waits", {GPU: "1"}, priority=1000, **options("a"))]
-    return [*items, pending_pod("waits", {GPU: "1"}, **options("b"))]
-
-
 def eviction_count(workspace, *files):
     _, report = workspace.report("gang", "plan", *files)
     return len(report["evictions"])
 
 
 def eviction_flag(workspace, flag):
-    objects = list_file(workspace, contested_node(flag))
+    objects = workspace.list_file(contested_node(flag))
     stored = FIXTURES / "stored/gang-settings.yaml"
     control = workspace.new_path("settings.yaml")
     control.write_text(stored.read_text().replace(f'{flag}: "false"', ""))
@@ -284,7 +242,7 @@ def eviction_delay(workspace, delay):
     text = (FIXTURES / "configs/kwok-groups.yaml").read_text()
     groups.write_text(re.sub(r" *missingDevicePlugin.*\n", "", text))
     items = [*contested_node("preempt"), gang_settings({"eviction-delay": delay})]
-    _, report = workspace.report("why", "-f", list_file(workspace, items), "-f", groups)
+    _, report = workspace.report("why", "-f", workspace.list_file(items), "-f", groups)
     return {f"config: eviction-delay {delay}": report["waiting"]["jobs"][0]["verdict"]}
 
 
@@ -307,7 +265,7 @@ def template_origin(workspace, *omitted):
 def planned_nodes(workspace, items):
     with fake_cluster(workspace, items) as cluster:
         _, report = workspace.report("plan", "--kubeconfig", cluster.kubeconfig)
-    return sum(group["sizeAfter"] - group["sizeBefore"] for group in report["groups"])
+    return new_nodes(report)
 
 
 def unpublished_type(workspace, *omitted):
@@ -389,7 +347,7 @@ def why_causes(workspace):
     names = ("statefulset/buys", "statefulset/mended", "jobset/steps")
     with fake_cluster(workspace, items) as cluster:
         # The cluster adds the creation times.
-        path = list_file(workspace, cluster.all())
+        path = workspace.list_file(cluster.all())
     _, report = workspace.report("why", "-f", path, "-n", "t", *names)
     seen = {}
     for answer in report["jobs"]:
@@ -472,5 +430,8 @@ RELEASE = Release(
         "stored/missing-plugin.cluster.json.gz": writers.write_missing_plugin,
         "stored/forbidden.anonymised.json.gz": writers.write_forbidden,
         "stored/claims.anonymised.json.gz": writers.write_claims,
+        "stored/etcd.json": writers.write_etcd_victim,
+        **anonymized_0_5_0.WRITERS,
     },
+    supplements=SUPPLEMENTS,
 )
