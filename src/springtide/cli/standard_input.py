@@ -14,6 +14,7 @@ from typing import Final
 
 import click
 
+from springtide.base.escaping import escape_controls
 from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.output.stderr import write_error
 from springtide.edge.files import pipes
@@ -74,15 +75,16 @@ class StandardInput:
         """Note that the command has other input. Raises `CommandError` if its question is here."""
         descriptor = self._descriptor
         if self._content is _Content.IDLE:
-            self._warn(f"is an open pipe without data, and is not read. {_REMEDY}")
+            self._warn(f"is an open pipe without data, so {_fallback()} is read. {_REMEDY}")
+        elif self._content is _Content.NO_OBJECTS:
+            # The command before the pipe may have failed, and may have meant another cluster.
+            self._warn(f"has no objects, so {_fallback()} is read.")
         if not self._may_be_question or self._is_unread:
             return
         if descriptor is None or _is_named() or _is_file_of_argument(descriptor):
             return
         self._is_unread = True
-        if self._content is _Content.NO_OBJECTS:
-            self._warn("has no objects, so the current cluster is read.")
-        elif pipes.is_silent(descriptor) and pipes.has_producer(descriptor):
+        if pipes.is_silent(descriptor) and pipes.has_producer(descriptor):
             # The answer may be ready long before `helm template` is.
             is_silent = pipes.is_silent(descriptor, UNREAD_WAIT_S)
             if is_silent:
@@ -133,6 +135,14 @@ def standard_input() -> StandardInput:
         return StandardInput()
     known: StandardInput = context.meta.setdefault(__name__, StandardInput())
     return known
+
+
+def _fallback() -> str:
+    """Name what is read instead. A pipe is not inspected if a flag names the cluster."""
+    from springtide.edge.kube.credentials import current_context  # noqa: PLC0415 - slow to load
+
+    context = current_context(os.environ)
+    return f'context "{escape_controls(context)}"' if context else "the current cluster"
 
 
 def _descriptor() -> int | None:

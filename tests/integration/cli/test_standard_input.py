@@ -24,7 +24,7 @@ TOO_LARGE = json.dumps({"apiVersion": "v1", **pod("default", "large", cpu="64")}
 OBJECTS = [NODE, pod("default", "small")]
 QUESTIONS = ["why", "why -A", "why -n default", "plan"]
 OTHER_REPORTS = ["why default/small", "usage", "headroom", "consolidate", "gang plan"]
-NO_OBJECTS = "Warning: standard input has no objects, so the current cluster is read.\n"
+NO_OBJECTS = 'Warning: standard input has no objects, so context "test" is read.\n'
 REMEDY = "Add '-f -' to read it"
 
 
@@ -155,7 +155,16 @@ def test_an_open_empty_pipe_gives_way_to_the_current_cluster(stdin, capsys):
     stdin.open_pipe()
 
     assert run(["why"]) == 0
-    assert "standard input is an open pipe without data" in capsys.readouterr().err
+    assert 'an open pipe without data, so context "test" is read' in capsys.readouterr().err
+
+
+@pytest.mark.usefixtures("_current_cluster")
+@pytest.mark.parametrize("command", OTHER_REPORTS)
+def test_an_empty_pipe_beside_a_context_gives_no_warning(command, stdin, capsys):
+    stdin.closed_pipe(b"")
+
+    assert run([*command.split(), "--context", "test"]) == 0
+    assert capsys.readouterr().err == ""
 
 
 def test_an_open_empty_pipe_without_a_cluster_is_no_input(stdin, capsys, monkeypatch):
@@ -217,7 +226,7 @@ def test_a_closed_pipe_without_objects_means_the_current_cluster(command, text, 
     stdin.closed_pipe(text)
 
     assert run(command.split()) == 0
-    assert capsys.readouterr().err == (NO_OBJECTS if command in QUESTIONS else "")
+    assert capsys.readouterr().err == NO_OBJECTS
     assert sys.stdin.buffer.read() == text
 
 
