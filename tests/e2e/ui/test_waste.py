@@ -192,7 +192,7 @@ def test_healthy_cluster_has_no_other_state_and_no_doubts(page, tmp_path):
     open_view(page, (tmp_path / "report.html").as_uri())
 
     expect(page.locator(".tiles dt")).to_have_text(["Wasted", "Running"])
-    expect(region(page, "Waste")).to_have_text("WasteRunning pods have all 8 devices.")
+    expect(region(page, "Waste")).to_contain_text("WasteRunning pods have all 8 devices.")
     expect(region(page, "Not waste")).to_have_count(0)
     stat(page, "Running").get_by_role("link").click()
     expect(page.locator(".legend span")).to_have_text(["Running"])

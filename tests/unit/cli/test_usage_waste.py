@@ -64,7 +64,8 @@ def test_pod_whose_device_container_does_not_run_is_waste(states, problem, remed
 def test_unready_pod_whose_device_container_runs_is_no_waste(states):
     report = usage(cloud_node("a", P5, 8), holder("p", "a", 8, **states))
 
-    assert (report["waste"], report["summary"]) == ([], "Running pods have all 8 devices.")
+    assert report["waste"] == []
+    assert report["summary"].startswith("Running pods have all 8 devices.")
 
 
 @pytest.mark.parametrize(
@@ -248,3 +249,8 @@ def test_one_row_states_the_saving_of_a_pool(idle):
     saving = f"{(1 + idle) * P5_MONTHLY:,.0f} USD per month"
     assert report["summary"].endswith(f"saves {saving}.")
     assert sum(f"saving {saving}" in item["remedy"] for item in report["waste"]) == 1
+
+
+def test_report_without_waste_says_that_use_was_not_measured():
+    assert "--prometheus" in output(cloud_node("a", P5, 8), holder("p", "a", 8, main=RUNNING))
+    assert "--prometheus" not in output(plain_node("cpu"))

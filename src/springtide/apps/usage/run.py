@@ -137,7 +137,7 @@ class UsageCounter:
         )
         items, doubts = _items(accounts, is_all=is_all, is_measured=overlay is not None)
         return UsageReport(
-            summary=summary(bill, currency)
+            summary=summary(bill, currency, has_prometheus=measurement is not None)
             if is_all
             else selected_summary(consumers.total(), total, currency),
             bill=bill,

@@ -5,14 +5,20 @@ from springtide.base.formatting import pluralize
 from springtide.state.reporting.text import format_devices, format_hourly, format_monthly
 
 
-def summary(bill: Bill, currency: str) -> str:
+def summary(bill: Bill, currency: str, *, has_prometheus: bool) -> str:
     """Return the sentence for the whole cluster."""
     wasted, total = bill.wasted, bill.total
     if not total.devices:
         return "No device was counted."
     devices = pluralize(round(total.devices), "device")
     if not wasted.devices:
-        return _no_waste(bill, devices)
+        text = _no_waste(bill, devices)
+        if has_prometheus or all(row.state is not CardState.RUNNING for row in bill.states):
+            return text
+        # A running pod may leave its device idle, which allocations do not show.
+        return (
+            f"{text} Use was not measured; --prometheus finds devices that running pods leave idle."
+        )
     count = format_devices(wasted.devices)
     text = f"{count} of {devices} {'does' if count == '1' else 'do'} no work"
     if not wasted.monthly_price:

@@ -299,7 +299,7 @@ def test_own_query_may_have_several_series_for_a_device(url, now_s, tmp_path, ca
     query = f'max by(UUID, exported_namespace, exported_pod) ({GPU_UTIL}{{case="twins"}}) / 100'
 
     assert run(["usage", str(tmp_path), "--prometheus", url, "--prometheus-query", query]) == 0
-    assert "Running pods have the only device" in capsys.readouterr().out
+    assert capsys.readouterr().out.startswith("Running pods have the only device.\n")
 
 
 def test_host_may_be_the_pod_of_the_exporter(usage):
