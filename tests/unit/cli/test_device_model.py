@@ -552,9 +552,12 @@ def test_a_pod_with_a_share_but_no_count_fits_no_node_without_devices(cli, resou
 
 @pytest.mark.parametrize("resource", ["amd.com/gpucores", "hygon.com/dcucores", GPU_MEMORY])
 @pytest.mark.parametrize(("scheduler", "nodes"), [("default-scheduler", set()), (HAMI, {"cpu-1"})])
-def test_only_hami_binds_a_stored_pod_with_a_share_but_no_count(cli, resource, scheduler, nodes):
+@pytest.mark.parametrize("created", ["2026-03-01T10:00:00Z", None])
+def test_only_hami_binds_a_stored_pod_with_a_share_but_no_count(
+    cli, resource, scheduler, nodes, created
+):
     pod = stored("p", {resource: 25}, schedulerName=scheduler)
-    pod["metadata"]["creationTimestamp"] = "2026-03-01T10:00:00Z"
+    pod["metadata"]["creationTimestamp"] = created
 
     assert fitting_nodes(cli("why", [plain_node("cpu-1"), pod])) == nodes
 

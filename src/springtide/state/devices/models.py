@@ -64,6 +64,8 @@ class DeviceModelSelector:
         self.hami_scheduler = min(self.profiles) if is_renamed else HAMI_SCHEDULER
         is_mixed = option == "auto" and not self.nodes.plain_resources.isdisjoint(self._resources)
         self._whole = WholeDevices(families) if decoded.has_own_extender and is_mixed else None
+        # A trimmed or hand-written dump may lack the times.
+        self._undated = {pod.key for pod in decoded.pods if not (pod.created or pod.node_name)}
         self._by_spec: dict[PodSpec, DeviceModel] = {}
         self._counted_names = frozenset(
             kind.count for family in families.values() for kind in family.registrations()
@@ -141,7 +143,8 @@ class DeviceModelSelector:
         if self.managed or self.opts_out(pod) or self.is_unclaimed(pod):
             return True
         # Had the webhook seen this stored pod, it would have a count or HAMi's scheduler.
-        if pod.created and self._lacks_count(pod) and not self._requests_devices(pod):
+        is_stored = pod.created or pod.key in self._undated
+        if is_stored and self._lacks_count(pod) and not self._requests_devices(pod):
             return True
         # A scheduler with HAMi's extender never looks for HAMi-only resources on nodes.
         return "Insufficient" in pod.scheduled_message and any(
