@@ -3,6 +3,7 @@
 import math
 import re
 from collections.abc import Collection
+from enum import StrEnum
 from typing import Final
 
 import msgspec
@@ -17,6 +18,13 @@ UNRANKED: Final = -(2**31)
 TPU: Final = "google.com/tpu"
 TPU_TOPOLOGY_PATTERN: Final = r"[1-9][0-9]{0,3}(x[1-9][0-9]{0,3}){1,2}"
 _TPU_CHIPS_PER_HOST: Final = 4
+
+
+class SizeLimit(StrEnum):
+    """Why a group's maximum size is only a bound for planning."""
+
+    NONE = "None"
+    UNKNOWN = "Unknown"
 
 
 class SharedLimit(msgspec.Struct, frozen=True, kw_only=True):
@@ -93,6 +101,8 @@ class NodeGroup(msgspec.Struct, frozen=True, kw_only=True):
     dra_driver: str = ""
     former_template: Node | None = None
     """`template` as earlier releases built it from the same settings. Stored hashes may cover it."""
+    size_limit: SizeLimit | None = None
+    """Set by a companion if nobody has chosen `max_size`."""
     merged_names: tuple[str, ...] = ()
     """The other written groups that this one stands for."""
 

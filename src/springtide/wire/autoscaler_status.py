@@ -44,6 +44,8 @@ class StatusCondition(_Section, frozen=True, kw_only=True):
     cloud_provider_target: int | None = None
     min_size: int | None = None
     max_size: int | None = None
+    size_limit: str = ""
+    """`None` or `Unknown` if `max_size` is only a bound for planning."""
     backoff_info: dict[str, str] = {}
     upcoming: int = 0
     waiting_for: str = ""

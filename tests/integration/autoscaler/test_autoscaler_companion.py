@@ -5,7 +5,10 @@ import json
 
 import pytest
 
+from springtide.apps.autoscaler.listed_groups import listed_groups
 from springtide.apps.groups.published import with_published_groups
+from springtide.cli.autoscaler.status import _render
+from springtide.model.node_group import PriorityRules
 from springtide.model.node_labels import (
     AKS_POOL,
     EKS_POOL,
@@ -16,6 +19,7 @@ from springtide.model.node_labels import (
     REGION,
     ZONE,
 )
+from springtide.state.group_names import group_priorities
 from tests.support.builders.node_groups import decoded, device_profile, node_group, node_groups
 from tests.support.builders.pools import GPU, added, aks, eks, gke, node_pool, pods
 from tests.support.harness.autoscaler import NODE_KIND, POD_KIND
@@ -547,3 +551,36 @@ async def test_listed_group_does_not_get_the_maximum_of_a_pool_that_only_has_its
     await serve(cluster, 6)
 
     assert outcome(cluster) == (1, 0, 0)
+
+
+@pytest.mark.parametrize(("spec", "shown"), [({}, "none"), ({"limits": {"cpu": "12"}}, "3")])
+async def test_status_shows_a_maximum_only_for_a_node_pool_with_a_limit(spec, shown):
+    cluster = CompanionCluster(node_pool=karpenter_pool(**spec))
+    cluster.start()
+    await cluster.run(30)
+
+    status = cluster.status
+    assert _render(status, 80, is_old=False).splitlines()[1].split()[2] == shown
+    assert status.node_groups[0].health.max_size == (3 if spec else 1000)
+
+
+async def test_list_price_of_a_discovered_group_is_not_published_as_its_own():
+    cluster = cluster_on("karpenter")
+    cluster.start()
+    await cluster.run(30)
+
+    published = json.loads(cluster.store.list_objects(CONFIG_MAPS)[-1]["data"]["groups"])
+    assert [group.get("price") for group in published["objects"][0]["groups"]] == [None]
+
+
+@pytest.mark.parametrize(("zone", "pool"), [("eastus-2", "gpu"), ("eastus-3", "other")])
+async def test_priority_of_a_listed_zone_applies_to_its_merged_group(reports, zone, pool):
+    pools = aks_pool(zones=("eastus-1", "eastus-2")), aks_pool("other")
+    zonal = pods(1, nodeSelector={ZONE: "eastus-2"})
+    printed = reports.json("groups", [*objects(warm(CompanionCluster(*pools))), *zonal])[1]
+    listed, _ = listed_groups(decoded(printed), for_karpenter=False)
+    rules = PriorityRules(((10, ("other",)), (50, (f"gpu-{zone}",))))
+
+    ranks = group_priorities(rules, [entry.group for entry in listed.values()], ())
+
+    assert max(ranks, key=ranks.get).startswith(pool)

@@ -246,6 +246,7 @@ class StatusPublisher:
                 cloud_provider_target=group.target,
                 min_size=group.provider_group.group.min_size,
                 max_size=group.provider_group.group.max_size,
+                size_limit=str(group.provider_group.group.size_limit or ""),
             ),
             scale_up=StatusCondition(
                 status=activity,

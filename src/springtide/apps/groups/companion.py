@@ -21,7 +21,7 @@ from springtide.edge.providers.companion import CompanionGroup
 from springtide.engine.scheduler.dra.node_copy import slices_by_node
 from springtide.model.accelerators import accelerator_family, has_accelerators
 from springtide.model.node import Node
-from springtide.model.node_group import NodeGroup
+from springtide.model.node_group import NodeGroup, SizeLimit
 from springtide.model.node_labels import (
     GKE_POOL,
     INSTANCE_TYPE,
@@ -77,9 +77,12 @@ class _CompanionBuilder(DocumentBuilder):
         self._with_slices = slices_by_node(decoded.device_objects.slices.values())
         self._plain_offerings = Offerings(replace(decoded, manifests=()), Assumptions())
         self._origins: dict[str, tuple[DiscoveredPool, Variant]] = {}
+        self._without_maximum: set[str] = set()
 
     def companion(self, group: NodeGroup) -> CompanionGroup:
         """Return a group of the built document with its nodes, and the labels to request."""
+        if group.max_size >= ASSUMED_GROWTH and group.name in self._without_maximum:
+            group = replace(group, size_limit=SizeLimit.UNKNOWN)
         if group.name not in self._origins:
             return CompanionGroup(group, {})
         pool, variant = self._origins[group.name]
@@ -171,7 +174,10 @@ class _CompanionBuilder(DocumentBuilder):
                 "Select its nodes in a NodeGroups document."
             )
         elif with_devices or not variants:
+            known = len(self._groups)
             super()._add_pool(pool, with_devices, statuses)
+            if pool.spec.max_size is None:
+                self._without_maximum.update(list(self._groups)[known:])
 
     def _has_devices(self, variant: Variant) -> bool:
         instance = catalog.instance_type(_instance_type(variant))

@@ -83,7 +83,7 @@ def _row(group: ScopeStatus) -> list[str]:
     health, registered = group.health, group.health.node_counts.get("registered")
     counts = (
         health.min_size,
-        health.max_size,
+        health.size_limit.lower() or health.max_size,
         health.cloud_provider_target,
         registered.get("ready") if isinstance(registered, dict) else 0,
         group.scale_up.upcoming,

@@ -27,6 +27,7 @@ from springtide.edge.providers.companion import (
 )
 from springtide.edge.providers.port import frozen_group
 from springtide.model.node import Node
+from springtide.model.node_group import SizeLimit
 from springtide.model.node_labels import KARPENTER_INITIALIZED, KARPENTER_POOL
 from springtide.model.provider import Instance, InstanceState, ProviderGroup, ScaleUpFailure
 from springtide.model.resources import Amounts
@@ -165,7 +166,12 @@ class KarpenterProvider:
         if pool := self._pools.get(labels.get(KARPENTER_POOL, "")):
             group = with_pool(group, pool, labels)
         if labels:
-            group = replace(group, max_size=min(group.max_size, len(alive) + self._headroom(name)))
+            headroom = self._headroom(name)
+            if headroom is not None:
+                max_size = min(group.max_size, len(alive) + headroom)
+                group = replace(group, max_size=max_size, size_limit=None)
+            elif group.size_limit and pool and not pool["spec"].get("limits"):
+                group = replace(group, size_limit=SizeLimit.NONE)
         return ProviderGroup(
             group=group,
             target=len(alive),
@@ -173,8 +179,11 @@ class KarpenterProvider:
             is_configured=True,
         )
 
-    def _headroom(self, name: str) -> int:
-        """Return how many more nodes the pool allows. Karpenter checks only its own claims."""
+    def _headroom(self, name: str) -> int | None:
+        """Return how many more nodes the pool allows, or None if no limit is known to apply.
+
+        Karpenter checks only its own claims.
+        """
         group = self.managed[name]
         pool_name = group.labels[KARPENTER_POOL]
         if problem := _pool_problem(self._pools.get(pool_name), group.labels):
@@ -184,7 +193,7 @@ class KarpenterProvider:
         used = self._used_by(pool_name) if limits else Counter()
         size = self._node_size(name)
         counts = (max(0, limits[key] - used[key]) // size[key] for key in limits if size.get(key))
-        return min(counts, default=group.group.max_size)
+        return min(counts, default=None)
 
     def _used_by(self, pool: str) -> Counter[str]:
         """A pool may have hundreds of groups, so its claims are added up once for each listing."""

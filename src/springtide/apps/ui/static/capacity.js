@@ -76,7 +76,7 @@ function autoscalerState({ source, status, activity, isStale }) {
       Upcoming: (each) => count(each.scaleUp?.upcoming),
       Unneeded: (each) => count(each.scaleDown?.candidates),
       Min: (each) => count(each.health?.minSize),
-      Max: (each) => count(each.health?.maxSize),
+      Max: (each) => each.health?.sizeLimit ?? count(each.health?.maxSize),
     }),
     paged("Activity", activity, (shown) => shown.map((text) => h("p", null, text))),
     muted(`From ${source}${status.time ? `, written ${status.time}` : ""}.`),
