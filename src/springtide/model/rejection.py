@@ -59,9 +59,19 @@ class Rejection(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         return int(match[2]) if match else 0
 
     @property
+    def uncounted_text(self) -> str:
+        """Return `text` without any `k/N`, to follow a number of nodes."""
+        return _SHARE.sub("", self.text)
+
+    @property
     def uncounted_reasons(self) -> set[str]:
         """Return the reasons without their `k/N`."""
         return {_SHARE.sub("", reason) for reason in self.reasons}
+
+
+def with_node_units(message: str) -> str:
+    """Reword the `3 2/2 Reason` of a scheduler's message, which counts nodes and then devices."""
+    return re.sub(rf"(?<=[0-9] )(?={_SHARE.pattern})", "node(s) with ", message)
 
 
 def shortage_reason(resource: str) -> str:

@@ -27,6 +27,7 @@ from springtide.engine.placement.quota import QuotaShortage
 from springtide.engine.scaleup.events import not_triggered_message
 from springtide.engine.scaleup.plan_types import PlanStep, ScaleUpPlan, SizedGroup
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
+from springtide.engine.scheduler.framework.node_affinity import MISMATCH
 from springtide.model.admission import Admission
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
@@ -457,9 +458,13 @@ def _format_rejections(rejections: Sequence[tuple[Rejection, int]]) -> str:
         by_text.setdefault(rejection.text, []).append((rejection, count))
     counts = {text: sum(count for _, count in entries) for text, entries in by_text.items()}
     ordered = sorted(by_text, key=lambda text: -counts[text])
+    has_several = len(ordered) > 1
+    if has_several and MISMATCH in ordered:
+        # These pods are not meant for the group, and the row of every other group would say so too.
+        ordered.remove(MISMATCH)
     parts = [
         f"{pluralize(counts[text], 'pod')}: {_format_rejection(by_text[text])}"
-        if len(ordered) > 1
+        if has_several
         else _format_rejection(by_text[text])
         for text in ordered[:REASONS_MAX]
     ]

@@ -16,6 +16,8 @@ from springtide.cli.output.moves import reused_table
 from springtide.cli.output.names import abbreviate, count_pods, workloads
 from springtide.cli.output.notes import footer, note_lines, summary_lines
 from springtide.cli.output.progress import CommandTimings
+from springtide.engine.scheduler.framework.node_affinity import MISMATCH
+from springtide.model.rejection import with_node_units
 from springtide.state.reporting.text import format_hourly, format_price, format_sources
 
 _EXCLUDED: Final = "the pods' node selector or affinity excludes them"
@@ -165,6 +167,8 @@ def _not_chosen(report: PlanReport, style: TableStyle) -> list[str]:
     excluded = [
         group for group in groups if _is_excluded(group, report.pending - len(report.fitting))
     ]
+    if excluded == groups and any(map(_unmet_selector, report.stuck)):
+        return []  # The paragraph on those pods says it.
     excluded = excluded if len(excluded) > EXCLUDED_MAX else []
     by_reason: dict[str, list[str]] = {}
     for group in groups:
@@ -180,6 +184,8 @@ def _not_chosen(report: PlanReport, style: TableStyle) -> list[str]:
 
 
 def _is_excluded(group: GroupReport, unplaced: int) -> bool:
+    if group.why.startswith(MISMATCH):
+        return True
     rejected = sum(item.count for item in group.objections if item.rule == "NodeAffinity")
     return rejected >= unplaced > 0 and group.size_after >= group.min_size
 
@@ -237,7 +243,13 @@ def _stuck_text(item: StuckReport, pods: PodFormatter) -> str:
         return f"{text} {item.remedy}"
     if closest is None:
         return text
-    return f"{text} Closest is {closest.group}: {_with_detail(closest.reason, closest.detail)}."
+    reason = _unmet_selector(item) or _with_detail(closest.reason, closest.detail)
+    return f"{text} Closest is {closest.group}: {reason}."
+
+
+def _unmet_selector(item: StuckReport) -> str:
+    """Return the labels that even the closest group lacks, or ''."""
+    return item.closest.detail if item.closest and item.closest.reason == MISMATCH else ""
 
 
 def _stuck_verdicts(item: StuckReport, report: PlanReport, style: TableStyle) -> list[str]:
@@ -245,8 +257,11 @@ def _stuck_verdicts(item: StuckReport, report: PlanReport, style: TableStyle) ->
     if report.input.nodes:
         # kube-scheduler appends what preemption found, in as many words again.
         message = item.message if style.is_wide else item.message.partition(" preemption: ")[0]
-        text = f"Existing nodes: {message}"
-        for sentence in (text, *item.causes[: style.rows_max]):
+        text = f"Existing nodes: {with_node_units(message)}"
+        causes = list(item.causes)
+        if not style.is_wide and (unmet := _unmet_selector(item)):
+            causes = [cause for cause in causes if not cause.endswith(f": {unmet}.")]
+        for sentence in (text, *causes[: style.rows_max]):
             lines += paragraph(sentence, width=style.width, indent=INDENT)
     if style.is_wide:
         rows = [

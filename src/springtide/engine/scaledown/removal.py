@@ -288,7 +288,7 @@ class RemovalSimulator:
         tables, counts = self.cluster.tables, Counter[str]()
         claimed = self._is_claimed & ~allowed
         for rejection, rows in tables.rejections(pod_class, below=len(allowed)).items():
-            counts[rejection.text] += int(allowed[rows].sum())
+            counts[rejection.uncounted_text] += int(allowed[rows].sum())
             claimed[rows] = False
         counts["needed for other evicted pods"] = int(allowed.sum()) - counts.total()
         causes = [("needed for pending pods", int(claimed.sum())), *counts.most_common()]

@@ -144,7 +144,7 @@ def test_stuck_pods_show_closest_group_and_existing_nodes() -> None:
         "t/big-0 fits nowhere. Closest is a: 8/8 CardInsufficientMemory, 90000 MiB requested."
     )
     assert text[index + 1] == (
-        "  Existing nodes: 0/2 nodes are available: 2 8/8 CardInsufficientMemory."
+        "  Existing nodes: 0/2 nodes are available: 2 node(s) with 8/8 CardInsufficientMemory."
     )
 
 
