@@ -11,7 +11,9 @@ from typing import Final
 
 import msgspec
 
+from springtide.model.mig_config import MIG_CONFIG, NO_MIG
 from springtide.model.node import Node
+from springtide.model.node_labels import AKS_POOL, GKE_POOL, INSTANCE_TYPE
 from springtide.model.pod import Pod
 from springtide.model.resources import Resources, lookup
 
@@ -85,10 +87,9 @@ _PLUGIN_PATTERN: Final = (
 _DEVICE_RESOURCE: Final = re.compile(
     r"(?!.*(rdma|network)).+/(.*(gpu|cuda)|v?(npu|mlu|[dh]cu|xpu|gcu)|[a-z]px_nps\d)|nvidia\.com/[A-Z]"
 )
+_AWS_CPU_TYPE: Final = r"(?:[acdhimrtxz]|hpc|i[ms])\d[-a-z]*\.[-a-z0-9]+"
 _NUMBER: Final = re.compile(r"[0-9]{1,9}")
 _NVIDIA_GPU: Final = "nvidia.com/gpu"
-_MIG_CONFIG: Final = "nvidia.com/mig.config"
-_NO_MIG: Final = "all-disabled"
 _PLUGIN_CONFIG: Final = "nvidia.com/device-plugin.config"
 _COUNT_LABELS: Final = ("nvidia.com/gpu.count", "karpenter.k8s.aws/instance-gpu-count")
 _HAMI_NAMES: Final = {"Neuron": "AWSNeuron"}
@@ -214,6 +215,16 @@ def evident_resource(node: Node) -> str:
     return next((r for r in WHOLE_DEVICE_RESOURCES if accelerator_family(r) in families), "")
 
 
+def is_cpu_node(node: Node) -> bool:
+    """Return whether a node is known to have no accelerator. Only the large clouds' labels tell."""
+    labels = node.labels
+    is_labelled = GKE_POOL in labels or AKS_POOL in labels
+    is_described = is_labelled or re.fullmatch(_AWS_CPU_TYPE, labels.get(INSTANCE_TYPE, ""))
+    # Azure's N series have GPUs, but AKS labels only those of NVIDIA.
+    is_gpu_size = labels.get(INSTANCE_TYPE, "").lower().startswith("standard_n")
+    return bool(is_described) and not (is_gpu_size or evident_resource(node))
+
+
 def labelled_count(node: Node, resource: str) -> int:
     """Return how many units of a whole-GPU resource a node's labels promise, or 0 if unknown."""
     if not resource.endswith("/gpu"):
@@ -231,7 +242,7 @@ def has_mig(node: Node) -> bool:
     labels = node.labels
     return (
         "MIG" in labels.get(f"{_NVIDIA_GPU}.product", "")
-        or labels.get(_MIG_CONFIG, _NO_MIG) != _NO_MIG
+        or labels.get(MIG_CONFIG, NO_MIG) != NO_MIG
         or bool(labels.get(_GKE_PARTITION_LABEL))
         or any("/mig-" in name and units.nano for name, units in node.allocatable)
     )
@@ -252,8 +263,8 @@ def dividing_label(labels: Mapping[str, str]) -> str:
     """
     if f"{_NVIDIA_GPU}.count" in labels:
         return ""
-    if labels.get(_MIG_CONFIG, _NO_MIG) != _NO_MIG:
-        return f"{_MIG_CONFIG}={labels[_MIG_CONFIG]}"
+    if labels.get(MIG_CONFIG, NO_MIG) != NO_MIG:
+        return f"{MIG_CONFIG}={labels[MIG_CONFIG]}"
     return f"{_PLUGIN_CONFIG}={labels[_PLUGIN_CONFIG]}" if _PLUGIN_CONFIG in labels else ""
 
 

@@ -88,7 +88,9 @@ def run(
     queried = [query.pod for query in selected.queries if query.source != "Ladder"]
     bound = {pod.uid: pod for pod in found.pods if pod.node_name}
     dra = dra_devices(snapshot.ledger, found.device_objects, found.pods)
-    causes = DeviceCauses(snapshot.ledger, snapshot.evictable.residents, found.device_objects)
+    causes = DeviceCauses(
+        snapshot.ledger, snapshot.evictable.residents, found.device_objects, found.daemon_sets
+    )
     in_gangs = [pod for gang in snapshot.gangs for pod in gang.pods]
     counted = [*(query.pod for query in selected.queries), *in_gangs]
     outcome = evaluation.conclude(

@@ -127,7 +127,11 @@ def solve(
 ) -> SolvedPlan:
     """Plan for the pending pods of a state without the `reserved` room. The ledger is unchanged."""
     prices = PriceModel(cluster_size=state.snapshot.ledger.count)
-    inputs = replace(plan_input(state, request, clock), progress=reporter.progress)
+    inputs = replace(
+        plan_input(state, request, clock),
+        progress=reporter.progress,
+        daemon_sets=decoded.daemon_sets,
+    )
     chain = build_expanders(request.expanders, prices=prices, rng=rng)
     solver = PlanSolver(decoded, state, chain, request.optimize_s, verifies=verifies)
     overlay = Overlay(state.snapshot.ledger)

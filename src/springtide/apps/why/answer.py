@@ -46,10 +46,14 @@ def job_report(job: Diagnosis) -> JobWhy:
         verdict = Verdict.UNKNOWN if verdict in _PROMISES else verdict
     hold, added = cause.queue_hold, cause.added_nodes
     admission, deciding = hold or next(iter(job.admissions), None), _cause_report(job)
+    answer = f"It {_describe_capacity(job) if job.capacity_object else _describe_job(job)}"
+    evidence = (*cause.evidence(job), *filter(None, [job.news]))
+    if job.warning and (quoted := job.warning.sentence_after(answer, *evidence)):
+        evidence = (quoted, *evidence)
     return JobWhy(
         job=job.job,
         verdict=verdict,
-        answer=f"It {_describe_capacity(job) if job.capacity_object else _describe_job(job)}",
+        answer=answer,
         remedy=remedy,
         pending=tuple(pod.key for pod in job.pending),
         starting=job.starting,
@@ -65,7 +69,7 @@ def job_report(job: Diagnosis) -> JobWhy:
         wants=job.wants,
         scheduled=job.size - len(job.pending),
         cause=deciding,
-        evidence=(*cause.evidence(job), *filter(None, [job.news])),
+        evidence=evidence,
         advice=tuple(islice({item.text: item for item in _advice(job)}.values(), ADVICE_MAX)),
         possible_victims=victims.race.victims if victims and victims.race else (),
         place=len(wait.ahead) + 1 if wait else None,
@@ -86,9 +90,13 @@ def _cause_report(job: Diagnosis) -> CauseReport:
         reason or f"it {_describe_capacity(job) if job.capacity_object else cause.describe(job)}"
     )
     pod = alone.pods[0] if alone else job.pod
+    text = sentence(job.stall.describe() if job.stall else reason)
+    # The list of waiting jobs shows nothing but this text.
+    if job.warning:
+        text = f"{text} {job.warning.sentence_after(text)}".rstrip()
     return CauseReport(
         kind="Overdue" if job.stall else cause.kind,
-        text=sentence(job.stall.describe() if job.stall else reason),
+        text=text,
         pod=pod,
         obstacle=alone.obstacle if alone else None,
         key=job.key,

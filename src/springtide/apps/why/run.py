@@ -1,6 +1,6 @@
 """Computes the `why` report. Pending pods are evaluated one by one, and new pods also together."""
 
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from math import inf
 from typing import TYPE_CHECKING
@@ -10,12 +10,12 @@ from msgspec.structs import replace
 
 from springtide.apps.plan.report import ReusedNode
 from springtide.apps.why.causes.explainer import PodExplainer
+from springtide.apps.why.causes.pod_steps import doubted_pods, is_unplaced, stalled_pods
 from springtide.apps.why.report import (
     JobWhy,
     PodWhy,
     State,
     Verdict,
-    WaitingJobs,
     WhyReport,
 )
 from springtide.apps.why.selection import job_selection
@@ -34,7 +34,6 @@ from springtide.apps.why.selection.waiting import unscheduled_jobs, with_schedul
 from springtide.apps.why.success import passes
 from springtide.apps.why.wording.advice import CHECKED_JOBS_MAX
 from springtide.apps.why.wording.autoscaler import with_autoscaler_notes
-from springtide.apps.why.wording.demand import format_devices
 from springtide.apps.why.wording.pod_status import (
     describe_status,
     fit_caveat,
@@ -42,7 +41,7 @@ from springtide.apps.why.wording.pod_status import (
     with_events,
     with_hold,
     with_karpenter_refusal,
-    with_stall,
+    with_warning,
 )
 from springtide.base.clock import Clock
 from springtide.base.verbosity import LogLevel, VerboseLogger
@@ -51,7 +50,6 @@ from springtide.engine.gang_planning.target import ExistingNodes
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
-from springtide.model.scale_up_status import ScaleUpStatus
 from springtide.model.step import Stall, Step
 from springtide.state.checks.completeness import (
     is_complete,
@@ -65,7 +63,6 @@ from springtide.state.relevance import Subject
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
 from springtide.state.reporting.sections import not_evaluated
 from springtide.state.scope import Scope
-from springtide.state.timeline.steps import PodPrediction
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 
@@ -195,7 +192,6 @@ def explain(
     if planner:
         entries |= planner.corrected(entries, [*(job.pods for job in jobs), *others])
     of_others = list(_placement_problems(planner, others)) if planner else []
-    forecast = evaluation.gang_forecast
     entries |= _with_forecast(evaluation, evaluated, entries)
 
     # 4. Find what these answers rest on without knowing it, which no verdict may rely on either.
@@ -220,21 +216,20 @@ def explain(
     is_listed = request.is_brief and bool(queue)
     shown = [item for item in pods if not (is_listed and state.holds(item.pod))]
     waits_for_room = partial(_waiting_for_room, evaluation, request, clock, explainer)
-    if stalled := _stalled_pods(evaluation, shown, entries, verdicts, waits_for_room):
+    warnings = doubted_pods(evaluation, evaluated, entries, explainer, pod_problems)
+    stalled = stalled_pods(evaluation, shown, entries, verdicts, waits_for_room, doubted=warnings)
+    if stalled:
         # Their answers quote what speaks against them.
         pod_problems = list(_check(evaluation, evaluated, entries, judged, overdue=stalled))
         entries |= stalled
+    entries |= {key: with_warning(entries[key], warning) for key, warning in warnings.items()}
     all_start, waiting_jobs = all(job.starts_now for job in verdicts), None
     if queue:
-        devices = format_devices(pod for job in queue for pod in job.pods)
-        waiting_jobs = WaitingJobs(total=len(queue), devices=devices, jobs=tuple(verdicts))
-        if planner and len(queue) > len(listed):
-            from springtide.apps.why.waiting_causes import CauseGrouper  # noqa: PLC0415 - slow to load
+        from springtide.apps.why.waiting_causes import CauseGrouper  # noqa: PLC0415 - slow to load
 
-            briefly = partial(judge, request=replace(request, is_brief=True), advises=False)
-            waiting_jobs = CauseGrouper(evaluation, explainer, entries).with_causes(
-                waiting_jobs, queue, planner, briefly
-            )
+        briefly = partial(judge, request=replace(request, is_brief=True), advises=False)
+        grouper = CauseGrouper(evaluation, explainer, entries)
+        waiting_jobs = grouper.summary(queue, verdicts, planner, briefly)
         verdicts, job_problems = [], []
 
     # 6. Compose the report.
@@ -254,7 +249,7 @@ def explain(
         subject=subject,
         problems=(
             *of_policies,
-            *forecast.problems,
+            *evaluation.gang_forecast.problems,
             *of_others,
             *pod_problems,
             *job_problems,
@@ -262,7 +257,7 @@ def explain(
         ),
         notes=(
             *_contention_notes(merged, others=rivals),
-            *forecast.notes(evaluated),
+            *evaluation.gang_forecast.notes(evaluated),
             *sorted(planner.notes(judged) if planner else ()),
         ),
         scheduled=evaluated,
@@ -468,41 +463,6 @@ def _waiting_for_room(
     yield from (pod for pod in pods if workload_name(pod) in waiting)
 
 
-def _stalled_pods(
-    evaluation: Evaluation,
-    pods: Sequence[SelectedPod],
-    entries: Mapping[str, PodWhy],
-    verdicts: Sequence[JobWhy],
-    waits_for_room: Callable[[Sequence[Pod]], Iterable[Pod]],
-) -> dict[str, PodWhy]:
-    """Return the entries of the pods whose next step is overdue, by their job's verdict if it has one."""
-    on_time = {pod for job in verdicts if not job.overdue for pod in job.pending}
-    stalled, refused = {}, []
-    for pod in (item.pod for item in pods if item.pod.key not in on_time):
-        entry, steps = entries[pod.key], evaluation.steps
-        stall = steps.stall(pod, _prediction(entry, evaluation.decoded.scale_ups))
-        forecast = evaluation.gang_forecast.pods.get(pod.uid)
-        if stall is None and (_is_unplaced(entry) or (forecast and forecast.is_promised)):
-            stall = steps.leaving([pod])
-        if stall:
-            stalled[pod.key] = with_stall(entry, stall)
-            if stall.step is Step.ADD_NODE and pod.gang_links:
-                refused.append(pod)
-    # An autoscaler is right to refuse a node to one pod of a gang that it cannot complete.
-    for pod in waits_for_room(refused) if refused else ():
-        del stalled[pod.key]
-    return stalled
-
-
-def _prediction(entry: PodWhy, scale_ups: Mapping[str, ScaleUpStatus]) -> PodPrediction:
-    first = next((item for item in entry.changes if item.kind is ChangeKind.ADD_NODE), None)
-    if first:
-        return PodPrediction(group=first.subject, is_upcoming=not first.after)
-    limited = entry.obstacle.group if entry.obstacle else ""
-    has_failed = limited in scale_ups and scale_ups[limited].failure
-    return PodPrediction(fits=entry.fits, group=limited if has_failed else None)
-
-
 def _with_plans_moves(
     entry: PodWhy, evaluation: Evaluation, request: WhyRequest, clock: Clock
 ) -> PodWhy:
@@ -617,7 +577,7 @@ def _check(
             fitting.append(pod)
         # More pools help no pod that is blocked, and a verdict knows best whether they matter.
         is_decided = pod.key in judged or evaluation.blocker(pod)
-        if has_hidden_request(pod) or (_is_unplaced(entry) and not is_decided):
+        if has_hidden_request(pod) or (is_unplaced(entry) and not is_decided):
             unplaced.append(pod)
         scaled_up.update(item.subject for item in entry.changes if item.kind is ChangeKind.ADD_NODE)
     return evaluation.check(
@@ -627,13 +587,6 @@ def _check(
         scaled_up=scaled_up,
         with_certain=False,
         overdue=overdue,
-    )
-
-
-def _is_unplaced(entry: PodWhy) -> bool:
-    """Return whether the pods fit neither an existing node nor a new one."""
-    return entry.obstacle is not None and all(
-        change.kind is not ChangeKind.ADD_NODE for change in entry.changes
     )
 
 

@@ -97,11 +97,19 @@ class CauseGrouper:
         self._demands = explainer.demands
         self._holders = Holders(evaluation, explainer)
 
-    def with_causes(
-        self, waiting: WaitingJobs, jobs: Sequence[SelectedJob], planner: JobPlanner, judge: _Judge
+    def summary(
+        self,
+        jobs: Sequence[SelectedJob],
+        oldest: Sequence[JobWhy],
+        planner: JobPlanner | None,
+        judge: _Judge,
     ) -> WaitingJobs:
-        """Add the causes of all `jobs` to a list that has the verdicts on the oldest."""
-        newer = jobs[len(waiting.jobs) :]
+        """Return the verdicts on the `oldest` jobs, and the causes of all if there are more."""
+        devices = format_devices(pod for job in jobs for pod in job.pods)
+        waiting = WaitingJobs(total=len(jobs), devices=devices, jobs=tuple(oldest))
+        newer = jobs[len(oldest) :]
+        if not (newer and planner):
+            return waiting
         quick = [job for job in newer if planner.pods_to_plan(job.pods) <= PLANNED_PODS_MAX]
         more, _ = judge(
             with_scheduled(quick, self._evaluation.decoded.pods), budget_s=JUDGING_S_MAX

@@ -69,8 +69,9 @@ def answers(
     last = [job for job in jobs if pods and job.verdict is Verdict.SCHEDULED]
     yield from (job_answer(job, style) for job in jobs if job not in last)
     shown = pods[: _PODS_BESIDE_LIST_MAX if waiting else style.rows_max]
+    is_complete = not any(problem.is_blocking for problem in report.problems)
     for item in shown:
-        yield _pod(item, style)
+        yield _pod(item, style, is_complete=is_complete)
     if omitted := sum(len(item.pods) for item in pods[len(shown) :]):
         yield [f"{pluralize(omitted, 'more pod')}; -o wide lists them."]
     yield from (job_answer(job, style) for job in last)
@@ -117,13 +118,13 @@ def _format_demands(demands: Sequence[PodDemand]) -> str:
     return " and ".join(parts)
 
 
-def _pod(item: PodWhy, style: TableStyle) -> list[str]:
+def _pod(item: PodWhy, style: TableStyle, *, is_complete: bool) -> list[str]:
     each = item.wants.text if item.wants else ""
     subject = f"Pod {item.pods[0]}" + (f" ({each})" if each else "")
-    colour = "green" if item.fits and not item.remedy else _WAITS
+    colour = "green" if item.fits and is_complete and not item.remedy else _WAITS
     headline = _headline(subject, item.answer, colour, style)
     evidence = list(item.obstacle.evidence if item.obstacle else ())
-    if not item.obstacle and item.last_message:
+    if not item.obstacle and item.last_message.strip() not in item.answer:
         evidence.append(f"Last scheduler message: {item.last_message}")
     if others := len(item.pods) - 1:
         evidence.append(f"The same applies to {pluralize(others, 'other pod')}.")

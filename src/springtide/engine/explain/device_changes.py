@@ -78,8 +78,8 @@ def _repairs_behind_taints(
             fault = causes.faults(resource).get(row)
             tolerate = f"tolerate the taint {' and '.join(sorted(map(format_taint, missing)))}"
             text = f"{tolerate}, and {change.text}"
-            if fault and missing == {fault.taint}:
-                text = f"{tolerate} in the pod and in DaemonSet {fault.repelled}"
+            if fault and fault.repelled and missing == set(fault.repelled.taints):
+                text = f"{tolerate} in the pod and in DaemonSet {fault.repelled.daemon_set}"
             yield replace(change, text=text, is_compound=True)
             return
 
@@ -125,9 +125,7 @@ def _repair(
         if not trial.fits_row(pod, row):
             return None
     text = fault.repair
-    if fault.taint:
-        text = f"let DaemonSet {fault.repelled} tolerate the taint {format_taint(fault.taint)}"
-    elif not capacity:
+    if not (capacity or fault.repelled):
         text += f", so that it offers {needed} {resource}"
     return SuggestedChange(
         kind=ChangeKind.RESTORE_NODE,

@@ -21,6 +21,7 @@ from springtide.engine.placement.tables import ClassTables
 from springtide.model.columns import sorted_unique
 from springtide.model.rejection import Rejection
 
+START_PLUGIN: Final = "if the node has any, start its device plugin"
 _PERCENT: Final = 100
 _ALL_DEVICES: Final = {1: "the only device", 2: "both devices"}
 
@@ -63,7 +64,7 @@ def describe_device_rejection(
     if rejection.detail == STOCK_PLUGIN:
         return f"{STOCK_PLUGIN}; this pod needs HAMi's device plugin there"
     if NODE_UNREGISTERED in rejection.reasons:
-        return f"no {rejection.rule} device is registered; if the node has any, start its device plugin"
+        return f"no {rejection.rule} device is registered"
     if cells is None:
         return rejection.detail
     by_kind = {request.kind: request for request in requests}

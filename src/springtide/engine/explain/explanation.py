@@ -8,13 +8,15 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from springtide.engine.devices.reasons import DeviceReason
+from springtide.engine.devices.reasons import NODE_UNREGISTERED, DeviceReason
+from springtide.engine.devices.rejections import STOCK_PLUGIN
 from springtide.engine.devices.standard import StandardFamily
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange, smallest_first
 from springtide.engine.explain.conflicts import suggest_foreign_relaxation
 from springtide.engine.explain.device_changes import suggest_device_changes
 from springtide.engine.explain.device_claims import describe_cards, suggest_fewer_devices
 from springtide.engine.explain.device_messages import (
+    START_PLUGIN,
     describe_device_rejection,
     describe_missing_slots,
 )
@@ -195,6 +197,9 @@ def describe_rejection(
     if causes is not None and rejection.rule == DynamicResources.name:
         cards = describe_cards(causes.cards, [tables.ledger.names[row] for row in rows])
         faults = "; ".join(filter(None, (cards, faults)))
+    is_unregistered = NODE_UNREGISTERED in rejection.reasons and rejection.detail != STOCK_PLUGIN
+    if causes and is_unregistered and not faults and causes.shows_devices(rejection, rows):
+        faults = START_PLUGIN
     if rejection.rule == kubelet.RULE:
         faults = faults or describe_missing_slots(tables, rows)
     shortage = shortage or f"{rejection.rule or 'the scheduler'} reports: {rejection.text}"

@@ -14,7 +14,7 @@ from springtide.base.taints import SCHEDULER_TAINT, Taint, Toleration
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange
 from springtide.engine.explain.trial import PodTrial
 from springtide.engine.scaleup.causes import format_taint, untolerated
-from springtide.engine.scaleup.device_causes import CONDITION_TAINT_PREFIX
+from springtide.engine.scaleup.plugin_placement import CONDITION_TAINT_PREFIX
 from springtide.engine.scheduler.framework.node_unschedulable import UNSCHEDULABLE
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates.sanitize import REMOVED_TAINTS, TRANSIENT_TAINTS

@@ -9,10 +9,14 @@ import numpy as np
 from msgspec.structs import replace
 
 from springtide.base.formatting import join_truncated
-from springtide.base.selectors import any_term_matches
-from springtide.base.taints import Taint, first_untolerated
 from springtide.engine.devices.reasons import NODE_UNREGISTERED
-from springtide.engine.scaleup.causes import format_taint, format_terms, untolerated
+from springtide.engine.scaleup.plugin_placement import (
+    RepelledPlugin,
+    disabling_label,
+    excluding_rule,
+    is_plugin,
+    repelled_plugin,
+)
 from springtide.engine.scheduler.dra.cards import Card, cards_by_node
 from springtide.engine.scheduler.dra.errors import CANNOT_ALLOCATE
 from springtide.engine.scheduler.preemption.pods_by_node import PodsByNode
@@ -21,43 +25,38 @@ from springtide.model.accelerators import (
     accelerator_evidence,
     accelerator_family,
     device_capacity,
+    has_accelerators,
+    is_cpu_node,
     is_device_plugin,
     is_dra_plugin,
-    is_plugin_name,
     is_substitute,
     labelled_count,
 )
 from springtide.model.ledger import Ledger
+from springtide.model.mig_config import config_may_offer, mig_failure
 from springtide.model.node import Node
 from springtide.model.node_labels import INSTANCE_TYPE, POOL_LABELS
-from springtide.model.pod import Pod, PodSpec
+from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 from springtide.model.resource_claims import DraObjects
 from springtide.model.resources import amount_list
 from springtide.model.workload import DaemonSet
 
 NAMED_NODES_MAX: Final = 2
-CONDITION_TAINT_PREFIX: Final = "node.kubernetes.io/"
-_OPERATOR_SELECTOR: Final = "nvidia.com/gpu.deploy.device-plugin"
-_PLUGIN_OFF_LABELS: Final = (
-    ("nvidia.com/gpu.deploy.device-plugin", "false"),
-    ("nvidia.com/gpu.deploy.operands", "false"),
-    ("gke-no-default-nvidia-gpu-device-plugin", "true"),
-)
+_SYSTEM_TAINTS: Final = ("node-role.kubernetes.io/", "CriticalAddonsOnly")
 
 
 class DeviceFault(msgspec.Struct, frozen=True, kw_only=True):
     """Devices that a node does not offer. `repair` is an imperative phrase, if one is known.
 
-    `capacity` is the number of units that the node reports, healthy or not. `repelled` is the
-    plugin's DaemonSet, if only the node's `taint` keeps it off.
+    `capacity` is the number of units that the node reports, healthy or not. The plugin is
+    `repelled` if only the node's taints keep it off.
     """
 
     cause: str
     repair: str = ""
     capacity: int = 0
-    repelled: str = ""
-    taint: Taint | None = None
+    repelled: RepelledPlugin | None = None
 
 
 class DeviceCauses:
@@ -82,8 +81,8 @@ class DeviceCauses:
         self._warnings = warnings or {}
         self._sizes: dict[str, dict[tuple[str, str], int]] = {}
         self._faults: dict[str, Mapping[int, DeviceFault]] = {}
-        self._failing: dict[str, Mapping[int, Sequence[Pod]]] = {}
-        self._plugin_specs: dict[str, tuple[str, PodSpec] | None] = {}
+        self._unregistered: dict[str, Mapping[int, DeviceFault]] = {}
+        self._daemons_by_family: dict[str, list[DaemonSet]] = {}
         self._unready: dict[int, Sequence[Pod]] = {}
 
     @cached_property
@@ -110,16 +109,8 @@ class DeviceCauses:
         With the `requested` amounts, a node that would be too small even if repaired is left out.
         """
         if NODE_UNREGISTERED in rejection.text:
-            family = "Ascend" if rejection.rule.startswith("Ascend") else rejection.rule
-            if family not in self._failing:
-                by_row = (
-                    (row, self._failing_plugins(row, family)) for row in range(len(self._nodes))
-                )
-                self._failing[family] = {row: pods for row, pods in by_row if pods}
-            failing, names = self._failing[family], self._ledger.names
-            return _first_causes(
-                [f"on {names[row]}, {self._status(failing[row])}" for row in rows if row in failing]
-            )
+            faults = self.unregistered(rejection)
+            return _first_causes([faults[row].cause for row in rows if row in faults])
         if CANNOT_ALLOCATE in rejection.text:
             return _first_causes(
                 [self._unpublished[row] for row in rows if row in self._unpublished]
@@ -147,6 +138,26 @@ class DeviceCauses:
         if resource not in self._faults:
             self._faults[resource] = dict(self._find_faults(resource))
         return self._faults[resource]
+
+    def unregistered(self, rejection: Rejection) -> Mapping[int, DeviceFault]:
+        """Return, by row, what keeps HAMi's plugin from registering the devices that a pod misses."""
+        family = _hami_family(rejection)
+        if family not in self._unregistered:
+            self._unregistered[family] = dict(self._find_unregistered(family))
+        return self._unregistered[family]
+
+    def shows_devices(self, rejection: Rejection, rows: Sequence[int]) -> bool:
+        """Return whether one of these unregistered nodes evidently has the devices."""
+        family, nodes = _hami_family(rejection), self._ledger.nodes
+        return any(accelerator_evidence(nodes[row], family) for row in rows)
+
+    def unexamined(self, family: str) -> DeviceFault | None:
+        """Return the possible fault of a worker node whose taint keeps the plugin from looking."""
+        for row, node in enumerate(self._nodes):
+            is_system = any(taint.key.startswith(_SYSTEM_TAINTS) for taint in node.taints)
+            if not is_system and (fault := self._kept_off(row, family)):
+                return fault
+        return None
 
     def fault_on(self, row: int, resource: str, evidence: str) -> DeviceFault | None:
         """Return the fault of a node that has the devices by this `evidence`, whatever its labels."""
@@ -200,6 +211,18 @@ class DeviceCauses:
         names = [f"{name} ({free} free)" for name, free in substitutes]
         return f"offered instead: {join_truncated(names, limit=5)}" if names else ""
 
+    def _find_unregistered(self, family: str) -> Iterator[tuple[int, DeviceFault]]:
+        is_plugin_idle = self._runs_on_no_node(family)
+        for row, node in enumerate(self._nodes):
+            if pods := self._failing_plugins(row, family):
+                yield row, DeviceFault(cause=f"on {node.name}, {self._status(pods)}")
+            elif not self._repelled(row, family) or has_accelerators(node):
+                continue
+            elif evidence := accelerator_evidence(node, family):
+                yield row, self._not_advertised(row, family, evidence, 0)
+            elif is_plugin_idle and (fault := self._kept_off(row, family)):
+                yield row, fault
+
     def _find_faults(self, resource: str) -> Iterator[tuple[int, DeviceFault]]:
         family, resources = accelerator_family(resource), self._ledger.resources
         indices = [
@@ -209,10 +232,12 @@ class DeviceCauses:
         ]
         advertises = resources.allocatable[indices].sum(axis=0).tolist()
         is_known = any(advertises[: len(self._nodes)])
-        idle_plugin = None if is_known else self._plugin_without_nodes(family)
+        is_plugin_idle = not is_known and self._runs_on_no_node(family)
         for row, node in enumerate(self._nodes):
             capacity = dict(amount_list(node.capacity)).get(resource, 0)
-            if advertises[row]:
+            if fault := _failed_mig_change(node, resource):
+                yield row, fault
+            elif advertises[row]:
                 healthy = dict(amount_list(node.allocatable)).get(resource, 0)
                 if healthy < capacity and resource in dict(device_capacity(node)):
                     yield row, _unhealthy(node, resource, capacity - healthy, capacity)
@@ -227,7 +252,7 @@ class DeviceCauses:
                     f"if {node.name} has {family} devices, none is advertised: {self._status(pods)}"
                 )
                 yield row, DeviceFault(cause=cause)
-            elif idle_plugin and (fault := _kept_off(idle_plugin, node, family)):
+            elif is_plugin_idle and (fault := self._kept_off(row, family)):
                 yield row, fault
 
     def _may_offer(self, row: int, resource: str, *, is_known: bool) -> bool:
@@ -251,15 +276,32 @@ class DeviceCauses:
         index = resources.find(resource)
         return index is not None and bool(resources.allocatable[index].any())
 
-    def _plugin_without_nodes(self, family: str) -> DaemonSet | None:
-        """Return the plugin's DaemonSet, if its own rules exclude every node."""
-        daemons = [daemon for daemon in self._daemon_sets if _is_plugin(daemon, family)]
+    def _runs_on_no_node(self, family: str) -> bool:
+        """Return whether the plugin has a DaemonSet, whose own rules exclude every node."""
+        daemons = self._plugin_sets(family)
         if not daemons or self.running_plugin(family):
+            return False
+        return all(excluding_rule(daemon.spec, node) for daemon in daemons for node in self._nodes)
+
+    def _repelled(self, row: int, family: str) -> RepelledPlugin | None:
+        """Return the plugin that would run on a node but for its taints."""
+        node, daemons = self._nodes[row], self._plugin_sets(family)
+        # Some clusters have a DaemonSet for each kind of node.
+        if not (node.taints and all(excluding_rule(daemon.spec, node) for daemon in daemons)):
             return None
-        for daemon in daemons:
-            if not all(_excluding_rule(daemon.spec, node) for node in self._nodes):
-                return None
-        return daemons[0]
+        # A NoSchedule taint does not remove a pod that was there before it.
+        if any("plugin" in pod.name for pod in self._plugins(row, family)):
+            return None
+        return next(filter(None, (repelled_plugin(daemon, node) for daemon in daemons)), None)
+
+    def _kept_off(self, row: int, family: str) -> DeviceFault | None:
+        """Return the fault of a node that may have devices, which only the plugin would show."""
+        node = self._nodes[row]
+        repelled = None if is_cpu_node(node) else self._repelled(row, family)
+        if repelled is None:
+            return None
+        cause = f"if {node.name} has {family} devices, none is advertised: {repelled.cause}"
+        return DeviceFault(cause=cause, repair=repelled.repair, repelled=repelled)
 
     def _not_advertised(self, row: int, family: str, evidence: str, capacity: int) -> DeviceFault:
         node = self._nodes[row]
@@ -267,7 +309,7 @@ class DeviceCauses:
             return DeviceFault(
                 cause=f"{node.name} offers its devices to ResourceClaims, by the driver {card.driver}"
             )
-        plugins, repelled, taint = self._plugins(row, family), "", None
+        plugins, repelled = self._plugins(row, family), None
         if failing := self._failing_plugins(row, family):
             status, repair = self._status(failing), f"fix pod {failing[0].key}"
         elif running := [pod for pod in plugins if "plugin" in pod.name]:
@@ -278,20 +320,15 @@ class DeviceCauses:
             repair = "check the driver and the device plugin"
         else:
             status = "the input has no device plugin pod on it"
-            status += (
-                f", and {obstacle}" if (obstacle := self._plugin_obstacle(node, family)) else ""
-            )
+            repelled = self._repelled(row, family)
+            if obstacle := repelled.cause if repelled else self._plugin_obstacle(node, family):
+                status += f", and {obstacle}"
             repair = f"run the {family} device plugin"
-            for daemon in self._daemon_sets:
-                if _is_plugin(daemon, family) and (taint := _repelling_taint(daemon, node)):
-                    repelled = daemon.key
-                    break
         return DeviceFault(
             cause=f"{node.name} has {family} devices ({evidence}) but advertises none: {status}",
-            repair=f"{repair} on node {node.name}",
+            repair=repelled.repair if repelled else f"{repair} on node {node.name}",
             capacity=capacity,
             repelled=repelled,
-            taint=taint,
         )
 
     def _has_unseen_plugin(self, node: Node, family: str, capacity: int) -> bool:
@@ -299,7 +336,7 @@ class DeviceCauses:
 
         A dump may lack the plugin's namespace, and Bottlerocket runs it outside of any pod.
         """
-        if _disabling_label(node) or self._plugin_spec(family):
+        if disabling_label(node) or self._plugin_sets(family):
             return False
         resources = self._ledger.resources
         for index, name in enumerate(resources.names.values):
@@ -312,28 +349,31 @@ class DeviceCauses:
 
     def _plugin_obstacle(self, node: Node, family: str) -> str:
         """Return what keeps the plugin's DaemonSet off a node, as far as the input shows."""
-        if label := _disabling_label(node):
+        if label := disabling_label(node):
             return label
-        if (plugin := self._plugin_spec(family)) is None:
+        if not (daemons := self._plugin_sets(family)):
             has_all = any(daemon.namespace == "kube-system" for daemon in self._daemon_sets)
             return "no DaemonSet is one" if has_all else ""
-        name, spec = plugin
-        return f"DaemonSet {name} {rule}" if (rule := _excluding_rule(spec, node)) else ""
+        rule = excluding_rule(daemons[0].spec, node)
+        return f"DaemonSet {daemons[0].name} {rule}" if rule else ""
 
-    def _plugin_spec(self, family: str) -> tuple[str, PodSpec] | None:
-        if family not in self._plugin_specs:
-            self._plugin_specs[family] = self._find_plugin_spec(family)
-        return self._plugin_specs[family]
+    def _plugin_sets(self, family: str) -> list[DaemonSet]:
+        if family not in self._daemons_by_family:
+            self._daemons_by_family[family] = self._find_plugin_sets(family)
+        return self._daemons_by_family[family]
 
-    def _find_plugin_spec(self, family: str) -> tuple[str, PodSpec] | None:
-        """Return the name and template of the plugin's DaemonSet, or else as one of its pods shows."""
+    def _find_plugin_sets(self, family: str) -> list[DaemonSet]:
+        """Return the plugin's DaemonSets, beginning with one that has a pod."""
+        daemons = [daemon for daemon in self._daemon_sets if is_plugin(daemon, family)]
         pod = self.running_plugin(family)
-        name = pod.owner.name if pod and pod.owner else ""
-        for daemon in self._daemon_sets:
-            if _is_plugin(daemon, family) and name in {"", daemon.name}:
-                return daemon.name, daemon.spec
-        # A pod's own affinity names its node.
-        return (name, replace(pod.spec, required_node_terms=None)) if pod and name else None
+        if pod is None or pod.owner is None:
+            return daemons
+        name = pod.owner.name
+        if all(daemon.name != name for daemon in daemons):
+            # The pod shows the template, but its own affinity names its node.
+            spec = replace(pod.spec, required_node_terms=None)
+            daemons.append(DaemonSet(namespace=pod.namespace, name=name, uid="", spec=spec))
+        return sorted(daemons, key=lambda daemon: daemon.name != name)
 
     def _status(self, pods: Sequence[Pod]) -> str:
         clauses = []
@@ -360,52 +400,20 @@ class DeviceCauses:
         return self._unready[row]
 
 
-def _is_plugin(daemon: DaemonSet, family: str) -> bool:
-    return "plugin" in daemon.name and is_plugin_name(daemon.key, family)
+def _hami_family(rejection: Rejection) -> str:
+    return "Ascend" if rejection.rule.startswith("Ascend") else rejection.rule
 
 
-def _disabling_label(node: Node) -> str:
-    """Return how a label keeps the plugin off a node, or ''."""
-    for key, value in _PLUGIN_OFF_LABELS:
-        if node.labels.get(key) == value:
-            return f"the label {key}={value} turns the plugin off"
-    if (value := node.labels.get(_OPERATOR_SELECTOR, "true")) != "true":
-        return f"its DaemonSet selects {_OPERATOR_SELECTOR}=true, which is {value} there"
-    return ""
-
-
-def _repelling_taint(daemon: DaemonSet, node: Node) -> Taint | None:
-    """Return the taint that is all that keeps a DaemonSet off a node."""
-    taints = untolerated(node, daemon.spec.tolerations)
-    if len(taints) != 1 or taints[0].key.startswith(CONDITION_TAINT_PREFIX):
+def _failed_mig_change(node: Node, resource: str) -> DeviceFault | None:
+    cause = mig_failure(node)
+    if not (cause and config_may_offer(node, resource)):
         return None
-    return None if _excluding_rule(daemon.spec, replace(node, taints=())) else taints[0]
-
-
-def _kept_off(plugin: DaemonSet, node: Node, family: str) -> DeviceFault | None:
-    """Return the fault of a node that may have devices, which only the plugin would show."""
-    taint = _repelling_taint(plugin, node)
-    # A cloud labels the nodes that have devices, and this one has no such label.
-    if taint is None or pool_and_type(node)[0] or "." in node.labels.get(INSTANCE_TYPE, ""):
-        return None
-    return DeviceFault(
-        cause=f"if {node.name} has {family} devices, none is advertised: DaemonSet {plugin.key} "
-        f"runs on no node, as it does not tolerate the taint {format_taint(taint)}",
-        repair=f"run the {family} device plugin on node {node.name}",
-        repelled=plugin.key,
-        taint=taint,
+    if dict(amount_list(node.allocatable)).get(resource):
+        return None  # The node has kept an earlier layout, which serves this resource too.
+    repair = (
+        f"read the log of nvidia-mig-manager, and apply the configuration again on node {node.name}"
     )
-
-
-def _excluding_rule(spec: PodSpec, node: Node) -> str:
-    for key, value in spec.node_selector:
-        if node.labels.get(key) != value:
-            return f"selects {key}={value}, which the node lacks"
-    terms = spec.required_node_terms
-    if terms and not any_term_matches(terms, node.labels, name=node.name):
-        return f"requires {format_terms(terms)}, which the node lacks"
-    index = first_untolerated(node.taints, spec.tolerations)
-    return "" if index is None else f"does not tolerate {node.taints[index].key}"
+    return DeviceFault(cause=cause, repair=repair)
 
 
 def pool_and_type(node: Node) -> tuple[str, str]:

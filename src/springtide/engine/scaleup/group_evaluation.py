@@ -247,7 +247,12 @@ class GroupEvaluator:
     @cached_property
     def _device_causes(self) -> DeviceCauses:
         running_pods = self._inputs.evictable.residents
-        return DeviceCauses(self._overlay.ledger, running_pods, self._tables.framework.devices)
+        return DeviceCauses(
+            self._overlay.ledger,
+            running_pods,
+            self._tables.framework.devices,
+            self._inputs.daemon_sets,
+        )
 
     def _causes(self, pod_class: PodClass) -> Iterator[str]:
         ledger, running_pods = self._overlay.ledger, self._inputs.evictable.residents

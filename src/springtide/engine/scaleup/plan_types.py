@@ -20,6 +20,7 @@ from springtide.model.node_group import NodeGroup
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 from springtide.model.topology import ChosenDomain
+from springtide.model.workload import DaemonSet
 
 
 class SizedGroup(msgspec.Struct, frozen=True, kw_only=True):
@@ -54,8 +55,9 @@ NodeLayout = Mapping[str, Sequence[Sequence[PodAssignment]]]
 class PlanInput(msgspec.Struct, frozen=True, kw_only=True):
     """The input of a plan. `pending` includes the pods of `gangs`.
 
-    The plan never relies on preemption; `evictable` is used only for messages. It starts by
-    adding the nodes of `layout`. Pods with a UID in `reserved_uids` already have capacity reserved.
+    The plan never relies on preemption; `evictable` and `daemon_sets` are used only for messages. It
+    starts by adding the nodes of `layout`. Pods with a UID in `reserved_uids` already have capacity
+    reserved.
     """
 
     tables: ClassTables
@@ -70,6 +72,7 @@ class PlanInput(msgspec.Struct, frozen=True, kw_only=True):
     progress: ProgressReporter = NullProgress()
     layout: NodeLayout = {}
     reserved_uids: frozenset[str] = frozenset()
+    daemon_sets: Sequence[DaemonSet] = ()
 
 
 class PlanStep(msgspec.Struct, frozen=True, kw_only=True):

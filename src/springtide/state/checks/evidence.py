@@ -79,9 +79,14 @@ def contradictions(
         is_absent = (
             is_untried(pod) and not owners.is_manifest(pod) and not schedulers.has_trace(name)
         )
+        # A warning may be from a part of that scheduler that has another name.
+        if is_absent and (pod.reports or any(event.is_warning for _, event in events.of(pod))):
+            text = f'its scheduler "{name}" has not placed it.'
+        else:
+            text = f'its scheduler "{name}" has never reported on it, and may not be running.'
         # Later on, this is no longer a doubt but an overdue step.
         if is_absent and events.now_s - parse_timestamp(pod.created) < Step.SCHEDULE.normal_s:
-            yield pod, f'its scheduler "{name}" has never reported on it, and may not be running.'
+            yield pod, text
 
 
 def with_quoted_denials(decoded: DecodedInput, snapshot: ClusterSnapshot) -> ClusterSnapshot:

@@ -7,12 +7,13 @@ ignore them. If the configuration omits one, pods that request it fit no node, e
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.devices.reasons import NODE_UNREGISTERED
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.quota import QuotaShortage
 from springtide.engine.scaleup.device_causes import DeviceCauses, short_accelerators
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.engine.templates.builder import NodeTemplate
-from springtide.model.accelerators import accelerator_family
+from springtide.model.accelerators import accelerator_family, has_accelerators, is_cpu_node
 from springtide.model.rejection import Rejection
 from springtide.state.schedulers import SchedulerFrameworks
 from springtide.state.snapshot import ClusterSnapshot
@@ -80,9 +81,13 @@ def config_remedy(
 
 
 def accelerator_remedy(
-    rejections: Iterable[Rejection], snapshot: ClusterSnapshot, causes: DeviceCauses
+    rejections: Sequence[Rejection], snapshot: ClusterSnapshot, causes: DeviceCauses
 ) -> str:
     """Return the remedy for a pod whose accelerator no node or group has, or an empty string."""
+    for rejection in rejections:
+        is_unregistered = NODE_UNREGISTERED in rejection.reasons
+        if is_unregistered and (remedy := _unregistered_remedy(rejection, snapshot, causes)):
+            return remedy
     short = {name for rejection in rejections for name in short_accelerators(rejection)}
     absent = [
         name
@@ -91,16 +96,50 @@ def accelerator_remedy(
     ]
     if not absent:
         return ""
-    if pod := causes.running_plugin(accelerator_family(absent[0])):
+    return _absence_remedy(" or ".join(absent), accelerator_family(absent[0]), snapshot, causes)
+
+
+def _unregistered_remedy(
+    rejection: Rejection, snapshot: ClusterSnapshot, causes: DeviceCauses
+) -> str:
+    """Return the remedy for a pod of HAMi if no node or group has registered devices, or ''."""
+    family, ledger = rejection.rule, snapshot.ledger
+    rows = range(ledger.count)
+    if any(family in ledger.inventories_at(row) for row in rows):
+        return ""
+    for fault in causes.unregistered(rejection).values():
+        return f"To have its devices registered, {fault.repair}." if fault.repelled else ""
+    templates = [g.template for g in snapshot.groups if isinstance(g.template, NodeTemplate)]
+    if any(item.inventories or has_accelerators(item.node) for item in templates):
+        return ""
+    if causes.shows_devices(rejection, rows):
+        return ""
+    return _absence_remedy(f"{family} devices", family, snapshot, causes)
+
+
+def _absence_remedy(
+    devices: str, family: str, snapshot: ClusterSnapshot, causes: DeviceCauses
+) -> str:
+    ledger = snapshot.ledger
+    absence = f"No node or node group in the input offers {devices}."
+    creation = "such a group; if it exists and has no nodes, add its definition to the input."
+    if all(map(is_cpu_node, ledger.nodes)):
+        return f"{absence} Create {creation}"
+    if fault := causes.unexamined(family):
+        return (
+            f"{absence} But {fault.cause}. Add that toleration, or check the plugin's log on a "
+            f"node that has such devices. If none has, create {creation}"
+        )
+    pod = causes.running_plugin(family)
+    if pod and not is_cpu_node(ledger.nodes[ledger.rows[pod.node_name]]):
         return (
             f"The device plugin {pod.key} runs, but finds no device. If node {pod.node_name} has "
             "any, read that pod's log, and check the driver and the container runtime. Otherwise "
             "create a node group that has them, or add its definition to the input."
         )
     return (
-        f"No node or node group in the input offers {' or '.join(absent)}. If a node has such "
-        "devices, check its driver and that its device plugin runs and finds them. Otherwise create "
-        "such a group; if it exists and has no nodes, add its definition to the input."
+        f"{absence} If a node has such devices, check its driver and that its device plugin runs "
+        f"and finds them. Otherwise create {creation}"
     )
 
 

@@ -127,10 +127,13 @@ class PodEvents:
                     yield claim
 
 
+def is_from_scheduler(event: InputEvent, pod: Pod) -> bool:
+    return event.component == pod.spec.scheduler_name or "scheduler" in event.component
+
+
 def _repeats_condition(event: InputEvent, pod: Pod) -> bool:
     """Return whether an event says what the pod's status does, or is out of date."""
     if event.reason == UNHEALTHY:
         return True
-    is_schedulers = event.component == pod.spec.scheduler_name or "scheduler" in event.component
     is_settled = bool(pod.scheduled_reason or pod.node_name)
-    return event.reason == "FailedScheduling" and is_schedulers and is_settled
+    return event.reason == "FailedScheduling" and is_from_scheduler(event, pod) and is_settled

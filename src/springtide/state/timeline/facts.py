@@ -13,7 +13,12 @@ from springtide.model.pod import Pod
 from springtide.model.timeline import Fact, Mark, Stage, Timeline
 from springtide.state.pod_owners import PodOwners, workload_name
 from springtide.state.timeline.containers import container_facts
-from springtide.state.timeline.events import FAILED_SCALE_UP, NO_SCALE_UP, PodEvents
+from springtide.state.timeline.events import (
+    FAILED_SCALE_UP,
+    NO_SCALE_UP,
+    PodEvents,
+    is_from_scheduler,
+)
 from springtide.state.timeline.names import (
     AUTOSCALER,
     KARPENTER,
@@ -35,7 +40,7 @@ PULLED: Final = "Pulled"
 CHANGING_OWNERSHIP: Final = "VolumePermissionChangeInProgress"
 _KUBELET_PROGRESS: Final = frozenset({PULLING, PULLED, "SuccessfulAttachVolume"})
 _NODE_REQUESTS: Final = {"TriggeredScaleUp": AUTOSCALER, "Nominated": KARPENTER}
-# EKS Auto Mode runs Karpenter under another name. No scheduler's event gets this far.
+# EKS Auto Mode runs Karpenter under another name.
 _AUTOSCALERS: Final = _NODE_REQUESTS | {
     NO_SCALE_UP: AUTOSCALER,
     FAILED_SCALE_UP: AUTOSCALER,
@@ -145,7 +150,7 @@ class Timelines:
                 yield _reported(event, label, Stage.VOLUME, event.component)
             elif label != f"Pod/{pod.key}":
                 continue
-            elif actor := _autoscaler_of(event):
+            elif actor := _autoscaler_of(event, pod):
                 yield from self._scale_up(event, label, actor)
             elif pod.node_name:
                 is_other = event.component not in {"", "kubelet"}
@@ -316,7 +321,9 @@ def _kubelet_event(event: InputEvent, label: str, kubelet: str) -> Fact:
     return _reported(event, label, Stage.START, kubelet)
 
 
-def _autoscaler_of(event: InputEvent) -> str:
+def _autoscaler_of(event: InputEvent, pod: Pod) -> str:
+    if is_from_scheduler(event, pod):
+        return ""
     if "karpenter" in event.component:
         return KARPENTER
     if "autoscaler" in event.component:

@@ -59,9 +59,13 @@ class SchedulerSteps:
             return self._ungated(pod, fits=fits)
         if pod.scheduled_message:
             return self._retry(pod) if is_error or is_abandoned or fits else None
+        return self._first_attempt(pod, fits=fits)
+
+    def _first_attempt(self, pod: Pod, *, fits: bool) -> Stall | Delay | None:
         name, word, remedy = pod.spec.scheduler_name, "", ""
         group = self.pod_group(pod)
-        if is_untried(pod) and not self._activity.has_trace(name):
+        is_unseen = is_untried(pod) and not self._activity.has_trace(name)
+        if is_unseen:
             word = "it has never reported on any pod, and may not be running"
             remedy = "Install it, or correct spec.schedulerName."
         elif not self._is_ignored(pod, fits=fits):
@@ -75,8 +79,11 @@ class SchedulerSteps:
         if fits and name != DEFAULT_SCHEDULER:
             timeline = timeline.plus(self.room.facts(pod))
         fact = timeline.word(Stage.SCHEDULE)
-        if fact and fact.mark is Mark.WARNING and not remedy:
+        if fact and fact.mark is Mark.WARNING:
             word, remedy = f"the pod reports {fact.word}", "Correct what it reports."
+            # The warning may be from a part of that scheduler, or from a bystander.
+            if is_unseen:
+                remedy += " If that is not the cause, check spec.schedulerName."
         return self._judge(Step.SCHEDULE, pod, timeline, word=word, remedy=remedy)
 
     def enqueue(self, pod: Pod, group: PodGroup) -> Stall | Delay | None:

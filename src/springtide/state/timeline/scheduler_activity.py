@@ -49,7 +49,7 @@ class SchedulerActivity:
         return self.has_conditions and not self.has_trace(name)
 
     def has_trace(self, name: str) -> bool:
-        """Return whether a scheduler is built in, or the input has its pods, objects or work."""
+        """Return whether a scheduler is built in, or the input has its pods, objects, events or work."""
         if name not in self._traces:
             decoded = self._decoded
             self._traces[name] = bool(
@@ -58,7 +58,8 @@ class SchedulerActivity:
                 or self._is_user_scheduler(name)
                 or {"volcano": decoded.queues, HAMI_SCHEDULER: decoded.profiles}.get(name)
                 or name in self._newest_handled
-                or any(name in pod.name for pod in decoded.pods if pod.node_name)
+                or any(_is_pod_of(pod, name) for pod in decoded.pods if pod.node_name)
+                or any(event.component == name for event in chain(*decoded.events.values()))
             )
         return self._traces[name]
 
@@ -115,6 +116,11 @@ class SchedulerActivity:
     def has_conditions(self) -> bool:
         """Return whether pods carry conditions; in a hand-written input, none says nothing."""
         return any(pod.ready or pod.scheduled_reason for pod in self._decoded.pods)
+
+
+def _is_pod_of(pod: Pod, scheduler: str) -> bool:
+    # In a namespace of its own, a scheduler's pod needs no longer name.
+    return scheduler in pod.name or (scheduler == pod.namespace and "scheduler" in pod.name)
 
 
 def is_untried(pod: Pod) -> bool:

@@ -7,8 +7,10 @@ from msgspec import Raw
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.custom_objects import conditions_of
 from springtide.wire.k8s.decode_cache import decode_untyped, is_present
+from springtide.wire.k8s.input_events import MESSAGE_CHARS_MAX
 
 _SUCCEEDED: Final = frozenset({"succeeded", "complete", "completed", "finished"})
+_FAILED: Final = frozenset({"failed", "error"})
 _END_TIMES: Final = ("completionTime", "finishedAt", "terminationTime")
 
 
@@ -23,6 +25,18 @@ def is_dormant(obj: schema.CustomResource) -> bool:
         str(word).lower() in _SUCCEEDED for word in (status.get("phase"), *conditions)
     )
     return has_succeeded or any(map(status.get, _END_TIMES)) or spec.get("replicas") == 0
+
+
+def stated_failure(obj: schema.CustomResource) -> tuple[str, str] | None:
+    """Return the reason and the message of a failure that its status reports."""
+    for item in conditions_of(obj):
+        if item.status == "True" and item.type.lower() in _FAILED and item.message:
+            return item.reason or item.type, item.message[:MESSAGE_CHARS_MAX]
+    status = _fields(obj.status)
+    phase, message = str(status.get("phase")), status.get("message")
+    if phase.lower() in _FAILED and isinstance(message, str):
+        return phase, message[:MESSAGE_CHARS_MAX]
+    return None
 
 
 def _fields(raw: Raw) -> dict[str, Any]:

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.support.builders import lives as life
+from tests.support.builders.gpu_clusters import plain_node
 from tests.support.builders.queued_jobs import pod_spec
 from tests.support.builders.statuses import NOON
 from tests.support.harness.reports import Reports
@@ -60,3 +61,30 @@ def test_job_whose_second_job_is_due_and_has_no_pod_fails(why):
     code, job = why([*life.nodes(2), *objects, due])
 
     assert (code, job["verdict"]) == (1, "WaitsForPods")
+
+
+def from_zero(after, later, *, is_requested=True):
+    """Return the job on a cluster without GPUs, where its first pod has triggered a scale-up."""
+    objects = job_set(after, later, since=NOON, node="", status=life.rejected(NOON))
+    message = "pod triggered scale-up: [{gpu 0->1 (max: 4)}]"
+    request = life.event(objects[-1], "TriggeredScaleUp", message, NOON, by="cluster-autoscaler")
+    return [plain_node("cpu"), *objects, *([request] if is_requested else [])]
+
+
+@pytest.mark.parametrize("after", ["Ready", "Complete"])
+@pytest.mark.parametrize("gpus", [2, 8])
+def test_scale_up_for_the_first_phase_counts_for_a_later_one(why, after, gpus):
+    code, job = why(from_zero(after, pod_spec(gpus)), "--allow-scale-up")
+
+    assert (code, job["cause"]["kind"]) == (0, "NodeRequested")
+    assert why(from_zero(after, pod_spec(gpus), is_requested=False), "--allow-waiting")[0] == 1
+
+
+@pytest.mark.parametrize(
+    ("later", "verdict"),
+    [(pod_spec(16), "Unknown"), (pod_spec(8, nodeSelector={"pool": "other"}), "Never")],
+)
+def test_scale_up_does_not_count_for_a_phase_that_may_need_other_nodes(why, later, verdict):
+    code, job = why(from_zero("Ready", later), "--allow-waiting")
+
+    assert (code, job["verdict"], job["outlook"]) == (1, verdict, "Waiting")

@@ -1,6 +1,6 @@
 """Finds what is on its way for a job that the cluster, as it is, would never start."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -15,13 +15,13 @@ from springtide.base.formatting import pluralize
 from springtide.base.patterns import lazy_pattern
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.explain.changes import ObstacleKind
+from springtide.engine.scaleup.plugin_placement import CONDITION_TAINT_PREFIX
 from springtide.model.accelerators import evident_resource, has_accelerators
 from springtide.model.node import Node
 from springtide.model.outlook import Outlook
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.step import Step
 from springtide.model.timeline import Fact, Mark, Stage
-from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_jobs import accelerator_request
 from springtide.state.timeline.steps import Steps
 from springtide.wire.k8s import schema
@@ -55,7 +55,7 @@ def with_arrivals(
     never: Cause, cluster: JobCluster, job: SelectedJob, unplaced: Sequence[Pod]
 ) -> Cause | None:
     """Return the cause of a job that idle nodes have no room for, or None if it needs less."""
-    cause = _with_new_nodes(never, cluster.evaluation, unplaced)
+    cause = _with_new_nodes(never, cluster, unplaced)
     entry = cluster.owners.stored(job.kind, job.namespace, job.name)
     if not (cause.lacks_own_room and entry and runs_in_turns(entry)):
         return cause
@@ -82,16 +82,15 @@ def _has_independent_pods(cluster: JobCluster, entry: WorkloadEntry) -> bool:
     return isinstance(entry.workload, schema.Job) or len(cluster.owners.family(entry)) > 1
 
 
-def _with_new_nodes(never: Cause, evaluation: Evaluation, unplaced: Sequence[Pod]) -> Cause:
+def _with_new_nodes(never: Cause, cluster: JobCluster, unplaced: Sequence[Pod]) -> Cause:
     """An autoscaler may know a pool that the input lacks, and a new node is not yet complete."""
+    evaluation = cluster.evaluation
     steps, alone = evaluation.steps, never.explained_pod()
     # A gang is left out as a whole, but nobody requests a node for its small pods.
     needy = [pod for pod in unplaced if accelerator_request(pod.spec)[1]] or unplaced
-    requests = [fact for pod in needy if (fact := _node_request(steps, pod))]
-    if len(requests) == len(needy) and not steps.actors.is_overdue(Step.JOIN, requests[0].first_s):
-        return NodeRequested(request=requests[0])
+    requests = {pod.key: fact for pod in needy if (fact := _node_request(steps, pod))}
     if requests:
-        return replace(never, outlook=Outlook.WAITING)
+        return _requested(cluster, needy, requests) or replace(never, outlook=Outlook.WAITING)
     if alone is None or alone.obstacle is None:
         return never
     specs = {pod.spec for pod in unplaced}
@@ -102,6 +101,41 @@ def _with_new_nodes(never: Cause, evaluation: Evaluation, unplaced: Sequence[Pod
             # Nothing shows yet whether the job will fit that node.
             return replace(never, verdict=Verdict.UNKNOWN, outlook=Outlook.WAITING)
     return never
+
+
+def _requested(
+    cluster: JobCluster, needy: Sequence[Pod], requests: Mapping[str, Fact]
+) -> NodeRequested | None:
+    """Return the cause if the `requests`, by pod key, are for the nodes that all these pods need."""
+    first = next(iter(requests.values()))
+    if cluster.evaluation.steps.actors.is_overdue(Step.JOIN, first.first_s):
+        return None
+    others = [pod for pod in needy if pod.key not in requests]
+    # The autoscaler has seen a stored pod, but can have said nothing of one that comes later.
+    if not all(map(cluster.owners.is_manifest, others)):
+        return None
+    served = {pod.spec for pod in needy if pod.key in requests}
+    cause = NodeRequested(request=first)
+    for spec in {pod.spec for pod in others}:
+        counts = [accelerator_request(item)[1] for item in served if _takes_nodes_of(spec, item)]
+        if not counts:
+            return None
+        if accelerator_request(spec)[1] > max(counts):
+            cause = NodeRequested(verdict=Verdict.UNKNOWN, request=first, unproven=True)
+    return cause
+
+
+def _takes_nodes_of(spec: PodSpec, other: PodSpec) -> bool:
+    """Return whether a pod wants the same kind of device as another, and accepts any of its nodes."""
+    resource, _ = accelerator_request(spec)
+    # Admission adds the tolerations for a node's conditions and for the resource to every pod.
+    lacking = {item.key for item in other.tolerations if item not in spec.tolerations}
+    return (
+        resource == accelerator_request(other)[0]
+        and set(spec.node_selector) <= set(other.node_selector)
+        and spec.required_node_terms in (None, other.required_node_terms)
+        and all(key == resource or key.startswith(CONDITION_TAINT_PREFIX) for key in lacking)
+    )
 
 
 def _node_request(steps: Steps, pod: Pod) -> Fact | None:

@@ -8,6 +8,7 @@ from typing import ClassVar, Final
 import msgspec
 
 from springtide.apps.plan.report import ReusedNode
+from springtide.apps.why.causes.reported_warnings import ReportedWarning
 from springtide.apps.why.report import (
     WAITING,
     Advice,
@@ -220,6 +221,7 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     - A job that `is_recent` has waited for less time than what it lacks may need to arrive.
     - `pod` is the key of the bound pod that it waits for, and `failure` says what does not work.
     - `news` has the sentences on events that add to the answer.
+    - `warning` is the newest one, for a job that is in doubt or has no verdict.
     - `eviction` is a sentence on who took its place.
     - `share` is a sentence on how often the plan held, if one of its pods was left pending.
     - `wait` is its place in Kueue's queue, and `reused` are the nodes that moves would give it.
@@ -243,6 +245,7 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     pod: str = ""
     failure: str = ""
     news: str = ""
+    warning: ReportedWarning | None = None
     eviction: str = ""
     share: str = ""
     wait: Wait | None = None

@@ -133,7 +133,7 @@ class PodExplainer:
             # The answer may name one of several containers.
             len(containers) > 1 and containers,
             webhook_remedy(pod, state.device_models),
-            searches and bool(device_resource(pod_class)) and self._is_unevaluated(pod),
+            searches and bool(device_resource(pod_class)) and self.is_unevaluated(pod),
         )
 
     def _explain_uncached(self, selected: SelectedPod, inputs: ExplainInput) -> ClassExplanation:
@@ -175,11 +175,16 @@ class PodExplainer:
 
     def _move_search(self) -> MoveSearch:
         cluster = scale_down_input(self._state, self._decoded)
-        return MoveSearch(cluster, self._overlay, self._is_unevaluated)
+        return MoveSearch(cluster, self._overlay, self.is_unevaluated)
 
     @cached_property
-    def _is_unevaluated(self) -> Callable[[Pod], bool]:
-        has_gap = unevaluated_test(self._decoded, self._state)
+    def has_gap(self) -> Callable[[Pod], bool]:
+        """Return whether something in a pod itself is not modelled."""
+        return unevaluated_test(self._decoded, self._state)
+
+    @cached_property
+    def is_unevaluated(self) -> Callable[[Pod], bool]:
+        """Like `has_gap`, but a problem of the cluster that concerns the pod counts too."""
         relevance = Relevance(self._decoded, self._state)
         problems = [problem for problem in self._state.problems if problem.is_blocking]
 
@@ -188,7 +193,7 @@ class PodExplainer:
             for problem in problems:
                 if pod.node_name in problem.reach.nodes or relevance.counts(problem, subject):
                     return True
-            return has_gap(pod)
+            return self.has_gap(pod)
 
         return is_unevaluated
 

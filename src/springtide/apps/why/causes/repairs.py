@@ -31,7 +31,9 @@ def find_repair(cluster: JobCluster, idle: JobPlan, job: Sequence[Pod], pod: Pod
     """Return the effect of mending the nodes that would take one `pod`; None if there are none."""
     snapshot = idle.state.snapshot
     ledger, trial = snapshot.ledger, PodTrial(idle.state.tables, idle.state.classifier)
-    causes = DeviceCauses(ledger, snapshot.evictable.residents, idle.decoded.device_objects)
+    causes = DeviceCauses(
+        ledger, snapshot.evictable.residents, idle.decoded.device_objects, idle.decoded.daemon_sets
+    )
     amounts = dict(trial.class_of(pod).amounts)
     mended: dict[str, Node] = {}
     for item in rejected_rows(pod, trial, causes):

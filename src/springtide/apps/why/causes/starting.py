@@ -102,13 +102,15 @@ class HasRoom(Cause, frozen=True, kw_only=True):
         queue = job.admitting_queue
         return f"starts now, admitted by {queue}{job.with_flavors}" if queue else "starts now"
 
-    def describe_later(self, _job: Diagnosis) -> str:
-        return "There is room for it."
+    def describe_later(self, job: Diagnosis) -> str:
+        return "" if job.warning else "There is room for it."
 
     def pod_prediction(self, _planned: PodPrediction) -> PodPrediction:
         return PodPrediction(fits=True)
 
     def describe_doubted(self, job: Diagnosis, _doubt: InputProblem) -> str:
+        if job.warning:
+            return f"may not start: {job.doubt_clause}"
         return f"has room now, but may not start: {job.doubt_clause}"
 
     def describe_capacity(self, job: Diagnosis) -> str:
@@ -138,12 +140,17 @@ class NodeRequested(Cause, frozen=True, kw_only=True):
 
     verdict: Verdict = Verdict.AFTER_SCALE_UP
     request: Fact
+    unproven: bool = False
+    """Pods that it creates later need more than those for which the nodes were requested."""
     kind: ClassVar[str] = "NodeRequested"
     takes_news: ClassVar[bool] = False
 
     def describe(self, job: Diagnosis) -> str:
         nodes = "new nodes" if job.has_several_waiting else "a new node"
-        return f"waits for {nodes}: {self.reason(job)}"
+        text = f"waits for {nodes}: {self.reason(job)}"
+        if self.unproven:
+            text += ". Nothing shows yet whether its later pods, which need more devices, fit them"
+        return text
 
     def reason(self, _job: Diagnosis) -> str:
         return f"{self.request.actor} reports {self.request.word}"

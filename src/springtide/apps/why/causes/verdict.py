@@ -13,11 +13,13 @@ from springtide.apps.why.causes.gang_forecast import describe_eviction
 from springtide.apps.why.causes.job_plan import JobPlanner
 from springtide.apps.why.causes.job_steps import JobSteps
 from springtide.apps.why.causes.precedence import FoundCause, JobCauses, quoted_status
+from springtide.apps.why.causes.reported_warnings import ReportedWarning, newest_warning
 from springtide.apps.why.causes.reused_nodes import ReusedNodes
 from springtide.apps.why.causes.starting import Preemption
 from springtide.apps.why.causes.wasted import WastedRoom
 from springtide.apps.why.causes.workload import LaterStep
 from springtide.apps.why.report import GETTING_ROOM, Verdict, WastedDevices
+from springtide.apps.why.selection.custom_jobs import custom_entry
 from springtide.apps.why.selection.job_selection import SelectedJob
 from springtide.apps.why.selection.waiting import created
 from springtide.apps.why.wording.pod_status import explains_all
@@ -77,6 +79,7 @@ class JobEvaluator:
             rivals = evaluation.relevance.of_rivals(evaluation.problems, pending)
             problems += rivals
             doubt = doubt or next(map(_of_rival, rivals), None)
+        is_unsure = doubt is not None or cause.verdict is Verdict.UNKNOWN
         diagnosis = Diagnosis(
             job=job.label,
             cause=cause,
@@ -86,6 +89,7 @@ class JobEvaluator:
             pod=observed.pod,
             failure=observed.failure,
             news=observed.news,
+            warning=self._warning(job, cause, pending) if is_unsure else None,
             status=quoted_status(causes.capacity_object) if causes.capacity_object else None,
             wait=wait,
             eviction=describe_eviction(pending, self._evaluation.gang_forecast),
@@ -102,6 +106,15 @@ class JobEvaluator:
             doubt=doubt,
         )
         return diagnosis, problems
+
+    def _warning(
+        self, job: SelectedJob, cause: Cause, pending: Sequence[Pod]
+    ) -> ReportedWarning | None:
+        evaluation, name = self._evaluation, (job.kind, job.namespace, job.name)
+        entry = self._cluster.owners.stored(*name) or custom_entry(evaluation.decoded, *name)
+        is_unevaluated = any(map(self._cluster.explainer.has_gap, pending))
+        with_rejection = is_unevaluated or cause.verdict is Verdict.STARTS_NOW
+        return newest_warning(evaluation.steps, pending, entry, with_rejection=with_rejection)
 
     def _later_step(self, job: SelectedJob) -> FoundCause | None:
         """Find a step that would not start even if nothing else ran, before the job gets there."""

@@ -160,6 +160,9 @@ class PodNotEvaluated(Cause, frozen=True, kw_only=True):
     def describe(self, _job: Diagnosis) -> str:
         return f"cannot be evaluated: its pod {self.pod} {self.obstacle}"
 
+    def describe_later(self, _job: Diagnosis) -> str:
+        return ""
+
 
 class PodBlocked(Cause, frozen=True, kw_only=True):
     """A pod would not start on any node that it gets."""

@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.why.report import ObstacleReport
+from springtide.apps.why.wording.advice import sentence
 from springtide.apps.why.wording.demand import format_quantity, round_amount
 from springtide.base.formatting import join_truncated, pluralize
 from springtide.base.resource_names import PODS
@@ -40,6 +41,7 @@ from springtide.engine.scaleup.volume_causes import VOLUME_PLUGINS
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.accelerators import accelerator_family
 from springtide.model.device_requests import device_rank
+from springtide.model.mig_config import mig_failure
 from springtide.model.pod import Pod
 from springtide.model.resources import amount_list
 from springtide.state.pod_owners import PodOwners, workload_name
@@ -241,7 +243,22 @@ class _Obstacles:
             f"{round_amount(resource, size)}"
         )
         evidence = (f"That is {report.node}.",) if row in self._trial.new else ()
-        return replace(report, text=text, evidence=evidence)
+        return replace(report, text=text, evidence=(*evidence, *self._sum_of(resource, size)))
+
+    def _sum_of(self, resource: str, size: int) -> Iterator[str]:
+        """Yield a sentence on containers that each fit a node of this size, but not together."""
+        spec, amounts = self._pod.spec, {}
+        sidecars = [item for item in spec.init_containers if item.is_sidecar]
+        for container in (*spec.containers, *sidecars):
+            if amount := dict(amount_list(container.requests)).get(resource):
+                amounts[container.name] = amount
+        if not max(amounts.values(), default=0) <= size < sum(amounts.values()):
+            return
+        parts = [
+            f"{format_quantity(resource, amount, rounding=ceil)} for {name}"
+            for name, amount in amounts.items()
+        ]
+        yield f"The requests of its containers add up: {join_words(parts)}."
 
     def _sizes(self, resource: str, rows: Sequence[int]) -> list[int]:
         """Return what the rows offer, with the devices that a repair would bring back."""
@@ -306,7 +323,12 @@ class _Obstacles:
             values = {node.labels[key] for node in nodes if key in node.labels}
             if value not in values:
                 text = f"no {noun} has the label {key}={value}"
-                return replace(report, text=text, evidence=(_other_values(value, values),))
+                evidence = [_other_values(value, values)]
+                # Under the single strategy, a pod selects its MIG profile by the product's name.
+                failure = next(filter(None, map(mig_failure, nodes)), "")
+                if failure and ("-MIG-" in value or key.startswith("nvidia.com/mig")):
+                    evidence.append(sentence(failure))
+                return replace(report, text=text, evidence=tuple(evidence))
         if not (selection := self._selection()):
             return self._rejected(items[0])
         return replace(report, text=f"no {noun} matches {selection}")
@@ -328,11 +350,19 @@ class _Obstacles:
     def _also_faulty(self, item: RejectedRows) -> str:
         """Return a clause on the device fault behind a taint, or ''."""
         hidden = item.hidden
-        if hidden is None or hidden.kind is not ObstacleKind.DEVICE_FAULT or not hidden.resources:
+        if hidden is None or hidden.kind is not ObstacleKind.DEVICE_FAULT:
             return ""
-        fault = self._inputs.device_causes.faults(hidden.resources[0])[item.rows[0]]
-        if fault.repelled:
-            return f", nor does DaemonSet {fault.repelled}, so no device is advertised there"
+        causes, row = self._inputs.device_causes, item.rows[0]
+        if hidden.resources:
+            fault = causes.faults(hidden.resources[0]).get(row)
+        else:
+            fault = causes.unregistered(hidden.rejection).get(row)
+        if fault is None:
+            return ""
+        missing = missing_tolerations(self._pod, self._ledger.nodes[row])
+        if fault.repelled and missing == set(fault.repelled.taints):
+            name = fault.repelled.daemon_set
+            return f", nor does DaemonSet {name}, so no device is advertised there"
         return f", and {fault.cause}"
 
     def _rejected(self, item: RejectedRows, lead: str = "") -> ObstacleReport:

@@ -5,6 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from springtide.apps.why.causes.reported_warnings import ReportedWarning
 from springtide.apps.why.report import OverdueStep, PodWhy, State
 from springtide.apps.why.selection.pod_selection import SelectedPod
 from springtide.apps.why.wording.advice import sentence
@@ -136,11 +137,25 @@ def describe_news(events: Events, *, knows_scale_up: bool) -> str:
     return f"The cluster reports {quote_events(list(latest.values()))}." if latest else ""
 
 
-def with_stall(entry: PodWhy, stall: Stall) -> PodWhy:
-    """Return the entry of a pod whose next step is overdue. The prediction follows."""
+def with_warning(entry: PodWhy, warning: ReportedWarning) -> PodWhy:
+    """Return an incomplete entry with the pod's newest warning, against which no room is claimed."""
+    if entry.fits:
+        text = f"It may not start. {warning.sentence_after()}"
+        return replace(entry, answer=text, chain=text)
+    if quoted := warning.sentence_after(entry.answer):
+        return replace(entry, answer=f"{entry.answer} {quoted}", chain=f"{entry.chain} {quoted}")
+    return entry
+
+
+def with_stall(entry: PodWhy, stall: Stall, *, is_doubted: bool = False) -> PodWhy:
+    """Return the entry of a pod whose next step is overdue. The prediction follows.
+
+    A fit that `is_doubted` is left out.
+    """
     text = f"It {describe_stall(stall)}"
     later = "" if explains_all(stall) or stall.step is Step.START else entry.answer
-    later = "There is room for it." if entry.fits and not entry.node else later
+    if entry.fits and not entry.node:
+        later = "" if is_doubted else "There is room for it."
     is_refused = stall.has_failed and stall.step in {Step.ADD_NODE, Step.JOIN}
     return replace(
         entry,
