@@ -108,7 +108,7 @@ def to_indexed_pod(
 def select_labels(pod: Pod, keys: frozenset[str] | None) -> Labels:
     """Return the pod's sorted labels, restricted to `keys` if given."""
     labels = pod.labels.items()
-    return tuple(sorted(label for label in labels if keys is None or label[0] in keys))
+    return tuple(sorted(labels if keys is None else [item for item in labels if item[0] in keys]))
 
 
 class PodLabelIndex:

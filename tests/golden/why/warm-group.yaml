@@ -9,7 +9,7 @@ pods:
   fits: false
   node: ''
   answer: 'It needs a new node: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested.'
-  chain: 'It needs a new node: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested; devices used by team-c/pretrain-0, team-c/pretrain-1. On 2 nodes: no NVIDIA device is registered; if the node has any, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 72 GiB requested; devices used by team-d/finetune-0. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then it fits on a new node of a100-80g.'
+  chain: 'It needs a new node: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested; devices used by team-c/pretrain-0, team-c/pretrain-1. On 2 nodes: no NVIDIA device is registered. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 72 GiB requested; devices used by team-d/finetune-0. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then it fits on a new node of a100-80g.'
   message: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory. preemption: 0/6 nodes are available: 6 No preemption victims found for incoming pod.'
   lastMessage: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory.'
   verdicts:
@@ -27,7 +27,7 @@ pods:
     fits: false
     rule: NVIDIA
     reason: node unregistered
-    sentence: no NVIDIA device is registered; if the node has any, start its device plugin
+    sentence: no NVIDIA device is registered
     devices: []
   - nodes:
     - gpu-h100-1
@@ -124,7 +124,7 @@ pods:
   fits: false
   node: ''
   answer: 'It fits no node: on 3 nodes, all 8 devices lack memory: largest free is 80 GiB, 90000 MiB requested.'
-  chain: 'It fits no node: on 3 nodes, all 8 devices lack memory: largest free is 80 GiB, 90000 MiB requested. On 3 nodes: all 8 devices lack memory: largest free is 15 GiB, 90000 MiB requested. On 2 nodes: no NVIDIA device is registered; if the node has any, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 90000 MiB requested. Smallest change: request nvidia.com/gpumem: 81920 instead of 90000; then it fits on a new node of a100-80g.'
+  chain: 'It fits no node: on 3 nodes, all 8 devices lack memory: largest free is 80 GiB, 90000 MiB requested. On 3 nodes: all 8 devices lack memory: largest free is 15 GiB, 90000 MiB requested. On 2 nodes: no NVIDIA device is registered. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 90000 MiB requested. Smallest change: request nvidia.com/gpumem: 81920 instead of 90000; then it fits on a new node of a100-80g.'
   message: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory. preemption: 0/6 nodes are available: 6 No preemption victims found for incoming pod.'
   lastMessage: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory.'
   verdicts:
@@ -143,7 +143,7 @@ pods:
     fits: false
     rule: NVIDIA
     reason: node unregistered
-    sentence: no NVIDIA device is registered; if the node has any, start its device plugin
+    sentence: no NVIDIA device is registered
     devices: []
   - nodes:
     - gpu-h100-1
@@ -217,7 +217,7 @@ pods:
   fits: false
   node: ''
   answer: 'It needs a new node: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested.'
-  chain: 'It needs a new node: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested; devices used by team-c/pretrain-0, team-c/pretrain-1. On 2 nodes: no NVIDIA device is registered; if the node has any, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 64 GiB requested; devices used by team-d/finetune-0. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then it fits on a new node of a100-80g.'
+  chain: 'It needs a new node: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested; devices used by team-c/pretrain-0, team-c/pretrain-1. On 2 nodes: no NVIDIA device is registered. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 64 GiB requested; devices used by team-d/finetune-0. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then it fits on a new node of a100-80g.'
   message: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory. preemption: 0/6 nodes are available: 6 No preemption victims found for incoming pod.'
   lastMessage: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory.'
   verdicts:
@@ -235,7 +235,7 @@ pods:
     fits: false
     rule: NVIDIA
     reason: node unregistered
-    sentence: no NVIDIA device is registered; if the node has any, start its device plugin
+    sentence: no NVIDIA device is registered
     devices: []
   - nodes:
     - gpu-h100-1

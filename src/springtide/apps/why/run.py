@@ -210,8 +210,8 @@ def explain(
         planner=planner,
         clock=clock,
     )
-    advises = request.advises and (not request.is_brief or len(queue) <= 1)
-    verdicts, job_problems = judge(jobs or listed, request=request, advises=advises)
+    is_list = request.is_brief and len(queue) > 1
+    verdicts, job_problems = judge(jobs or listed, request=request, is_list=is_list)
     # A brief list shows nothing of a pod that its queue holds, and has failed with it anyway.
     is_listed = request.is_brief and bool(queue)
     shown = [item for item in pods if not (is_listed and state.holds(item.pod))]
@@ -227,7 +227,7 @@ def explain(
     if queue:
         from springtide.apps.why.waiting_causes import CauseGrouper  # noqa: PLC0415 - slow to load
 
-        briefly = partial(judge, request=replace(request, is_brief=True), advises=False)
+        briefly = partial(judge, request=replace(request, is_brief=True), is_list=True)
         grouper = CauseGrouper(evaluation, explainer, entries)
         waiting_jobs = grouper.summary(queue, verdicts, planner, briefly)
         verdicts, job_problems = [], []
@@ -512,14 +512,14 @@ def _judge_jobs(
     request: WhyRequest,
     explainer: PodExplainer,
     planner: "JobPlanner | None",
-    advises: bool,
+    is_list: bool,
     clock: Clock,
     budget_s: float = inf,
 ) -> tuple[list[JobWhy], list[InputProblem]]:
     """Return the verdicts, and the problems that count for them.
 
     One job's problem, or that of its pods, does not leave another job's verdict open.
-    The jobs that are left after `budget_s` get none.
+    The jobs that are left after `budget_s` get none. If the output `is_list`, it shows only causes.
     """
     if not (jobs and planner):
         return [], []
@@ -530,10 +530,13 @@ def _judge_jobs(
     from springtide.apps.why.causes.verdict import JobEvaluator  # noqa: PLC0415
     from springtide.apps.why.timeline import job_timeline  # noqa: PLC0415
 
+    advises = request.advises and not is_list
     reused = (
         ReusedNodes(evaluation, jobs, clock, request.now_s, request.reused) if advises else None
     )
-    cluster = JobCluster(evaluation, jobs, clock, planner, explainer, advises=advises)
+    cluster = JobCluster(
+        evaluation, jobs, clock, planner, explainer, advises=advises, shows_only_causes=is_list
+    )
     evaluator = JobEvaluator(cluster, reused)
     blocking = [item for item in input_problems if item.is_blocking]
     verdicts, owners = [], cluster.owners

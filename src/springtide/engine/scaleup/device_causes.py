@@ -9,7 +9,9 @@ import numpy as np
 from msgspec.structs import replace
 
 from springtide.base.formatting import join_truncated
+from springtide.base.patterns import lazy_pattern
 from springtide.engine.devices.reasons import NODE_UNREGISTERED
+from springtide.engine.scaleup.causes import untolerated
 from springtide.engine.scaleup.plugin_placement import (
     RepelledPlugin,
     disabling_label,
@@ -36,13 +38,14 @@ from springtide.model.ledger import Ledger
 from springtide.model.mig_config import config_may_offer, mig_failure
 from springtide.model.node import Node
 from springtide.model.node_labels import INSTANCE_TYPE, POOL_LABELS
-from springtide.model.pod import Pod
+from springtide.model.pod import Pod, PodSpec
 from springtide.model.rejection import Rejection
 from springtide.model.resource_claims import DraObjects
 from springtide.model.resources import amount_list
 from springtide.model.workload import DaemonSet
 
 NAMED_NODES_MAX: Final = 2
+_DEVICE_TAINT: Final = lazy_pattern(r"(?i)gpu|nvidia|accelerator|\bnpu\b")
 _SYSTEM_TAINTS: Final = ("node-role.kubernetes.io/", "CriticalAddonsOnly")
 
 
@@ -151,11 +154,10 @@ class DeviceCauses:
         family, nodes = _hami_family(rejection), self._ledger.nodes
         return any(accelerator_evidence(nodes[row], family) for row in rows)
 
-    def unexamined(self, family: str) -> DeviceFault | None:
-        """Return the possible fault of a worker node whose taint keeps the plugin from looking."""
+    def unexamined(self, family: str, spec: PodSpec) -> DeviceFault | None:
+        """Return the possible fault of a node that is meant for a pod, but keeps the plugin off."""
         for row, node in enumerate(self._nodes):
-            is_system = any(taint.key.startswith(_SYSTEM_TAINTS) for taint in node.taints)
-            if not is_system and (fault := self._kept_off(row, family)):
+            if _is_meant_for(node, spec) and (fault := self._kept_off(row, family)):
                 return fault
         return None
 
@@ -398,6 +400,14 @@ class DeviceCauses:
                 if pod.status_reason or pod.ready == "False" or pod.phase != "Running"
             ]
         return self._unready[row]
+
+
+def _is_meant_for(node: Node, spec: PodSpec) -> bool:
+    """Return whether the pod tolerates a worker's taints, or they are named after accelerators."""
+    if any(taint.key.startswith(_SYSTEM_TAINTS) for taint in node.taints):
+        return False
+    others = untolerated(node, spec.tolerations)
+    return all(_DEVICE_TAINT.search(f"{taint.key}={taint.value}") for taint in others)
 
 
 def _hami_family(rejection: Rejection) -> str:

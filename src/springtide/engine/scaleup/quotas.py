@@ -193,10 +193,14 @@ def build_tracker(ledger: Ledger, quotas: Sequence[CapacityQuota]) -> CapacityTr
     alike: dict[Hashable, list[int]] = {}
     for row, labelset in enumerate(ledger.labelset[: ledger.count].tolist() if quotas else ()):
         if row not in ledger.vacant:
-            is_unique = reads_hostname or ledger.slices_at(row) or ledger.inventories_at(row)
-            alike.setdefault(
-                row if is_unique else (labelset, ledger.nodes[row].capacity), []
-            ).append(row)
+            key: Hashable = row
+            if not (reads_hostname or ledger.slices_at(row)):
+                inventories = node_inventories(ledger, row)
+                types = [
+                    (name, device.type) for name, each in inventories for device in each.devices
+                ]
+                key = labelset, ledger.nodes[row].capacity, tuple(types)
+            alike.setdefault(key, []).append(row)
     for row, *others in alike.values():
         tracker.count(_with_slices(ledger, row), node_inventories(ledger, row), 1 + len(others))
     return tracker

@@ -105,7 +105,8 @@ def _selected(selector: Selector | None, nodes: Sequence[Node]) -> list[Node]:
     # Every group scans every node, so narrow the list with plain comparisons first.
     for term in selector.requirements:
         if term.operator is Operator.EQUALS:
-            nodes = [node for node in nodes if node.labels.get(term.key) in term.values]
+            key, values = term.key, term.values
+            nodes = [node for node in nodes if node.labels.get(key) in values]
     return [node for node in nodes if selector.matches(node.labels)]
 
 

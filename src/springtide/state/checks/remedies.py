@@ -14,6 +14,7 @@ from springtide.engine.scaleup.device_causes import DeviceCauses, short_accelera
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.accelerators import accelerator_family, has_accelerators, is_cpu_node
+from springtide.model.pod import PodSpec
 from springtide.model.rejection import Rejection
 from springtide.state.schedulers import SchedulerFrameworks
 from springtide.state.snapshot import ClusterSnapshot
@@ -81,12 +82,12 @@ def config_remedy(
 
 
 def accelerator_remedy(
-    rejections: Sequence[Rejection], snapshot: ClusterSnapshot, causes: DeviceCauses
+    rejections: Sequence[Rejection], snapshot: ClusterSnapshot, causes: DeviceCauses, spec: PodSpec
 ) -> str:
     """Return the remedy for a pod whose accelerator no node or group has, or an empty string."""
     for rejection in rejections:
         is_unregistered = NODE_UNREGISTERED in rejection.reasons
-        if is_unregistered and (remedy := _unregistered_remedy(rejection, snapshot, causes)):
+        if is_unregistered and (remedy := _unregistered_remedy(rejection, snapshot, causes, spec)):
             return remedy
     short = {name for rejection in rejections for name in short_accelerators(rejection)}
     absent = [
@@ -96,11 +97,13 @@ def accelerator_remedy(
     ]
     if not absent:
         return ""
-    return _absence_remedy(" or ".join(absent), accelerator_family(absent[0]), snapshot, causes)
+    return _absence_remedy(
+        " or ".join(absent), accelerator_family(absent[0]), snapshot, causes, spec
+    )
 
 
 def _unregistered_remedy(
-    rejection: Rejection, snapshot: ClusterSnapshot, causes: DeviceCauses
+    rejection: Rejection, snapshot: ClusterSnapshot, causes: DeviceCauses, spec: PodSpec
 ) -> str:
     """Return the remedy for a pod of HAMi if no node or group has registered devices, or ''."""
     family, ledger = rejection.rule, snapshot.ledger
@@ -114,18 +117,18 @@ def _unregistered_remedy(
         return ""
     if causes.shows_devices(rejection, rows):
         return ""
-    return _absence_remedy(f"{family} devices", family, snapshot, causes)
+    return _absence_remedy(f"{family} devices", family, snapshot, causes, spec)
 
 
 def _absence_remedy(
-    devices: str, family: str, snapshot: ClusterSnapshot, causes: DeviceCauses
+    devices: str, family: str, snapshot: ClusterSnapshot, causes: DeviceCauses, spec: PodSpec
 ) -> str:
     ledger = snapshot.ledger
     absence = f"No node or node group in the input offers {devices}."
     creation = "such a group; if it exists and has no nodes, add its definition to the input."
     if all(map(is_cpu_node, ledger.nodes)):
         return f"{absence} Create {creation}"
-    if fault := causes.unexamined(family):
+    if fault := causes.unexamined(family, spec):
         return (
             f"{absence} But {fault.cause}. Add that toleration, or check the plugin's log on a "
             f"node that has such devices. If none has, create {creation}"

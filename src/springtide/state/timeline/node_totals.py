@@ -64,8 +64,13 @@ class NodeTotals:
         """Return the pods that only seem to have room, unless together they bring a new node."""
         tables, free = self._state.tables, self._free()
         pods = []
+        only_seems_to_fit: dict[PodClass, bool] = {}
         for pod_class, run in self._state.classifier.classify_runs(self._state.snapshot.pending):
-            if self._pack(run[:1], free) and not len(tables.candidates(pod_class)):
+            shared = tables.shared_class(pod_class)
+            if shared not in only_seems_to_fit:
+                is_packed = bool(self._pack(run[:1], free))
+                only_seems_to_fit[shared] = is_packed and not len(tables.candidates(pod_class))
+            if only_seems_to_fit[shared]:
                 pods += run
         return self._pack(pods, free)
 
@@ -112,7 +117,8 @@ class NodeTotals:
 
     def _places(self, pod_class: PodClass, free: Int64) -> tuple[Rows, Int64]:
         """Return the rows that seem suitable, and how many pods the totals of each hold."""
-        rows, requests = self._rows(pod_class), self._requests(pod_class)
+        rows = self._rows(self._state.tables.shared_class(pod_class))
+        requests = self._requests(pod_class)
         is_untouched = (free[:, rows] == self._free()[:, rows]).all(axis=0)
         rules = pod_class.info.spec.neighbours
         keeps_apart = pod_class.ports or rules.anti_affinity or rules.affinity or rules.hard_spread

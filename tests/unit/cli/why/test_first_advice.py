@@ -415,7 +415,7 @@ def test_taint_that_keeps_off_only_the_device_plugin_is_named_for_it(reports):
 
     headline, _, advice = answer(reports, objects, "pod/train")
 
-    assert "kube-system/nvidia-device-plugin runs on no node" in headline
+    assert "kube-system/nvidia-device-plugin does not tolerate" in headline
     assert advice == [
         "Let DaemonSet kube-system/nvidia-device-plugin tolerate the taint team=vision:NoSchedule."
     ]

@@ -784,8 +784,8 @@ def test_a_step_needs_no_room_while_the_one_before_it_runs(ask):
 
     check(
         ask("jobset/w", owner, *step(owner, "a", running(LONG_AGO)), *BUSY),
-        WAITS,
-        "its pod w-a-0 runs",
+        WORKS,
+        "has yet to start its replicated job b",
     )
     check(ask("jobset/w", owner, *done, *BUSY), FAILS, "3 minutes", blamed="the JobSet operator")
 

@@ -217,7 +217,7 @@ def test_used_device_rejects_an_exclusive_request() -> None:
 def test_node_without_devices_reports_missing_registration() -> None:
     (description,) = descriptions(pod(gpu=1, gpumem=10), node())
 
-    assert description.startswith("no NVIDIA device is registered; if the node")
+    assert description == "no NVIDIA device is registered"
 
 
 # Descriptions of rules

@@ -25,7 +25,8 @@ from springtide.wire.documents import DecodedInput
 class JobCluster:
     """The cluster in which the `jobs` wait beside the other pending pods.
 
-    Unless it `advises`, no change to a pod is searched for.
+    Unless it `advises`, no change to a pod is searched for. For the rows of a list, which
+    `shows_only_causes`, the jobs' places in their queues are not computed either.
     """
 
     def __init__(
@@ -37,12 +38,14 @@ class JobCluster:
         explainer: PodExplainer,
         *,
         advises: bool,
+        shows_only_causes: bool = False,
     ) -> None:
         self.evaluation = evaluation
         self.clock = clock
         self.planner = planner
         self.explainer = explainer
         self.advises = advises
+        self.shows_only_causes = shows_only_causes
         self.has_few_jobs = len(jobs) <= CHECKED_JOBS_MAX
         self.owners = PodOwners(evaluation.decoded)
         self.statuses = JobStatuses(evaluation)

@@ -216,7 +216,9 @@ class PodExplainer:
             return volume_advice(pod_class.info, storage, nodes) if nodes else ""
         return (
             volume_advice(pod_class.info, storage, snapshot.ledger.nodes)
-            or accelerator_remedy(rejections, snapshot, self._explain_input.device_causes)
+            or accelerator_remedy(
+                rejections, snapshot, self._explain_input.device_causes, pod_class.info.spec
+            )
             or _missing_domain_remedy(pod_class, rejections)
         )
 

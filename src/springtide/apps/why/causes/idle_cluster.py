@@ -1,15 +1,14 @@
 """The cluster as it would be if only one job ran. A job that does not fit it waits in vain."""
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
 
 from msgspec.structs import replace
 
+from springtide.apps.why.causes.emptied_nodes import EmptiedNodes, as_admitted, staying_test
 from springtide.apps.why.causes.job_plan import JobPlan
 from springtide.base.clock import Clock
-from springtide.base.selectors import compile_selector
-from springtide.base.selectors.index import SelectorIndex
 from springtide.engine.gang_planning.allocation import allocate_gangs
 from springtide.engine.gang_planning.target import ExistingNodes, trial
 from springtide.model.node import Node
@@ -21,7 +20,7 @@ from springtide.state.cluster_state import build_cluster_state
 from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_fit import find_policy_jobs
 from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE, accelerator_request
-from springtide.state.queues.admission import Queues, updated_pod
+from springtide.state.queues.admission import Queues
 from springtide.state.snapshot import ClusterSnapshot
 from springtide.wire.documents import DecodedInput
 
@@ -40,6 +39,8 @@ class IdleClusters:
 
     def plan(self, job: Sequence[Pod]) -> JobPlan | None:
         """Return the plan for a job's pods, or None if they fit the existing nodes."""
+        if self._emptied.have_room(job):
+            return None
         shared = self._with_all
         if shared.has_room(job):
             return None
@@ -56,6 +57,10 @@ class IdleClusters:
     def plan_with(self, job: Sequence[Pod], nodes: Mapping[str, Node]) -> JobPlan:
         """Return the plan for a job's pods if these nodes replaced those of their names."""
         return JobPlan(_IdleCluster(self._evaluation, [job], nodes).evaluation, self._clock)
+
+    @cached_property
+    def _emptied(self) -> EmptiedNodes:
+        return EmptiedNodes(self._evaluation)
 
     @cached_property
     def _with_all(self) -> "_IdleCluster":
@@ -96,7 +101,7 @@ class _IdleCluster:
         jobs: Sequence[Sequence[Pod]],
         nodes: Mapping[str, Node] | None = None,
     ) -> None:
-        pods = [pod for job in jobs for pod in _as_admitted(job, busy)]
+        pods = [as_admitted(pod, busy) for job in jobs for pod in job]
         decoded = _idle_input(busy.decoded, pods)
         if nodes:
             decoded = replace(decoded, nodes=tuple(nodes.get(n.name, n) for n in decoded.nodes))
@@ -132,38 +137,14 @@ def _gang_sizes(pods: Iterable[Pod]) -> Counter[tuple[str, str]]:
     return Counter((pod.namespace, link.name) for pod in pods for link in pod.gang_links)
 
 
-def _as_admitted(job: Sequence[Pod], busy: Evaluation) -> Iterator[Pod]:
-    for pod in job:
-        admission = busy.state.admissions.get(pod.uid)
-        updates = admission.updates if admission else ()
-        update = next((item for item in updates if pod.uid in item.pods), None)
-        admitted = updated_pod(pod, update) if update else pod
-        yield replace(admitted, spec=replace(admitted.spec, scheduling_gates=()))
-
-
 def _idle_input(decoded: DecodedInput, job: Sequence[Pod]) -> DecodedInput:
     """Return the input with these pods, what they depend on, and the pods that every node has."""
     own = {pod.key: replace(pod, nominated_node="", scheduled_reason="") for pod in job}
     own |= {key: on_any_label(pod) for key, pod in own.items() if key in decoded.owed_labels}
-    gangs = _gang_sizes(job)
-    terms = {term for pod in job for term in pod.spec.neighbours.affinity}
-    selectors = [compile_selector(term.selector) for term in terms if term.selector is not None]
-
-    index = SelectorIndex(selectors)
-
-    def is_selected(pod: Pod) -> bool:
-        return any(selectors[n].matches(pod.labels) for n in index.candidates(pod.labels.items()))
+    stays = staying_test(job)
 
     def remaining(pods: Iterable[Pod]) -> tuple[Pod, ...]:
-        return tuple(
-            own.get(pod.key, pod)
-            for pod in pods
-            if pod.key in own
-            or pod.is_daemon
-            or pod.is_mirror
-            or (pod.gang_links and any((pod.namespace, x.name) in gangs for x in pod.gang_links))
-            or (selectors and is_selected(pod))
-        )
+        return tuple(own.get(pod.key, pod) for pod in pods if pod.key in own or stays(pod))
 
     # A failed scale-up is retried.
     failed = {name for name, status in decoded.scale_ups.items() if status.failure}

@@ -134,7 +134,7 @@ class JobCauses:
     def wait(self) -> Wait | None:
         """Return the job's place in Kueue's queue."""
         kueue = self._evaluation.state.kueue
-        if kueue is None or len(self.admissions) != 1:
+        if kueue is None or len(self.admissions) != 1 or self._cluster.shows_only_causes:
             return None
         return kueue.wait_of(self.admissions[0], self._evaluation.steps.events.now_s)
 

@@ -40,10 +40,13 @@ def newest_warning(
     The scheduler's rejection counts only `with_rejection`: an answer that has applied the same
     rules already says it, and more briefly.
     """
-    warnings = list(_of_workload(steps, entry)) if entry else []
-    for pod in pending:
-        if pod.created:
-            warnings += _of_pod(steps, pod, with_rejection=with_rejection)
+    stored = [pod for pod in pending if pod.created]
+    warnings: list[ReportedWarning] = []
+    for pod in stored:
+        warnings += _of_pod(steps, pod, with_rejection=with_rejection)
+    # A controller may be refused its other pods by design, until those that exist have a node.
+    if entry and not 0 < len(stored) < len(pending):
+        warnings += _of_workload(steps, entry)
     return max(warnings, default=None)
 
 

@@ -99,7 +99,10 @@ def select_pods(
     new = [key for key in in_namespace if key in manifests]
     if (new or unchanged) and not selection.with_pending:
         return with_states(new + [pod.key for job in unchanged for pod in job.pods])
-    pods = with_states(in_namespace)
+    # Nearly all pods of a cluster run well.
+    pods = with_states(
+        key for key in in_namespace if key in manifests or not _runs_well(by_key[key])
+    )
     # `with_pending` asks only who gets a node.
     crashing = {} if selection.with_pending else _crashing(decoded, pods)
     listed = []
@@ -109,6 +112,11 @@ def select_pods(
         elif item.pod.key in crashing:
             listed.append(crashing[item.pod.key])
     return listed
+
+
+def _runs_well(pod: Pod) -> bool:
+    """A pod has `container_statuses` only if it is not ready, or a container has restarted."""
+    return bool(pod.node_name) and not (pod.container_statuses or pod.is_starting)
 
 
 def _crashing(decoded: DecodedInput, pods: Sequence[SelectedPod]) -> dict[str, SelectedPod]:
