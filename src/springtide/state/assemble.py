@@ -61,9 +61,8 @@ def assemble(
     ledger.quotas = quotas_of(decoded.quotas, families, problems=problems)
     registered = {node.name: add_node(ledger, node, families, problems) for node in decoded.nodes}
     problems.extend(close_stale_registrations(ledger, families, decoded.pods))
-    for group in decoded.groups:
-        if group.template is not None:
-            registered[group.template.name] = registered_on(group.template, families)
+    templates = (group.template for group in decoded.groups if group.template is not None)
+    registered |= {node.name: registered_on(node, families) for node in templates}
     # 2. Admit the manifests and sort the unbound pods. Quota admission and placement serve pods in
     # this order, so it must not depend on the order of the input.
     pods, denied = collect_pods(decoded, families, problems, selector)
@@ -83,6 +82,7 @@ def assemble(
     # do not fit in the CPU's cache.
     holdings, without_shares = [], []
     pods_by_node: dict[str, list[Pod]] = defaultdict(list)
+    previous, indexed_pod = None, None
     for pod, node_name in placed:
         if pod.is_daemon or pod.is_mirror:
             pods_by_node[node_name].append(pod)
@@ -91,9 +91,10 @@ def assemble(
             ledger.quotas.add_on_unknown_node(pod.namespace, charges)
             continue
         shares = shares_of(ledger, pod, row, families, problems)
-        indexed_pod = None
-        if with_preferences or label_keys is not None:
+        # Replicas follow each other, and share their entry.
+        if (with_preferences or label_keys is not None) and not _is_indexed_alike(pod, previous):
             indexed_pod = indexed_pod_of(pod, label_keys, with_preferences=with_preferences)
+            previous = pod
         holdings.append(
             bound_holding(pod, row, shares=shares, indexed_pod=indexed_pod, charges=charges)
         )
@@ -156,6 +157,17 @@ def indexed_pod_of(
     if with_preferences:
         return to_indexed_pod(pod, with_weighted_terms=True)
     return None if keys is None else to_indexed_pod(pod, keys)
+
+
+def _is_indexed_alike(pod: Pod, other: Pod | None) -> bool:
+    return (
+        other is not None
+        and pod.spec is other.spec
+        and pod.labels == other.labels
+        and pod.namespace == other.namespace
+        and pod.is_terminating == other.is_terminating
+        and pod.preferences == other.preferences
+    )
 
 
 def _held_pods(decoded: DecodedInput) -> set[str]:

@@ -31,6 +31,7 @@ from springtide.state.cluster_state import ClusterState, ConnectExtenders, build
 from springtide.state.extenders.clients import assume_extenders_agree
 from springtide.state.gang_forecast import GangForecast, needs_cycle, without_promised
 from springtide.state.inputs import input_report
+from springtide.state.pod_owners import PodOwners
 from springtide.state.queues.admission import (
     AdmittedState,
     Queues,
@@ -228,6 +229,10 @@ class Evaluation:
         problems = self.state.problems
         self.problems = tuple(_in_scope(item, scope) for item in problems) if scope else problems
         self.relevance = Relevance(decoded, self.state)
+
+    @cached_property
+    def owners(self) -> PodOwners:
+        return PodOwners(self.decoded)
 
     @cached_property
     def queued(self) -> list[tuple[Pod, str]]:

@@ -559,7 +559,10 @@ def test_only_hami_binds_a_stored_pod_with_a_share_but_no_count(
     pod = stored("p", {resource: 25}, schedulerName=scheduler)
     pod["metadata"]["creationTimestamp"] = created
 
-    assert fitting_nodes(cli("why", [plain_node("cpu-1"), pod])) == nodes
+    report = cli("why", [plain_node("cpu-1"), pod])
+
+    assert (fitting_nodes(report), report["exit"]) == (nodes, 1)
+    assert ("HAMi gives it no device" in json.dumps(report["problems"])) == bool(nodes)
 
 
 def test_a_share_that_the_webhook_ignores_is_told_to_get_a_count(cli):

@@ -123,6 +123,7 @@ def solve(
     rng: Rng,
     reporter: Reporter = NULL_REPORTER,
     verifies: bool = True,
+    counts_nodes: bool = True,
     reserved: Sequence[Holding] = (),
 ) -> SolvedPlan:
     """Plan for the pending pods of a state without the `reserved` room. The ledger is unchanged."""
@@ -133,7 +134,9 @@ def solve(
         daemon_sets=decoded.daemon_sets,
     )
     chain = build_expanders(request.expanders, prices=prices, rng=rng)
-    solver = PlanSolver(decoded, state, chain, request.optimize_s, verifies=verifies)
+    solver = PlanSolver(
+        decoded, state, chain, request.optimize_s, verifies=verifies, counts_nodes=counts_nodes
+    )
     overlay = Overlay(state.snapshot.ledger)
     with overlay.trial():
         overlay.hold_all(reserved)

@@ -11,6 +11,7 @@ from springtide.apps.plan.report import OptimizationReport, SchedulingReport
 from springtide.engine.scaleup.expander import Expander
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, VerifiedPlan
 from springtide.engine.scaleup.planner import plan
+from springtide.engine.scaleup.spare_room import only_count_is_open
 from springtide.state.cluster_state import ClusterState
 from springtide.state.reporting.prices import PriceList
 from springtide.wire.documents import DecodedInput
@@ -20,7 +21,8 @@ from springtide.wire.k8s.pod_specs import DEFAULT_SCHEDULER
 class PlanSolver:
     """`optimization`, `scheduling`, `notes` and the UIDs of the `scored` pods describe the last plan.
 
-    Unless it `verifies`, the plan is the packing alone, which takes far less time.
+    Unless it `verifies`, the plan is the packing alone, which takes far less time. Unless it
+    `counts_nodes`, the same holds for a packing of which only the number of new nodes is open.
     """
 
     def __init__(
@@ -31,8 +33,10 @@ class PlanSolver:
         optimize_s: float | None,
         *,
         verifies: bool = True,
+        counts_nodes: bool = True,
     ) -> None:
         self._verifies = verifies
+        self._counts_nodes = counts_nodes
         self._decoded = decoded
         self._state = state
         self._chain = chain
@@ -61,6 +65,9 @@ class PlanSolver:
         self.scored = self._scored_pods(inputs) if self._verifies else frozenset()
         if not self.scored:
             return self._best(inputs, lambda packed: VerifiedPlan(plan=packed, packed=packed)).plan
+        packed = None if self._counts_nodes else plan(inputs, self._chain)
+        if packed and only_count_is_open(inputs, packed):
+            return packed
         from springtide.apps.plan.scheduling import (  # noqa: PLC0415
             describe_few_orders,
             describe_share,
@@ -71,7 +78,7 @@ class PlanSolver:
 
         scoring = scoring_input(self._decoded, self._state)
         verifier = PlanVerifier(inputs, self._chain, scoring, self.scored)
-        verified = self._best(inputs, verifier.verify)
+        verified = verifier.verify(packed) if packed else self._best(inputs, verifier.verify)
         if verified.pods:
             self.scheduling = scheduling_report(verified, verifier)
         self.left_out = dict.fromkeys(verified.left_out, describe_share(verified))

@@ -86,7 +86,7 @@ def explain_own(decoded: DecodedInput, evaluation: Evaluation, request: WhyReque
     explainer = _Explainer(evaluation, pods)
     verdicts, waiting = tuple(map(explainer.job, jobs)), None
     if not request.is_brief:
-        owners = PodOwners(evaluation.decoded)
+        owners = evaluation.owners
         verdicts = tuple(
             replace(verdict, timeline=job_timeline(evaluation, owners, job, verdict))
             for job, verdict in zip(jobs, verdicts, strict=True)

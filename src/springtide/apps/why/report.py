@@ -201,7 +201,7 @@ class CauseReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """What decides a verdict, as a sentence and as facts. More kinds may be added.
 
     `obstacle` is what keeps `pod` off the nodes: as they are, or if nothing else ran for `Never`.
-    `key` stays the same while the cause does. Compare it only within one release.
+    `key` stays the same while the cause does. A later release may tell more causes apart.
     """
 
     kind: str

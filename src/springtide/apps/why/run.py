@@ -57,7 +57,7 @@ from springtide.state.checks.completeness import (
 from springtide.state.checks.pods import has_hidden_request
 from springtide.state.evaluation import Demand, Evaluation, evaluate
 from springtide.state.gang_policies.gang_fit import GangFitCache, find_policy_jobs
-from springtide.state.pod_owners import PodOwners, workload_name
+from springtide.state.pod_owners import workload_name
 from springtide.state.registry import PlacementPolicies
 from springtide.state.relevance import Subject
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
@@ -170,8 +170,10 @@ def explain(
 
     # 2. Explain each pod on its own.
     policy_jobs = find_policy_jobs(decoded, state)
-    explainer = _explainer(evaluation, policy_jobs, request)
     queue = [] if jobs else _waiting_jobs(evaluation, pods, request)
+    # The rows of a list have a verdict and a cause, and nothing else is computed for them.
+    is_list = request.is_brief and len(queue) > 1
+    explainer = _explainer(evaluation, policy_jobs, request, is_list=is_list)
     covered = {pod.key for job in (*jobs, *queue) for pod in job.pods} if request.is_brief else ()
     entries = _explain_pods(evaluation, pods, explainer, covered, reporter)
     if len(pods) == 1 and request.knows_jobs and not (jobs or queue):
@@ -187,7 +189,9 @@ def explain(
     listed = with_scheduled(queue[: request.waiting_max], decoded.pods)
     judged = {pod.key for job in jobs for pod in job.pods}
     others = [[pod] for pod in new_pods if pod.key not in judged] if new_pods[1:] else []
-    planner = _planner(evaluation, request, clock) if jobs or listed or others else None
+    planner = (
+        _planner(evaluation, request, clock, is_list=is_list) if jobs or listed or others else None
+    )
     of_policies: Sequence[InputProblem] = policy_jobs.problems if policy_jobs else ()
     if planner:
         entries |= planner.corrected(entries, [*(job.pods for job in jobs), *others])
@@ -210,7 +214,6 @@ def explain(
         planner=planner,
         clock=clock,
     )
-    is_list = request.is_brief and len(queue) > 1
     verdicts, job_problems = judge(jobs or listed, request=request, is_list=is_list)
     # A brief list shows nothing of a pod that its queue holds, and has failed with it anyway.
     is_listed = request.is_brief and bool(queue)
@@ -280,7 +283,7 @@ def explain(
 
 def _new_pods(evaluation: Evaluation, pods: Sequence[SelectedPod]) -> list[Pod]:
     """Return the pods that do not exist yet, and that no queue would hold."""
-    owners = PodOwners(evaluation.decoded)
+    owners = evaluation.owners
     waiting = [item.pod for item in pods if item.state is State.WAITING]
     return [pod for pod in waiting if owners.is_manifest(pod) and not evaluation.state.holds(pod)]
 
@@ -308,10 +311,12 @@ def _subject(
     )
 
 
-def _planner(evaluation: Evaluation, request: WhyRequest, clock: Clock) -> "JobPlanner":
+def _planner(
+    evaluation: Evaluation, request: WhyRequest, clock: Clock, *, is_list: bool = False
+) -> "JobPlanner":
     from springtide.apps.why.causes.job_plan import JobPlanner  # noqa: PLC0415 - slow to load
 
-    return JobPlanner(evaluation, clock, request.plan)
+    return JobPlanner(evaluation, clock, request.plan, count_nodes=not is_list)
 
 
 def _select(
@@ -389,12 +394,18 @@ def _unstarted(evaluation: Evaluation, selection: PodSelection) -> Iterator[Sele
 
 
 def _explainer(
-    evaluation: Evaluation, policy_jobs: "PolicyJobs | None", request: WhyRequest
+    evaluation: Evaluation, policy_jobs: "PolicyJobs | None", request: WhyRequest, *, is_list: bool
 ) -> PodExplainer:
     state = evaluation.state
     existing = ExistingNodes(state.tables, Overlay(state.snapshot.ledger), state.classifier)
     gangs = GangFitCache(state.snapshot.gangs, existing, policy_jobs)
-    return PodExplainer(evaluation.decoded, state, gangs, shows_all_nodes=request.tells_all_nodes)
+    return PodExplainer(
+        evaluation.decoded,
+        state,
+        gangs,
+        shows_all_nodes=request.tells_all_nodes,
+        counts_other_nodes=not is_list,
+    )
 
 
 def _explain_pods(
@@ -405,14 +416,22 @@ def _explain_pods(
     reporter: Reporter,
 ) -> dict[str, PodWhy]:
     """Return each pod's entry by its name. Those that a verdict has `covered` get no search."""
-    decoded, state = evaluation.decoded, evaluation.state
-    explainer.prepare(selected.pod for selected in pods if selected.state in _EVALUATED_STATES)
-    owners, entries = PodOwners(decoded), {}
+    state = evaluation.state
+    # A verdict says all about a pod that its queue holds back.
+    held = {item.pod.key for item in pods if item.pod.key in covered and state.holds(item.pod)}
+    explainer.prepare(
+        item.pod for item in pods if item.state in _EVALUATED_STATES and item.pod.key not in held
+    )
+    owners, entries = evaluation.owners, {}
     for number, selected in enumerate(pods, start=1):
         reporter.progress.begin(f"Explaining pod {number:,} of {len(pods):,}")
         pod = selected.pod
         if selected.state not in _EVALUATED_STATES:
             entries[pod.key] = describe_status(selected, state, evaluation.steps)
+            continue
+        if pod.key in held:
+            entry = PodWhy(pods=(pod.key,), state=selected.state, fits=False, answer="", chain="")
+            entries[pod.key] = with_hold(entry, state.admissions[pod.uid])
             continue
         entry = explainer.explain(
             selected, fit_caveat(pod, owners), searches=pod.key not in covered

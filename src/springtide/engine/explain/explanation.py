@@ -77,6 +77,8 @@ class ExplainInput(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     move_search: Callable[[], MoveSearch] | None = None
     templates: Sequence[EstimationContext] = ()
     price_of: Callable[[NodeGroup], float | None] = attrgetter("price")
+    counts_other_nodes: bool = True
+    """False if only the nodes that come nearest to taking a pod are of interest."""
     searches: bool = True
     daemon_sets: Sequence[DaemonSet] = ()
     plugin_warnings: Mapping[str, str] = {}

@@ -62,15 +62,23 @@ class RejectedRows(msgspec.Struct, frozen=True, kw_only=True):
     hidden: "RejectedRows | None" = None
 
 
-def rejected_rows(pod: Pod, trial: PodTrial, causes: DeviceCauses) -> list[RejectedRows]:
-    """Return the rows that reject a pod, the nearest first."""
+def rejected_rows(
+    pod: Pod, trial: PodTrial, causes: DeviceCauses, *, is_complete: bool = True
+) -> list[RejectedRows]:
+    """Return the rows that reject a pod, the nearest first.
+
+    Unless the list `is_complete`, it may lack rows that cannot decide.
+    """
     items, tainted = [], []
     for item in _behind_faults(pod, trial, causes):
         if item.kind is ObstacleKind.TAINT:
             tainted.append(item)
         else:
             items.append(item)
-    if tainted:
+    # Looking behind taints takes a second pass of all filters, and a full node is nearer anyway.
+    kinds = {item.kind for item in items if item.rows}
+    is_decided = ObstacleKind.IN_USE in kinds and ObstacleKind.CONFLICT not in kinds
+    if tainted and (is_complete or not is_decided):
         items += _behind_taints(pod, tainted, trial, causes)
     return sorted((item for item in items if item.rows), key=lambda item: _RANKS[item.kind])
 

@@ -40,6 +40,7 @@ from springtide.engine.scaleup.plan_types import (
     VerifiedPlan,
 )
 from springtide.engine.scaleup.planner import plan
+from springtide.engine.scaleup.spare_room import spare_nodes_max
 from springtide.engine.scaleup.trimming import (
     node_names,
     removable_nodes,
@@ -61,8 +62,6 @@ TRIM_CYCLES: Final = 1_000
 PODS_PER_BUDGET: Final = 2_000
 """A component gets the predictor's cycles once more for this many pods."""
 ROUNDS_MAX: Final = 64
-SPARE_NODES_MIN: Final = 4
-"""A plan may get this many spare nodes, or as many as it has. More is a reason to pack instead."""
 GROWTH_DIVISOR: Final = 8
 """Later rounds plan for several copies of the pending pods: an eighth of all copies so far."""
 
@@ -244,7 +243,7 @@ class _ComponentVerifier:
     ) -> ScaleUpPlan | _Failure:
         """Add nodes until the plan passes its screen, as long as it costs no more than the `rival`."""
         current, copies, stalled = packed, 0, set[object]()
-        spare_max = max(SPARE_NODES_MIN, sum(after - size for _, size, after in packed.sizes))
+        spare_max = spare_nodes_max(packed)
         cycles_min = self._cycles_to_improve(trials) if rival else 0
         for _ in range(ROUNDS_MAX):
             if not outcome.is_complete or self._predictor.cycles_left < cycles_min:

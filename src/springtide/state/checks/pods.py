@@ -183,6 +183,7 @@ class PodChecks:
         yield from self.sharing_gaps(pod)
         yield from self._hami_dra_gaps(pod)
         yield from self._multi_share_gaps(pod)
+        yield from self._ignored_share_gaps(pod)
         yield from self._scheduler_gaps(pod)
         yield from self._admission_gaps(pod)
         yield from _replacement_gaps(pod)
@@ -206,6 +207,17 @@ class PodChecks:
     @cached_property
     def _has_hami_gpus(self) -> bool:
         return any(REGISTER in node.annotations for node in self._decoded.nodes)
+
+    def _ignored_share_gaps(self, pod: Pod) -> Iterator[Gap]:
+        """HAMi's extender accepts every node for a pod without a count. No webhook mends a stored one."""
+        if self._owners.is_manifest(pod):
+            return
+        if shares := self._state.device_models.ignored_shares(pod):
+            yield Gap(
+                f"it requests {' and '.join(shares)} but no number of devices, so HAMi gives it no "
+                "device, and may bind it to a node that has none.",
+                remedy="Request the number too.",
+            )
 
     def _multi_share_gaps(self, pod: Pod) -> Iterator[Gap]:
         """Yield a gap if the pod may land where a device plugin grants one share per container."""

@@ -10,8 +10,13 @@ from springtide.base.annotations import NODE
 from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.devices.stock_plugins import WholeDevices
 from springtide.engine.placement.admission import admit_pod
-from springtide.engine.scheduler.framework.requests import SPEC_CACHE_ENTRIES, resource_names
+from springtide.engine.scheduler.framework.requests import (
+    SPEC_CACHE_ENTRIES,
+    pod_requests,
+    resource_names,
+)
 from springtide.model.device_model import HAMI_MODEL, DeviceModel, DeviceModelOption
+from springtide.model.device_requests import may_count_devices
 from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.rejection import Rejection
@@ -151,6 +156,15 @@ class DeviceModelSelector:
             f"Insufficient {name}" in pod.scheduled_message
             for name in names.difference(self.nodes.family_of)
         )
+
+    def ignored_shares(self, pod: Pod) -> list[str]:
+        """Return the shares that HAMi's scheduler ignores in a pod, because it has no count."""
+        if not (self.calls_hami(pod.spec) and self._lacks_count(pod)):
+            return []
+        requests = pod_requests(pod.spec)
+        names = (name for name in self.device_resources(pod.spec) if requests.get(name))
+        shares = sorted(filter(may_count_devices, names))
+        return [] if not shares or self._requests_devices(pod) else shares
 
     def is_unclaimed(self, pod: Pod) -> bool:
         """Return whether HAMi's webhook passes over a pod, which has memory or cores but no count.

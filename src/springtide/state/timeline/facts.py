@@ -106,6 +106,10 @@ class Timelines:
             return self.pods(entry)
         return self._by_owner(namespace).get((kind, name), ())
 
+    def has_failed_pods(self, namespace: str) -> bool:
+        """Return whether it is worth looking for the earlier attempts of a job."""
+        return namespace in self._with_failed_pods
+
     def workload(self, pod: Pod) -> Workload | None:
         """Return Kueue's Workload for a pod."""
         return self._find_workload(pod) if self._decoded.kueue else None
@@ -215,6 +219,10 @@ class Timelines:
         for pod in self._decoded.pods:
             pods[pod.namespace].append(pod)
         return pods
+
+    @cached_property
+    def _with_failed_pods(self) -> set[str]:
+        return {pod.namespace for pod in self._decoded.pods if pod.phase == "Failed"}
 
     @cached_property
     def _find_workload(self) -> Callable[[Pod], Workload | None]:

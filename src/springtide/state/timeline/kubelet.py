@@ -118,6 +118,8 @@ class KubeletSteps:
 
     def rejections(self, pod: Pod) -> Stall | None:
         """Return the step of a kubelet that rejects one pod of this controller after another."""
+        if not self._timelines.has_failed_pods(pod.namespace):
+            return None
         key = pod.owner, pod.node_name
         if pod.owner and key not in self._rejections:
             self._rejections[key] = self._rejected(pod)

@@ -39,6 +39,7 @@ class NodeTotals:
         self._resources = tuple(self._ledger.resources.names.values)
         self._rows = cache(self._rows_for)
         self._requests = cache(self._requests_of)
+        self._seeming: dict[PodClass, bool] = {}
 
     def in_plan(self, plan: ScaleUpPlan) -> dict[str, str]:
         """Return the pods of those new nodes of a plan that seem not to be needed."""
@@ -59,20 +60,26 @@ class NodeTotals:
                 found |= self._left_over(item.template, new_nodes[item.group.name], free)
         return found
 
+    def without_plan(self, pod: Pod) -> str:
+        """Describe the node that only seems to have room for a pod, or return ''."""
+        return self._all_without_plan.get(pod.key, "") if self._only_seems_to_fit(pod) else ""
+
     @cached_property
-    def without_plan(self) -> dict[str, str]:
+    def _all_without_plan(self) -> dict[str, str]:
         """Return the pods that only seem to have room, unless together they bring a new node."""
-        tables, free = self._state.tables, self._free()
         pods = []
-        only_seems_to_fit: dict[PodClass, bool] = {}
-        for pod_class, run in self._state.classifier.classify_runs(self._state.snapshot.pending):
-            shared = tables.shared_class(pod_class)
-            if shared not in only_seems_to_fit:
-                is_packed = bool(self._pack(run[:1], free))
-                only_seems_to_fit[shared] = is_packed and not len(tables.candidates(pod_class))
-            if only_seems_to_fit[shared]:
+        for _, run in self._state.classifier.classify_runs(self._state.snapshot.pending):
+            if self._only_seems_to_fit(run[0]):
                 pods += run
-        return self._pack(pods, free)
+        return self._pack(pods, self._free())
+
+    def _only_seems_to_fit(self, pod: Pod) -> bool:
+        tables = self._state.tables
+        shared = tables.shared_class(self._classify(pod))
+        if shared not in self._seeming:
+            is_packed = bool(self._pack([pod], self._free()))
+            self._seeming[shared] = is_packed and not len(tables.candidates(shared))
+        return self._seeming[shared]
 
     def _left_over(
         self, template: NodeTemplate, nodes: Sequence[Sequence[Pod]], free: Int64

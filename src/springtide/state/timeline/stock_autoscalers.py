@@ -70,7 +70,7 @@ class StockAutoscalers:
             )
         # 3. It would add a node, if it saw the need for one.
         if apparent_room is None:
-            apparent_room = self._totals.without_plan.get(pod.key, "")
+            apparent_room = self._totals.without_plan(self._admitted.get(pod.key, pod))
         status = self._decoded.scale_ups.get(group)
         if not apparent_room or (status and (status.is_growing or status.requested)):
             return ""

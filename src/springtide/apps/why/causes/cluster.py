@@ -17,7 +17,6 @@ from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_fit import GangFitCache
-from springtide.state.pod_owners import PodOwners
 from springtide.state.queues.admission import AdmittedState
 from springtide.wire.documents import DecodedInput
 
@@ -47,7 +46,7 @@ class JobCluster:
         self.advises = advises
         self.shows_only_causes = shows_only_causes
         self.has_few_jobs = len(jobs) <= CHECKED_JOBS_MAX
-        self.owners = PodOwners(evaluation.decoded)
+        self.owners = evaluation.owners
         self.statuses = JobStatuses(evaluation)
         self.holders = Holders(evaluation, explainer)
         self.capacity_objects = capacity_objects(evaluation.decoded)

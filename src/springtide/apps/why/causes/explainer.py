@@ -48,6 +48,7 @@ class PodExplainer:
         gangs: GangFitCache,
         *,
         shows_all_nodes: bool,
+        counts_other_nodes: bool = True,
     ) -> None:
         self._state = state
         self._decoded = decoded
@@ -65,6 +66,7 @@ class PodExplainer:
             groups=state.snapshot.groups,
             daemon_sets=decoded.daemon_sets,
             plugin_warnings=plugin_warnings(decoded),
+            counts_other_nodes=counts_other_nodes,
             move_search=cache(self._move_search),
             price_of=lambda group: prices.group_price(group.name).hourly,
         )

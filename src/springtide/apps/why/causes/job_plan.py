@@ -28,10 +28,19 @@ from springtide.state.timeline.steps import PodPrediction
 class JobPlanner:
     """Plans for a job and the pending pods that can affect it. Jobs of one component share a plan.
 
-    `whole` is a reliable plan for all pending pods, if the caller has one already.
+    `whole` is a reliable plan for all pending pods, if the caller has one already. Unless the
+    answers `count_nodes`, a plan may lack its spare nodes.
     """
 
-    def __init__(self, evaluation: Evaluation, clock: Clock, whole: SolvedPlan | None) -> None:
+    def __init__(
+        self,
+        evaluation: Evaluation,
+        clock: Clock,
+        whole: SolvedPlan | None,
+        *,
+        count_nodes: bool = True,
+    ) -> None:
+        self._count_nodes = count_nodes
         self._evaluation = evaluation
         self._clock = clock
         self._whole = whole
@@ -45,7 +54,13 @@ class JobPlanner:
             others -= {pod.uid for part in related.values() for pod in part.pending}
             whole = self._whole if self._components else None
             known = whole and replace(whole, plan=part_of(whole.plan, *related.values()))
-            self._plans[key] = JobPlan(self._evaluation, self._clock, without=others, known=known)
+            self._plans[key] = JobPlan(
+                self._evaluation,
+                self._clock,
+                without=others,
+                known=known,
+                counts_nodes=self._count_nodes,
+            )
         return self._plans[key]
 
     def pods_to_plan(self, pods: Sequence[Pod]) -> int:
@@ -143,6 +158,7 @@ class JobPlan:
         *,
         without: Container[str] = (),
         known: SolvedPlan | None = None,
+        counts_nodes: bool = True,
     ) -> None:
         self.decoded = decoded = evaluation.decoded
         self._evaluation = evaluation
@@ -154,6 +170,7 @@ class JobPlan:
             PlanRequest(policies=evaluation.policies),
             clock=clock,
             rng=SeededRng(0),
+            counts_nodes=counts_nodes,
             reserved=evaluation.preemptions.reserved(),
         )
         self.plan = self.solved.plan

@@ -25,7 +25,6 @@ from springtide.model.outlook import Outlook, worst
 from springtide.model.pod import Pod
 from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_jobs import accelerator_request
-from springtide.state.pod_owners import PodOwners
 from springtide.state.timeline.containers import job_failure, pod_failure
 from springtide.state.timeline.readiness import is_ready
 from springtide.state.timeline.running import is_said_to_run
@@ -44,7 +43,7 @@ from springtide.wire.k8s.workloads import WorkloadEntry
 class JobStatuses:
     def __init__(self, evaluation: Evaluation) -> None:
         self._decoded = evaluation.decoded
-        self._owners = PodOwners(evaluation.decoded)
+        self._owners = evaluation.owners
         self._ledger = evaluation.state.snapshot.ledger
         self._faults = HolderFaults(evaluation.decoded)
         self._steps = evaluation.steps

@@ -18,7 +18,6 @@ from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.step import Delay, DelayKind, Stall
 from springtide.state.evaluation import Evaluation
-from springtide.state.pod_owners import PodOwners
 from springtide.state.timeline.kubelet import CRASH
 from springtide.state.timeline.own_pods import most_urgent
 from springtide.state.timeline.readiness import NOT_READY, STARTING_UP, is_ready
@@ -51,7 +50,7 @@ class JobSteps:
     def __init__(self, evaluation: Evaluation) -> None:
         self._evaluation = evaluation
         self._steps = evaluation.steps
-        self._owners = PodOwners(evaluation.decoded)
+        self._owners = evaluation.owners
 
     def observe(
         self, job: SelectedJob, cause: Cause, planned: JobPlan | None, pending: Sequence[Pod]
@@ -123,6 +122,8 @@ class JobSteps:
     def _failing_again(self, job: SelectedJob) -> Delay | None:
         entry = self._owners.named(job.kind, job.namespace, job.name)
         if job.kind == "Pod" or (entry and entry.is_manifest):
+            return None
+        if not self._steps.timelines.has_failed_pods(job.namespace):
             return None
         return self._steps.own_pods.failing_again(self._pods(job))
 

@@ -108,7 +108,9 @@ class _Obstacles:
         self._pod, self._inputs, self._ledger = pod, inputs, inputs.tables.ledger
         self._trial = trial
         self._class = self._trial.class_of(pod)
-        self._items = rejected_rows(pod, self._trial, inputs.device_causes)
+        self._items = rejected_rows(
+            pod, self._trial, inputs.device_causes, is_complete=inputs.counts_other_nodes
+        )
 
     def report(self, *, is_final: bool) -> ObstacleReport:
         """Return the nearest obstacle. Unless it `is_final`, a new node would not have it."""
@@ -131,7 +133,8 @@ class _Obstacles:
                 report = self._tainted(largest)
             case _:
                 report = self._rejected(largest)
-        evidence = (*report.evidence, *_also_busy(largest), *self._set_aside(items))
+        others = self._set_aside(items) if self._inputs.counts_other_nodes else ()
+        evidence = (*report.evidence, *_also_busy(largest), *others)
         return replace(report, nodes=self._count(_rows(items)), evidence=evidence)
 
     def with_fault(self, report: ObstacleReport) -> ObstacleReport:
