@@ -7,17 +7,17 @@ from springtide.model.node import Node
 
 MIG_CONFIG: Final = "nvidia.com/mig.config"
 NO_MIG: Final = "all-disabled"
-_STATE: Final = "nvidia.com/mig.config.state"
+MIG_STATE: Final = "nvidia.com/mig.config.state"
 _STRATEGY: Final = "nvidia.com/mig.strategy"
 _ONE_PROFILE: Final = lazy_pattern(r"all-(\d+g\.\d+gb[.a-z]*)")
 
 
 def mig_failure(node: Node) -> str:
     """Return a clause on a MIG configuration that could not be applied, or ''."""
-    if node.labels.get(_STATE) != "failed":
+    if node.labels.get(MIG_STATE) != "failed":
         return ""
     config = f"the MIG configuration {node.labels.get(MIG_CONFIG, '')}".rstrip()
-    return f"{config} could not be applied on {node.name} ({_STATE}=failed)"
+    return f"{config} could not be applied on {node.name} ({MIG_STATE}=failed)"
 
 
 def config_may_offer(node: Node, resource: str) -> bool:

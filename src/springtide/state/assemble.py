@@ -29,7 +29,13 @@ from springtide.state.devices.registrations import (
     unrecorded_pods,
 )
 from springtide.state.gangs.definition import collect_gangs
-from springtide.state.node_groups import add_node, registered_on, sized_groups, usable_profiles
+from springtide.state.node_groups import (
+    Registered,
+    add_node,
+    registered_on,
+    sized_groups,
+    usable_profiles,
+)
 from springtide.state.pods import collect_pods, partition_pods, shares_of
 from springtide.state.quota_admission import denied_by_quota
 from springtide.state.snapshot import ClusterSnapshot
@@ -59,10 +65,8 @@ def assemble(
     ledger = Ledger()
     ledger.namespaces = decoded.namespaces
     ledger.quotas = quotas_of(decoded.quotas, families, problems=problems)
-    registered = {node.name: add_node(ledger, node, families, problems) for node in decoded.nodes}
+    registered = _add_nodes(ledger, decoded, families, problems)
     problems.extend(close_stale_registrations(ledger, families, decoded.pods))
-    templates = (group.template for group in decoded.groups if group.template is not None)
-    registered |= {node.name: registered_on(node, families) for node in templates}
     # 2. Admit the manifests and sort the unbound pods. Quota admission and placement serve pods in
     # this order, so it must not depend on the order of the input.
     pods, denied = collect_pods(decoded, families, problems, selector)
@@ -149,6 +153,20 @@ def assemble(
             residents=_assigned_pods(placed, ledger.rows), budgets=decoded.budgets
         ),
     )
+
+
+def _add_nodes(
+    ledger: Ledger,
+    decoded: DecodedInput,
+    families: Mapping[str, DeviceFamily],
+    problems: list[InputProblem],
+) -> dict[str, Registered]:
+    """Add the nodes, and return their registrations and those of the groups' templates."""
+    registered = {node.name: add_node(ledger, node, families, problems) for node in decoded.nodes}
+    for group in decoded.groups:
+        if group.template is not None:
+            registered[group.template.name] = registered_on(group.template, families)
+    return registered
 
 
 def indexed_pod_of(

@@ -10,7 +10,12 @@ from msgspec.structs import replace
 
 from springtide.apps.plan.report import ReusedNode
 from springtide.apps.why.causes.explainer import PodExplainer
-from springtide.apps.why.causes.pod_steps import doubted_pods, is_unplaced, stalled_pods
+from springtide.apps.why.causes.pod_steps import (
+    doubted_pods,
+    is_unplaced,
+    stalled_pods,
+    with_warning,
+)
 from springtide.apps.why.report import (
     JobWhy,
     PodWhy,
@@ -41,7 +46,6 @@ from springtide.apps.why.wording.pod_status import (
     with_events,
     with_hold,
     with_karpenter_refusal,
-    with_warning,
 )
 from springtide.base.clock import Clock
 from springtide.base.verbosity import LogLevel, VerboseLogger

@@ -6,6 +6,7 @@ from functools import lru_cache
 from typing import Final
 
 from springtide.model.accelerators import DRIVER_RESOURCES
+from springtide.model.mig_config import MIG_STATE
 from springtide.model.node_labels import GKE_RESERVATION
 from springtide.model.prices import CAPACITY_LABELS
 from springtide.wire.k8s.helm_hooks import ARGO_PHASES, ARGO_POLICIES, HOOK_KEYS
@@ -147,7 +148,7 @@ def is_key_known(key: str) -> bool:
     """Return whether a label key, resource name or domain consists only of public words."""
     if key in workloads.KEYS or key in npu_words.KEYS or key in CAPACITY_LABELS:
         return True
-    if key == GKE_RESERVATION or key in HOOK_KEYS:
+    if key in {GKE_RESERVATION, MIG_STATE} or key in HOOK_KEYS:
         return True
     parts = PART.findall(key.lower())
     return all(part in _KEY_PARTS or _MODEL_NUMBER.fullmatch(part) for part in parts) and (

@@ -29,11 +29,11 @@ def reports(tmp_path, capsys):
         pytest.param([*BUSY, *running(job(), [""])], [], ["w-0"], (1, 1, 0), id="a pod"),
         pytest.param([NODE, *running(job(), [""])], [], ["job/w"], (1, 1, 1), id="a job fits"),
         pytest.param([NODE], [job()], [], (1, 1, 1), id="a manifest fits"),
-        # The second cluster is the idle one, on which these are seen to fit without a plan.
-        pytest.param([*BUSY, *running(job(), [""])], [], ["job/w"], (1, 2, 1), id="a job waits"),
-        pytest.param(BUSY, [job()], [], (1, 2, 1), id="a manifest waits"),
+        # These are seen to fit an emptied node, so no idle cluster is built.
+        pytest.param([*BUSY, *running(job(), [""])], [], ["job/w"], (1, 1, 1), id="a job waits"),
+        pytest.param(BUSY, [job()], [], (1, 1, 1), id="a manifest waits"),
         pytest.param(
-            [*BUSY, *running(service(), [""])], [], ["deploy/w"], (1, 2, 1), id="a service waits"
+            [*BUSY, *running(service(), [""])], [], ["deploy/w"], (1, 1, 1), id="a service waits"
         ),
         # The plans are for now, for the idle cluster, and for the pod as the remedy changes it.
         pytest.param([NODE], [job(2)], [], (1, 2, 3), id="a manifest never fits"),

@@ -2,6 +2,8 @@
 
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 
+from msgspec.structs import replace
+
 from springtide.apps.why.causes.explainer import PodExplainer
 from springtide.apps.why.causes.reported_warnings import ReportedWarning, newest_warning
 from springtide.apps.why.report import (
@@ -36,10 +38,20 @@ def doubted_pods(
     warnings = {}
     for pod in pods:
         with_rejection = entries[pod.key].fits or explainer.has_gap(pod)
-        warning = newest_warning(evaluation.steps, [pod], with_rejection=with_rejection)
+        warning = newest_warning(evaluation, [pod], with_rejection=with_rejection)
         if warning and explainer.is_unevaluated(pod):
             warnings[pod.key] = warning
     return warnings
+
+
+def with_warning(entry: PodWhy, warning: ReportedWarning) -> PodWhy:
+    """Return an incomplete entry with the pod's newest warning, against which no room is claimed."""
+    if entry.fits:
+        text = f"It may not start. {warning.sentence_after()}"
+        return replace(entry, answer=text, chain=text)
+    if quoted := warning.sentence_after(entry.answer):
+        return replace(entry, answer=f"{entry.answer} {quoted}", chain=f"{entry.chain} {quoted}")
+    return entry
 
 
 def stalled_pods(

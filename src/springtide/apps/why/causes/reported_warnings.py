@@ -7,6 +7,7 @@ from springtide.base.timestamps import parse_timestamp
 from springtide.model.pod import Pod
 from springtide.model.timeline import quote
 from springtide.state.checks.evidence import Events, quote_events
+from springtide.state.evaluation import Evaluation
 from springtide.state.timeline.facts import GATED
 from springtide.state.timeline.steps import Steps
 from springtide.wire.k8s import schema
@@ -29,7 +30,7 @@ class ReportedWarning(NamedTuple):
 
 
 def newest_warning(
-    steps: Steps,
+    evaluation: Evaluation,
     pending: Sequence[Pod],
     entry: WorkloadEntry | None = None,
     *,
@@ -40,7 +41,8 @@ def newest_warning(
     The scheduler's rejection counts only `with_rejection`: an answer that has applied the same
     rules already says it, and more briefly.
     """
-    stored = [pod for pod in pending if pod.created]
+    steps = evaluation.steps
+    stored = [pod for pod in pending if not evaluation.owners.is_manifest(pod)]
     warnings: list[ReportedWarning] = []
     for pod in stored:
         warnings += _of_pod(steps, pod, with_rejection=with_rejection)

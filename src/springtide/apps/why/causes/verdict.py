@@ -114,7 +114,7 @@ class JobEvaluator:
         entry = self._cluster.owners.stored(*name) or custom_entry(evaluation.decoded, *name)
         is_unevaluated = any(map(self._cluster.explainer.has_gap, pending))
         with_rejection = is_unevaluated or cause.verdict is Verdict.STARTS_NOW
-        return newest_warning(evaluation.steps, pending, entry, with_rejection=with_rejection)
+        return newest_warning(evaluation, pending, entry, with_rejection=with_rejection)
 
     def _later_step(self, job: SelectedJob) -> FoundCause | None:
         """Find a step that would not start even if nothing else ran, before the job gets there."""

@@ -5,7 +5,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.apps.why.causes.reported_warnings import ReportedWarning
 from springtide.apps.why.report import OverdueStep, PodWhy, State
 from springtide.apps.why.selection.pod_selection import SelectedPod
 from springtide.apps.why.wording.advice import sentence
@@ -135,16 +134,6 @@ def describe_news(events: Events, *, knows_scale_up: bool) -> str:
         if event.is_warning or (label.startswith("Pod/") and not knows_scale_up):
             latest.setdefault((label, event.component), (label, event))
     return f"The cluster reports {quote_events(list(latest.values()))}." if latest else ""
-
-
-def with_warning(entry: PodWhy, warning: ReportedWarning) -> PodWhy:
-    """Return an incomplete entry with the pod's newest warning, against which no room is claimed."""
-    if entry.fits:
-        text = f"It may not start. {warning.sentence_after()}"
-        return replace(entry, answer=text, chain=text)
-    if quoted := warning.sentence_after(entry.answer):
-        return replace(entry, answer=f"{entry.answer} {quoted}", chain=f"{entry.chain} {quoted}")
-    return entry
 
 
 def with_stall(entry: PodWhy, stall: Stall, *, is_doubted: bool = False) -> PodWhy:
