@@ -22,6 +22,8 @@ from tests.support.harness.autoscaler import (
 )
 
 BOOT_S, DRIVER_S = 60, 30
+STARTUP_S = 900
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 SYSTEM = "kube-system"
 CONFIG_MAPS, EVENTS = ("", "configmaps"), ("", "events")
 NODE_POOLS, CLAIMS = ("karpenter.sh", "nodepools"), ("karpenter.sh", "nodeclaims")
@@ -45,7 +47,10 @@ HAMI_PLUGIN = {
 
 @dataclass
 class ScalingGroup:
-    """Cluster Autoscaler reports `max_size`, and refuses to go beyond `quota` too."""
+    """Cluster Autoscaler reports `max_size`, and refuses to go beyond `quota` too.
+
+    If it `awaits_gpus`, it replaces a young node without any by an empty upcoming one.
+    """
 
     name: str
     labels: dict
@@ -54,6 +59,7 @@ class ScalingGroup:
     max_size: int = 8
     quota: int = 99
     booting: list = field(default_factory=list)
+    awaits_gpus: bool = True
 
 
 class ListingCluster(FlakyCluster):
@@ -86,7 +92,7 @@ class CompanionCluster(AutoscaledCluster):
         self.groups, self.documents, self.bought = list(groups), [], []
         self.cluster, self.cloud = ListingCluster(self.store), self
         self._provider = "karpenter" if node_pool else "placeholder"
-        self._due = []
+        self._due, self.driver_s = [], DRIVER_S
         self.store.objects |= {("apps", "daemonsets"): {}, NODE_POOLS: {}, CLAIMS: {}}
         self.add_watched(HAMI_PLUGIN)
         self.add_node({REGION: "eastus"}, name="system")
@@ -123,7 +129,7 @@ class CompanionCluster(AutoscaledCluster):
                 self.store.merge(NODE_KIND, "", name, node(name, labels, hami_mib=mib))
 
         if is_new:
-            self._due.append((self._now_s + DRIVER_S, register))
+            self._due.append((self._now_s + self.driver_s, register))
         else:
             register()
         return name
@@ -167,18 +173,46 @@ class CompanionCluster(AutoscaledCluster):
             else:
                 self.add_node(labels, group.prefix, is_new=True)
         template = group.labels | {ZONE: group.zones[0]}
+        copied = self._copied(group)
         waiting = [
             pod
             for pod in self.placeholders
-            if pod["spec"]["nodeSelector"].items() <= template.items() and not self._bind(pod)
+            if pod["spec"]["nodeSelector"].items() <= template.items()
+            and not self._bind(pod)
+            and not self._is_repelled(pod, template, copied)
         ]
-        for pod in waiting[len(group.booting) :]:
+        for pod in waiting[len(group.booting) + len(copied) :]:
             size = len(set(self._members(group)) - self.tainted) + len(group.booting)
             if size < min(group.max_size, group.quota):
                 self.bought.append(group.labels | {ZONE: group.zones[size % len(group.zones)]})
                 group.booting.append((self._now_s + BOOT_S, self.bought[-1]))
+                self.record(pod, "TriggeredScaleUp")
             else:
                 self.record(pod, "NotTriggerScaleUp", "1 exceeded quota")
+
+    def _copied(self, group):
+        members = self._members(group) if group.awaits_gpus else ()
+        return {
+            obj["metadata"]["name"]
+            for obj in self.store.list_objects(NODE_KIND)
+            if obj["metadata"]["name"] in members
+            and GPU not in obj["status"]["capacity"]
+            and obj["metadata"]["creationTimestamp"] > timestamp(self._now_s - STARTUP_S)
+        }
+
+    def _is_repelled(self, pod, labels, hidden=()):
+        """Apply a pod's anti-affinity to a node with these labels, without the `hidden` nodes."""
+        for other in self.placeholders:
+            name = other["spec"].get("nodeName")
+            host = self.store.objects[NODE_KIND].get(("", name))
+            if host is None or name in hidden:
+                continue
+            for term in pod["spec"]["affinity"]["podAntiAffinity"][REQUIRED]:
+                key, selector = term["topologyKey"], term["labelSelector"]["matchLabels"]
+                is_near = key in labels and host["metadata"]["labels"].get(key) == labels[key]
+                if is_near and selector.items() <= other["metadata"]["labels"].items():
+                    return True
+        return False
 
     def record(self, pod, reason, message=""):
         event = {
@@ -193,11 +227,12 @@ class CompanionCluster(AutoscaledCluster):
         spec = pod["spec"]
         if "nodeName" in spec:
             return True
-        taken = {other["spec"].get("nodeName") for other in self.placeholders}
+        taken = set()
         if not any(t.get("key") in {None, SHUTDOWN_TAINT} for t in spec["tolerations"]):
             taken |= self.tainted
         for meta in (obj["metadata"] for obj in self.store.list_objects(NODE_KIND)):
             is_free = meta["name"] not in taken and repr(meta["name"]) not in repr(spec["affinity"])
+            is_free = is_free and not self._is_repelled(pod, meta["labels"])
             if is_free and spec["nodeSelector"].items() <= meta["labels"].items():
                 bound = {"spec": {"nodeName": meta["name"]}}
                 self.store.merge(POD_KIND, SYSTEM, pod["metadata"]["name"], bound)

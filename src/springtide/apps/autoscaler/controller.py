@@ -268,6 +268,7 @@ class AutoscalerController:
         await self._scale_up(self._simulation.increases)
         await self._resizer.correct(self._simulation.corrections)
         await self._resizer.withdraw_placeholders(self._simulation.unused)
+        await self._resizer.fill_copies(inputs.starting)
         await self._nominator.reconcile(self._simulator.nominations)
 
         # 8. Scale down late, and not in a loop that scales up: the plan did not see those nodes.

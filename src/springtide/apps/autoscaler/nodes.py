@@ -15,6 +15,7 @@ from springtide.apps.autoscaler.stored_templates import TemplateStore
 from springtide.apps.groups.catalog_devices import CatalogDevices
 from springtide.apps.groups.device_plugins import DevicePlugins
 from springtide.base.taints import DELETION_TAINT, Taint
+from springtide.edge.providers.companion import OWNED_LABEL
 from springtide.engine.autoscaler.readiness import (
     DeviceCheck,
     check_devices,
@@ -507,8 +508,9 @@ class NodeTracker:
 
 
 def is_used(cache: ClusterCache, name: str) -> bool:
-    """Return whether a node has pods other than its daemons."""
-    return not all(pod.is_daemon or pod.is_mirror for pod in cache.pods_on(name))
+    """Return whether a node has pods other than its daemons and our own."""
+    pods = cache.pods_on(name)
+    return not all(pod.is_daemon or pod.is_mirror or OWNED_LABEL in pod.labels for pod in pods)
 
 
 def _was_ready(node: Node, time_s: float) -> bool:

@@ -5,7 +5,7 @@ got. The next listing shows it.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from typing import Final, TypeVar
 
 import msgspec
@@ -177,6 +177,15 @@ class GroupResizer:
                 self._registry.register_scale_up(name, -len(ids), self._now_s())
                 message = f"Group {name}: no pod needs {pluralize(len(ids), 'requested node')}"
                 self._events.record("RevertedScaleUp", message)
+
+    async def fill_copies(self, starting: Collection[str]) -> None:
+        """Keep Cluster Autoscaler from counting the `starting` nodes for new placeholders."""
+        if isinstance(self._provider, placeholder.PlaceholderProvider) and self._context.may_write:
+            try:
+                await call_provider(self._provider.fill_copies(starting))
+            except ProviderError as error:
+                # That only delays a node until the others have started.
+                self._context.report(error)
 
     async def correct(self, corrections: Sequence[Correction]) -> None:
         """Raise the targets for late instances. The provider offers each of them only once."""

@@ -1,7 +1,6 @@
 """Requests nodes from Cluster Autoscaler, GKE or AKS with pods that need a new node each.
 
-A placeholder selects its group, excludes the nodes that ran when it was created, and repels
-other placeholders. The pods are the only record of a request, so a restart loses nothing.
+The pods are the only record of a request, so a restart loses nothing.
 """
 
 from collections import defaultdict
@@ -11,7 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
-from springtide.base.taints import DELETION_TAINT, SHUTDOWN_TAINT
+from springtide.base.taints import DELETION_TAINT
 from springtide.edge.cluster import (
     CONFIG_MAPS,
     PODS,
@@ -31,41 +30,28 @@ from springtide.edge.providers.companion import (
     group_name,
     protect_nodes,
 )
+from springtide.edge.providers.placeholder_pods import (
+    ANCHOR_LABEL,
+    FILLER_LABEL,
+    OwnedPod,
+    anchor_pod,
+    filler_pod,
+    hostname,
+    placeholder_pod,
+)
 from springtide.edge.providers.port import ProviderError
-from springtide.model.node import HOSTNAME_LABEL, Node
-from springtide.model.node_group import NodeGroup
+from springtide.model.node import Node
 from springtide.model.provider import Instance, InstanceState, ProviderGroup, ScaleUpFailure
 from springtide.wire.k8s.api_resources import EVENTS
 from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAP, PoolObject, is_own_status
 from springtide.wire.origin import Origin
 from springtide.wire.pools.spec import Schema
 from springtide.wire.providers.config import PlaceholderConfig
-from springtide.wire.providers.metadata import LiveObject
 
 SCALE_DOWN_DISABLED: Final = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
 SCHEME: Final = "placeholder"
 _STATUS: Final = TypedResource(CONFIG_MAPS, msgspec.json.Decoder(dict[str, Any]).decode)
 _REFUSED: Final = "NotTriggerScaleUp"
-_REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
-
-
-class _Spec(Schema, frozen=True):
-    node_name: str = ""
-    affinity: dict[str, Any] = msgspec.field(default_factory=dict)
-
-
-class _Placeholder(LiveObject, frozen=True):
-    spec: _Spec = _Spec()
-
-    def excluded_hosts(self) -> set[str]:
-        required = self.spec.affinity.get("nodeAffinity", {}).get(_REQUIRED, {})
-        return {
-            host
-            for term in required.get("nodeSelectorTerms", ())
-            for expression in term.get("matchExpressions", ())
-            if expression["key"] == HOSTNAME_LABEL
-            for host in expression.get("values", ())
-        }
 
 
 class _Reference(Schema, frozen=True):
@@ -96,8 +82,11 @@ class PlaceholderProvider:
         self._config = config
         self._warn = warn
         self._nodes: Mapping[str, Node] = {}
-        self._pending: dict[str, _Placeholder] = {}
-        self._finished: list[_Placeholder] = []
+        self._pending: dict[str, OwnedPod] = {}
+        self._finished: list[OwnedPod] = []
+        self._has_anchors = False
+        self._rivals: dict[str, CompanionGroup] = {}
+        """The nodes whose copies could take a placeholder that has caused no scale-up yet."""
 
     async def pool_objects(self) -> list[PoolObject]:
         """Return Cluster Autoscaler's status. One in any other namespace may be a tenant's."""
@@ -118,28 +107,35 @@ class PlaceholderProvider:
         return []
 
     async def groups(self, nodes: Mapping[str, Node]) -> Sequence[ProviderGroup]:
-        scope = WatchScope(namespace=self._namespace, labels=OWNED_LABEL)
         pods, members = defaultdict(list), defaultdict(list)
-        for pod in await self._cluster.list_objects(PODS, _Placeholder, scope):
-            if not pod.metadata.deletion_timestamp:
-                node = nodes.get(pod.spec.node_name)
-                name = pod.metadata.annotations.get(GROUP_ANNOTATION, "")
-                pods["" if node and node.is_stopped else name].append(pod)
-        refusals = await self._refusals() if pods else {}
+        self._has_anchors = False
+        for pod in await self._owned_pods():
+            if pod.metadata.labels.keys() & {ANCHOR_LABEL, FILLER_LABEL}:
+                self._has_anchors = True
+                continue
+            node = nodes.get(pod.spec.node_name)
+            name = pod.metadata.annotations.get(GROUP_ANNOTATION, "")
+            pods["" if node and node.is_stopped else name].append(pod)
+        decisions = await self._decisions() if pods else {}
         for node in nodes.values():
             if node.provider_id and not node.is_stopped:
                 members[group_name(self.managed, node.labels)].append(node)
-        self._nodes, self._pending = nodes, {}
+        self._nodes, self._pending, self._rivals = nodes, {}, {}
         self._finished = [pod for name in pods.keys() - self.managed.keys() for pod in pods[name]]
         groups = []
         for name, companion in self.managed.items():
-            pending, finished = _match(pods[name], members[name])
+            pending, finished, binding = _match(pods[name], members[name])
             self._finished += finished
+            if any(pod.metadata.uid not in decisions for pod in pending):
+                for node in members[name]:
+                    # A placeholder that is about to be bound still fills its node's copy itself.
+                    if hostname(node) not in binding:
+                        self._rivals[node.name] = companion
             instances = list(map(_instance, members[name]))
             for pod in pending:
                 key = f"{SCHEME}://{pod.metadata.name}"
                 self._pending[key] = pod
-                failure = None if pod.spec.node_name else refusals.get(pod.metadata.uid)
+                failure = None if pod.spec.node_name else _refusal(decisions.get(pod.metadata.uid))
                 instances.append(Instance(id=key, state=InstanceState.CREATING, failure=failure))
             groups.append(
                 ProviderGroup(
@@ -152,8 +148,13 @@ class PlaceholderProvider:
             )
         return groups
 
-    async def _refusals(self) -> dict[str, ScaleUpFailure]:
-        """Return, by UID, why Cluster Autoscaler has last decided to add no node for a pod."""
+    async def _owned_pods(self) -> list[OwnedPod]:
+        scope = WatchScope(namespace=self._namespace, labels=OWNED_LABEL)
+        pods = await self._cluster.list_objects(PODS, OwnedPod, scope)
+        return [pod for pod in pods if not pod.metadata.deletion_timestamp]
+
+    async def _decisions(self) -> dict[str, _Event]:
+        """Return, by UID, what Cluster Autoscaler has last decided for a pod."""
         events: list[_Event] = []
         try:
             for reason in (_REFUSED, "TriggeredScaleUp"):
@@ -168,19 +169,12 @@ class PlaceholderProvider:
             )
             return {}
         events.sort(key=lambda event: event.last_timestamp or "")
-        latest = {event.involved_object.uid: event for event in events}
-        return {
-            uid: ScaleUpFailure(
-                code="placeholderRefused",
-                message=f"Cluster Autoscaler refused the placeholder: {event.message}",
-            )
-            for uid, event in latest.items()
-            if event.reason == _REFUSED
-        }
+        return {event.involved_object.uid: event for event in events}
 
     async def increase_size(self, group: ProviderGroup, count: int) -> None:
         check_increase(group, count)
-        body = self._pod(self.managed[group.name])
+        companion = self.managed[group.name]
+        body = placeholder_pod(companion, self._nodes_of(companion), self._config)
         for _ in range(count):
             await self._cluster.create(PODS, body, namespace=self._namespace)
 
@@ -197,94 +191,94 @@ class PlaceholderProvider:
         await protect_nodes(self._cluster, SCALE_DOWN_DISABLED, nodes, names)
         await self._delete(self._finished)
 
-    async def _delete(self, pods: Sequence[_Placeholder]) -> None:
+    async def fill_copies(self, starting: Collection[str]) -> None:
+        """Keep an anchor and a filler for each `starting` node that could take a placeholder."""
+        wanted = {self._nodes[name].uid: name for name in starting if name in self._rivals}
+        if not wanted and not self._has_anchors:
+            return
+        # 1. Create the anchors first, and delete them last: a filler without one buys a node.
+        pods = await self._owned_pods()
+        if missing := wanted.keys() - {pod.metadata.labels.get(ANCHOR_LABEL) for pod in pods}:
+            for uid in sorted(missing):
+                body = anchor_pod(self._nodes[wanted[uid]], self._config)
+                await self._cluster.create(PODS, body, namespace=self._namespace)
+            pods = await self._owned_pods()
+        unfilled, obsolete = _anchors(pods, wanted)
+
+        # 2. Keep one filler for each anchor, unless it fits a node that has started since.
+        for pod in pods:
+            if FILLER_LABEL not in pod.metadata.labels:
+                continue
+            anchor = unfilled.get(pod.metadata.labels[FILLER_LABEL])
+            if anchor and self._started_hosts(anchor, starting) <= pod.excluded_hosts():
+                del unfilled[anchor.metadata.uid]
+            else:
+                await self._delete([pod])
+        await self._delete(obsolete)
+
+        # 3. Add the missing fillers only now, so that no copy ever has two.
+        for anchor in unfilled.values():
+            group = self._rivals[anchor.spec.node_name]
+            body = filler_pod(anchor, group, self._nodes_of(group), self._config)
+            await self._cluster.create(PODS, body, namespace=self._namespace)
+
+    def _started_hosts(self, anchor: OwnedPod, starting: Collection[str]) -> set[str]:
+        nodes = self._nodes_of(self._rivals[anchor.spec.node_name])
+        return {hostname(n) for n in nodes if n.name not in starting and not n.is_stopped}
+
+    async def _delete(self, pods: Sequence[OwnedPod]) -> None:
         for pod in pods:
             with suppress(NotFoundError):
                 target = pod_ref(self._namespace, pod.metadata.name, uid=pod.metadata.uid)
                 await self._cluster.delete(target, grace_s=0)
 
-    def _pod(self, group: CompanionGroup) -> dict[str, Any]:
-        owned = {OWNED_LABEL: "true"}
-        anti_affinity_term = {
-            "topologyKey": HOSTNAME_LABEL,
-            "labelSelector": {"matchLabels": owned},
-        }
-        affinity: dict[str, Any] = {"podAntiAffinity": {_REQUIRED: [anti_affinity_term]}}
-        # Cluster Autoscaler copies every other label of a running node into its template.
-        nodes = [node for node in self._nodes.values() if group.selects(node.labels)]
-        expressions: list[dict[str, Any]] = [
-            {"key": key, "operator": "DoesNotExist"} for key in group.absent
-        ]
-        if hosts := sorted(_host(node) for node in nodes if not node.is_stopped):
-            expressions.append({"key": HOSTNAME_LABEL, "operator": "NotIn", "values": hosts})
-        if expressions:
-            terms = [{"matchExpressions": expressions}]
-            affinity["nodeAffinity"] = {_REQUIRED: {"nodeSelectorTerms": terms}}
-        amounts = {"cpu": "10m", "memory": "16Mi"}
-        container = {
-            "name": "pause",
-            "image": self._config.image,
-            "resources": {"requests": amounts, "limits": amounts},
-            "securityContext": {
-                "allowPrivilegeEscalation": False,
-                "capabilities": {"drop": ["ALL"]},
-                "runAsNonRoot": True,
-                "runAsUser": 65535,
-                "seccompProfile": {"type": "RuntimeDefault"},
-            },
-        }
-        return {
-            "metadata": {
-                "generateName": "springtide-placeholder-",
-                "labels": owned,
-                "annotations": {
-                    GROUP_ANNOTATION: group.group.name,
-                    "cluster-autoscaler.kubernetes.io/safe-to-evict": "true",
-                },
-            },
-            "spec": {
-                "containers": [container],
-                "nodeSelector": dict(group.labels),
-                "affinity": affinity,
-                "tolerations": _tolerations(group.group, nodes),
-                "priorityClassName": self._config.priority_class_name,
-                "automountServiceAccountToken": False,
-            },
-        }
+    def _nodes_of(self, group: CompanionGroup) -> list[Node]:
+        return [node for node in self._nodes.values() if group.selects(node.labels)]
 
 
-def _tolerations(group: NodeGroup, nodes: Sequence[Node]) -> list[dict[str, str]]:
-    """Tolerate every taint, but wait for a stopped node until it has been started again."""
-    if not any(node.is_stopped for node in nodes):
-        return [{"operator": "Exists"}]
-    keys = {taint.key for node in (*nodes, group.template) if node for taint in node.taints}
-    keys = keys.union(group.ignored_taints) - {SHUTDOWN_TAINT}
-    return [{"key": key, "operator": "Exists"} for key in sorted(keys)]
+def _anchors(
+    pods: Sequence[OwnedPod], node_uids: Collection[str]
+) -> tuple[dict[str, OwnedPod], list[OwnedPod]]:
+    """Return one live anchor for each of these nodes, by its own UID, and those to delete."""
+    remaining, live, obsolete = set(node_uids), {}, []
+    for pod in pods:
+        node_uid = pod.metadata.labels.get(ANCHOR_LABEL, "")
+        if node_uid in remaining:
+            remaining.remove(node_uid)
+            # One that the kubelet has rejected repels nothing. It stays, as the next would fail too.
+            if pod.status.phase not in {"Failed", "Succeeded"}:
+                live[pod.metadata.uid] = pod
+        elif node_uid:
+            obsolete.append(pod)
+    return live, obsolete
+
+
+def _refusal(event: _Event | None) -> ScaleUpFailure | None:
+    if event is None or event.reason != _REFUSED:
+        return None
+    message = f"Cluster Autoscaler refused the placeholder: {event.message}"
+    return ScaleUpFailure(code="placeholderRefused", message=message)
 
 
 def _match(
-    pods: Sequence[_Placeholder], nodes: Sequence[Node]
-) -> tuple[list[_Placeholder], list[_Placeholder]]:
-    """Return the placeholders that have no node yet, and those that can be deleted."""
-    hosts = {node.name: _host(node) for node in nodes}
+    pods: Sequence[OwnedPod], nodes: Sequence[Node]
+) -> tuple[list[OwnedPod], list[OwnedPod], set[str]]:
+    """Return the placeholders without a node, those to delete, and the hosts about to get one."""
+    hosts = {node.name: hostname(node) for node in nodes}
     used_hosts = {hosts.get(pod.spec.node_name) for pod in pods}
-    pending, contested = [], set()
+    pending, contested, binding = [], set(), set[str]()
     for pod in sorted(pods, key=lambda p: p.metadata.creation_timestamp):
         if pod.spec.node_name in hosts:
             continue
         allowed = set() if pod.spec.node_name else set(hosts.values()) - pod.excluded_hosts()
         contested |= allowed
-        if free := allowed - used_hosts:
-            used_hosts.add(min(free))  # kube-scheduler is about to bind it.
+        if free := allowed - used_hosts - binding:
+            binding.add(min(free))  # kube-scheduler is about to bind it.
         else:
             pending.append(pod)
     # A placeholder stays while a pending one could take its node instead of causing a new one.
     settled = {name for name, host in hosts.items() if host not in contested}
-    return pending, [pod for pod in pods if pod.spec.node_name in settled]
-
-
-def _host(node: Node) -> str:
-    return node.labels.get(HOSTNAME_LABEL, node.name)
+    return pending, [pod for pod in pods if pod.spec.node_name in settled], binding
 
 
 def _instance(node: Node) -> Instance:
