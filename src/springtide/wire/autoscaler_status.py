@@ -1,8 +1,8 @@
 """The autoscaler's status document, stored under the key `status` of a ConfigMap.
 
 It has Cluster Autoscaler's layout. The fields `backoffs`, `pendingPods`, `scaleUpChecks`, `upcoming`,
-`waitingFor`, `warnings`, `writer`, `problems`, `unremovable` and those of requests, buffers and
-idle nodes are additions.
+`waitingFor`, `warnings`, `writer`, `problems`, `poolFailures`, `unremovable` and those of requests,
+buffers and idle nodes are additions.
 """
 
 from collections import defaultdict
@@ -17,6 +17,7 @@ import yaml as pyyaml
 
 from springtide.base.formatting import join_truncated
 from springtide.model.gang_scale_up import GangScaleUp
+from springtide.model.pool_failure import PoolFailure
 from springtide.model.template_mismatch import ScaleUpChecks, Seconds
 from springtide.wire import yaml
 from springtide.wire.errors import InvalidDocumentError
@@ -28,6 +29,7 @@ PAUSED_KEY: Final = "pausedStatus"
 GANGS_KEY: Final = "gangScaleUps"
 """A document of its own, because it is written before a scale-up and the status after it."""
 GANGS_VERSION: Final = 1
+POOLS_VERSION: Final = 1
 WRITER: Final = "springtide"
 STALE_S: Final = 300.0
 
@@ -106,6 +108,7 @@ class Scope(StrEnum):
     CLUSTER = "Cluster"
     SCALE_DOWN = "ScaleDown"
     NODE_GROUP = "NodeGroup"
+    NODE_POOL = "NodePool"
     BUFFER = "CapacityBuffer"
 
 
@@ -121,7 +124,8 @@ class Problem(_Section, frozen=True, kw_only=True):
 class AutoscalerStatus(_Section, frozen=True, kw_only=True):
     """The whole document. `message` explains why the autoscaler is paused.
 
-    `scale_up_checks` has its own version, so that the rest stays readable when its layout changes.
+    `scale_up_checks` and `pool_failures` have their own versions, so that the rest stays readable
+    when their layouts change.
     """
 
     time: str = ""
@@ -140,6 +144,7 @@ class AutoscalerStatus(_Section, frozen=True, kw_only=True):
     idle_nodes: tuple[KeptNode, ...] = ()
     omitted_idle_nodes: int = 0
     problems: tuple[Problem, ...] = ()
+    pool_failures: dict[str, Any] = {}
 
 
 class _GangScaleUps(_Section, frozen=True):
@@ -190,6 +195,24 @@ def decode_checks(status: AutoscalerStatus, source: str) -> ScaleUpChecks:
     raise InvalidDocumentError(source, line=0, field=f"data.{KEY}", reason=reason)
 
 
+def encode_pool_failures(failures: Mapping[str, PoolFailure]) -> dict[str, Any]:
+    """Return the value of `poolFailures`."""
+    return {"version": POOLS_VERSION, "pools": msgspec.to_builtins(failures)} if failures else {}
+
+
+def decode_pool_failures(status: AutoscalerStatus, source: str) -> dict[str, PoolFailure]:
+    """Read `poolFailures`, which may be absent. Raises `DocumentError`."""
+    stored = status.pool_failures
+    try:
+        if not stored or stored.get("version") == POOLS_VERSION:
+            return msgspec.convert(stored.get("pools", {}), dict[str, PoolFailure])
+        problem = f"has the unknown version {stored.get('version')}"
+    except msgspec.ValidationError as error:
+        problem = f"is invalid ({error})"
+    reason = f"poolFailures {problem}, so the node pools are judged afresh."
+    raise InvalidDocumentError(source, line=0, field=f"data.{KEY}", reason=reason)
+
+
 def encode_status(status: AutoscalerStatus) -> str:
     """Return the document as YAML."""
     dumper = getattr(pyyaml, "CSafeDumper", pyyaml.SafeDumper)
@@ -229,7 +252,7 @@ def describe_activity(status: AutoscalerStatus) -> Iterator[str]:
         yield status.message
     groups = defaultdict(list)
     for problem in status.problems:
-        if problem.scope == Scope.NODE_GROUP:
+        if problem.scope in {Scope.NODE_GROUP, Scope.NODE_POOL}:
             groups[problem.error_class, problem.message].append(problem.name)
     for (error_class, message), names in groups.items():
         yield f"{join_truncated(names)} ({error_class}): {message}"

@@ -29,6 +29,7 @@ CASES = {
     "ScaleUpFailing": (f"cluster_autoscaler_node_group_backoff_status{{{JOB}}}", "0", "1"),
     "ScaleDownBlocked": ('springtide_autoscaler_problems{scope="ScaleDown"}', "0", "1"),
     "NodeGroupError": ('springtide_autoscaler_problems{scope="NodeGroup"}', "0", "1"),
+    "NodePoolFailing": ('springtide_autoscaler_problems{scope="NodePool"}', "0", "1"),
     "CapacityBufferRejected": ('springtide_autoscaler_problems{scope="CapacityBuffer"}', "0", "1"),
     "GangNoLeader": ("springtide_gang_leader", "1", "0"),
 }  # fmt: skip

@@ -93,6 +93,7 @@ class CompanionCluster(AutoscaledCluster):
         self.cluster, self.cloud = ListingCluster(self.store), self
         self._provider = "karpenter" if node_pool else "placeholder"
         self._due, self.driver_s = [], DRIVER_S
+        self.is_broken = lambda _labels: False
         self.store.objects |= {("apps", "daemonsets"): {}, NODE_POOLS: {}, CLAIMS: {}}
         self.add_watched(HAMI_PLUGIN)
         self.add_node({REGION: "eastus"}, name="system")
@@ -125,7 +126,7 @@ class CompanionCluster(AutoscaledCluster):
         self.store.create(NODE_KIND, "", joining)
 
         def register():
-            if labels.get("gpu") == "on":
+            if labels.get("gpu") == "on" and not self.is_broken(labels):
                 self.store.merge(NODE_KIND, "", name, node(name, labels, hami_mib=mib))
 
         if is_new:

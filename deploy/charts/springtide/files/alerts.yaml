@@ -73,6 +73,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The node group {{ $labels.name }} has a lasting error of the class {{ $labels.class }}.
+      - alert: SpringtideNodePoolFailing
+        expr: max by (name) (springtide_autoscaler_problems{scope="NodePool"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: New nodes of the node pool {{ $labels.name }} get no devices.
       - alert: SpringtideCapacityBufferRejected
         expr: max by (name) (springtide_autoscaler_problems{scope="CapacityBuffer"}) == 1
         for: 15m

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from springtide.apps.autoscaler.capacity_buffers import CapacityBuffers
 from springtide.apps.autoscaler.companion_groups import CompanionGroups
 from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
+from springtide.apps.autoscaler.failing_pools import FailingPools
 from springtide.apps.autoscaler.gang_release import GangRelease
 from springtide.apps.autoscaler.group_publisher import GroupPublisher
 from springtide.apps.autoscaler.limit_check import LimitCheck
@@ -42,7 +43,7 @@ from springtide.edge.providers.port import (
     StatefulProvider,
     classify,
 )
-from springtide.engine.autoscaler.registry import ClusterRegistry
+from springtide.engine.autoscaler.registry import DEVICE_TIMEOUT, ClusterRegistry
 from springtide.engine.scaleup.events import NOT_TRIGGERED, TRIGGERED
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scaleup.unschedulable import LIMIT
@@ -111,6 +112,7 @@ class AutoscalerController:
         self._buffers = CapacityBuffers(
             context, self._events, is_companion=self._companion is not None
         )
+        self._pools = FailingPools(self._registry, self._events)
         self._limit_check = LimitCheck(settings.limits.quotas, self._events)
         self._input: SimulationInput | None = None
         self._simulation = Simulation()
@@ -189,6 +191,7 @@ class AutoscalerController:
                 paused = self._buffers.unknown
             problems = [
                 *filter(None, [paused]),
+                *self._pools.problems(),
                 *self._resizer.errors.problems(),
                 *self._buffers.problems(),
             ]
@@ -256,6 +259,7 @@ class AutoscalerController:
         # 6. Plan both directions at once, so that no node is removed that a pending pod needs.
         #    New nodes are checked first, so that one that is useless is not bought again.
         await self._simulate(inputs)
+        self._simulation = self._pools.limit(self._simulation)
         if self._actuator.yield_to_pending(self._simulation):
             self._wake.set()
             return None
@@ -309,6 +313,7 @@ class AutoscalerController:
             # The group may have been repaired, which only another node can show.
             if mismatch.until <= now_s:
                 self._nodes.forget_template(mismatch.group, mismatch.nodes)
+        late = []
         for problem in self._nodes.update(groups, now_s):
             code = problem.failure.code
             reason = code[0].upper() + code[1:]
@@ -316,13 +321,19 @@ class AutoscalerController:
             if problem.is_fatal:
                 registry.back_off(problem.group, problem.failure, now_s)
                 metrics.failed_scale_ups.labels(code).inc()
+            if code == DEVICE_TIMEOUT:
+                late.append(problem.node.name)
         self._limit_check.run(self._nodes.groups.values())
         statuses = self._nodes.statuses
         failures = registry.update(list(statuses.values()), groups, now_s)
         for failed in (*failures, *registry.back_off_unready(statuses, now_s)):
             self._events.record(failed.reason, failed.message, is_warning=True)
             metrics.failed_scale_ups.labels(failed.code).inc()
+            late += failed.late
         registry.adopt_scale_ups(now_s)
+        if isinstance(self._provider, KarpenterProvider | PlaceholderProvider):
+            good, bad = list(self._nodes.good_nodes()), [statuses[name] for name in late]
+            self._pools.update(self._provider.managed, good=good, late=bad, now_s=now_s)
         self._actuator.drop_departed(statuses)
 
     async def _lower_targets(self) -> bool:
@@ -351,12 +362,16 @@ class AutoscalerController:
         state = registry.groups[name]
         closed = self._nodes.blocker(name, now_s) if registry.is_healthy(name) else _UNHEALTHY
         closed = _FROZEN if state.provider_group.is_frozen else closed
+        if paused := self._pools.blocker(name, now_s):
+            closed = closed or paused
+        elif registry.backoff(name, now_s):
+            closed = _BACKOFF
         return replace(
             _with_template_cause(self._nodes.groups[name], state.provider_group),
             size=state.target,
             absent=max(0, state.target - state.provisioned),
             upcoming=registry.arriving(name, now_s),
-            blocked_by=_BACKOFF if registry.backoff(name, now_s) else closed,
+            blocked_by=closed,
         )
 
     async def _simulate(self, inputs: SimulationInput) -> None:

@@ -2,7 +2,7 @@
 
 import functools
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from math import inf
 from typing import Final
@@ -162,6 +162,12 @@ class NodeTracker:
         uids = self._failed - self._verified
         nodes = self._cache.nodes.values() if uids else ()
         return frozenset(node.name for node in nodes if node.uid in uids)
+
+    def good_nodes(self) -> Iterator[NodeStatus]:
+        """Yield the nodes of the groups that have started with their devices."""
+        for name, status in self.statuses.items():
+            if status.group and self._cache.nodes[name].uid in self._verified:
+                yield status
 
     def deletable(self, group: str, instances: Iterable[str]) -> list[str]:
         """Return the unregistered instances that run no pod, and record why the others are `kept`."""

@@ -33,8 +33,10 @@ from springtide.wire.autoscaler_status import (
     StatusCondition,
     StoredBackoff,
     decode_checks,
+    decode_pool_failures,
     decode_status,
     encode_checks,
+    encode_pool_failures,
     encode_status,
 )
 from springtide.wire.errors import DocumentError
@@ -92,6 +94,7 @@ class StatusPublisher:
                     duration_s=backoff.seconds,
                     until_s=backoff.until,
                 )
+            self._restore_pool_failures(status)
             now_s = self._context.wall_clock.unix_s()
             self._checker.restore(decode_checks(status, self._name), now_s)
         except NotFoundError:
@@ -99,6 +102,12 @@ class StatusPublisher:
         except DocumentError as error:
             self._context.log("status_replaced", level="warning", message=str(error))
         self._is_restored = True
+
+    def _restore_pool_failures(self, status: AutoscalerStatus) -> None:
+        try:
+            self._registry.pool_failures.update(decode_pool_failures(status, self._name))
+        except DocumentError as error:
+            self._context.log("status_replaced", level="warning", message=str(error))
 
     def _restore_templates(self, text: str) -> None:
         try:
@@ -221,6 +230,7 @@ class StatusPublisher:
             ),
             omitted_idle_nodes=max(0, len(simulation.kept_idle) - _IDLE_NODES_MAX),
             scale_up_checks=encode_checks(self._checker.save()),
+            pool_failures=encode_pool_failures(registry.pool_failures),
         )
 
     def _group(self, name: str, unneeded: int, now_s: float) -> ScopeStatus:

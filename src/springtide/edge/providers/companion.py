@@ -18,6 +18,7 @@ from springtide.edge.cluster import (
 )
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
+from springtide.model.node_labels import POOL_LABELS
 from springtide.wire.providers.metadata import LiveObject
 
 OWNED_LABEL: Final = "springtide.io/capacity-request"
@@ -37,6 +38,12 @@ class CompanionGroup(msgspec.Struct, frozen=True):
     labels: Mapping[str, str]
     absent: tuple[str, ...] = ()
     variants: tuple[Mapping[str, str], ...] = ()
+
+    @property
+    def pool(self) -> str:
+        """Return the name of its NodePool or node pool, or else its own."""
+        names = (self.labels[key] for key in POOL_LABELS if key in self.labels)
+        return next(names, self.group.name)
 
     def selects(self, labels: Mapping[str, str]) -> bool:
         is_match = bool(self.labels) and self.labels.items() <= labels.items()

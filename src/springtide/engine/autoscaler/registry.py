@@ -11,6 +11,7 @@ from typing import Final
 import msgspec
 
 from springtide.base.durations import format_duration
+from springtide.model.pool_failure import PoolFailure
 from springtide.model.provider import InstanceState, ProviderGroup, ScaleUpFailure
 
 TIMEOUT: Final = "timeout"
@@ -28,6 +29,10 @@ class RegistryOptions(msgspec.Struct, frozen=True, kw_only=True):
     backoff_s_initial: float = 300.0
     backoff_s_max: float = 1800.0
     backoff_reset_s: float = 10_800.0
+
+    def next_backoff_s(self, last_s: float, until_s: float, now_s: float) -> float:
+        """Return the duration after another failure, which doubles if the last backoff is over."""
+        return min(2 * last_s, self.backoff_s_max) if until_s < now_s else last_s
 
 
 class NodeState(StrEnum):
@@ -76,6 +81,8 @@ class FailedScaleUp(msgspec.Struct, frozen=True, kw_only=True):
     code: str
     reason: str
     message: str
+    late: Sequence[str] = ()
+    """The nodes that have joined, but have not started in time."""
 
 
 class IncorrectSize(msgspec.Struct, frozen=True):
@@ -128,6 +135,7 @@ class ClusterRegistry:
         self.counts: Counter[NodeState] = Counter()
         self.registered = 0
         self.backoffs: dict[str, GroupBackoff] = {}
+        self.pool_failures: dict[str, PoolFailure] = {}
         self.unregistered_since_s: dict[str, float] = {}
         self._requests: dict[str, _Request] = {}
         self._previous: dict[str, GroupState] = {}
@@ -144,9 +152,9 @@ class ClusterRegistry:
     def back_off(self, group: str, failure: ScaleUpFailure, now_s: float) -> None:
         """Block scale-ups of a group. A failure after an expired backoff doubles its duration."""
         last = self.backoffs.get(group)
-        duration_s = self.options.backoff_s_initial if last is None else last.duration_s
-        if last is not None and last.until_s < now_s:
-            duration_s = min(2 * duration_s, self.options.backoff_s_max)
+        duration_s = self.options.backoff_s_initial
+        if last is not None:
+            duration_s = self.options.next_backoff_s(last.duration_s, last.until_s, now_s)
         self.backoffs[group] = GroupBackoff(
             failure=failure, duration_s=duration_s, until_s=now_s + duration_s
         )
@@ -211,6 +219,7 @@ class ClusterRegistry:
                         code=TIMEOUT,
                         reason="ScaleUpTimedOut",
                         message=message,
+                        late=late,
                     )
                 )
         return failures
@@ -331,6 +340,7 @@ class ClusterRegistry:
             code=code,
             reason="ScaleUpTimedOut",
             message=f"Nodes added to group {name} failed to register within {waited}{cause}",
+            late=[node.name for node in group.starting],
         )
 
     def _creation_failures(self, name: str, now_s: float) -> Iterator[FailedScaleUp]:
