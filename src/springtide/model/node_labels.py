@@ -1,5 +1,6 @@
 """Well-known node labels that identify pools, hardware and location."""
 
+import re
 from typing import Final
 
 INSTANCE_TYPE: Final = "node.kubernetes.io/instance-type"
@@ -33,6 +34,15 @@ AKS_POOL: Final = "kubernetes.azure.com/agentpool"
 AKS_PRIORITY: Final = "kubernetes.azure.com/scalesetpriority"
 OPENSHIFT_SPOT: Final = "machine.openshift.io/interruptible-instance"
 
+KARPENTER_WELL_KNOWN: Final = re.compile(
+    r"(beta\.)?kubernetes\.io/(arch|os)|(node|beta)\.kubernetes\.io/(instance-type|windows-build)"
+    r"|(topology|failure-domain\.beta)\.kubernetes\.io/(zone|region)"
+    r"|karpenter\.[a-z0-9.]+/.+|topology\.k8s\.aws/zone-id"
+    r"|topology\.(ebs\.csi\.aws\.com|disk\.csi\.azure\.com|gke\.io)/zone"
+    r"|eks\.amazonaws\.com/(instance|capacity-reservation)-.+|cloud\.google\.com/gke-accelerator"
+    r"|kubernetes\.azure\.com/(sku-.+|cluster|mode|(scaleset)?priority|os-sku|fips_enabled)"
+)
+"""The labels whose values Karpenter's providers know for each instance type and offering."""
 POOL_LABELS: Final = (
     KARPENTER_POOL,
     "karpenter.sh/provisioner-name",

@@ -1,27 +1,29 @@
 """Reads Karpenter's NodeClaims, and builds one from a NodePool as Karpenter's provisioner would."""
 
-import re
-from collections.abc import Iterable, Mapping
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
 
 from springtide.base.resource_names import CPU, MEMORY
+from springtide.base.selectors import Operator, Requirement
 from springtide.base.taints import Taint
 from springtide.model.node_group import NodeGroup
-from springtide.model.node_labels import EBS_ZONE, KARPENTER_POOL, ZONE
+from springtide.model.node_labels import EBS_ZONE, KARPENTER_POOL, KARPENTER_WELL_KNOWN, ZONE
 from springtide.model.provider import Instance, InstanceState, ScaleUpFailure
 from springtide.model.resources import Amounts
+from springtide.wire import strict
 from springtide.wire.catalog import EFA, STORAGE
+from springtide.wire.origin import Origin
+from springtide.wire.pools.karpenter import RequirementEntry, to_requirements
 from springtide.wire.pools.spec import Schema
 from springtide.wire.providers.groups import extend_template
 from springtide.wire.providers.metadata import LiveObject
 
 _HASH_ANNOTATIONS: Final = ("karpenter.sh/nodepool-hash", "karpenter.sh/nodepool-hash-version")
-_CLOUD_LABEL: Final = re.compile(
-    r"((node\.|topology\.)?kubernetes\.io|karpenter\.[^/]+|topology\.k8s\.aws|eks\.amazonaws\.com"
-    r"|kubernetes\.azure\.com)/"
-)
+_CLOUD_DOMAINS: Final = ("eks.amazonaws.com/", "kubernetes.azure.com/")
+"""Only the cloud may choose the values of these labels, also of those that we do not know."""
 _REQUESTED: Final = (CPU, MEMORY, STORAGE)
 _REQUESTED_ON_AWS: Final = (*_REQUESTED, EFA, "vpc.amazonaws.com/pod-eni")
 """Karpenter launches nothing for a resource that it does not know, and attaches EFA only on request.
@@ -104,13 +106,15 @@ def claim_object(
         for requirement in spec["requirements"]
         if requirement["key"] not in pinned
     ]
-    requirements += [{"key": key, "operator": "In", "values": [pinned[key]]} for key in pinned]
-    # A claim that lacks a label for a custom requirement counts as drifted and is replaced.
-    custom = {
-        entry["key"]: entry["values"][0] if entry["operator"] == "In" else "any"
-        for entry in requirements
-        if entry["operator"] in {"In", "Exists"} and not _CLOUD_LABEL.match(entry["key"])
+    labels = {
+        **metadata.get("labels", {}),
+        KARPENTER_POOL: owner["name"],
+        f"{node_class['group']}/{node_class['kind'].lower()}": node_class["name"],
     }
+    # The cloud chooses by the requirements alone, so it would launch spot for an on-demand label.
+    for key, value in {**labels, **pinned}.items():
+        requirements.append({"key": key, "operator": "In", "values": [value]})
+    custom = _custom_labels(requirements, Origin(source=f"NodePool/{owner['name']}"))
     hashes = {
         key: value
         for key, value in owner.get("annotations", {}).items()
@@ -126,12 +130,7 @@ def claim_object(
         "kind": "NodeClaim",
         "metadata": {
             "generateName": f"{owner['name']}-",
-            "labels": {
-                **custom,
-                **metadata.get("labels", {}),
-                KARPENTER_POOL: owner["name"],
-                f"{node_class['group']}/{node_class['kind'].lower()}": node_class["name"],
-            },
+            "labels": custom | labels,
             "annotations": metadata.get("annotations", {}) | hashes,
             "ownerReferences": [
                 {
@@ -144,3 +143,39 @@ def claim_object(
         },
         "spec": {**spec, "requirements": requirements, "resources": {"requests": requested}},
     }
+
+
+def _custom_labels(requirements: Iterable[Mapping[str, Any]], origin: Origin) -> dict[str, str]:
+    """Choose the labels that no cloud sets, as `resolveCustomLabelsFromRequirements` does.
+
+    A claim that lacks one counts as drifted. Karpenter picks at random, but a plan has to know.
+    """
+    entries = [
+        strict.read(entry, RequirementEntry, origin=origin)
+        for entry in requirements
+        if not KARPENTER_WELL_KNOWN.fullmatch(entry["key"])
+        and not entry["key"].startswith(_CLOUD_DOMAINS)
+    ]
+    by_key = defaultdict(list)
+    for term in to_requirements(entries, origin, ("spec", "template", "spec", "requirements")):
+        by_key[term.key].append(term)
+    labels = {}
+    for key, terms in by_key.items():
+        for value in filter(None, _candidates(terms)):
+            if all(term.matches({key: value}) for term in terms):
+                labels[key] = value
+                break
+    return labels
+
+
+def _candidates(terms: Sequence[Requirement]) -> Sequence[str]:
+    """Return values of a label among which one meets its requirements, if any does."""
+    lowest, excluded = 0, 0
+    for term in terms:
+        if term.operator is Operator.IN:
+            return term.values
+        if term.operator is Operator.GREATER_THAN:
+            lowest = max(lowest, int(term.values[0]) + 1)
+        elif term.operator is Operator.NOT_IN:
+            excluded += len(term.values)
+    return ["any", *map(str, range(lowest, lowest + excluded + 1))]
