@@ -104,7 +104,10 @@ class CompanionCluster(AutoscaledCluster):
             self.write_status()
 
     def open_provider(self, files, log):
-        return open_provider(ProviderSettings(name=self._provider), self.cluster, files, log)
+        settings = ProviderSettings(
+            name=self._provider, is_dry_run=self.context.settings.is_dry_run
+        )
+        return open_provider(settings, self.cluster, files, log)
 
     def write_status(self, **fields):
         status = yaml_status({group.name: group.max_size for group in self.groups}, **fields)

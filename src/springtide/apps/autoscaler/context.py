@@ -8,6 +8,7 @@ from typing import Any, Final, Never
 import msgspec
 from msgspec.structs import replace
 
+from springtide.apps.autoscaler.dry_run import DryRunWriteError
 from springtide.apps.autoscaler.metrics import AutoscalerMetrics
 from springtide.apps.autoscaler.settings import AutoscalerSettings
 from springtide.base.clock import Clock, Rng, WallClock
@@ -159,5 +160,7 @@ class AutoscalerEvents:
     async def _write(self, request: Coroutine[object, object, None]) -> None:
         try:
             await request
+        except DryRunWriteError as error:
+            self._context.report(error)
         except ClusterError as error:
             self._context.log("event_dropped", level="warning", message=str(error))

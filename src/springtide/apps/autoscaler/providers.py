@@ -21,6 +21,7 @@ from typing import Final, TypeVar
 
 import msgspec
 
+from springtide.apps.autoscaler.dry_run import read_only_cluster
 from springtide.apps.autoscaler.listed_groups import listed_groups
 from springtide.apps.autoscaler.simulated_plugins import (
     SimulatedDevices,
@@ -98,6 +99,8 @@ async def open_provider(
     def warn(message: str) -> None:
         log("configuration", level="warning", message=message)
 
+    if settings.is_dry_run:
+        cluster = read_only_cluster(cluster)
     async with AsyncExitStack() as stack:
         start = _configure(settings, files)
         yield await start(_Session(cluster=cluster, stack=stack, log=log, warn=warn))

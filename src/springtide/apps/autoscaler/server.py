@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.controller import AutoscalerController
+from springtide.apps.autoscaler.dry_run import read_only_cluster, read_only_provider
 from springtide.edge.providers.port import NodeGroupProvider
 from springtide.runtime.controller import ControllerRunner
 from springtide.runtime.health import probe_endpoint, probe_routes
@@ -27,6 +28,8 @@ class AutoscalerServer:
         open_provider: Callable[[], AbstractAsyncContextManager[NodeGroupProvider]],
         election: LeaderElectionConfig | None,
     ) -> None:
+        if context.settings.is_dry_run:
+            context = replace(context, cluster=read_only_cluster(context.cluster))
         self._runner: ControllerRunner[AutoscalerController] = ControllerRunner(
             context.informers,
             lambda on_change: create_elector(
@@ -55,7 +58,8 @@ class AutoscalerServer:
 
     @asynccontextmanager
     async def _open_controller(self) -> AsyncIterator[AutoscalerController]:
-        async with self._open_provider() as provider:
+        async with self._open_provider() as opened:
+            provider = read_only_provider(opened) if self._context.settings.is_dry_run else opened
             yield AutoscalerController(self._context, provider)
 
     def _report_leadership(self, *, is_leading: bool) -> None:
