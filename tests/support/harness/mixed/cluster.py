@@ -57,8 +57,8 @@ class MixedCluster(CompanionCluster):
                 self._delete(pod)
         self.cloud.boot(now_s)
         self._autoscaler.scale_down(now_s)
-        unbound = [pod for pod in self.placeholders if not self._bind_placeholder(pod)]
-        self._autoscaler.scale_up(now_s, unbound)
+        self._collect_garbage()
+        self._autoscaler.scale_up(now_s, *self._bind_placeholders())
         pending = [pod for pod in self.pods.values() if not pod.node]
         self._hami.schedule(now_s, pending, self.cloud.machines.values(), self.tainted)
 
@@ -108,18 +108,30 @@ class MixedCluster(CompanionCluster):
         if pod.node:
             self.cloud.machines[pod.node].shapes.remove(pod.shape)
 
-    def _bind_placeholder(self, pod):
-        """Return whether it has a node."""
-        if "nodeName" in pod["spec"]:
-            return True
-        others = self.placeholders
-        for node in self.store.list_objects(NODE_KIND):
-            name = node["metadata"]["name"]
-            if fits(pod, node, [item for item in others if item["spec"].get("nodeName") == name]):
+    def _collect_garbage(self):
+        """Delete the companion's pods whose node or owner is gone."""
+        nodes, pods = self.store.objects[NODE_KIND], self.placeholders
+        uids = {item["metadata"]["uid"] for item in (*nodes.values(), *pods)}
+        for pod in pods:
+            owners = {owner["uid"] for owner in pod["metadata"].get("ownerReferences", ())}
+            node = pod["spec"].get("nodeName")
+            if owners - uids or (node and ("", node) not in nodes):
+                self.store.delete(POD_KIND, SYSTEM, pod["metadata"]["name"], {})
+
+    def _bind_placeholders(self):
+        """Return the companion's pods that stay pending, and the others with their nodes."""
+        nodes = {node["metadata"]["name"]: node for node in self.store.list_objects(NODE_KIND)}
+        pending, placed = [], []
+        for pod in sorted(self.placeholders, key=lambda pod: "nodeName" not in pod["spec"]):
+            if name := pod["spec"].get("nodeName"):
+                placed.append((pod, nodes[name]))
+            elif name := next((key for key, node in nodes.items() if fits(pod, node, placed)), ""):
                 bound = {"spec": {"nodeName": name}}
                 self.store.merge(POD_KIND, SYSTEM, pod["metadata"]["name"], bound)
-                return True
-        return False
+                placed.append((pod, nodes[name]))
+            else:
+                pending.append(pod)
+        return pending, placed
 
 
 def _deletion_order(pods):

@@ -17,21 +17,21 @@ class ClusterAutoscaler:
         self._store, self._cloud, self._pools = store, cloud, pools
         self._needed_s = {}
 
-    def scale_up(self, now_s, pending):
-        if now_s % SCAN_S:
+    def scale_up(self, now_s, pending, placed):
+        if now_s % SCAN_S or not pending:
             return
         # A node that has joined without its GPU is replaced by an empty copy with another hostname.
-        machines = self._cloud.machines.values()
-        upcoming = [(machine.pool, []) for machine in machines if not machine.has_card]
+        starting = {name: item for name, item in self._cloud.machines.items() if not item.has_card}
+        copies = [new_node(f"copy-of-{name}", item.pool) for name, item in starting.items()]
+        placed = [(pod, node) for pod, node in placed if node["metadata"]["name"] not in starting]
         for pod in pending:
-            for pool, residents in upcoming:
-                if fits(pod, new_node("upcoming", pool), residents):
-                    residents.append(pod)
-                    break
-            else:
-                if pool := self._pool_for(pod):
-                    self._cloud.buy(now_s, pool)
-                    upcoming.append((pool, [pod]))
+            node = next((copy for copy in copies if fits(pod, copy, placed)), None)
+            if not node and (pool := self._pool_for(pod, placed)):
+                self._cloud.buy(now_s, pool)
+                node = new_node(f"new-{len(copies)}", pool)
+                copies.append(node)
+            if node:
+                placed.append((pod, node))
 
     def scale_down(self, now_s):
         for name, machine in list(self._cloud.machines.items()):
@@ -44,9 +44,9 @@ class ClusterAutoscaler:
             if is_unneeded and now_s - self._cloud.bought[-1].bought_s >= DELAY_AFTER_ADD_S:
                 self._cloud.remove(now_s, name)
 
-    def _pool_for(self, pod):
+    def _pool_for(self, pod, placed):
         for pool in self._pools:
             size = sum(machine.pool == pool for machine in self._cloud.machines.values())
-            if size < NODES_MAX and fits(pod, new_node("template", pool), ()):
+            if size < NODES_MAX and fits(pod, new_node("template", pool), placed):
                 return pool
         return None

@@ -4,13 +4,14 @@ HOSTNAME = "kubernetes.io/hostname"
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
-def fits(pod, node, residents):
+def fits(pod, node, placed):
+    """`placed` pairs the other pods with their nodes."""
     spec, labels = pod["spec"], node["metadata"]["labels"]
     return (
         spec.get("nodeSelector", {}).items() <= labels.items()
         and _has_affinity(spec, node)
         and all(_tolerates(spec, taint) for taint in node["spec"].get("taints", ()))
-        and not any(_repels(pod, other) or _repels(other, pod) for other in residents)
+        and not any(_conflict(pod, node, other, its_node) for other, its_node in placed)
     )
 
 
@@ -32,10 +33,18 @@ def _tolerates(spec, taint):
     )
 
 
-def _repels(pod, other):
+def _conflict(pod, node, other, its_node):
+    shared_labels = dict(
+        node["metadata"]["labels"].items() & its_node["metadata"]["labels"].items()
+    )
+    return _repels(pod, other, shared_labels) or _repels(other, pod, shared_labels)
+
+
+def _repels(pod, other, topology_keys):
     labels = other["metadata"]["labels"]
     for term in pod["spec"].get("affinity", {}).get("podAntiAffinity", {}).get(REQUIRED, ()):
-        assert term["topologyKey"] == HOSTNAME
+        if term["topologyKey"] not in topology_keys:
+            continue
         selector = term["labelSelector"]
         has_labels = selector.get("matchLabels", {}).items() <= labels.items()
         if has_labels and _match(selector.get("matchExpressions", ()), labels):
