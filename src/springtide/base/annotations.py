@@ -23,7 +23,10 @@ HEARTBEATS: Final = ("hami.io/node-handshake", NODE_LOCK)
 """The prefixes of the node annotations that are rewritten all the time."""
 
 RETRY_AT: Final = "springtide.io/retry-at"
-"""On a pending pod: updated to make kube-scheduler retry it, in Unix seconds."""
+"""On a pending pod, or a node that fits one: updated to make kube-scheduler retry, in Unix seconds."""
+
+AVOIDED_CARDS: Final = "springtide.io/avoided-cards"
+"""On a pending pod: the types that a companion added to `nouse-gputype`, as `v1/EXPIRY/TYPE,TYPE`."""
 
 REPLICA: Final = "springtide.io/replica"
 """On a pod: its registration as a member of a stateful service."""

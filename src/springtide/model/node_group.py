@@ -42,6 +42,9 @@ class KarpenterPool(msgspec.Struct, frozen=True, kw_only=True):
     each label in `min_values` must have that many values. If it `is_limited`, the types that exceed
     what its limits leave are not among them. Before each launch, they must leave its `reserve`: the
     capacity of the largest type that those values need.
+
+    If it `has_companion`, Springtide asks for the nodes of the accelerator pods that Karpenter refuses.
+    In that companion's own plans, Karpenter `is_bypassed` for all pods.
     """
 
     name: str
@@ -50,6 +53,9 @@ class KarpenterPool(msgspec.Struct, frozen=True, kw_only=True):
     instance_types: tuple[Node, ...] = ()
     has_unknown_zones: bool = False
     accepts_device_claims: bool = False
+    has_companion: bool = False
+    is_bypassed: bool = False
+    divides_gpus: bool = False
     is_limited: bool = False
     reserve: tuple[tuple[str, int], ...] = ()
 

@@ -220,7 +220,10 @@ class ClusterCache:
             ),
         )
         # The servers ask for nodes themselves, so Karpenter's view of a pod decides nothing.
-        own = tuple(replace(group, node_pool=None) for group in groups)
+        own = tuple(
+            g if g.node_pool and g.node_pool.is_bypassed else replace(g, node_pool=None)
+            for g in groups
+        )
         return sized_groups(replace(self._input(nodes, ()), groups=own), inputs, [], self.families)
 
     @contextmanager

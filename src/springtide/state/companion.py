@@ -4,11 +4,13 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
+from msgspec.structs import replace
 
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.node_labels import POOL_LABELS
 from springtide.state.present import present_s
+from springtide.vendors.nvidia.avoided_cards import read_mark, without_avoided_cards
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import DocumentError
 from springtide.wire.k8s.pool_kinds import COMPANION_STATUS_CONFIG_MAP
@@ -67,6 +69,15 @@ def find_companion(decoded: DecodedInput) -> Companion:
                 return working
             companion = Companion(is_shown=True)
     return companion
+
+
+def without_steering(decoded: DecodedInput) -> DecodedInput:
+    """Return the input without the types of card that a companion lets pods avoid for a while."""
+    now_s = present_s(decoded)
+    pods = (
+        without_avoided_cards(pod) if now_s < read_mark(pod)[0] else pod for pod in decoded.pods
+    )
+    return replace(decoded, pods=tuple(pods))
 
 
 def _read(data: Mapping[str, Any], now_s: float) -> Companion | None:

@@ -116,8 +116,8 @@ def sized_groups(
             else:
                 problems.append(_overlap_problem(node, first, group.name))
         size = sum(not node.is_stopped for node in members) if group.size is None else group.size
-        limited = group
-        if group.limits and group.node_pool and group.node_pool.instance_types:
+        limited, pool = group, group.node_pool
+        if group.limits and pool and pool.instance_types and not pool.has_companion:
             like = members[0] if members else group.template
             limited = replace(group, node_pool=within_limits(group, like, decoded.nodes))
         members.sort(key=lambda node: _sample_rank(node, inputs))

@@ -103,6 +103,9 @@ class CompanionCluster(AutoscaledCluster):
             self.store.create(CONFIG_MAPS, SYSTEM, yaml_status({}))
             self.write_status()
 
+    def start(self, election=None, **settings):
+        return super().start(election, **{"expanders": (), **settings})
+
     def open_provider(self, files, log):
         settings = ProviderSettings(
             name=self._provider, is_dry_run=self.context.settings.is_dry_run

@@ -1,19 +1,29 @@
 """Gives a companion provider its groups: those of the user's file, or else all that have devices."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import partial
 
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerContext
-from springtide.apps.autoscaler.listed_groups import within_limits
+from springtide.apps.autoscaler.listed_groups import statuses_of, within_limits
 from springtide.apps.autoscaler.resizer import call_provider
 from springtide.apps.autoscaler.stored_templates import TemplateStore
 from springtide.apps.groups.companion import discover_companion_groups
+from springtide.apps.groups.karpenter_rules import KarpenterRules
+from springtide.apps.groups.published import SYSTEM_NAMESPACE
+from springtide.edge.cluster import CONFIG_MAP, ForbiddenError, NotFoundError
+from springtide.edge.providers.companion import CompanionGroup
 from springtide.edge.providers.karpenter import KarpenterProvider
 from springtide.edge.providers.placeholder import PlaceholderProvider
 from springtide.engine.scheduler.framework.requests import resource_names
+from springtide.model.node import Node
+from springtide.model.node_group import PriorityRules
+from springtide.model.node_labels import KARPENTER_POOL
 from springtide.model.pod import Pod
+from springtide.wire import priorities as priority_expander
+from springtide.wire.documents import DecodedInput
+from springtide.wire.errors import MalformedObjectError
 from springtide.wire.pools.definitions import PoolDefinitions
 
 
@@ -32,24 +42,21 @@ class CompanionGroups:
         self._is_karpenter = isinstance(provider, KarpenterProvider)
         self._templates = templates
         self._listed = provider.managed
+        # An expander or a priority that the user has given us overrides the other autoscaler's.
+        self._follows_other = not (
+            context.settings.expanders or any(item.group.priority for item in self._listed.values())
+        )
+        self._priorities: PriorityRules | None = None
         self._inputs: object = None
         self._warnings: set[str] = set()
 
     async def refresh(self) -> None:
         """Update the provider's groups. Raises `ProviderError`."""
-        if self._listed and self._is_karpenter:
-            return  # That provider applies the limits of NodePools itself.
         cache = self._cache
         stored = await call_provider(self._provider.pool_objects())
         definitions = PoolDefinitions([*stored, *cache.objects.pool_objects])
         self._warn(f"{item.object}: {item.message}" for item in definitions.problems)
-        if self._listed:
-            statuses = list(definitions.statuses.values())
-            self._provider.managed = {
-                name: within_limits(group, statuses, cache.nodes)
-                for name, group in self._listed.items()
-            }
-            return
+        self._priorities = await self._read_priorities()
         pods = self._waiting_pods() if self._is_karpenter else ()
         remembered = [
             node
@@ -57,6 +64,7 @@ class CompanionGroups:
             if node.name not in cache.nodes or cache.nodes[node.name].is_stopped
         ]
         inputs = (
+            self._priorities,
             definitions.specs,
             definitions.statuses,
             remembered,
@@ -69,14 +77,72 @@ class CompanionGroups:
         if inputs == self._inputs:
             return
         decoded = replace(cache.objects, nodes=tuple(cache.nodes.values()), manifests=pods)
-        discover = partial(discover_companion_groups, decoded, definitions, remembered)
         groups, warnings = await self._context.offload(
-            partial(discover, for_karpenter=self._is_karpenter)
+            partial(self._build, decoded, definitions, remembered)
         )
         if groups.keys() != self._provider.managed.keys():
             self._context.log("groups_discovered", groups=sorted(groups))
         self._provider.managed, self._inputs = groups, inputs
         self._warn(warnings)
+
+    def _build(
+        self, decoded: DecodedInput, definitions: PoolDefinitions, remembered: Sequence[Node]
+    ) -> tuple[dict[str, CompanionGroup], Sequence[str]]:
+        groups, warnings = dict(self._listed), list[str]()
+        if not groups:
+            groups, warnings = discover_companion_groups(
+                decoded, definitions, remembered, for_karpenter=self._is_karpenter
+            )
+        if self._is_karpenter:
+            rules = KarpenterRules(decoded, definitions.specs.values(), is_bypassed=True)
+            complete = partial(self._beside_karpenter, rules, [*decoded.nodes, *remembered])
+        else:
+            complete = partial(self._beside_cluster_autoscaler, definitions)
+        return {name: complete(group) for name, group in groups.items()}, warnings
+
+    def _beside_karpenter(
+        self, rules: KarpenterRules, nodes: Sequence[Node], companion: CompanionGroup
+    ) -> CompanionGroup:
+        """Add the rules and the weight of a group's NodePool. The provider applies its limits."""
+        group, members = companion.group, (n for n in nodes if companion.selects(n.labels))
+        sample = group.template or next(members, Node(name=""))
+        group = rules.add(group, replace(sample, labels={**sample.labels, **companion.labels}))
+        if self._follows_other and (
+            spec := rules.specs.get(companion.labels.get(KARPENTER_POOL, ""))
+        ):
+            group = replace(group, priority=spec.priority)
+        return replace(companion, group=group)
+
+    def _beside_cluster_autoscaler(
+        self, definitions: PoolDefinitions, companion: CompanionGroup
+    ) -> CompanionGroup:
+        """Add a group's limits and priority, which go by the names of the cloud's scaling groups."""
+        statuses, nodes = list(definitions.statuses.values()), self._cache.nodes
+        if self._listed:
+            companion = within_limits(companion, statuses, nodes)
+        if self._priorities is None:
+            return companion
+        names = [status.name for status in statuses_of(companion, statuses, nodes)[1]]
+        priority = max(map(self._priorities.priority_of, names or [companion.group.name]))
+        return replace(companion, group=replace(companion.group, priority=priority))
+
+    async def _read_priorities(self) -> PriorityRules | None:
+        """Return the rules of Cluster Autoscaler's priority expander, if they are to be followed."""
+        if self._is_karpenter or not self._follows_other:
+            return None
+        context, name = self._context, priority_expander.CONFIG_MAP
+        for namespace in dict.fromkeys((context.settings.namespace, SYSTEM_NAMESPACE)):
+            subject = f"The priorities in ConfigMap {namespace}/{name} are not followed"
+            try:
+                stored = await context.cluster.read(CONFIG_MAP, name, namespace=namespace)
+                return priority_expander.read(stored.data.get(priority_expander.KEY, ""))
+            except NotFoundError:
+                continue
+            except ForbiddenError:
+                self._warn([f"{subject}, if it exists. Grant get on it."])
+            except MalformedObjectError as error:
+                self._warn([f"{subject}: {error}"])
+        return None
 
     def _waiting_pods(self) -> tuple[Pod, ...]:
         """Return one of each kind of unbound pod that may need a device."""

@@ -13,6 +13,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.capacity_buffers import CapacityBuffers
+from springtide.apps.autoscaler.card_choice import CardChoice
 from springtide.apps.autoscaler.companion_groups import CompanionGroups
 from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
 from springtide.apps.autoscaler.failing_pools import FailingPools
@@ -22,15 +23,16 @@ from springtide.apps.autoscaler.limit_check import LimitCheck
 from springtide.apps.autoscaler.marks import write_marks
 from springtide.apps.autoscaler.nodes import NodeTracker
 from springtide.apps.autoscaler.other_autoscaler import OtherAutoscalerGuard
+from springtide.apps.autoscaler.pending_pods import needs_node
 from springtide.apps.autoscaler.provisioning_requests import ProvisioningRequests
 from springtide.apps.autoscaler.resizer import GroupResizer, call_provider
 from springtide.apps.autoscaler.scale_down import ScaleDownActuator
+from springtide.apps.autoscaler.scheduler_retries import SchedulerRetries
 from springtide.apps.autoscaler.simulation import (
     GroupIncrease,
     Simulation,
     SimulationInput,
     Simulator,
-    needs_node,
 )
 from springtide.apps.autoscaler.status import StatusPublisher
 from springtide.apps.autoscaler.steering import Nominator, write_hints
@@ -105,6 +107,8 @@ class AutoscalerController:
         )
         self._release = GangRelease(context, self._registry, self._status, self._events)
         self._nominator = Nominator(context)
+        self._cards = CardChoice(context)
+        self._retries = SchedulerRetries(context)
         self._volcano_jobs = VolcanoJobs(context)
         self._requests = ProvisioningRequests(
             context, self._events, is_companion=self._companion is not None
@@ -152,6 +156,9 @@ class AutoscalerController:
                         await self._wake.wait()
                         was_triggered = True
                         await self._await_pause(rested_s)
+            # No process may follow this one.
+            self._context.informers.flush()
+            await self._cards.reconcile({})
         finally:
             self._actuator.cancel(self._actuator.drains, "the autoscaler is stopping")
             events.cancel()
@@ -183,6 +190,7 @@ class AutoscalerController:
                     self._simulator.scale_down.reset()
                 self._input, self._simulation = None, Simulation()
                 await self._follow_pods()
+                await self._cards.reconcile({})
             elif unreadable := context.informers.unreadable:
                 name = min(unreadable)
                 message = f"No node is removed while {name} cannot be read: {unreadable[name]}"
@@ -274,6 +282,8 @@ class AutoscalerController:
         await self._resizer.withdraw_placeholders(self._simulation.unused)
         await self._resizer.fill_copies(inputs.starting)
         await self._nominator.reconcile(self._simulator.nominations)
+        await self._cards.reconcile(self._simulation.avoided)
+        await self._retries.reconcile(self._simulation.fitting)
 
         # 8. Scale down late, and not in a loop that scales up: the plan did not see those nodes.
         await self._scale_down(inputs, released)
@@ -353,6 +363,7 @@ class AutoscalerController:
             draining=frozenset(self._actuator.drains),
             failed=self._nodes.failed_nodes(),
             rejoined_s=dict(self._nodes.rejoined_s),
+            remembered=frozenset(name for name in groups if name in self._nodes.stored),
             requests=self._requests.open,
             buffers=self._buffers.open,
         )
@@ -434,6 +445,14 @@ class AutoscalerController:
 
     def _on_pod(self, pod: Pod) -> None:
         self._actuator.on_pod(pod)
+        self._cards.on_pod(pod)
+        # Other pods may be kept off its card until it is bound.
+        if (
+            pod.node_name
+            and pod.key in (avoided := self._simulation.avoided)
+            and any(avoided.values())
+        ):
+            self._wake.set()
         if self._nominator.on_pod(pod):
             self._wake.set()
         # Another request may be waiting for the pods of this one.

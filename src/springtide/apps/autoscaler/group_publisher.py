@@ -57,7 +57,7 @@ class GroupPublisher:
                 version=DRA_VERSION if any(node.device_slices for node in nodes) else VERSION,
                 is_companion=self._is_companion,
                 follows_node_pools=any(map(_is_from_node_pool, inputs.groups)),
-                expanders=self._settings.expanders,
+                expanders=self._settings.expanders_for(is_companion=self._is_companion),
                 scale_down=scale_down,
             )
             try:

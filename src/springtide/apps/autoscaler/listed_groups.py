@@ -113,17 +113,26 @@ def _listed_group(group: NodeGroup, *, for_karpenter: bool) -> CompanionGroup | 
     return CompanionGroup(replace(group, min_size=0), labels, absent)
 
 
-def within_limits(
+def statuses_of(
     companion: CompanionGroup, statuses: Sequence[GroupStatus], nodes: Mapping[str, Node]
-) -> CompanionGroup:
-    """Apply Cluster Autoscaler's maximum and backoff to a group of the file."""
-    group, labels = companion.group, companion.labels
+) -> tuple[DiscoveredPool, list[GroupStatus]]:
+    """Return a group's pool, and Cluster Autoscaler's statuses of it."""
+    labels = companion.labels
     name = next((labels[key] for key in POOL_LABELS if key in labels), "")
     pool = DiscoveredPool(PoolSpec(name=name, source=""))
     # On GKE, nodes lead only to the status of their own zone.
     if ZONE in labels:
         pool.nodes = [node for node in nodes.values() if companion.selects(node.labels)]
-    own = pool_statuses(pool, statuses) if name else [s for s in statuses if s.name == group.name]
+    if name:
+        return pool, pool_statuses(pool, statuses)
+    return pool, [status for status in statuses if status.name == companion.group.name]
+
+
+def within_limits(
+    companion: CompanionGroup, statuses: Sequence[GroupStatus], nodes: Mapping[str, Node]
+) -> CompanionGroup:
+    """Apply Cluster Autoscaler's maximum and backoff to a group of the file."""
+    group, (pool, own) = companion.group, statuses_of(companion, statuses, nodes)
     if not own:
         return companion
     group = replace(

@@ -36,7 +36,8 @@ class AutoscalerSettings(msgspec.Struct, frozen=True, kw_only=True):
     startup_taints: tuple[str, ...] = ()
     status_taints: tuple[str, ...] = ()
 
-    expanders: tuple[str, ...] = ("least-waste",)
+    expanders: tuple[str, ...] = ()
+    """Empty selects the default, which depends on the provider."""
     optimize_s: float | None = None
     limits: ScaleUpLimits = ScaleUpLimits()
     scale_up: ScaleUpOptions = ScaleUpOptions()
@@ -64,3 +65,6 @@ class AutoscalerSettings(msgspec.Struct, frozen=True, kw_only=True):
     """CapacityBuffers hold their room, and get nodes unless another autoscaler may add them."""
     controls_buffers: bool = False
     """Also writes their status. Needs `injects_buffers`."""
+
+    def expanders_for(self, *, is_companion: bool) -> tuple[str, ...]:
+        return self.expanders or (("priority", "least-waste") if is_companion else ("least-waste",))

@@ -4,7 +4,7 @@ Both run on the cache's ledger and leave it unchanged. The only I/O is calls of 
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
 from itertools import islice
@@ -16,16 +16,24 @@ import numpy as np
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.buffer_planner import BufferPlanner, BufferRoom, OpenBuffer
+from springtide.apps.autoscaler.card_planner import CardPlanner
 from springtide.apps.autoscaler.context import AutoscalerContext
+from springtide.apps.autoscaler.explanations import (
+    Reasons,
+    explain_awaiting,
+    explain_held,
+    explain_unhelped,
+    group_warnings,
+)
 from springtide.apps.autoscaler.marks import MarkChange, MarkPlanner, follow_pods
 from springtide.apps.autoscaler.nodes import SAMPLES_MAX, is_used
+from springtide.apps.autoscaler.pending_pods import admit, due_pods, unseen_pods
 from springtide.apps.autoscaler.request_planner import (
     OpenRequest,
     RequestMemory,
     RequestPlanner,
 )
-from springtide.apps.autoscaler.settings import AutoscalerSettings
-from springtide.base.formatting import join_truncated
+from springtide.apps.autoscaler.solver import Solver
 from springtide.base.timestamps import format_timestamp
 from springtide.engine.autoscaler.hints import HintTracker
 from springtide.engine.autoscaler.late_instances import Correction, plan_corrections
@@ -34,7 +42,7 @@ from springtide.engine.autoscaler.provisioning import Verdict
 from springtide.engine.autoscaler.request_limits import never_fits
 from springtide.engine.autoscaler.scale_up_check import CheckInput, ScaleUpChecker, StartedNode
 from springtide.engine.autoscaler.trial_node import await_trial_nodes
-from springtide.engine.devices.reasons import NODE_UNREGISTERED
+from springtide.engine.autoscaler.unknown_devices import plan_device_trials
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.profiles.node_status import unix_s
 from springtide.engine.scaledown import (
@@ -47,43 +55,28 @@ from springtide.engine.scaledown import (
 from springtide.engine.scaledown.rescheduler import classify_replacements, pod_size
 from springtide.engine.scaleup.apply import ApplyContext
 from springtide.engine.scaleup.estimation_context import prepare_estimates
-from springtide.engine.scaleup.events import not_triggered_message
-from springtide.engine.scaleup.expander import Expander
 from springtide.engine.scaleup.held_room import hold_room
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, SizedGroup
-from springtide.engine.scaleup.planner import plan
-from springtide.engine.scaleup.unschedulable import LIMIT
-from springtide.engine.scheduler.framework.dynamic_resources import DynamicResources
-from springtide.engine.templates.builder import NodeTemplate, TemplateSource
-from springtide.model.accelerators import has_accelerators
+from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.gang import GANG_SCHEDULER, Gang
 from springtide.model.node import Node
-from springtide.model.node_group import NodeGroup
 from springtide.model.overlay import Overlay
-from springtide.model.pod import UNSCHEDULABLE, Pod
+from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.provider import ProviderGroup
 from springtide.model.rejection import Rejection
-from springtide.model.scale_up_delay import DELAY_ANNOTATION, scale_up_due_s
-from springtide.policies.expanders.price import PriceModel
-from springtide.policies.expanders.registry import build_expanders
 from springtide.state.cluster_state import ClusterState
 from springtide.state.extenders.call_budget import ExtenderCallOptions
 from springtide.state.gang_policies.gang_fit import find_policy_jobs
 from springtide.state.gang_policies.holds import plan_around_holds
 from springtide.state.gang_policies.policy_planning import plan_with_policies
 from springtide.state.prediction import scoring_input
-from springtide.state.queues.admission import apply_queues
 from springtide.state.scale_down import catalog_gpu
+from springtide.vendors.nvidia.avoided_cards import without_avoided_cards
 
 REUSE_S_MAX: Final = 60.0
 """A result is reused for at most this long while its input does not change."""
-UNSEEN_S_MAX: Final = 300.0
-"""A pod that no scheduler has tried reserves capacity until it is this old."""
-
-Reasons = Sequence[tuple[Sequence[Pod], str]]
-"""Pods that get no node, and why."""
 
 _NO_GROUPS: Final = "The provider has no node groups. Check --nodes and the discovery flag."
 _NO_POOLS: Final = (
@@ -108,6 +101,8 @@ class SimulationInput(msgspec.Struct, frozen=True, kw_only=True):
     requests: tuple[OpenRequest, ...] = ()
     buffers: tuple[OpenBuffer, ...] = ()
     rejoined_s: Mapping[str, float] = {}
+    remembered: frozenset[str] = frozenset()
+    """The groups that have a stored template."""
 
     def joined_s(self, node: Node) -> float:
         """Return when a node entered its group, or 0."""
@@ -160,6 +155,10 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     """False while a buffer waits for a node. The scheduler would move pods there, as it is empty,
     and the buffer would need another."""
     marks: Sequence[MarkChange] = ()
+    avoided: Mapping[str, tuple[str, ...]] = {}
+    """The types of card that pending pods should leave to others, by pod key."""
+    fitting: Sequence[tuple[Pod, str]] = ()
+    """The pods that HAMi has rejected, but that now fit the cards of a node."""
 
 
 class _Loop(msgspec.Struct, kw_only=True):
@@ -192,15 +191,6 @@ def gang_id(gang: Gang) -> str:
     return "/".join(gang.identity)
 
 
-def needs_node(pod: Pod, settings: AutoscalerSettings) -> bool:
-    """Return whether an unbound pod may trigger a scale-up."""
-    reason = pod.scheduled_reason
-    is_bypassed = not reason and pod.spec.scheduler_name in settings.bypassed_schedulers
-    return (
-        reason == UNSCHEDULABLE or is_bypassed
-    ) and pod.spec.priority >= settings.priority_cutoff
-
-
 class Simulator:
     """Runs the planners. `scale_down` keeps the timers of unneeded nodes between loops.
 
@@ -216,6 +206,8 @@ class Simulator:
         self._cache = context.informers.cache
         self._is_companion = is_companion
         self._hints = HintTracker()
+        self._cards = CardPlanner(self._cache)
+        self._solver = Solver(context, is_companion=is_companion)
         self._request_memory = RequestMemory()
         self._warnings: set[str] = set()
         self._policy_problems: Sequence[InputProblem] = ()
@@ -252,13 +244,14 @@ class Simulator:
             self._hints.forget(loop.requests.pod_uids)  # A hint would hide them from the next plan.
             loop.requests.decide_atomic(result, loop.held, partial(_never_fits, loop))
             if not settings.is_dry_run:
-                self.checker.after_plan(check_input, result)
+                planned = {sized.group.name: sized for sized in loop.inputs.groups}
+                self.checker.after_plan(check_input, result, planned)
 
             # 5. Describe the result while the pods that will arrive take no room yet.
-            unseen, overlooked = self._unseen(loop.state, now_s)
+            unseen, overlooked = unseen_pods(loop.state, settings, now_s)
             unhelped = [
-                *_unhelped(result, check.groups),
-                *_explain([*queued, *loop.held, *overlooked]),
+                *explain_unhelped(result, check.groups),
+                *explain_held([*queued, *loop.held, *overlooked]),
             ]
             simulation = self._describe(loop, result, unhelped, displaced)
             simulation = replace(simulation, groups=check.groups)
@@ -330,11 +323,14 @@ class Simulator:
 
     def _choose_pods(self, loop: _Loop) -> Reasons:
         """Set the loop's pending pods, and return those that their queues hold back."""
-        state, queued = self._admit(loop.requests.withdraw(loop.buffers.withdraw(loop.state)))
+        settings = self._context.settings
+        state = loop.requests.withdraw(loop.buffers.withdraw(loop.state))
+        state, queued = admit(state, self._cache, settings)
         loop.requests.keep_labels(loop.marks)
         state = loop.marks.unpin(state)
-        real, due_s = self._pending(state, loop.now_s)
+        real, due_s = due_pods(state, settings, loop.now_s, is_companion=self._is_companion)
         self._context.metrics.pending.labels("unschedulable").set(len(real))
+        real = list(map(without_avoided_cards, real))
         loop.state, with_requests = loop.requests.add_atomic(state, real)
         loop.pending = [*with_requests, *loop.buffers.pods]
         loop.expires_s = min(loop.expires_s, due_s)
@@ -344,82 +340,54 @@ class Simulator:
         """Plan, and do so again without the pods that have to wait for a trial node."""
         loop.pending = loop.buffers.without_fitting(loop.state, loop.overlay, loop.pending)
         result = self._plan_and_steer(loop)
+        if self._is_companion and result.unschedulable:
+            result = self._with_device_trials(loop, result)
         if waiting := list(await_trial_nodes(result, check_input, self._cache.nodes)):
             loop.hold_back(waiting)
             result = self._plan_and_steer(loop)
         return loop.buffers.take(result)
 
+    def _with_device_trials(self, loop: _Loop, result: ScaleUpPlan) -> ScaleUpPlan:
+        """Plan again if a first node may show that a group has the devices of a stuck pod."""
+        inputs, pending, held = loop.inputs, loop.pending, loop.held
+        trials = plan_device_trials(result, inputs.groups, inputs.remembered)
+        if not trials.uids:
+            return result
+        loop.inputs = replace(inputs, groups=trials.groups)
+        loop.hold_back(trials.waiting)
+        tried = self._plan_and_steer(loop)
+        if any(pod.uid in trials.uids for pod, _ in tried.placements):
+            return tried
+        loop.inputs, loop.pending, loop.held = inputs, pending, held
+        return result
+
     def _describe(
         self, loop: _Loop, result: ScaleUpPlan, unhelped: Reasons, displaced: Sequence[Pod]
     ) -> Simulation:
-        snapshot = loop.state.snapshot
+        snapshot, settings = loop.state.snapshot, self._context.settings
+        # With `--optimize`, the hints steer the pods.
+        steers = self._is_companion and settings.nominates_pods and settings.optimize_s is None
+        classifier = loop.state.classifier
         return Simulation(
+            avoided=self._cards.avoided(result, loop.inputs.groups, classifier, loop.now_s)
+            if steers
+            else {},
+            fitting=[
+                (pod, node)
+                for pod, node in result.on_existing
+                if not virtual_owner(pod) and classifier.classify(pod).device_requests
+            ],
             hints=self._hints.patches(snapshot.pending),
             increases=_increases(result),
             # A pod that is held back may be waiting for just such a node.
             unused={} if loop.held else _unused(result, loop.inputs.groups),
             unhelped=[entry for entry in unhelped if not virtual_owner(entry[0][0])],
-            awaiting=_awaiting(result),
+            awaiting=explain_awaiting(result),
             stranded=_stranded(displaced, loop.state),
             expires_s=min(loop.expires_s, self.checker.deadline_s),
             waiting_gangs=set(map(gang_id, snapshot.gangs)),
             booked_gangs={gang_id(item.gang) for item in loop.inputs.requests if item.is_booked},
         )
-
-    def _admit(self, state: ClusterState) -> tuple[ClusterState, Reasons]:
-        """Return the state without the pods that their queues hold back, and those by reason."""
-        if not state.snapshot.pending:
-            return state, []
-        admitted = apply_queues(self._cache.input(), state)
-        queued = defaultdict(list)
-        for pod, reason in admitted.queued():
-            if needs_node(pod, self._context.settings):
-                queued[reason].append(pod)
-        return admitted.released(), [(pods, f"it {reason}") for reason, pods in queued.items()]
-
-    def _pending(self, state: ClusterState, now_s: float) -> tuple[list[Pod], float]:
-        """Return the pods to plan for, and when the next delayed pod is due."""
-        settings, all_pending = self._context.settings, state.snapshot.pending
-        chosen, next_s, delay_s = [], inf, settings.new_pod_delay_s
-        for pod in all_pending:
-            if not needs_node(pod, settings):
-                continue
-            # The other autoscaler serves all other pods, including our placeholders.
-            if self._is_companion and not (
-                pod.spec.device_claims or state.device_models.device_resources(pod.spec)
-            ):
-                continue
-            may_wait = delay_s or DELAY_ANNOTATION in pod.annotations
-            if may_wait and (due_s := scale_up_due_s(pod, delay_s)) > now_s:
-                next_s = min(next_s, due_s)
-            else:
-                chosen.append(pod)
-        if not state.snapshot.gangs:
-            return chosen, next_s
-        uids = {pod.uid for pod in chosen}
-        for gang in state.snapshot.gangs:
-            members = [pod.uid for pod in gang.pods]
-            if gang.error:
-                uids.difference_update(members)
-            elif not uids.isdisjoint(members):
-                # A gang scheduler may mark only the first member that does not fit.
-                uids.update(members)
-        return [pod for pod in all_pending if pod.uid in uids], next_s
-
-    def _unseen(self, state: ClusterState, now_s: float) -> tuple[list[Pod], Reasons]:
-        """Return the pods that a scheduler is about to try, and those that it has overlooked."""
-        oldest, recent, overlooked = format_timestamp(now_s - UNSEEN_S_MAX), [], defaultdict(list)
-        for pod in state.snapshot.pending:
-            if pod.scheduled_reason or virtual_owner(pod):
-                continue
-            if not pod.created or pod.created > oldest or needs_node(pod, self._context.settings):
-                recent.append(pod)
-            else:
-                overlooked[pod.spec.scheduler_name].append(pod)
-        return recent, [
-            (pods, f"no scheduler has tried it; check that the scheduler {name} exists and runs")
-            for name, pods in overlooked.items()
-        ]
 
     def _check_input(self, loop: _Loop) -> CheckInput:
         inputs, state, now_s, nodes = loop.inputs, loop.state, loop.now_s, self._cache.nodes
@@ -531,17 +499,15 @@ class Simulator:
     def _plan(
         self, state: ClusterState, inputs: SimulationInput, pending: Sequence[Pod], overlay: Overlay
     ) -> ScaleUpPlan:
-        settings, ledger = self._context.settings, overlay.ledger
+        settings = self._context.settings
         self._policy_problems = ()
         if not pending and not settings.scale_up.raises_to_minimum:
             return _NO_PLAN
         uids = {pod.uid for pod in pending} if state.snapshot.gangs else set()
         gangs = [gang for gang in state.snapshot.gangs if gang.pending[0].pod.uid in uids]
-        prices = PriceModel(cluster_size=ledger.count)
         with self._plan_input(state, inputs, overlay) as empty:
             plan_input = replace(empty, pending=pending, gangs=gangs)
-            chain = build_expanders(settings.expanders, prices=prices, rng=self._context.rng)
-            solve = partial(self._apply_policies, state, solve=partial(self._solve, chain))
+            solve = partial(self._apply_policies, state, solve=self._solver.solve)
             return plan_around_holds(plan_input, solve, state.snapshot, self._cache.objects)
 
     def _plan_corrections(self, loop: _Loop) -> Sequence[Correction]:
@@ -602,29 +568,6 @@ class Simulator:
             return solve(inputs)
         self._policy_problems = jobs.problems
         return plan_with_policies(inputs, solve, jobs, counts_idle_nodes=True)
-
-    def _solve(self, chain: Sequence[Expander], inputs: PlanInput) -> ScaleUpPlan:
-        if (timeout_s := self._context.settings.optimize_s) is None:
-            return plan(inputs, chain)
-        from springtide.engine.cost import planner, supply  # noqa: PLC0415 - HiGHS is slow to load
-
-        context = self._context
-        try:
-            result = planner.plan_cheapest(inputs, chain, timeout_s, in_any_order=True)
-        except supply.MissingPriceError as error:
-            # A newly discovered group must not leave pods pending.
-            context.metrics.errors.labels("configurationError").inc()
-            context.log("configuration", is_fault=True, message=f"{error} Planning greedily.")
-            return plan(inputs, chain)
-        if result.plan.price:
-            context.log(
-                "plan_optimized",
-                price=result.plan.price,
-                greedy_price=result.greedy.price,
-                lower_bound=round(result.bound, 6),
-                is_timed_out=result.is_timed_out,
-            )
-        return result.plan
 
     def _reserve(
         self, loop: _Loop, result: ScaleUpPlan, *, unseen: Sequence[Pod], displaced: Sequence[Pod]
@@ -737,7 +680,7 @@ class Simulator:
             entries = tuple(sized.group for sized in groups)
         if not groups:
             warnings.add(_NO_POOLS if self._is_companion else _NO_GROUPS)
-        warnings.update(_group_warnings(groups, entries))
+        warnings.update(group_warnings(groups, entries))
         for report in state.extenders.summarize().reports if self._cache.objects.scheduler else ():
             if report.treatment == "Called":
                 metrics.extender_calls.labels(report.extender).inc(report.calls)
@@ -757,27 +700,6 @@ class Simulator:
 def _never_fits(loop: _Loop, pods: Sequence[Pod]) -> bool:
     inputs, state = loop.inputs, loop.state
     return never_fits(pods, inputs.groups, inputs.group_of, state.snapshot.ledger, state.classifier)
-
-
-def _group_warnings(groups: Sequence[SizedGroup], entries: Sequence[NodeGroup]) -> Iterator[str]:
-    provided = {sized.group.name: sized.group for sized in groups}
-    for sized in groups:
-        if isinstance(sized.template, NodeTemplate) and sized.template.outliers:
-            yield f"In group {sized.group.name}, {sized.template.outliers}."
-    for entry in entries:
-        if (group := provided.get(entry.name)) is None:
-            yield f"The NodeGroups entry {entry.name} is unused: the provider has no such group."
-        elif entry.dra_driver and not (group.template and group.template.device_slices):
-            yield f"draDriver of the NodeGroups entry {entry.name} is unused: no GPUs are known. Set instanceType."
-        elif entry.max_size < group.max_size or entry.min_size > group.min_size:
-            yield (
-                f"minSize and maxSize of the NodeGroups entry {entry.name} are not enforced: the "
-                f"provider allows {group.min_size} to {group.max_size} nodes. Set the limits there."
-            )
-
-
-def _explain(reasons: Reasons) -> Reasons:
-    return [(pods, f"pod didn't trigger scale-up: {reason}") for pods, reason in reasons]
 
 
 def _stranded(displaced: Sequence[Pod], state: ClusterState) -> dict[str, Pod]:
@@ -808,85 +730,8 @@ def _increases(result: ScaleUpPlan) -> list[GroupIncrease]:
     ]
 
 
-def _awaiting(result: ScaleUpPlan) -> Reasons:
-    sizes = {name: before for name, before, _ in result.sizes}
-    return [
-        (
-            [p for n in step.nodes for p in n.pods if p.spec.scheduler_name == GANG_SCHEDULER],
-            f"pod waits for a node of {step.group.name} that is starting",
-        )
-        for step in result.steps
-        if step.size_after <= sizes[step.group.name]
-    ]
-
-
 def _unused(result: ScaleUpPlan, groups: Sequence[SizedGroup]) -> dict[str, int]:
     unused = Counter({sized.group.name: sized.upcoming for sized in groups})
     for step in result.steps:
         unused[step.group.name] -= step.size_after - step.size_before
     return +unused
-
-
-def _hints(rejections: Sequence[tuple[str, Rejection]], groups: Sequence[SizedGroup]) -> str:
-    unregistered = {name for name, item in rejections if NODE_UNREGISTERED in item.reasons}
-    for group in (sized.group for sized in groups if sized.group.name in unregistered):
-        if group.missing_hami_plugin:
-            return f". HAMi would not manage a node of {group.name}, as {group.missing_hami_plugin}"
-    unsuitable = {name for name, item in rejections if item.rule != LIMIT}
-    remembered = [
-        sized.group.name
-        for sized in groups
-        if sized.group.name in unsuitable
-        and isinstance(sized.template, NodeTemplate)
-        and not (sized.size or sized.group.template)
-    ]
-    if remembered:
-        return (
-            f". Only a node that has left describes {join_truncated(remembered)}; "
-            "if the node group has changed, start one node"
-        )
-    return _driver_hint(rejections, groups)
-
-
-def _driver_hint(rejections: Iterable[tuple[str, Rejection]], groups: Sequence[SizedGroup]) -> str:
-    """Name the empty groups that reject a claim because their GPUs count as a device plugin's."""
-    rejecting = {name for name, rejection in rejections if rejection.rule == DynamicResources.name}
-    names = [
-        template.group.name
-        for template in (sized.template for sized in groups if sized.group.name in rejecting)
-        if isinstance(template, NodeTemplate)
-        and template.source is TemplateSource.INPUT
-        and has_accelerators(template.node)
-    ]
-    if not names:
-        return ""
-    return (
-        f". If a DRA driver publishes the GPUs of {join_truncated(names)}, "
-        "set template.draDriver in the group's NodeGroups entry"
-    )
-
-
-def _unhelped(result: ScaleUpPlan, groups: Sequence[SizedGroup]) -> Reasons:
-    unhelped: list[tuple[Sequence[Pod], str]] = [
-        (
-            stuck.pods,
-            not_triggered_message(rejection for _, rejection in stuck.on_groups)
-            + _hints(stuck.on_groups, groups)
-            if stuck.on_nodes or stuck.on_groups
-            else f"pod didn't trigger scale-up: {stuck.message}",
-        )
-        for stuck in result.unschedulable
-    ]
-    for outcome in result.gangs:
-        if outcome.is_met:
-            continue
-        message = f"pod didn't trigger scale-up: {outcome.constraint or 'too few pods exist'}"
-        if outcome.obstacle is not None:
-            message = not_triggered_message(
-                rejection for _, rejection in outcome.obstacle.on_groups
-            ) + _hints(outcome.obstacle.on_groups, groups)
-        gang = outcome.gang
-        unhelped.append(
-            (gang.pods, f"{message} (gang {gang.key} needs {gang.minimum} pods at once)")
-        )
-    return unhelped

@@ -7,7 +7,7 @@ clears the field when an attempt fails, so a nomination to a starting node has t
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Final
+from typing import Final, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -25,6 +25,8 @@ from springtide.engine.autoscaler.nominations import is_steerable
 from springtide.model.placement_hint import HINT_ANNOTATION
 from springtide.model.pod import Pod
 
+T = TypeVar("T")
+
 WRITERS: Final = 8
 NOMINATIONS_PER_LOOP_MAX: Final = 128
 NOMINATIONS_PER_POD_MAX: Final = 30
@@ -37,7 +39,7 @@ PodChanges = Sequence[tuple[Pod, str | None]]
 
 async def write_hints(context: AutoscalerContext, hints: PodChanges) -> None:
     """Set or remove the annotations. Each change also makes kube-scheduler retry the pod."""
-    await _patch_pods(
+    await patch_pods(
         context,
         [(pod, text) for pod, text in hints if not is_projected(pod)],
         lambda target, text: context.cluster.patch(target, MetadataPatch({HINT_ANNOTATION: text})),
@@ -47,7 +49,7 @@ async def write_hints(context: AutoscalerContext, hints: PodChanges) -> None:
 
 async def nominate(context: AutoscalerContext, nodes: PodChanges) -> list[Pod]:
     """Set or clear the nominations of pending pods, and return the pods that were changed."""
-    return await _patch_pods(
+    return await patch_pods(
         context,
         nodes,
         lambda target, node: context.cluster.patch_status(target, {"nominatedNodeName": node}),
@@ -134,10 +136,10 @@ class Nominator:
             self._nominations[key].current = current
 
 
-async def _patch_pods(
+async def patch_pods(
     context: AutoscalerContext,
-    changes: PodChanges,
-    patch: Callable[[ObjectRef, str | None], Awaitable[object]],
+    changes: Sequence[tuple[Pod, T]],
+    patch: Callable[[ObjectRef, T], Awaitable[object]],
     error_event: str,
 ) -> list[Pod]:
     """Return the pods that were patched. A failure is logged and left to the next loop."""

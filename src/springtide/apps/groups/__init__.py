@@ -6,6 +6,7 @@ Commands read the discovered document like one that a user wrote, so the output 
 
 from msgspec.structs import replace
 
+from springtide.base.annotations import AVOIDED_CARDS
 from springtide.wire.documents import DecodedInput
 
 
@@ -14,6 +15,10 @@ def resolve_groups(decoded: DecodedInput, *, label: str = "") -> DecodedInput:
 
     `NodeGroups` in the input turn discovery off, unless a `label` to group by is given.
     """
+    if any(AVOIDED_CARDS in pod.annotations for pod in decoded.pods):
+        from springtide.state.companion import without_steering  # noqa: PLC0415
+
+        decoded = without_steering(decoded)
     if label or not decoded.groups:
         from springtide.apps.groups.discovery import discover  # noqa: PLC0415
 
@@ -29,7 +34,7 @@ def resolve_groups(decoded: DecodedInput, *, label: str = "") -> DecodedInput:
             problems=(*decoded.problems, *discovery.problems),
         )
     elif decoded.pool_objects:
-        from springtide.apps.groups.karpenter import with_companion  # noqa: PLC0415
+        from springtide.apps.groups.karpenter_rules import with_companion  # noqa: PLC0415
         from springtide.apps.groups.pool_status import block_unready_groups  # noqa: PLC0415
 
         # An autoscaler's status defines no pool, and is applied to any groups.

@@ -232,7 +232,7 @@ class _CompanionBuilder(DocumentBuilder):
         return replace(entry, ignored_taints=pool.spec.startup_taints)
 
     def _add_node_pool(self, spec: PoolSpec) -> str:
-        """Karpenter's view of a pod does not decide on our NodeClaims."""
+        """`KarpenterRules` adds them, as it does for the groups of a file."""
         return ""
 
     def _unset_label(self, pool: DiscoveredPool, node: Node, family: str) -> str:

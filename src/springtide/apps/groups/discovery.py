@@ -263,10 +263,9 @@ class DocumentBuilder:
 
     def _add_node_pool(self, spec: PoolSpec) -> str:
         """Add Karpenter's rules for a pool and return their name, or '' if none apply."""
-        if not spec.follows_pods or karpenter.has_companion(self._decoded, spec.name):
+        if not spec.follows_pods:
             return ""
-        types = self._offerings.allowed_types(spec) if spec.min_values and spec.cloud else ()
-        names = [instance.name for instance in types]
+        names = self._offerings.counted_types(spec)
         self._node_pools[spec.name] = karpenter.node_pool_entry(spec, self._decoded, names)
         return spec.name
 

@@ -3,8 +3,6 @@
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from msgspec.structs import replace
-
 from springtide.apps.groups.variants import Variant
 from springtide.base.selectors import Operator
 from springtide.model.accelerators import plain_accelerators
@@ -35,23 +33,9 @@ def node_pool_entry(
         instance_types=tuple(sorted(allowed_types)),
         has_unknown_zones=not spec.listed(ZONE),
         accepts_device_claims=any(_DRA_DRIVERS in node.annotations for node in decoded.nodes),
+        has_companion=find_companion(decoded).scales_pool(KARPENTER_POOL, spec.name),
+        divides_gpus=spec.divides_gpus,
     )
-
-
-def has_companion(decoded: DecodedInput, pool: str) -> bool:
-    """Return whether Springtide's autoscaler asks Karpenter for the nodes of a NodePool by itself."""
-    return find_companion(decoded).scales_pool(KARPENTER_POOL, pool)
-
-
-def with_companion(decoded: DecodedInput) -> DecodedInput:
-    """Return the input without Karpenter's rules in those of the user's groups that a companion scales."""
-    pools = {group.node_pool.name for group in decoded.groups if group.node_pool}
-    scaled = {pool for pool in pools if has_companion(decoded, pool)}
-    groups = list(decoded.groups)
-    for index, group in enumerate(groups):
-        if group.node_pool and group.node_pool.name in scaled:
-            groups[index] = replace(group, node_pool=None, expected_capacity=())
-    return replace(decoded, groups=tuple(groups))
 
 
 def expected_capacity(spec: PoolSpec, variant: Variant) -> dict[str, str | int | float]:

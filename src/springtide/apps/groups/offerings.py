@@ -217,6 +217,11 @@ class Offerings:
                 return not known.issuperset(spec.listed(term.key))
         return any(accelerator_family(name) == "Intel" for name in self._requested)
 
+    def counted_types(self, spec: PoolSpec) -> list[str]:
+        """Return the types among which Karpenter counts a pool's `minValues`."""
+        types = self.allowed_types(spec) if spec.min_values and spec.cloud else ()
+        return [instance.name for instance in types]
+
     def allowed_types(self, spec: PoolSpec) -> list[catalog.InstanceType]:
         """Return all types of the catalog that a pool may launch."""
         listed = spec.listed(INSTANCE_TYPE)

@@ -158,11 +158,11 @@ class _AutoscalerGroup(SuggestingGroup):
     "--write-status-configmap", "true", "Write the status, and keep backoffs across restarts."
 )
 @_duration("--scan-interval", "10s", "Time between loops. An unschedulable pod starts one early.")
-@_option(
+@option(
     "--expander",
-    "least-waste",
-    f"Strategies for choosing a node group, applied in order: {', '.join(EXPANDERS)}.",
-    ChoiceListParam(EXPANDERS),
+    type=ChoiceListParam(EXPANDERS),
+    help=f"Strategies for choosing a node group, applied in order: {', '.join(EXPANDERS)}.  "
+    "[default: least-waste; in companion mode, priority and then the cheapest plan]",
 )
 @optimize_options(
     "Add the cheapest mix of nodes, and pass its placements to the extender. Every group needs a price."

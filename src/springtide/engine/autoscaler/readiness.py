@@ -9,6 +9,7 @@ from typing import Final
 
 import msgspec
 
+from springtide.engine.autoscaler.unknown_devices import SHARED_GPUS
 from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.profiles.comparison import (
     ComparisonOutcome,
@@ -19,11 +20,14 @@ from springtide.engine.profiles.node_status import expected_devices
 from springtide.engine.scheduler.dra.node_copy import are_complete
 from springtide.engine.templates.builder import NodeTemplate, is_node_ready
 from springtide.engine.templates.sanitize import STARTUP_TAINTS, sanitize_node
-from springtide.model.accelerators import DRIVER_RESOURCES, accelerator_family
+from springtide.engine.templates.suitability import has_catalog_devices
+from springtide.model.accelerators import DRIVER_RESOURCES, accelerator_family, is_substitute
 from springtide.model.device_profile import DeviceProfile
+from springtide.model.mig_config import MIG_STATE
 from springtide.model.node import Node
 from springtide.model.resource_slices import ResourceSlice
 
+_GPU_SHARED: Final = "nvidia.com/gpu.shared"
 _STARTUP_TAINT_PREFIXES: Final = (
     "startup-taint.cluster-autoscaler.kubernetes.io/",
     "ignore-taint.cluster-autoscaler.kubernetes.io/",
@@ -106,6 +110,16 @@ def check_devices(
     # A group at zero may have changed from a device plugin to a DRA driver, or back.
     missing -= {DRIVER_RESOURCES.get(driver, "") for driver in drivers}
     missing -= {name for name in missing if DRIVER_RESOURCES.get(name) in extended_resources(node)}
+    if missing and has_catalog_devices(template):
+        # The catalog lists whole cards, which a plugin may offer in parts and under another name.
+        offered = [_GPU_SHARED if SHARED_GPUS.fullmatch(n) else n for n in extended_resources(node)]
+        missing -= {
+            name
+            for name in missing
+            if accelerator_family(name) and any(is_substitute(other, name) for other in offered)
+        }
+    if node.labels.get(MIG_STATE) in {"pending", "rebooting"}:
+        return DeviceCheck(missing="its MIG configuration is not applied")
     if missing:
         return DeviceCheck(missing=f"{', '.join(sorted(missing))} is not available")
     is_bad = comparison.outcome in {ComparisonOutcome.MISMATCH, ComparisonOutcome.MALFORMED}

@@ -175,14 +175,16 @@ class ScaleUpChecker:
                 held += [(pods, "it stays pending on the node added for it") for pods in blocked]
         return CheckResult(groups=tuple(groups.values()), held=held, doubted=doubted)
 
-    def after_plan(self, inputs: CheckInput, plan: ScaleUpPlan) -> None:
-        """Time the pods that should have been bound, and expect the nodes of the plan."""
+    def after_plan(
+        self, inputs: CheckInput, plan: ScaleUpPlan, groups: Mapping[str, SizedGroup]
+    ) -> None:
+        """Time the pods that should have been bound, and expect the nodes of the plan's groups."""
         now_s = inputs.now_s
         for group in self._expected.keys() & inputs.groups.keys():
             self._check_unbound(group, inputs, plan.on_existing)
         for step in plan.steps:
             name = step.group.name
-            template = inputs.groups[name].template
+            template = groups[name].template
             assert isinstance(template, NodeTemplate)
             since_s = min(now_s, inputs.starting_s.get(name, now_s)) - _CLOCK_SKEW_S
             for key in _by_workload(pod for node in step.nodes for pod in node.pods):

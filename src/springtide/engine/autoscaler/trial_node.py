@@ -36,10 +36,10 @@ def await_trial_nodes(
         template, described = sized.template, sized.group.template
         samples = [existing[node] for node in sized.group.node_names if node in existing]
         assert isinstance(template, NodeTemplate)
-        if label := unmodelled_division(template):
+        if setting := unmodelled_division(template):
             later = [pod for node in nodes[1:] for pod in node.pods if not pod.gang_links]
             if later:
-                yield later, f"{label} divides the GPUs of {name}; one new node is tried first"
+                yield later, f"{setting} divides the GPUs of {name}; one new node is tried first"
         if not (described and (samples or _is_remembered(template, described))):
             continue
         pods = [pod for node in nodes for pod in node.pods if not pod.gang_links]

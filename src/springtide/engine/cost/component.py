@@ -72,6 +72,7 @@ class ComponentSearch:
         *,
         verified: ScaleUpPlan,
         in_any_order: bool,
+        moves_gangs: bool,
     ) -> None:
         self._inputs = inputs
         self._chain = chain
@@ -79,6 +80,7 @@ class ComponentSearch:
         self._verified = verified
         self._remaining_s = remaining_s
         self._in_any_order = in_any_order
+        self._moves_gangs = moves_gangs
         usable = priced_templates(inputs.groups)
         self._supplies = {sized.group.name: _supply(sized, greedy, inputs) for sized, _ in usable}
         self._limits = [
@@ -142,7 +144,12 @@ class ComponentSearch:
     def _free_batches(self, batches: _Batches) -> _Batches:
         """Return the pods that have no rules, and that a layout may move."""
         # The model knows no domains, so a gang with a topology constraint keeps its greedy nodes.
-        confined = {pod.uid for gang in self._inputs.gangs if gang.topology for pod in gang.pods}
+        confined = {
+            pod.uid
+            for gang in self._inputs.gangs
+            if gang.topology or (gang.minimum > 1 and not self._moves_gangs)
+            for pod in gang.pods
+        }
         free = []
         for batch, priority in batches:
             pods = tuple(

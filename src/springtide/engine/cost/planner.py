@@ -63,11 +63,13 @@ def plan_cheapest(
     timeout_s: float,
     *,
     in_any_order: bool = False,
+    moves_gangs: bool = True,
     with_spare_nodes: Callable[[ScaleUpPlan], ScaleUpPlan] = lambda packed: packed,
 ) -> CheapestPlan:
     """Compute the plan, leaving the ledger unchanged. Raises `MissingPriceError`.
 
-    With `in_any_order`, the pods of a card fit whichever of them is scheduled first.
+    With `in_any_order`, the pods of a card fit whichever of them is scheduled first. Without
+    `moves_gangs`, gangs keep their greedy nodes, because the cheapest ones are often of mixed types.
     `with_spare_nodes` returns a plan as kube-scheduler needs it.
     """
     priced_templates(inputs.groups)  # A missing price is an error even if no node is needed.
@@ -78,7 +80,13 @@ def plan_cheapest(
     inputs.progress.begin("Optimizing cost")
     remaining_s = countdown(inputs.clock, timeout_s)
     search = ComponentSearch(
-        inputs, chain, greedy, remaining_s, verified=verified, in_any_order=in_any_order
+        inputs,
+        chain,
+        greedy,
+        remaining_s,
+        verified=verified,
+        in_any_order=in_any_order,
+        moves_gangs=moves_gangs,
     )
     parts = split_input(inputs, ScoringInput())
     results = [result for part in parts if (result := search.run(part))]

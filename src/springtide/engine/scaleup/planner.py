@@ -49,6 +49,7 @@ from springtide.engine.scaleup.plan_types import (
 )
 from springtide.engine.scaleup.quotas import build_tracker, shared_quotas
 from springtide.engine.scaleup.shared_hosts import SharedHosts
+from springtide.engine.scaleup.tiers import fewest_groups_first, is_improvement
 from springtide.engine.scaleup.unschedulable import (
     LIMIT,
     GroupRejections,
@@ -73,7 +74,15 @@ def plan(inputs: PlanInput, chain: Sequence[Expander]) -> ScaleUpPlan:
     """Compute a scale-up plan, leaving the ledger unchanged."""
     planner = _Planner(inputs, chain)
     with planner.overlay.trial():
-        return planner.run()
+        result = planner.run()
+    # Small cards may have been bought for pods that have room on the large ones of a later round.
+    if tiers := planner.tiers(result):
+        planner = _Planner(inputs, chain)
+        with planner.overlay.trial():
+            tiered = planner.run(tiers)
+        if is_improvement(tiered, result):
+            return replace(tiered, group_rejections=result.group_rejections)
+    return result
 
 
 class _FewestUnplaced:
@@ -120,7 +129,14 @@ class _Planner:
         templates = [s.template for s in inputs.groups if isinstance(s.template, NodeTemplate)]
         self.domain_index = cache(lambda: DomainIndex(self.ledger, templates, self._cost))
 
-    def run(self) -> ScaleUpPlan:
+    def tiers(self, result: ScaleUpPlan) -> Sequence[Sequence[Pod]]:
+        """Return the pods in another order that may improve this planner's result, if there is one."""
+        inputs = self.inputs
+        if inputs.gangs or inputs.layout or inputs.options.is_all_or_nothing:
+            return ()
+        return fewest_groups_first(inputs, result, self.evaluator.contexts)
+
+    def run(self, tiers: Sequence[Sequence[Pod]] = ()) -> ScaleUpPlan:
         """Fill existing nodes, scale up in rounds, and explain the remaining pods."""
         assigned = self._apply_layout()
         self.reserved_uids = self.reserved_uids.union(assigned)
@@ -128,6 +144,8 @@ class _Planner:
         pods, spare = self.inputs.pending, list(filter(is_spare, self.inputs.pending))
         if spare:
             pods = list(filterfalse(is_spare, pods))
+        if tiers:
+            pods = [pod for tier in tiers for pod in self.place(tier)]
         gangs_only = partial(self.place, for_gangs_only=True)
         allocation = allocate_gangs(pods, self.inputs.gangs, self, probe=gangs_only)
         if spare:

@@ -22,7 +22,7 @@ from springtide.engine.templates.suitability import (
     may_select,
     required_values,
 )
-from springtide.model.accelerators import accelerator_family, has_accelerators
+from springtide.model.accelerators import accelerator_family, has_accelerators, is_unknown_device
 from springtide.model.node import HOSTNAME_LABEL
 from springtide.model.node_group import KarpenterPool
 from springtide.model.node_labels import (
@@ -54,7 +54,7 @@ _NATIVE_RESOURCES: Final = frozenset({CPU, MEMORY, EPHEMERAL_STORAGE, PODS})
 _RESTRICTED_LABEL: Final = re.compile(
     r"([a-z0-9.-]+\.)?karpenter\.sh/.+|karpenter\.[a-z0-9.]+/[a-z0-9]+nodeclass"
 )
-_DISCOVERED_PREFIXES: Final = ("nvidia.com/", "amd.com/", "feature.node.kubernetes.io/")
+DISCOVERED_PREFIXES: Final = ("nvidia.com/", "amd.com/", "feature.node.kubernetes.io/")
 _QUEUED: Final = Toleration(key=GKE_QUEUED, operator="Exists")
 _NEGATIONS: Final = frozenset({"NotIn", "DoesNotExist"})
 
@@ -62,10 +62,7 @@ _NEGATIONS: Final = frozenset({"NotIn", "DoesNotExist"})
 def launch_rejection(
     template: NodeTemplate, spec: PodSpec, hami_resources: Container[str] = ()
 ) -> Rejection | None:
-    """Return why no node that could run the pod is launched for it, or None.
-
-    `hami_resources` change only the remedy.
-    """
+    """Return why no node that could run the pod is launched for it, or None."""
     group, pool = template.group, template.group.node_pool
     rejection = None
     if needs_request(template) and not spec.has_request:
@@ -73,17 +70,49 @@ def launch_rejection(
             "the node pool has queued provisioning, and grows only for a ProvisioningRequest",
             "submit the job with one, as Kueue's admission check does",
         )
-    elif pool:
-        rejection = (
-            pool_rejection(pool, spec, template.node.labels)
-            or _unexpected_resource(pool, template, spec, hami_resources)
-            or _too_few_values(pool, template, spec)
-        )
+    elif pool and is_left_to_karpenter(pool, spec, hami_resources):
+        rejection = karpenter_rejection(template, spec, hami_resources)
     if rejection or not group.missing_device_plugin:
         return rejection
     resource = next(filter(accelerator_family, pod_requests(spec)), "")
     reason = f"a new node would advertise no {resource}, as {group.missing_device_plugin}"
     return _rejection(reason, "run the device plugin on the group's nodes") if resource else None
+
+
+def karpenter_rejection(
+    template: NodeTemplate, spec: PodSpec, hami_resources: Container[str] = ()
+) -> Rejection | None:
+    """Return why Karpenter itself launches no such node. `hami_resources` change only the remedy."""
+    pool = template.group.node_pool
+    assert pool is not None
+    return (
+        pool_rejection(pool, spec, template.node.labels)
+        or _unexpected_resource(pool, template, spec, hami_resources)
+        or _too_few_values(pool, template, spec)
+    )
+
+
+def is_left_to_karpenter(
+    pool: KarpenterPool, spec: PodSpec, hami_resources: Container[str] = ()
+) -> bool:
+    """Return whether Karpenter's refusal of a pod would be final."""
+    return not (
+        pool.is_bypassed or (pool.has_companion and needs_accelerator(spec, hami_resources))
+    )
+
+
+def needs_accelerator(spec: PodSpec, hami_resources: Container[str]) -> bool:
+    return bool(spec.device_claims or accelerator_names(spec, hami_resources))
+
+
+def accelerator_names(spec: PodSpec, hami_resources: Container[str] = ()) -> list[str]:
+    """Return the resources by which a pod requests accelerators, or parts of them."""
+    return [
+        name
+        for name, amount in pod_requests(spec).items()
+        if amount
+        and (accelerator_family(name) or is_unknown_device(name) or name in hami_resources)
+    ]
 
 
 def companion_remedy(*, is_karpenter: bool) -> str:
@@ -112,9 +141,7 @@ def may_fit_once_registered(template: NodeTemplate, spec: PodSpec) -> bool:
         template,
         spec,
         unknown_resources=[name for name in pod_requests(spec) if not _is_known_resource(name)],
-        is_unknown_label=lambda key: (
-            key.startswith(_DISCOVERED_PREFIXES) and key not in node.labels
-        ),
+        is_unknown_label=lambda key: key.startswith(DISCOVERED_PREFIXES) and key not in node.labels,
     )
 
 
@@ -128,7 +155,7 @@ def unforeseen_exclusion(template: NodeTemplate, spec: PodSpec) -> str:
     defined = pool.label_keys
 
     def is_added(key: str) -> bool:
-        return key.startswith(_DISCOVERED_PREFIXES) and key not in defined
+        return key.startswith(DISCOVERED_PREFIXES) and key not in defined
 
     def may_exclude(expr: NodeSelectorRequirement) -> bool:
         if expr.key in labels or template.origin:

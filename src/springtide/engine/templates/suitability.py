@@ -80,11 +80,20 @@ def may_match(term: NodeSelectorTerm, labels: Mapping[str, str], is_unknown: Key
     return term_matches(replace(term, expressions=known), labels, name="")
 
 
-def unmodelled_division(template: NodeTemplate) -> str:
-    """Return the label by which the GPUs of a new node differ from the catalog's, or ''."""
+def has_catalog_devices(template: NodeTemplate) -> bool:
+    """Return whether neither a node nor the user has said which devices a new node has."""
     group = template.group
     if template.origin or group.profile or not group.instance_type:
+        return False
+    return not (group.stated and any(accelerator_family(name) for name, _ in group.stated.capacity))
+
+
+def unmodelled_division(template: NodeTemplate) -> str:
+    """Name the setting by which the GPUs of a new node differ from the catalog's, or ''."""
+    group = template.group
+    if not (has_catalog_devices(template) and has_accelerators(template.node)):
         return ""
-    if group.stated and any(accelerator_family(name) for name, _ in group.stated.capacity):
-        return ""
-    return dividing_label(template.node.labels) if has_accelerators(template.node) else ""
+    if label := dividing_label(template.node.labels):
+        return f"the label {label}"
+    is_divided = group.node_pool and group.node_pool.divides_gpus
+    return "a GPU setting in its node class" if is_divided else ""

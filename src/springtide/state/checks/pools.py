@@ -17,6 +17,7 @@ from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates.builder import NodeTemplate, TemplateSource
 from springtide.engine.templates.launch import (
+    is_left_to_karpenter,
     launch_rejection,
     pool_rejection,
     unforeseen_exclusion,
@@ -131,10 +132,10 @@ def _renamed_devices(item: SizedGroup, nodes: Sequence[Node]) -> str:
 
 
 def _divided_devices(template: NodeTemplate | Rejection) -> str:
-    if isinstance(template, Rejection) or not (label := unmodelled_division(template)):
+    if isinstance(template, Rejection) or not (setting := unmodelled_division(template)):
         return ""
     return (
-        f"Group {template.group.name} has the label {label}, so how many devices a new node "
+        f"Group {template.group.name} has {setting}, so how many devices a new node "
         "offers is unknown. Start one node, or set template.capacity in the output of "
         "`springtide groups`."
     )
@@ -145,7 +146,9 @@ def _excluded_launch(snapshot: ClusterSnapshot, scaled_up: Collection[str]) -> s
     templates = [
         item.template
         for item in snapshot.groups
-        if item.group.node_pool and isinstance(item.template, NodeTemplate)
+        if item.group.node_pool
+        and not item.group.node_pool.has_companion
+        and isinstance(item.template, NodeTemplate)
     ]
     planned = [template for template in templates if template.group.name in scaled_up]
     for spec in dict.fromkeys(pod.spec for pod in snapshot.pending) if planned else ():
@@ -388,7 +391,12 @@ class _UnknownNodes:
             )
             if (labels and is_exhausted) or not _may_accept(node, pod.spec):
                 continue
-            if item.group.node_pool and pool_rejection(item.group.node_pool, pod.spec, labels):
+            pool = item.group.node_pool
+            if (
+                pool
+                and is_left_to_karpenter(pool, pod.spec)
+                and pool_rejection(pool, pod.spec, labels)
+            ):
                 continue
             if GKE_COMPUTE_CLASS not in labels:
                 names.append(item.group.name)

@@ -21,6 +21,7 @@ from springtide.model.timeline import Mark, Stage, Timeline
 from springtide.state.autoscaler_statuses import autoscaler_statuses, has_status
 from springtide.state.cluster_state import ClusterState
 from springtide.state.companion import Companion, find_companion
+from springtide.state.companion_pods import CompanionPods
 from springtide.state.reporting.text import join_words
 from springtide.state.timeline.actors import Actors
 from springtide.state.timeline.events import NO_SCALE_UP
@@ -47,6 +48,7 @@ class StockAutoscalers:
             item.group.name not in self._templates and item.size < item.group.max_size
             for item in state.snapshot.groups
         )
+        self._companion_pods = CompanionPods(state)
         self._fitting = cache(self._groups_that_fit)
         self._missing = cache(self._missing_resources)
 
@@ -108,8 +110,7 @@ class StockAutoscalers:
         scaled = self._companion_groups
         if not scaled:
             return False
-        # It leaves the pods without devices to the other autoscaler.
-        if not (pod.spec.device_claims or self._state.device_models.device_resources(pod.spec)):
+        if not self._companion_pods.serves(self._admitted.get(pod.key, pod)):
             return False
         return group in scaled or not scaled.isdisjoint(self._fitting(self._class_of(pod)))
 
@@ -125,9 +126,10 @@ class StockAutoscalers:
         if KARPENTER_POOL not in template.node.labels:
             # Nothing shows who calls the service, but it is installed for a patched autoscaler.
             return not self._actors.pods("springtide-simulation")
-        # A file of groups turns Karpenter's rules off by omitting them. So does an anonymized
-        # snapshot, which has no other trace of a companion.
-        group_has_rules = template.group.node_pool or template.group.is_discovered
+        # A file of groups can turn Karpenter's rules off. So does an anonymized snapshot, which has
+        # no other trace of a companion.
+        pool = template.group.node_pool
+        group_has_rules = (pool and not pool.has_companion) or template.group.is_discovered
         return bool(group_has_rules) or self._companion.is_shown
 
     def _missing_resources(self, pod_class: PodClass, group: str) -> Sequence[str]:

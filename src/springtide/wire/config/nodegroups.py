@@ -124,7 +124,7 @@ class MinValuesEntry(_Strict, frozen=True, kw_only=True):
 
 
 class NodePoolEntry(_Strict, frozen=True, kw_only=True):
-    """The rules by which Karpenter launches nodes. The autoscaler ignores them."""
+    """The rules by which Karpenter launches nodes."""
 
     name: str
     """Name of the NodePool."""
@@ -137,6 +137,10 @@ class NodePoolEntry(_Strict, frozen=True, kw_only=True):
     """It may launch nodes in other zones than those of its groups."""
     accepts_device_claims: bool = False
     """Karpenter runs with `IGNORE_DRA_REQUESTS=false`."""
+    has_companion: bool = False
+    """Springtide's autoscaler serves the accelerator pods that these rules refuse."""
+    divides_gpus: bool = False
+    """Its node class turns on MIG, MPS or time slicing."""
 
 
 class LimitEntry(_Strict, frozen=True, kw_only=True):
@@ -177,7 +181,7 @@ def read_node_groups(value: object, *, origin: Origin) -> tuple[NodeGroup, ...]:
         for index, limit in enumerate(document.limits)
     )
     pools = {
-        entry.name: _karpenter_pool(entry, origin, ("nodePools", index))
+        entry.name: karpenter_pool(entry, origin, ("nodePools", index))
         for index, entry in enumerate(document.node_pools)
     }
     seen: set[str] = set()
@@ -192,7 +196,7 @@ def read_node_groups(value: object, *, origin: Origin) -> tuple[NodeGroup, ...]:
     return tuple(groups)
 
 
-def _karpenter_pool(entry: NodePoolEntry, origin: Origin, path: FieldPath) -> KarpenterPool:
+def karpenter_pool(entry: NodePoolEntry, origin: Origin, path: FieldPath) -> KarpenterPool:
     labels = {KARPENTER_POOL: entry.name}
     if EKS_COMPUTE_TYPE in entry.label_keys:
         labels[EKS_COMPUTE_TYPE] = "auto"
@@ -209,6 +213,8 @@ def _karpenter_pool(entry: NodePoolEntry, origin: Origin, path: FieldPath) -> Ka
         instance_types=tuple(filter(None, nodes)),
         has_unknown_zones=entry.has_unknown_zones,
         accepts_device_claims=entry.accepts_device_claims,
+        has_companion=entry.has_companion,
+        divides_gpus=entry.divides_gpus,
     )
 
 

@@ -141,6 +141,7 @@ def read_node_pool(
         uses_instance_store=node_class.uses_instance_store,
         blocked_by=", and ".join(filter(None, (blocked_by, node_class.blocked_by))),
         has_device_plugin=is_auto_mode or node_class.has_device_plugin,
+        divides_gpus=node_class.divides_gpus,
         follows_pods=pool.spec.replicas is None,
         min_values=tuple(
             (term.key, entry.min_values)

@@ -8,6 +8,7 @@ import msgspec
 from springtide.base.resource_names import PODS
 from springtide.model.resources import Resources
 from springtide.wire import catalog, strict
+from springtide.wire.bottlerocket import sharing_setting
 from springtide.wire.config.nodegroups import to_resources
 from springtide.wire.origin import Origin
 from springtide.wire.pools.spec import Condition, Metadata, Schema, Size, describe_blocker
@@ -77,6 +78,7 @@ class _Spec(Schema, frozen=True):
     block_device_mappings: tuple[_BlockDevice, ...] = ()
     instance_store_policy: str = ""
     kubelet: _Kubelet = _Kubelet()
+    user_data: object = None
 
     os_disk_size_gb: Size = msgspec.field(default=_AKS_DISK_GB, name="osDiskSizeGB")
     max_pods: Size = 0
@@ -103,6 +105,7 @@ class NodeClass(msgspec.Struct, frozen=True, kw_only=True):
     automatic_taints: tuple[str, ...] = ()
     uses_instance_store: bool = False
     has_device_plugin: bool = False
+    divides_gpus: bool = False
     zones: tuple[str, ...] = ()
     reservations: frozenset[tuple[str, str]] | None = None
     blocked_by: str = ""
@@ -140,6 +143,7 @@ def read_node_class(kind: str, value: object, origin: Origin) -> NodeClass:
         automatic_taints=(catalog.GPU,) if spec.auto_gpu_taint else (),
         uses_instance_store=spec.instance_store_policy == "RAID0",
         has_device_plugin=_ami_family(spec).startswith("bottlerocket"),
+        divides_gpus=bool(sharing_setting(spec.user_data)),
         zones=tuple(sorted({*status.zones, *(subnet.zone for subnet in status.subnets)} - {""})),
         reservations=reservations if status.subnets else None,
         blocked_by=describe_blocker(kind, node_class.metadata, status.conditions, expected=READY),

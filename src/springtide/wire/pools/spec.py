@@ -89,6 +89,7 @@ class PoolSpec(msgspec.Struct, frozen=True, kw_only=True):
     assumptions: tuple[str, ...] = ()
     blocked_by: str = ""
     has_device_plugin: bool = False
+    divides_gpus: bool = False
     follows_pods: bool = False
     min_values: tuple[tuple[str, int], ...] = ()
     overlays: tuple[NodeOverlay, ...] = ()

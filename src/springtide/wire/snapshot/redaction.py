@@ -2,11 +2,13 @@
 
 These are environment variable values, commands and arguments (unless requested), probes, lifecycle
 hooks, managed fields, the last applied configuration and driver parameters. Everything else is
-unchanged, even in malformed objects. Of NVIDIA_VISIBLE_DEVICES, it stays known whether it names GPUs.
+unchanged, even in malformed objects. Of NVIDIA_VISIBLE_DEVICES, it stays known whether it names GPUs,
+and of user data, whether it divides them.
 """
 
 from typing import Any, Final
 
+from springtide.wire.bottlerocket import sharing_setting
 from springtide.wire.k8s.controllers.operators.kserve import CLAIM_SCHEME
 from springtide.wire.k8s.visible_devices import REDACTED_ENTRY, exposes_devices
 from springtide.wire.snapshot.objects import Object
@@ -28,11 +30,14 @@ _DRIVER_FIELDS: Final = frozenset({"parameters", "volumeAttributes"})
 
 
 def redact_object(value: Object, *, keeps_arguments: bool = False) -> Object:
-    return {
+    kept = {
         key: _redact_value(item, key, keeps_arguments)
         for key, item in value.items()
         if (key not in _ANYWHERE and key not in _DRIVER_FIELDS) or _is_on_claim(key, item)
     }
+    if "userData" in value and (setting := sharing_setting(value["userData"])):
+        kept["userData"] = setting
+    return kept
 
 
 def _is_on_claim(key: str, value: object) -> bool:

@@ -47,7 +47,8 @@
   {{- if or $servesRequests $readsBuffers }}
   - {apiGroups: [""], resources: [podtemplates, limitranges], verbs: [list, watch]}
   {{- end }}
-  {{- if .flags.optimize }}
+  {{- if or .flags.optimize (and $isCompanion (ne (toString (get .flags "nominate-pods")) "false")) }}
+  # To steer pending pods to their planned cards.
   - {apiGroups: [""], resources: [pods], verbs: [patch]}
   {{- end }}
   {{- if eq .cloudProvider "clusterapi" }}
@@ -64,8 +65,8 @@
   - {apiGroups: [karpenter.k8s.gcp], resources: [gcenodeclasses], verbs: [list]}
   - {apiGroups: [karpenter.sh], resources: [nodeclaims], verbs: [list, create, delete]}
   {{- else if eq .cloudProvider "placeholder" }}
-  # For Cluster Autoscaler's groups, limits and backoffs.
-  - {apiGroups: [""], resources: [configmaps], resourceNames: [cluster-autoscaler-status], verbs: [get]}
+  # For Cluster Autoscaler's groups, limits, backoffs and priorities.
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [cluster-autoscaler-status, cluster-autoscaler-priority-expander], verbs: [get]}
   {{- else if eq .cloudProvider "kwok" }}
   - {apiGroups: [""], resources: [nodes], verbs: [create, delete]}
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}

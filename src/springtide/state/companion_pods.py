@@ -1,0 +1,89 @@
+"""Decides which pods a companion serves: those with accelerators that the other autoscaler cannot.
+
+The autoscaler and the reports both ask here. If both autoscalers served a pod, each would buy a node.
+"""
+
+from functools import cache
+from typing import Final
+
+from springtide.engine.placement.classes import PodClass
+from springtide.engine.scaleup.plan_types import SizedGroup
+from springtide.engine.scheduler.framework.requests import pod_requests
+from springtide.engine.templates import launch
+from springtide.engine.templates.builder import NodeTemplate
+from springtide.engine.templates.suitability import is_suitable, may_select, unmodelled_division
+from springtide.model.accelerators import WHOLE_DEVICE_RESOURCES, plain_accelerators
+from springtide.model.capacity_request import consumed_request
+from springtide.model.gang import GANG_SCHEDULER
+from springtide.model.node_group import TPU
+from springtide.model.pod import Pod, PodSpec
+from springtide.state.cluster_state import ClusterState
+
+_DESCRIBED_BY_CLOUDS: Final = frozenset({"nvidia.com/gpu", TPU})
+"""The accelerators that Cluster Autoscaler expects in an empty group without tags."""
+
+
+class CompanionPods:
+    def __init__(self, state: ClusterState) -> None:
+        self._state = state
+        self._serves_class = cache(self._is_beyond_other)
+
+    def serves(self, pod: Pod, *, is_hidden: bool = False) -> bool:
+        """Return whether the pod is the companion's. The other does not see one that `is_hidden`."""
+        spec = pod.spec
+        family_resources = self._state.device_models.device_resources(spec)
+        if not launch.needs_accelerator(spec, family_resources):
+            return False
+        # The other autoscaler would buy for a part of a gang, and ignores the pods of a request.
+        is_together = (
+            pod.gang_links or spec.scheduler_name == GANG_SCHEDULER or consumed_request(pod)
+        )
+        if (is_together or is_hidden) and (family_resources or spec.device_claims):
+            return True
+        return self._serves_class(self._state.classifier.classify(pod))
+
+    def _is_beyond_other(self, pod_class: PodClass) -> bool:
+        spec = pod_class.info.spec
+        names = launch.accelerator_names(spec, self._state.device_models.device_resources(spec))
+        is_ordinary = not spec.device_claims and set(names) <= set(WHOLE_DEVICE_RESOURCES)
+        groups = [
+            (sized, template)
+            for sized in self._state.snapshot.groups
+            if isinstance(template := sized.template, NodeTemplate)
+            and is_suitable(template, spec, unknown_resources=names)
+        ]
+        # 1. A HAMi node's totals promise room that no card has, also for a whole card.
+        if pod_class.device_requests and (
+            not is_ordinary or any(template.inventories for _, template in groups)
+        ):
+            return True
+        # 2. One group that the other autoscaler judges rightly is enough, while it can grow.
+        seen = [sized for sized, template in groups if _is_seen(sized, template, spec, names)]
+        if any(s.upcoming or (s.size < s.group.max_size and not s.blocked_by) for s in seen):
+            return False
+        # 3. An ordinary pod that no further group may fit is the other's to refuse.
+        possible = sum(is_suitable(t, spec) or bool(unmodelled_division(t)) for _, t in groups)
+        return possible > len(seen) or not (is_ordinary or seen)
+
+
+def _is_seen(sized: SizedGroup, template: NodeTemplate, spec: PodSpec, names: list[str]) -> bool:
+    """Return whether the other autoscaler knows that a new node of a group fits a pod."""
+    node = template.node
+    if not is_suitable(template, spec) or (spec.device_claims and not node.device_slices):
+        return False
+    if template.group.node_pool:
+        return launch.karpenter_rejection(template, spec) is None
+    # Nothing shows whether this Cluster Autoscaler simulates DRA.
+    if spec.device_claims or node.device_slices:
+        return False
+    # It copies a running node. Of an empty group, it knows only what the cloud tells it.
+    if template.origin and sized.size > sized.absent:
+        return True
+    cards = {
+        kind.resource: kind.devices(units)
+        for kind, units in plain_accelerators(node.capacity, node.labels)
+        if kind.resource in _DESCRIBED_BY_CLOUDS
+    }
+    labels = {k: v for k, v in node.labels.items() if not k.startswith(launch.DISCOVERED_PREFIXES)}
+    has_cards = all(pod_requests(spec)[name] <= cards.get(name, 0) for name in names)
+    return has_cards and may_select(spec, labels, lambda _: False)
