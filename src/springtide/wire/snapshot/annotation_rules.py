@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
+from springtide.base.annotations import AVOIDED_CARDS
 from springtide.base.kueue_keys import SLICE_LAYERS
 from springtide.model.capacity_request import CONSUME_ANNOTATIONS
 from springtide.wire.ascend.keys import BASE_DEVICES_ANNOTATION, ORDER_ANNOTATION
@@ -100,6 +101,11 @@ def _hook(text: str, pseudonyms: Pseudonyms) -> str:
 def _gang_mark(text: str, pseudonyms: Pseudonyms) -> str:
     match = re.fullmatch(r"(v1/[0-9]{1,9}/)(.+)", text)
     return match[1] + pseudonyms.text(match[2]) if match else pseudonyms.text(text)
+
+
+def _avoided_cards(text: str, pseudonyms: Pseudonyms) -> str:
+    match = re.fullmatch(r"(v1/[0-9]{1,12}/)(.+)", text)
+    return match[1] + pseudonyms.model(match[2]) if match else pseudonyms.text(text)
 
 
 def _label_key(text: str, pseudonyms: Pseudonyms) -> str:
@@ -218,6 +224,7 @@ _RULES: Final[tuple[tuple[re.Pattern[str], Rewrite], ...]] = tuple(
         (r"huawei\.com/.*", _npu_setting),
         (_DEVICE_KEYS, _unknown_format),
         (r"springtide\.io/drain-backoff", _json),
+        (re.escape(AVOIDED_CARDS), _avoided_cards),
         (re.escape(GANG_MARK), _gang_mark),
         (r"springtide\.io/.*", _name),
         (r".+/(safe-to-evict-local-volumes|do-not-disrupt|pod-scale-up-delay)", _tokens),
