@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from springtide.base.annotations import BOOKING_LABEL, PROTECTED_WITH
+from springtide.base.annotations import AVOIDED_CARDS, BOOKING_LABEL, PROTECTED_WITH, RETRY_AT
 from springtide.base.taints import CANDIDATE_TAINT, DELETION_TAINT, HELD_TAINT
 from springtide.edge.providers.companion import OWNED_LABEL
 from springtide.edge.providers.karpenter import DO_NOT_DISRUPT
@@ -15,6 +15,7 @@ from springtide.edge.providers.placeholder import SCALE_DOWN_DISABLED
 from springtide.engine.scaledown.backoff import BACKOFF_ANNOTATION
 from springtide.engine.scaledown.drainability import HANDOVER_TAINT
 from springtide.model.placement_hint import HINT_ANNOTATION
+from springtide.vendors.nvidia.request import AVOID_TYPES
 from tests.e2e.support.autoscaler.addons import by_name
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.objects import NODES, PODS, a_pod
@@ -35,7 +36,7 @@ def test_the_uninstall_steps_remove_every_mark(planes, tmp_path):
     kubectl, plane = find_kubectl() or pytest.skip(KUBECTL_MISSING), planes(PlaneOptions())
     for item in (
         node("a-user", USERS, ["example.com/own"]),
-        node("booked", {}, [HELD_TAINT.key, CANDIDATE_TAINT], {BOOKING_LABEL: "v1-7"}),
+        node("booked", {RETRY_AT: "1"}, [HELD_TAINT.key, CANDIDATE_TAINT], {BOOKING_LABEL: "v1-7"}),
         node("draining", {BACKOFF_ANNOTATION: "{}"}, [DELETION_TAINT, HANDOVER_TAINT]),
         *(
             node(f"protected-{index}", {key: "true", PROTECTED_WITH: key})
@@ -44,9 +45,15 @@ def test_the_uninstall_steps_remove_every_mark(planes, tmp_path):
     ):
         plane.create(NODES, item)
     hinted, placeholder = a_pod("hinted"), a_pod("placeholder")
-    hinted["metadata"]["annotations"] = {HINT_ANNOTATION: "v1"}
+    hinted["metadata"]["annotations"] = {
+        HINT_ANNOTATION: "v1",
+        AVOIDED_CARDS: "v1/1/Tesla T4",
+        AVOID_TYPES: "Tesla T4",
+    }
+    choosy = a_pod("choosy")
+    choosy["metadata"]["annotations"] = {AVOIDED_CARDS: "v1/1/A100,T4", AVOID_TYPES: "L4,A100,T4"}
     placeholder["metadata"]["labels"] = {OWNED_LABEL: "true"}
-    for pod in (hinted, placeholder):
+    for pod in (hinted, placeholder, choosy):
         plane.create(PODS, pod)
     (script,) = re.findall(r"## Uninstall.*?```sh\n(.*?)```", GUIDE.read_text(), re.DOTALL)
     (tmp_path / "kubectl").symlink_to(kubectl)
@@ -69,5 +76,7 @@ def test_the_uninstall_steps_remove_every_mark(planes, tmp_path):
     }
     assert "placeholder" not in marks
     assert {name: keys for name, keys in marks.items() if keys} == {
-        "a-user": {DO_NOT_DISRUPT, "example.com/own"}
+        "a-user": {DO_NOT_DISRUPT, "example.com/own"},
+        "choosy": {AVOID_TYPES},
     }
+    assert by_name(plane, PODS)["choosy"]["metadata"]["annotations"] == {AVOID_TYPES: "L4"}

@@ -89,3 +89,16 @@ async def test_small_pods_fill_the_card_that_a_large_one_needs_anyway(tmp_path, 
 
     assert added(Reports(tmp_path, capsys).json("plan", seen)[1]) == {"a100": 1}
     assert await cluster.purchases(AKS_POOL, expanders=("least-waste",)) == ["a100"]
+
+
+async def test_cheapest_plan_is_not_bought_again_when_the_next_search_has_no_time(monkeypatch):
+    cluster = Purchases.on_aks(HAMI, **SIZES)
+    for name, count, mib in (("a", 2, 6000), ("b", 4, 4500)):
+        cluster.submit(count, share(mib), name)
+    assert await cluster.purchases(AKS_POOL) == ["t4"] * 2
+
+    monkeypatch.setattr("springtide.apps.autoscaler.solver.SEARCH_S_MAX", 0)
+    cluster.submit(1, {"cpu": "999"})
+    await cluster.run(40)
+
+    assert len(cluster.bought) == 2

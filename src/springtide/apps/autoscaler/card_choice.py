@@ -47,14 +47,18 @@ class CardChoice:
                 changes.append((pod, wanted))
             elif pod.node_name:
                 self._marked.discard(key)
-        if now_s >= self._allowed_s:
-            changes.sort(key=lambda change: bool(change[0].node_name))
-            await patch_pods(
-                self._context, changes[:WRITES_PER_LOOP_MAX], self._patch, "pods_not_steered"
+        if any(avoided.values()):
+            # Pending pods with a mark come first, because it may keep them off their own card.
+            changes.sort(
+                key=lambda c: (bool(c[0].node_name), AVOIDED_CARDS not in c[0].annotations)
             )
+            del changes[WRITES_PER_LOOP_MAX:]
+        await patch_pods(self._context, changes, self._patch, "pods_not_steered")
 
     async def _patch(self, target: ObjectRef, annotations: Mapping[str, str | None]) -> None:
         context = self._context
+        if context.wall_clock.unix_s() < self._allowed_s:
+            return
         try:
             await context.cluster.patch(target, MetadataPatch(annotations))
         except ForbiddenError as error:

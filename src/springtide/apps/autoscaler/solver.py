@@ -3,6 +3,7 @@
 That default is the cheapest plan within the groups of the highest priority.
 """
 
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 from typing import Final
 
@@ -10,10 +11,12 @@ from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.group_prices import with_prices
-from springtide.base.annotations import AVOIDED_CARDS
+from springtide.engine.placement.classes import PodClass, PodClassifier
 from springtide.engine.scaleup.expander import Expander
-from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan
+from springtide.engine.scaleup.plan_types import NodeLayout, PlanInput, PodAssignment, ScaleUpPlan
 from springtide.engine.scaleup.planner import plan
+from springtide.model.capacity_request import virtual_owner
+from springtide.model.pod import Pod
 from springtide.policies.expanders.price import PriceModel
 from springtide.policies.expanders.registry import build_expanders
 
@@ -27,6 +30,8 @@ class Solver:
         self._context = context
         self._expanders = context.settings.expanders_for(is_companion=is_companion)
         self._is_by_price = is_companion and not context.settings.expanders
+        self._packed: Sequence[tuple[str, Sequence[tuple[PodClass, tuple[int, ...]]]]] = ()
+        """The nodes of the last search: each one's group, and its pods with their cards."""
 
     def solve(self, inputs: PlanInput) -> ScaleUpPlan:
         if (timeout_s := self._context.settings.optimize_s) is not None:
@@ -35,42 +40,55 @@ class Solver:
         if priced:
             inputs = replace(inputs, groups=priced)
         result = plan(inputs, self._chain(self._expanders, inputs))
-        if not _added(result):
+        if not (priced and result.price):
             return result
-        # The pods are told which cards to avoid, so that is the plan whose nodes are on their way.
-        steered = self._as_steered(inputs)
-        if steered and not _added(steered) and _uids(steered) >= _uids(result):
-            return steered
-        return self._cheapest(inputs, result) if priced else result
+        # The expanders pack less tightly than the last search, and another may run out of time.
+        if layout := self._upcoming_layout(inputs):
+            chain = self._chain(self._expanders, inputs)
+            result = _cheaper(result, plan(replace(inputs, layout=layout), chain))
+        if result.price:
+            result = _cheaper(result, self._cheapest(inputs, result))
+        if result.assigned:
+            self._remember(result, inputs.classifier)
+        # Assignments would become hints, which only our own extender follows.
+        return replace(result, assigned={})
 
-    def _as_steered(self, inputs: PlanInput) -> ScaleUpPlan | None:
-        stored = self._context.informers.cache.unbound
-        pods = [
-            stored[pod.key]
-            if pod.key in stored and AVOIDED_CARDS in stored[pod.key].annotations
-            else pod
-            for pod in inputs.pending
+    def _remember(self, result: ScaleUpPlan, classifier: PodClassifier) -> None:
+        self._packed = [
+            (step.group.name, [(classifier.classify(p), result.assigned[p.uid]) for p in pods])
+            for step in result.steps
+            for node in step.nodes
+            if (pods := [pod for pod in node.pods if pod.uid in result.assigned])
         ]
-        if not any(AVOIDED_CARDS in pod.annotations for pod in pods):
-            return None
-        return plan(replace(inputs, pending=pods), self._chain(self._expanders, inputs))
 
-    def _cheapest(self, inputs: PlanInput, least_waste: ScaleUpPlan) -> ScaleUpPlan:
+    def _upcoming_layout(self, inputs: PlanInput) -> NodeLayout:
+        """Fill the upcoming nodes as they were packed, where equal pods are still pending."""
+        left = Counter({sized.group.name: sized.upcoming for sized in inputs.groups})
+        queues: dict[PodClass, list[Pod]] = defaultdict(list)
+        together = {pod.uid for gang in inputs.gangs if gang.minimum > 1 for pod in gang.pods}
+        for pod in inputs.pending:
+            if not (pod.uid in together or virtual_owner(pod)):
+                queues[inputs.classifier.classify(pod)].append(pod)
+        layout = defaultdict(list)
+        for group, places in self._packed:
+            counts = Counter(pod_class for pod_class, _ in places)
+            if left[group] and all(len(queues[key]) >= count for key, count in counts.items()):
+                left[group] -= 1
+                layout[group].append(
+                    [PodAssignment(queues[key].pop(), cards) for key, cards in places]
+                )
+        return layout
+
+    def _cheapest(self, inputs: PlanInput, best: ScaleUpPlan) -> ScaleUpPlan:
         from springtide.engine.cost.planner import plan_cheapest  # noqa: PLC0415 - HiGHS is slow to load
 
         # The search leaves pods with constraints to the expanders, of which either can be cheaper.
         by_price = plan(inputs, self._chain(_BY_PRICE, inputs))
-        is_cheaper = (by_price.price or 0.0) < (least_waste.price or 0.0)
-        names = (
-            _BY_PRICE if is_cheaper and _uids(by_price) >= _uids(least_waste) else self._expanders
-        )
+        names = _BY_PRICE if _cheaper(best, by_price) is by_price else self._expanders
         cheapest = plan_cheapest(
             inputs, self._chain(names, inputs), SEARCH_S_MAX, in_any_order=True, moves_gangs=False
         )
-        if cheapest.plan.price == cheapest.greedy.price:
-            return cheapest.greedy
-        # Assignments would become hints, which only our own extender follows.
-        return replace(cheapest.plan, assigned={})
+        return _cheaper(cheapest.greedy, cheapest.plan)
 
     def _optimized(self, inputs: PlanInput, timeout_s: float) -> ScaleUpPlan:
         from springtide.engine.cost import planner, supply  # noqa: PLC0415 - HiGHS is slow to load
@@ -98,9 +116,10 @@ class Solver:
         return build_expanders(names, prices=prices, rng=self._context.rng)
 
 
-def _added(result: ScaleUpPlan) -> int:
-    return sum(after - before for _, before, after in result.sizes)
-
-
-def _uids(result: ScaleUpPlan) -> set[str]:
-    return {pod.uid for pod, _ in result.placements}
+def _cheaper(current: ScaleUpPlan, candidate: ScaleUpPlan) -> ScaleUpPlan:
+    """Return the candidate if it costs less and runs the same pods."""
+    placed = {pod.uid for pod, _ in candidate.placements}
+    is_complete = all(pod.uid in placed for pod, _ in current.placements)
+    return (
+        candidate if is_complete and (candidate.price or 0.0) < (current.price or 0.0) else current
+    )

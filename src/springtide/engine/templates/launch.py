@@ -30,6 +30,7 @@ from springtide.model.node_labels import (
     GPU_PRODUCT,
     KARPENTER_CAPACITY_TYPE,
     KARPENTER_POOL,
+    KARPENTER_WELL_KNOWN,
 )
 from springtide.model.pod import PodSpec
 from springtide.model.rejection import Rejection
@@ -37,15 +38,6 @@ from springtide.model.resources import amounts, format_amount
 
 RULE: Final = "provisioner"
 
-_WELL_KNOWN_LABEL: Final = re.compile(
-    r"(beta\.)?kubernetes\.io/(arch|os)|(node|beta)\.kubernetes\.io/(instance-type|windows-build)"
-    r"|(topology|failure-domain\.beta)\.kubernetes\.io/(zone|region)"
-    r"|karpenter\.[a-z0-9.]+/.+|topology\.k8s\.aws/zone-id"
-    r"|topology\.(ebs\.csi\.aws\.com|disk\.csi\.azure\.com|gke\.io)/zone"
-    r"|eks\.amazonaws\.com/(instance|capacity-reservation)-.+|cloud\.google\.com/gke-accelerator"
-    r"|kubernetes\.azure\.com/(sku-.+|cluster|mode|(scaleset)?priority|os-sku|fips_enabled)"
-)
-"""The labels whose values Karpenter's providers know for each instance type and offering."""
 _WELL_KNOWN_RESOURCE: Final = re.compile(
     r"(nvidia|amd)\.com/gpu|aws\.amazon\.com/neuron(core)?|habana\.ai/gaudi|google\.com/tpu"
     r"|(vpc|eks)\.amazonaws\.com/.+"
@@ -223,7 +215,7 @@ def _undefined_labels(
 
     def is_undefined(key: str) -> bool:
         is_known = key in pool.label_keys or key == HOSTNAME_LABEL
-        return not (is_known or _WELL_KNOWN_LABEL.fullmatch(key))
+        return not (is_known or KARPENTER_WELL_KNOWN.fullmatch(key))
 
     yield from (key for key, _ in spec.node_selector if is_undefined(key))
     rules = spec.neighbours
