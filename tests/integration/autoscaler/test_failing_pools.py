@@ -19,6 +19,7 @@ from tests.integration.autoscaler.test_autoscaler_companion import (
     MIB,
     aks_pool,
     karpenter_pool,
+    objects,
     outcome,
     restart,
     serve,
@@ -27,6 +28,7 @@ from tests.support.builders.pools import GPU
 from tests.support.fakes.cloud import timestamp
 from tests.support.harness.autoscaler import NODE_KIND
 from tests.support.harness.companion import CLAIMS, CompanionCluster
+from tests.support.harness.reports import Reports
 
 pytestmark = pytest.mark.virtual_time
 
@@ -70,11 +72,12 @@ async def test_broken_plugin_costs_at_most_twelve_more_nodes_in_eight_hours(peer
     await cluster.run(8 * 3600 - 600)
 
     assert 8 <= len(cluster.bought[10:]) <= 12
+    assert len({labels[INSTANCE_TYPE] for labels in cluster.bought}) <= 4
     assert cluster.problems == FAILING
 
 
 @pytest.mark.parametrize("peer", ["karpenter", "cluster-autoscaler"])
-async def test_failing_pool_is_reported_and_gets_one_node_across_restarts(peer):
+async def test_failing_pool_is_reported_and_gets_one_node_across_restarts(peer, tmp_path, capsys):
     cluster = BrokenCluster(peer)
     cluster.start()
     await serve(cluster, 6, seconds=FAILED_S)
@@ -82,6 +85,11 @@ async def test_failing_pool_is_reported_and_gets_one_node_across_restarts(peer):
     assert len(cluster.events("NodePoolFailing")) == 1
     assert "one node at a time" in next(describe_activity(cluster.status))
     assert "new nodes of gpu get no devices" in cluster.events("NotTriggerScaleUp")[-1]
+    seen = [{"apiVersion": "v1", "kind": "ConfigMap", **obj} for obj in objects(cluster)]
+    code, text = Reports(tmp_path, capsys).text(
+        "why", [*seen, *cluster.documents], "--allow-scale-up"
+    )
+    assert (code, "get no devices" in " ".join(text.split())) == (1, True), text
 
     bought = []
     for seconds in (150, 200, 1000):

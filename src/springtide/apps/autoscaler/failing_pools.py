@@ -25,6 +25,8 @@ SAME_BATCH_S: Final = 300.0
 """A good node speaks for its pool unless it joined longer than this before the bad one."""
 HEAD_START_S: Final = 60.0
 """The groups without a bad node reopen this much earlier, as the fault may be one instance type's."""
+GROUPS_TRIED_MAX: Final = 3
+"""After that many have failed, the head start would only lead to ever dearer types."""
 
 
 class FailingPools:
@@ -76,7 +78,8 @@ class FailingPools:
             return None
         pool = self._pool_of[group]
         failure = self._failures[pool]
-        until_s = failure.until + (HEAD_START_S if group in failure.groups else 0)
+        is_later = group in failure.groups or len(failure.groups) >= GROUPS_TRIED_MAX
+        until_s = failure.until + (HEAD_START_S if is_later else 0)
         if now_s > until_s and pool not in self._growing:
             return None
         reason = f"in backoff while new nodes of {pool} get no devices; one is tried at a time"

@@ -17,7 +17,7 @@ from springtide.engine.templates.builder import group_nodes
 from springtide.model.accelerators import accelerator_family, has_accelerators, labelled_count
 from springtide.model.event import InputEvent
 from springtide.model.node import Node
-from springtide.model.node_group import NodeGroup
+from springtide.model.node_group import NodeGroup, pool_name
 from springtide.model.node_labels import INSTANCE_TYPE, KARPENTER_POOL
 from springtide.model.scale_up_status import NodeClaim, ScaleUpStatus
 from springtide.model.step import Step
@@ -25,6 +25,7 @@ from springtide.state.autoscaler_statuses import autoscaler_statuses
 from springtide.state.present import present_s
 from springtide.state.timeline.device_plugins import installing_nodes
 from springtide.wire.documents import DecodedInput
+from springtide.wire.errors import DocumentError
 
 if TYPE_CHECKING:
     from springtide.wire.autoscaler_status import AutoscalerStatus
@@ -64,6 +65,7 @@ def with_scale_ups(decoded: DecodedInput) -> DecodedInput:
         status = autoscaler.status(group)
         if pool and status == _NO_STATUS:
             status = karpenter.status(group, pool, nodes)
+        status = autoscaler.with_pool_failure(status, group)
         status = replace(status, young=tuple(node.name for node in nodes if node.name in young))
         if group.size is not None:
             status = ScaleUpStatus(failure=status.failure, retry_s=status.retry_s)
@@ -292,6 +294,24 @@ class _Autoscaler:
             failure = f"the autoscaler's status is {self._age} old, and still has it blocked"
         is_growing = not self._is_stale and any(s.scale_up.status == "InProgress" for s in statuses)
         return ScaleUpStatus(requested=requested, is_growing=is_growing, failure=failure)
+
+    def with_pool_failure(self, status: ScaleUpStatus, group: NodeGroup) -> ScaleUpStatus:
+        """Add that a companion pauses the group's pool, or waits for its trial node."""
+        for document in self._documents:
+            if not document.pool_failures or self._is_stale:
+                continue
+            from springtide.wire.autoscaler_status import decode_pool_failures  # noqa: PLC0415
+
+            node = next(iter(self._members[group.name]), group.template)
+            pool = (pool_name(node, None) if node else "") or group.name
+            with suppress(DocumentError):
+                if failed := decode_pool_failures(document, "").get(pool):
+                    return replace(
+                        status,
+                        failure=f"new nodes of {pool} get no devices, so the autoscaler tries one at a time",
+                        retry_s=max(0.0, failed.until - self._written_s(document)),
+                    )
+        return status
 
     def unassigned(self) -> Iterator[str]:
         """Yield the scaling groups that are growing, but whose nodes may be of several groups."""
