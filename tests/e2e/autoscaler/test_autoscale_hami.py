@@ -11,7 +11,16 @@ import pytest
 from tests.e2e.support.autoscaler.aks import AGENT_POOL, Pool, running_aks
 from tests.e2e.support.autoscaler.cluster_autoscaler import NAME, VARIABLE
 from tests.e2e.support.autoscaler.requests import ZONE
-from tests.e2e.support.autoscaler.t4_cluster import SETTLE_S, WARM, ZERO, Case, pod_spec
+from tests.e2e.support.autoscaler.t4_cluster import (
+    FOUR_CARDS,
+    OVER_HALF_A_CARD_MIB,
+    SETTLE_S,
+    TOTALS_OF_FOUR,
+    WARM,
+    ZERO,
+    Case,
+    pod_spec,
+)
 from tests.e2e.support.hami import needs_hami
 from tests.support.harness.polling import consistently, eventually
 
@@ -22,6 +31,8 @@ pytestmark = [
 ]
 
 REFUSAL = ("NotTriggerScaleUp", NAME)
+HOLD_S = 45
+"""Long enough for Cluster Autoscaler to add a node for a GPU pod, or to remove one."""
 SOON_S = 30
 """Far less than --max-node-provision-time, which would end any placeholder."""
 
@@ -60,6 +71,36 @@ def test_cluster_autoscaler_alone_buys_no_node(aks, case, report):
 
     report(outcome)
     assert (outcome.bought, outcome.pending) == (0, case.pods)
+
+
+def start_pool_of_four_cards(aks):
+    pool = Pool(cores=64, full_nodes=1, totals=TOTALS_OF_FOUR)
+    aks.start_pools(pool, pods_per_node=4, mib=OVER_HALF_A_CARD_MIB)
+
+
+@pytest.mark.parametrize("case", FOUR_CARDS, ids=str)
+def test_cluster_autoscaler_alone_buys_a_node_too_few_by_the_totals_of_four_cards(
+    aks, case, report
+):
+    start_pool_of_four_cards(aks)
+
+    aks.add_pods(case.pods, mib=OVER_HALF_A_CARD_MIB)
+
+    outcome = aks.hold_pending(2, aks.retry_pending_pods, for_s=HOLD_S)
+    report(outcome)
+    assert outcome.bought == case.new_nodes - 1
+
+
+@pytest.mark.parametrize("case", FOUR_CARDS, ids=str)
+def test_a_pool_that_advertises_the_totals_of_four_cards_gets_the_needed_nodes(aks, case, report):
+    start_pool_of_four_cards(aks)
+    aks.start_springtide()
+
+    aks.add_pods(case.pods, mib=OVER_HALF_A_CARD_MIB)
+
+    outcome = aks.hold_pending(0, aks.pending_pods, for_s=HOLD_S)
+    report(outcome)
+    assert outcome.bought == case.new_nodes
 
 
 @pytest.mark.parametrize("case", WARM, ids=str)
@@ -121,7 +162,7 @@ def test_a_pool_of_three_zones_buys_three_nodes_for_six_pods(aks, case, source, 
 
 def test_a_second_pool_is_used_when_cluster_autoscaler_has_a_lower_maximum_than_the_file(aks):
     aks.start_pools(Pool(max_count=1), Pool(name="large", cores=16))
-    aks.start_springtide(f"--filename={aks.write_export()}", "--expander=least-waste")
+    aks.start_springtide(f"--filename={aks.write_export()}")
 
     outcome = aks.run_pods(6)
 

@@ -24,8 +24,6 @@ def install_hami(cluster):
     issue_certificate(cluster)
     pods = f"{cluster.core}/pods?labelSelector=app.kubernetes.io/component={NAME}"
     (pod,) = eventually(lambda: cluster.get(pods)["items"], bool)
-    # HAMi may notice a new card only after the node's last event. The next attempt would take 5 minutes.
-    pod["spec"]["containers"][0]["command"].append("--pod-max-in-unschedulable-pods-duration=1s")
     cluster.run_pod(pod, prefix="hami-", scheduler=[HAMI])
     probe = shared_gpu_pod("probe", memory_mib=1, cores=0)
     eventually(

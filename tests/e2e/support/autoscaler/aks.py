@@ -8,7 +8,7 @@ with running_aks(folder) as aks:
 import itertools
 import signal
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from springtide.edge import cluster as api
 from springtide.edge.providers.companion import GROUP_ANNOTATION, OWNED_LABEL
@@ -28,7 +28,21 @@ AGENT_POOL = "kubernetes.azure.com/agentpool"
 ACCELERATOR = "kubernetes.azure.com/accelerator"
 REGION = "eastus"
 SYSTEM_SIZE = "Standard_D4s_v5"
-MEMORY_BY_CORES = {4: "28Gi", 8: "56Gi", 16: "110Gi"}
+SIZE_AND_MEMORY_BY_CORES = {
+    4: ("Standard_NC4as_T4_v3", "28Gi"),
+    16: ("Standard_NC16as_T4_v3", "110Gi"),
+    24: ("Standard_NC24ads_A100_v4", "220Gi"),
+    36: ("Standard_NV36ads_A10_v5", "440Gi"),
+    64: ("Standard_NC64as_T4_v3", "440Gi"),
+}
+SYSTEM = {AGENT_POOL: "system", INSTANCE_TYPE: SYSTEM_SIZE, "topology.kubernetes.io/region": REGION}
+SHORT_TIMERS = (
+    "--scan-interval=1s",
+    "--scale-down-unneeded-time=5s",
+    "--scale-down-delay-after-add=0s",
+    "--unremovable-node-recheck-timeout=1s",
+    "--node-delete-delay-after-taint=1s",
+)
 EXPORTED_MAX_COUNT = 8
 # Azure chooses the zone of a node, whichever one Cluster Autoscaler's template has.
 WITHOUT_ZONE = """'topology.kubernetes.io/zone' in object.metadata.labels ? [
@@ -38,17 +52,18 @@ WITHOUT_ZONE = """'topology.kubernetes.io/zone' in object.metadata.labels ? [
 
 @dataclass(frozen=True, kw_only=True)
 class Pool:
-    """A pool of nodes with one T4. Only Cluster Autoscaler knows `max_count`."""
+    """`cores` selects the size. Its nodes advertise `totals`. Only Cluster Autoscaler knows `max_count`."""
 
     name: str = "t4"
     cores: int = 4
     full_nodes: int = 0
     max_count: int = EXPORTED_MAX_COUNT
     zones: tuple[str, ...] = ()
+    totals: dict[str, str] = field(default_factory=dict)
 
     @property
     def size(self):
-        return f"Standard_NC{self.cores}as_T4_v3"
+        return SIZE_AND_MEMORY_BY_CORES[self.cores][0]
 
     @property
     def zone_labels(self):
@@ -72,8 +87,9 @@ class Pool:
             cluster_autoscaler.MAX_COUNT: str(self.max_count),
             "kwok.x-k8s.io/node": "fake",
         }
-        memory = MEMORY_BY_CORES[self.cores]
+        _, memory = SIZE_AND_MEMORY_BY_CORES[self.cores]
         amounts = {"cpu": str(self.cores), "memory": memory, "pods": "30", "nvidia.com/gpu": "1"}
+        amounts |= self.totals
         return {
             "apiVersion": "v1",
             "kind": "Node",
@@ -93,23 +109,18 @@ class Aks(T4Cluster):
         self._pools = ()
         self._zones = {}
 
-    def start_pools(self, *pools, flags=()):
-        """Create and fill the pools' first nodes, and start Cluster Autoscaler with short timers."""
+    def start_pools(self, *pools, flags=(), timers=SHORT_TIMERS, pods_per_node=2, **pod):
+        """Create and fill the pools' first nodes, and start Cluster Autoscaler."""
         self._pools = pools
         for pool in pools:
             self._zones[pool.name] = itertools.cycle(pool.zone_labels)
             for index in range(pool.full_nodes):
                 self.plane.create(NODES, pool.node(index))
-        self.sandbox.wait_for_pods(self.add_pods(2 * sum(pool.full_nodes for pool in pools)))
-        self.sandbox.created.clear()
+        self.fill_nodes(pods_per_node * sum(pool.full_nodes for pool in pools), **pod)
         cluster_autoscaler.start_cluster_autoscaler(
             self.plane,
             [pool.node() for pool in pools],
-            "--scan-interval=1s",
-            "--scale-down-unneeded-time=5s",
-            "--scale-down-delay-after-add=0s",
-            "--unremovable-node-recheck-timeout=1s",
-            "--node-delete-delay-after-taint=1s",
+            *timers,
             *flags,
             label=AGENT_POOL,
             gpuConfig={"gpuLabelKey": ACCELERATOR, "availableGPUTypes": {"nvidia": {}}},
@@ -123,10 +134,6 @@ class Aks(T4Cluster):
     def status(self, name="cluster-autoscaler-status"):
         config_maps = by_name(self.plane, f"{self.charts.core}/configmaps")
         return config_maps.get(name, {}).get("data", {}).get("status", "")
-
-    def node_labels(self, key):
-        """Return the sorted values of a label on the GPU nodes."""
-        return sorted(node["metadata"]["labels"][key] for node in self.gpu_nodes().values())
 
     def write_export(self):
         """Return a file in the format of `az aks nodepool list`."""
@@ -180,11 +187,12 @@ class Aks(T4Cluster):
             await self.sandbox.cluster.patch(api.node_ref(node["name"]), patch)
 
     async def record_placeholder(self, pod):
-        self.placeholders[pod["name"]] = pod["annotations"][GROUP_ANNOTATION]
+        if group := pod["annotations"].get(GROUP_ANNOTATION):
+            self.placeholders[pod["name"]] = group
 
 
 @contextmanager
-def running_aks(folder):
+def running_aks(folder, card_delay_s=1):
     """Yield a cluster that has a system node and HAMi, but no GPU pool yet."""
     charts = HelmCluster("kube-system")
     with (
@@ -193,7 +201,7 @@ def running_aks(folder):
         running_sandbox(
             folder, has_extender=False, api_flags=[flag, "--allow-privileged"]
         ) as sandbox,
-        t4_nodes(sandbox, {AGENT_POOL: "system", INSTANCE_TYPE: SYSTEM_SIZE}, WITHOUT_ZONE),
+        t4_nodes(sandbox, SYSTEM, WITHOUT_ZONE, card_delay_s=card_delay_s),
     ):
         charts.plane = sandbox.plane
         install_hami(charts)

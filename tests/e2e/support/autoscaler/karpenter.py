@@ -16,7 +16,10 @@ RESOURCES = {"cpu": "24", "memory": "96Gi", "pods": "110"}
 REQUIREMENTS = {"kubernetes.io/arch": ["amd64"], "example.com/team": ["a", "b"]}
 
 
-def start_karpenter(plane, *, type_name=INSTANCE_TYPE, resources=RESOURCES, **environ):
+def start_karpenter(
+    plane, *, type_name=INSTANCE_TYPE, resources=RESOURCES, dearer_types=(), **environ
+):
+    """`dearer_types` has the names and resources of more instance types, by rising price."""
     program, crds = addon("karpenter")
     isolated = [sys.executable, isolate.__file__, str(plane.layout.ports.api)]
     if subprocess.run([*isolated, sys.executable, "-Sc", ""], check=False).returncode:
@@ -34,15 +37,18 @@ def start_karpenter(plane, *, type_name=INSTANCE_TYPE, resources=RESOURCES, **en
         {"key": "karpenter.sh/capacity-type", "operator": "In", "values": ["on-demand"]},
         {"key": "topology.kubernetes.io/zone", "operator": "In", "values": ["a"]},
     ]
-    instance_type = {
-        "name": type_name,
-        "offerings": [{"Price": 1, "Available": True, "Requirements": offered}],
-        "architecture": "amd64",
-        "operatingSystems": ["linux"],
-        "resources": resources,
-    }
+    instance_types = [
+        {
+            "name": name,
+            "offerings": [{"Price": price, "Available": True, "Requirements": offered}],
+            "architecture": "amd64",
+            "operatingSystems": ["linux"],
+            "resources": amounts,
+        }
+        for price, (name, amounts) in enumerate([(type_name, resources), *dearer_types], start=1)
+    ]
     types = plane.layout.file("instance-types.json")
-    types.write_text(json.dumps([instance_type]))
+    types.write_text(json.dumps(instance_types))
     plane.processes.start(
         "karpenter",
         [*isolated, program, "--disable-leader-election", f"--instance-types-file-path={types}"],

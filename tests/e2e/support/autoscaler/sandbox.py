@@ -27,6 +27,13 @@ from tests.support.harness.ports import free_port
 EXAMPLE = Path(__file__).parents[4] / "examples" / "sandbox" / "autoscaler.yaml"
 PLACEHOLDERS = f"/api/v1/namespaces/kube-system/pods?labelSelector={OWNED_LABEL}"
 WAIT_S = 240
+SHORT_TIMERS = (
+    "--scan-interval=500ms",
+    "--scale-down-unneeded-time=1s",
+    "--scale-down-delay-after-add=0s",
+    "--node-delete-delay-after-taint=500ms",
+    "--unremovable-node-recheck-timeout=1s",
+)
 
 
 class Sandbox:
@@ -38,7 +45,7 @@ class Sandbox:
         self._autoscalers = set()
         self._accounts = {}
 
-    def start_autoscaler(self, *flags, name="autoscaler", wait=True):
+    def start_autoscaler(self, *flags, name="autoscaler", wait=True, timers=SHORT_TIMERS):
         """Start it with the chart's permissions, and with short timers, which `flags` override."""
         if (values := chart_values(flags)) not in self._accounts:
             account = f"autoscaler-{len(self._accounts)}"
@@ -50,11 +57,7 @@ class Sandbox:
             f"--kubeconfig={self._accounts[values]}",
             f"--address={address}",
             "--leader-elect=false",
-            "--scan-interval=500ms",
-            "--scale-down-unneeded-time=1s",
-            "--scale-down-delay-after-add=0s",
-            "--node-delete-delay-after-taint=500ms",
-            "--unremovable-node-recheck-timeout=1s",
+            *timers,
             *flags,
         ]
         self._autoscalers.add(name)
@@ -144,14 +147,17 @@ def running_sandbox(folder, *, has_extender=True, stages=(), **plane_options):
 
 
 @contextmanager
-def simulated_plugins(sandbox, label="simulated-plugin", value="l4", device=None):
-    """Register one card on each node with this label: an L4, unless `device` overrides it."""
-    decoded_input = decoded(device_profile(value, device=device))
+def simulated_plugins(sandbox, label="simulated-plugin", devices=None, delay_s=1):
+    """Register cards on each node with this label. `devices` has them by the label's value."""
+    devices = devices or {"l4": {}}
+    inputs = {
+        value: decoded(device_profile("cards", device=cards)) for value, cards in devices.items()
+    }
     plugins = SimulatedPlugins(
         sandbox.cluster,
         label,
-        {value: SimulatedDevices(decoded_input.profiles[0], 1)},
-        families=families_of(decoded_input, PlacementPolicies()),
+        {value: SimulatedDevices(item.profiles[0], delay_s) for value, item in inputs.items()},
+        families=families_of(decoded(), PlacementPolicies()),
         log=lambda *_, **__: None,
     )
     running = sandbox.loop.start(plugins.run())

@@ -1,4 +1,4 @@
-"""A sandbox with a system node, in which each node with `gpu=on` has one T4 that two pods share."""
+"""A sandbox with a system node, in which each node with `gpu=on` has shared cards: usually one T4."""
 
 import itertools
 import json
@@ -8,23 +8,42 @@ from contextlib import contextmanager
 from typing import NamedTuple
 
 from springtide.edge import cluster as api
-from tests.e2e.support.autoscaler.addons import by_name
+from springtide.model.node_labels import INSTANCE_TYPE
+from tests.e2e.support.autoscaler.addons import by_name, merge
 from tests.e2e.support.autoscaler.cluster_autoscaler import register_nodes_like_a_kubelet
 from tests.e2e.support.autoscaler.sandbox import WAIT_S, simulated_plugins
 from tests.e2e.support.extender_process import EXECUTABLE
-from tests.e2e.support.objects import NODES, a_pod, phases
+from tests.e2e.support.objects import NODES, PODS, a_pod, phases
 from tests.support.harness.polling import consistently, eventually
 
 GPU_ON = {"gpu": "on"}
 LINUX = {"kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64"}
 T4 = {"type": "NVIDIA-Tesla T4", "memoryMiB": 15_360}
-HALF_A_CARD = {"nvidia.com/gpu": "1", "nvidia.com/gpumem": "7000"}
+CARDS = {
+    "Standard_NC4as_T4_v3": T4,
+    "Standard_NC16as_T4_v3": T4,
+    "Standard_NC64as_T4_v3": T4 | {"count": 4},
+    "Standard_NV36ads_A10_v5": {"type": "NVIDIA-NVIDIA A10-24Q", "memoryMiB": 24_512},
+    "Standard_NC24ads_A100_v4": {"type": "NVIDIA-NVIDIA A100 80GB PCIe", "memoryMiB": 81_920},
+    "g4dn.xlarge": T4,
+    "g4dn.2xlarge": T4,
+    "g4dn.12xlarge": T4 | {"count": 4},
+}
+TOTALS_OF_FOUR = {
+    "nvidia.com/gpu": "40",
+    "nvidia.com/gpumem": "61440",
+    "nvidia.com/gpucores": "400",
+}
+HALF_A_CARD_MIB = 7000
+OVER_HALF_A_CARD_MIB = 9216
+"""Four T4s hold four such pods, but their total memory is enough for six."""
 REPLICA_SETS = "/apis/apps/v1/namespaces/default/replicasets"
 SETTLE_S = 3
 """Several scans of both autoscalers."""
 # A cloud's template has the GPU, but a node advertises none until its device plugin runs.
 # The capacity is replaced because Karpenter's kwok provider puts the claim's requests there.
-WITHOUT_GPU = """'nvidia.com/gpu' in object.status.?allocatable.orValue({}) ? [
+WITHOUT_GPU = """'gpu' in object.metadata.labels &&
+'nvidia.com/gpu' in object.status.?allocatable.orValue({}) ? [
   JSONPatch{op: 'remove', path: '/status/allocatable/nvidia.com~1gpu'},
   JSONPatch{op: 'copy', from: '/status/allocatable', path: '/status/capacity'}
 ] : []"""
@@ -43,6 +62,7 @@ class Case(NamedTuple):
 
 WARM = (Case(1, 1, 1), Case(1, 10, 5))
 ZERO = (Case(0, 1, 1), Case(0, 8, 4))
+FOUR_CARDS = (Case(1, 2, 1), Case(1, 6, 2))
 
 
 class Outcome(NamedTuple):
@@ -67,8 +87,8 @@ class T4Cluster:
         """Every GPU node that was created since the pool was filled, also if it is gone."""
         return [name for name in self.sandbox.created if "system" not in name]
 
-    def start_springtide(self, *flags):
-        self.sandbox.start_autoscaler(f"--cloud-provider={self._provider}", *flags)
+    def start_springtide(self, *flags, **options):
+        self.sandbox.start_autoscaler(f"--cloud-provider={self._provider}", *flags, **options)
 
     def springtide(self, *arguments):
         """Run a command on the live cluster."""
@@ -88,6 +108,10 @@ class T4Cluster:
     def gpu_nodes(self):
         return by_name(self.plane, f"{NODES}?labelSelector=gpu")
 
+    def node_labels(self, key):
+        """Return the sorted values of a label on the GPU nodes."""
+        return sorted(node["metadata"]["labels"][key] for node in self.gpu_nodes().values())
+
     def requests(self):
         return list(by_name(self.plane, self._requests))
 
@@ -100,11 +124,11 @@ class T4Cluster:
         events = self.plane.request("GET", path)["items"]
         return {event["involvedObject"]["name"]: event["message"] for event in events}
 
-    def add_pods(self, count, *, cpu="10m"):
+    def add_pods(self, count, *, cpu="10m", mib=HALF_A_CARD_MIB):
         """Create pods that the other autoscaler is allowed to evict, and return how many there are now."""
         total = len(phases(self.plane)) + count
         name = f"app-{next(self._numbers)}"
-        template = {"metadata": {"labels": {"app": name}}, "spec": pod_spec(cpu)}
+        template = {"metadata": {"labels": {"app": name}}, "spec": pod_spec(cpu, mib)}
         spec = {"replicas": count, "selector": {"matchLabels": {"app": name}}, "template": template}
         self.plane.create(REPLICA_SETS, {"metadata": {"name": name}, "spec": spec})
         eventually(lambda: phases(self.plane), lambda pods: len(pods) == total)
@@ -115,6 +139,27 @@ class T4Cluster:
         start_s = time.monotonic()
         self.sandbox.wait_for_pods(self.add_pods(count))
         return self._settled_outcome(time.monotonic() - start_s)
+
+    def fill_nodes(self, count, mib=HALF_A_CARD_MIB):
+        """Run pods on the existing nodes, which then do not count as bought."""
+        total = self.add_pods(count, mib=mib)
+        eventually(self.retry_pending_pods, lambda names: not names)
+        self.sandbox.wait_for_pods(total)
+        self.sandbox.created.clear()
+
+    def retry_pending_pods(self):
+        """Return them. If HAMi reads a card after the last event, their next try takes 5 minutes."""
+        annotations = {"example.com/second": str(int(time.monotonic()))}
+        merge(self.plane, f"{NODES}/system-0", {"metadata": {"annotations": annotations}})
+        return self.pending_pods()
+
+    def hold_pending(self, count, poll, *, for_s):
+        """Wait until `poll` returns this many pending pods, and check that they stay the same."""
+        start_s = time.monotonic()
+        pending = eventually(poll, lambda names: len(names) == count, timeout_s=WAIT_S)
+        elapsed_s = time.monotonic() - start_s
+        consistently(poll, lambda names: names == pending, for_s=for_s)
+        return self._settled_outcome(elapsed_s)
 
     def add_refused_pods(self, count, reason, source):
         """Add pods, and wait until the other autoscaler has refused each for its GPU memory."""
@@ -143,6 +188,7 @@ class T4Cluster:
         consistently(remains, lambda names: not names, for_s=SETTLE_S)
 
     def reset(self):
+        self.plane.request("DELETE", f"{PODS}?labelSelector=!app")
         self.end_pods()
         self.sandbox.reset(node_selector="gpu")
 
@@ -152,14 +198,15 @@ class T4Cluster:
         return Outcome(len(bought), len(self.pending_pods()), elapsed_s)
 
 
-def pod_spec(cpu="10m"):
-    spec = a_pod("", limits=(HALF_A_CARD,))["spec"]
+def pod_spec(cpu="10m", mib=HALF_A_CARD_MIB):
+    share = {"nvidia.com/gpu": "1", "nvidia.com/gpumem": str(mib)}
+    spec = a_pod("", limits=(share,))["spec"]
     spec["containers"][0]["resources"]["requests"]["cpu"] = cpu
     return spec
 
 
 @contextmanager
-def t4_nodes(sandbox, system_labels, *patches):
+def t4_nodes(sandbox, system_labels, *patches, card_delay_s=1):
     """Add the system node, and stand in for the kubelets and HAMi's device plugin."""
     register_nodes_like_a_kubelet(sandbox.plane, WITHOUT_GPU, *patches)
     amounts = {"cpu": "4", "memory": "15Gi", "pods": "30"}
@@ -169,7 +216,7 @@ def t4_nodes(sandbox, system_labels, *patches):
         "status": {"capacity": amounts, "allocatable": amounts},
     }
     sandbox.plane.create(NODES, node)
-    with simulated_plugins(sandbox, "gpu", "on", T4):
+    with simulated_plugins(sandbox, INSTANCE_TYPE, CARDS, card_delay_s):
         yield
 
 
