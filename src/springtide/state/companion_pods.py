@@ -6,21 +6,25 @@ The autoscaler and the reports both ask here. If both autoscalers served a pod, 
 from functools import cache
 from typing import Final
 
+from springtide.base.resource_names import CPU, MEMORY
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates import launch
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.engine.templates.suitability import is_suitable, may_select, unmodelled_division
-from springtide.model.accelerators import WHOLE_DEVICE_RESOURCES, plain_accelerators
+from springtide.model.accelerators import WHOLE_DEVICE_RESOURCES
 from springtide.model.capacity_request import consumed_request
 from springtide.model.gang import GANG_SCHEDULER
-from springtide.model.node_group import TPU
+from springtide.model.node import Node
+from springtide.model.node_group import TPU, NodeGroup
+from springtide.model.node_labels import ARCH, INSTANCE_TYPE, OS, POOL_LABELS, REGION, ZONE
 from springtide.model.pod import Pod, PodSpec
 from springtide.state.cluster_state import ClusterState
 
 _DESCRIBED_BY_CLOUDS: Final = frozenset({"nvidia.com/gpu", TPU})
 """The accelerators that Cluster Autoscaler expects in an empty group without tags."""
+_CLOUD_LABELS: Final = frozenset({ARCH, OS, INSTANCE_TYPE, REGION, ZONE, *POOL_LABELS})
 
 
 class CompanionPods:
@@ -58,15 +62,15 @@ class CompanionPods:
         ):
             return True
         # 2. One group that the other autoscaler judges rightly is enough, while it can grow.
-        seen = [sized for sized, template in groups if _is_seen(sized, template, spec, names)]
-        if any(s.upcoming or (s.size < s.group.max_size and not s.blocked_by) for s in seen):
+        seen = [sized for sized, template in groups if _is_seen(sized, template, spec)]
+        if any(sized.may_gain_node for sized in seen):
             return False
         # 3. An ordinary pod that no further group may fit is the other's to refuse.
         possible = sum(is_suitable(t, spec) or bool(unmodelled_division(t)) for _, t in groups)
         return possible > len(seen) or not (is_ordinary or seen)
 
 
-def _is_seen(sized: SizedGroup, template: NodeTemplate, spec: PodSpec, names: list[str]) -> bool:
+def _is_seen(sized: SizedGroup, template: NodeTemplate, spec: PodSpec) -> bool:
     """Return whether the other autoscaler knows that a new node of a group fits a pod."""
     node = template.node
     if not is_suitable(template, spec) or (spec.device_claims and not node.device_slices):
@@ -77,13 +81,26 @@ def _is_seen(sized: SizedGroup, template: NodeTemplate, spec: PodSpec, names: li
     if spec.device_claims or node.device_slices:
         return False
     # It copies a running node. Of an empty group, it knows only what the cloud tells it.
-    if template.origin and sized.size > sized.absent:
-        return True
-    cards = {
-        kind.resource: kind.devices(units)
-        for kind, units in plain_accelerators(node.capacity, node.labels)
-        if kind.resource in _DESCRIBED_BY_CLOUDS
+    is_warm = bool(template.origin) and sized.size > sized.absent
+    return is_warm or _is_described(sized.group, node, spec)
+
+
+def _is_described(group: NodeGroup, node: Node, spec: PodSpec) -> bool:
+    """Return whether a pod needs only what every cloud tells of an empty group."""
+    from springtide.wire import catalog  # noqa: PLC0415 - slow to import
+
+    instance = catalog.instance_type(node.labels.get(INSTANCE_TYPE, ""))
+    capacity = instance.capacity() if instance else {}
+    for name, amount in pod_requests(spec).items():
+        cards = int(capacity.get(name, 0)) if name in _DESCRIBED_BY_CLOUDS else 0
+        if name not in {CPU, MEMORY} and amount > cards:
+            return False
+    # The labels of a file or of a node that has left may be an agent's.
+    defined = group.template.labels if group.template and group.is_discovered else {}
+    labels = {
+        key: value
+        for key, value in node.labels.items()
+        if key in _CLOUD_LABELS
+        or (key in defined and not key.startswith(launch.DISCOVERED_PREFIXES))
     }
-    labels = {k: v for k, v in node.labels.items() if not k.startswith(launch.DISCOVERED_PREFIXES)}
-    has_cards = all(pod_requests(spec)[name] <= cards.get(name, 0) for name in names)
-    return has_cards and may_select(spec, labels, lambda _: False)
+    return may_select(spec, labels, lambda _: False)

@@ -38,6 +38,8 @@ class PublishedGroups(
     is_companion: bool = False
     follows_node_pools: bool = False
     """The companion makes further groups of Karpenter's NodePools when pods need them."""
+    estimated: tuple[str, ...] = ()
+    """The groups whose plain GPUs are the catalog's, so that a trial node may show others."""
     expanders: tuple[str, ...] = ()
     objects: tuple[dict[str, Any], ...] = ()
     scale_down: dict[str, ScaleDownSettings] = {}

@@ -3,10 +3,10 @@
 import pytest
 
 from springtide.model.node import HOSTNAME_LABEL
-from springtide.model.node_labels import AKS_POOL, KARPENTER_POOL
+from springtide.model.node_labels import AKS_POOL, GKE_POOL, KARPENTER_POOL
 from springtide.wire.priorities import CONFIG_MAP
-from tests.support.builders.pools import GPU, added, node_groups
-from tests.support.harness.companion import CONFIG_MAPS, HAMI_PLUGIN, SYSTEM
+from tests.support.builders.pools import GPU, added, gke, node_groups
+from tests.support.harness.companion import CONFIG_MAPS, HAMI_PLUGIN, SYSTEM, ScalingGroup
 from tests.support.harness.companion_purchases import HAMI, Purchases, pool
 from tests.support.harness.reports import Reports
 
@@ -102,3 +102,35 @@ async def test_cheapest_plan_is_not_bought_again_when_the_next_search_has_no_tim
     await cluster.run(40)
 
     assert len(cluster.bought) == 2
+
+
+async def test_group_that_a_file_gives_no_price_is_compared_by_list_prices():
+    sizes = {"t4": "Standard_NC64as_T4_v3", "h100": "Standard_NC40ads_H100_v5"}
+    cluster = Purchases.on_aks(HAMI, **sizes)
+    t4, h100 = (
+        {
+            "name": name,
+            "maxSize": 8,
+            "instanceType": size,
+            "nodeSelector": {"matchLabels": HAMI | {AKS_POOL: name}},
+        }
+        for name, size in sizes.items()
+    )
+    cluster.documents = [node_groups(t4 | {"price": 400}, h100)]
+    cluster.submit(4, share(13_000))
+
+    assert await cluster.purchases(AKS_POOL) == ["t4"]
+
+
+async def test_priorities_match_the_instance_group_of_an_empty_gke_pool():
+    url = "https://example.com/projects/p/zones/a/instanceGroups/gke-prod-{}-1a2b-grp".format
+    names = "first", "second"
+    cluster = Purchases(*(ScalingGroup(url(n), HAMI | {GKE_POOL: n}, zones=("a",)) for n in names))
+    cluster.documents = [
+        gke(name=n, config={"labels": HAMI}, instanceGroupUrls=[url(n)]) for n in names
+    ]
+    stored = {"metadata": {"name": CONFIG_MAP}, "data": {"priorities": "9: [gke-prod-second]"}}
+    cluster.store.create(CONFIG_MAPS, SYSTEM, stored)
+    cluster.submit(1, share(13_000), tolerations=[{"operator": "Exists"}])
+
+    assert await cluster.purchases(GKE_POOL) == ["second"]

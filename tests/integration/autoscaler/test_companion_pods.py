@@ -2,8 +2,12 @@
 
 import pytest
 
+from springtide.apps.groups.published import with_published_groups
+from springtide.model.node import HOSTNAME_LABEL
+from springtide.model.node_labels import AKS_POOL, KARPENTER_POOL
 from springtide.wire.snapshot.redaction import redact_object
-from tests.support.builders.pools import GPU, pods
+from tests.support.builders.node_groups import decoded
+from tests.support.builders.pools import GPU, node_groups, pods
 from tests.support.harness.companion_purchases import HAMI, Purchases, pool
 from tests.support.harness.reports import Reports
 
@@ -164,3 +168,73 @@ async def test_report_promises_a_node_only_for_a_pod_that_gets_one(
     await cluster.run(10)
 
     assert (code == 0, len(cluster.bought)) == (is_served, is_served), text
+
+
+@pytest.mark.parametrize(
+    ("amounts", "selector", "bought"),
+    [
+        ({GPU: "1"}, {}, 0),
+        ({GPU: "2"}, {}, 1),
+        ({GPU: "1", "rdma/ib": "1"}, {}, 1),
+        ({GPU: "1"}, {"fabric": "ib"}, 1),
+    ],
+)
+async def test_cluster_autoscaler_does_not_know_what_our_file_says_of_an_empty_group(
+    amounts, selector, bought
+):
+    cluster = beside("cluster-autoscaler")
+    group = {
+        "name": "gpu",
+        "maxSize": 8,
+        "instanceType": "Standard_NC24ads_A100_v4",
+        "nodeSelector": {"matchLabels": {AKS_POOL: "gpu"}},
+        "template": {"labels": {"fabric": "ib"}, "capacity": {GPU: 4, "rdma/ib": 1}},
+    }
+    cluster.documents = [node_groups(group)]
+    cluster.submit(1, amounts, nodeSelector=selector)
+
+    assert len(await cluster.purchases()) == bought
+
+
+@pytest.mark.parametrize("labels", [{}, SLICE_LABEL])
+async def test_pool_that_nothing_shows_to_share_its_gpus_gets_no_second_trial(labels):
+    training = pool("p5.48xlarge", name="training", weight=50)
+    cluster = Purchases.beside_karpenter(pool("g4dn.xlarge", labels=labels), training)
+    cluster.devices = {GPU: "1"}
+    cluster.submit(1, {SHARED: "1"})
+
+    assert await cluster.purchases(seconds=300) == ["g4dn.xlarge"]
+
+
+async def test_heavier_pool_gets_its_trial_before_a_known_one_grows():
+    reserved = pool("p5.4xlarge", name="reserved", labels=MIG_LABEL, weight=100)
+    cluster = Purchases.beside_karpenter(pool("p5.4xlarge", labels=MIG_LABEL), reserved)
+    cluster.devices = {MIG: "2"}
+    await cluster.warm()
+    cluster.submit(6, {MIG: "1"})
+
+    assert await cluster.purchases(KARPENTER_POOL, seconds=120) == ["reserved"] * 2
+
+
+async def test_pod_that_cannot_start_anyway_leaves_the_trial_to_another():
+    cluster = beside("karpenter", MIG_LABEL)
+    term = {"topologyKey": HOSTNAME_LABEL, "labelSelector": {"matchLabels": {"app": "absent"}}}
+    affinity = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    cluster.submit(1, {MIG: "1"}, "a", affinity=affinity)
+    cluster.submit(3, {MIG: "1"}, "b")
+
+    assert len(await cluster.purchases()) == 1
+
+
+@pytest.mark.parametrize("is_warm", [False, True])
+async def test_published_group_is_an_estimate_until_it_has_had_a_node(is_warm):
+    cluster = beside("cluster-autoscaler", MIG_LABEL, {MIG: "7"})
+    if is_warm:
+        await cluster.warm()
+    await cluster.purchases()
+
+    seen = with_published_groups(
+        decoded(*cluster.objects()), "kube-system", cluster.wall_clock.unix_s()
+    )
+
+    assert bool(seen.groups[0].instance_type) != is_warm

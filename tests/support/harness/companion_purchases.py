@@ -88,9 +88,17 @@ class Purchases(CompanionCluster):
         return sorted(labels[key] for labels in self.bought)
 
     def objects(self):
-        kinds = NODE_KIND, POD_KIND, NODE_POOLS, CONFIG_MAPS
-        stored = (obj for kind in kinds for obj in self.store.list_objects(kind))
-        return [STOCK_PLUGIN, *({"apiVersion": "v1", "kind": "ConfigMap", **obj} for obj in stored)]
+        kinds = {
+            NODE_KIND: "Node",
+            POD_KIND: "Pod",
+            NODE_POOLS: "NodePool",
+            CONFIG_MAPS: "ConfigMap",
+        }
+        return [STOCK_PLUGIN] + [
+            {"apiVersion": "v1", "kind": name, **obj}
+            for kind, name in kinds.items()
+            for obj in self.store.list_objects(kind)
+        ]
 
     def replicate(self):
         pass

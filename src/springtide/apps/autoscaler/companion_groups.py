@@ -11,6 +11,7 @@ from springtide.apps.autoscaler.resizer import call_provider
 from springtide.apps.autoscaler.stored_templates import TemplateStore
 from springtide.apps.groups.companion import discover_companion_groups
 from springtide.apps.groups.karpenter_rules import KarpenterRules
+from springtide.apps.groups.pool_status import zonal_statuses
 from springtide.apps.groups.published import SYSTEM_NAMESPACE
 from springtide.edge.cluster import CONFIG_MAP, ForbiddenError, NotFoundError
 from springtide.edge.providers.companion import CompanionGroup
@@ -19,7 +20,7 @@ from springtide.edge.providers.placeholder import PlaceholderProvider
 from springtide.engine.scheduler.framework.requests import resource_names
 from springtide.model.node import Node
 from springtide.model.node_group import PriorityRules
-from springtide.model.node_labels import KARPENTER_POOL
+from springtide.model.node_labels import KARPENTER_POOL, ZONE
 from springtide.model.pod import Pod
 from springtide.wire import priorities as priority_expander
 from springtide.wire.documents import DecodedInput
@@ -122,7 +123,9 @@ class CompanionGroups:
             companion = within_limits(companion, statuses, nodes)
         if self._priorities is None:
             return companion
-        names = [status.name for status in statuses_of(companion, statuses, nodes)[1]]
+        pool, own = statuses_of(companion, statuses, nodes, definitions.specs.values())
+        zonal = zonal_statuses(own, pool.nodes, companion.labels.get(ZONE, ""))
+        names = [status.name for status in zonal or own]
         priority = max(map(self._priorities.priority_of, names or [companion.group.name]))
         return replace(companion, group=replace(companion.group, priority=priority))
 

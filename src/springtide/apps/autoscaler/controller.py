@@ -158,7 +158,7 @@ class AutoscalerController:
                         await self._await_pause(rested_s)
             # No process may follow this one.
             self._context.informers.flush()
-            await self._cards.reconcile({})
+            await self._steer_cards(Simulation())
         finally:
             self._actuator.cancel(self._actuator.drains, "the autoscaler is stopping")
             events.cancel()
@@ -190,7 +190,7 @@ class AutoscalerController:
                     self._simulator.scale_down.reset()
                 self._input, self._simulation = None, Simulation()
                 await self._follow_pods()
-                await self._cards.reconcile({})
+                await self._steer_cards(Simulation())
             elif unreadable := context.informers.unreadable:
                 name = min(unreadable)
                 message = f"No node is removed while {name} cannot be read: {unreadable[name]}"
@@ -282,8 +282,7 @@ class AutoscalerController:
         await self._resizer.withdraw_placeholders(self._simulation.unused)
         await self._resizer.fill_copies(inputs.starting)
         await self._nominator.reconcile(self._simulator.nominations)
-        await self._cards.reconcile(self._simulation.avoided)
-        await self._retries.reconcile(self._simulation.fitting)
+        await self._steer_cards(self._simulation)
 
         # 8. Scale down late, and not in a loop that scales up: the plan did not see those nodes.
         await self._scale_down(inputs, released)
@@ -295,6 +294,10 @@ class AutoscalerController:
         self._active_s = self._now_s()
         context.metrics.last_activity.labels("autoscaling").set(self._active_s)
         return None
+
+    async def _steer_cards(self, simulation: Simulation) -> None:
+        await self._cards.reconcile(simulation.avoided)
+        await self._retries.reconcile(simulation.fitting)
 
     async def _follow_pods(self) -> None:
         """Keep labelling nodes during a pause, or a steered job could not replace a pod."""

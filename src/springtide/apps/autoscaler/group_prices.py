@@ -29,7 +29,7 @@ def with_prices(groups: Sequence[SizedGroup]) -> Sequence[SizedGroup]:
     } or {name: price for name, node in nodes.items() if (price := _list_price(node))}
     if not prices or len(nodes) == 1:
         return ()
-    # A group without a price stays eligible, at the dearest known rate for its size.
+    # A group without a price stays eligible, at the dearest known rate for its list price or size.
     prices |= {
         name: max(price * _size_ratio(node, nodes[other]) for other, price in prices.items())
         for name, node in nodes.items()
@@ -44,6 +44,8 @@ def _list_price(node: Node) -> float:
 
 
 def _size_ratio(node: Node, other: Node) -> float:
+    if _list_price(node) and _list_price(other):
+        return _list_price(node) / _list_price(other)
     own, base = amounts(node.allocatable), amounts(other.allocatable)
     return max(
         (own.get(name, 0) / base[name] for name in (CPU, MEMORY) if base.get(name)), default=1.0

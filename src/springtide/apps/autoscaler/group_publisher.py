@@ -16,6 +16,7 @@ from springtide.engine.scaleup.quotas import NODES, CapacityQuota, shared_quotas
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.engine.templates.device_profiles import profile_of
 from springtide.engine.templates.sanitize import TRANSIENT_TAINTS
+from springtide.engine.templates.suitability import has_catalog_devices
 from springtide.model.device_profile import DeviceProfile
 from springtide.model.disruption import ScaleDownSettings
 from springtide.model.node import HOSTNAME_LABEL, Node
@@ -57,6 +58,7 @@ class GroupPublisher:
                 version=DRA_VERSION if any(node.device_slices for node in nodes) else VERSION,
                 is_companion=self._is_companion,
                 follows_node_pools=any(map(_is_from_node_pool, inputs.groups)),
+                estimated=tuple(_estimated(inputs)) if self._is_companion else (),
                 expanders=self._settings.expanders_for(is_companion=self._is_companion),
                 scale_down=scale_down,
             )
@@ -151,6 +153,17 @@ class GroupPublisher:
                 homogeneity=profile.homogeneity,
                 on_mismatch=profile.on_mismatch,
             )
+
+
+def _estimated(inputs: SimulationInput) -> Iterator[str]:
+    for sized in inputs.groups:
+        template, name = sized.template, sized.group.name
+        if not isinstance(template, NodeTemplate) or name in inputs.remembered:
+            continue
+        if has_catalog_devices(template) and not (
+            template.inventories or template.node.device_slices
+        ):
+            yield name
 
 
 def _is_unknown(sized: SizedGroup) -> bool:

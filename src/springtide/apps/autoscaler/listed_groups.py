@@ -1,6 +1,6 @@
 """Turns the groups of the user's file into what a companion provider can ask for."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -114,12 +114,16 @@ def _listed_group(group: NodeGroup, *, for_karpenter: bool) -> CompanionGroup | 
 
 
 def statuses_of(
-    companion: CompanionGroup, statuses: Sequence[GroupStatus], nodes: Mapping[str, Node]
+    companion: CompanionGroup,
+    statuses: Sequence[GroupStatus],
+    nodes: Mapping[str, Node],
+    specs: Iterable[PoolSpec] = (),
 ) -> tuple[DiscoveredPool, list[GroupStatus]]:
     """Return a group's pool, and Cluster Autoscaler's statuses of it."""
     labels = companion.labels
     name = next((labels[key] for key in POOL_LABELS if key in labels), "")
-    pool = DiscoveredPool(PoolSpec(name=name, source=""))
+    defined = (spec for spec in specs if spec.label and spec.label in labels.items())
+    pool = DiscoveredPool(next(defined, PoolSpec(name=name, source="")))
     # On GKE, nodes lead only to the status of their own zone.
     if ZONE in labels:
         pool.nodes = [node for node in nodes.values() if companion.selects(node.labels)]

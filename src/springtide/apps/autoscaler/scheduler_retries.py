@@ -36,7 +36,7 @@ class SchedulerRetries:
         awaited = {node for _, node in waits}
         due = dict.fromkeys(node for (_, node), (_, due_s) in waits.items() if due_s <= now_s)
         done = (n for n, node in nodes.items() if RETRY_AT in node.annotations and n not in awaited)
-        names = [*due, *done][:WRITES_PER_LOOP_MAX]
+        names = [*list(due)[:WRITES_PER_LOOP_MAX], *done]
         for key, (since_s, _) in waits.items():
             if key[1] in names:
                 self._waits[key] = since_s, now_s + max(PAUSE_S_MIN, now_s - since_s - PAUSE_S_MIN)

@@ -78,6 +78,7 @@ from springtide.vendors.nvidia.avoided_cards import without_avoided_cards
 REUSE_S_MAX: Final = 60.0
 """A result is reused for at most this long while its input does not change."""
 
+_TRIAL_PLANS_MAX: Final = 8
 _NO_GROUPS: Final = "The provider has no node groups. Check --nodes and the discovery flag."
 _NO_POOLS: Final = (
     "No node group with devices is known. Pass the export of an empty one with --filename."
@@ -340,7 +341,7 @@ class Simulator:
         """Plan, and do so again without the pods that have to wait for a trial node."""
         loop.pending = loop.buffers.without_fitting(loop.state, loop.overlay, loop.pending)
         result = self._plan_and_steer(loop)
-        if self._is_companion and result.unschedulable:
+        if self._is_companion:
             result = self._with_device_trials(loop, result)
         if waiting := list(await_trial_nodes(result, check_input, self._cache.nodes)):
             loop.hold_back(waiting)
@@ -348,17 +349,27 @@ class Simulator:
         return loop.buffers.take(result)
 
     def _with_device_trials(self, loop: _Loop, result: ScaleUpPlan) -> ScaleUpPlan:
-        """Plan again if a first node may show that a group has the devices of a stuck pod."""
+        """Plan again if a first node may show that a group has the devices of a pod."""
         inputs, pending, held = loop.inputs, loop.pending, loop.held
-        trials = plan_device_trials(result, inputs.groups, inputs.remembered)
-        if not trials.uids:
-            return result
-        loop.inputs = replace(inputs, groups=trials.groups)
-        loop.hold_back(trials.waiting)
-        tried = self._plan_and_steer(loop)
-        if any(pod.uid in trials.uids for pod, _ in tried.placements):
-            return tried
-        loop.inputs, loop.pending, loop.held = inputs, pending, held
+        skipped: set[str] = set()
+        for _ in range(_TRIAL_PLANS_MAX):
+            trials = plan_device_trials(
+                result,
+                inputs.groups,
+                loop.state.classifier,
+                remembered=inputs.remembered,
+                skipped=skipped,
+            )
+            if not trials.lent:
+                break
+            loop.inputs = replace(inputs, groups=trials.groups)
+            loop.hold_back(trials.waiting)
+            tried = self._plan_and_steer(loop)
+            if not (unused := trials.unused(tried)):
+                return tried
+            # A pod that something else keeps pending must not hold up the trial for the others.
+            skipped |= unused
+            loop.inputs, loop.pending, loop.held = inputs, pending, held
         return result
 
     def _describe(

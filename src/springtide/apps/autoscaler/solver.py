@@ -39,7 +39,7 @@ class Solver:
         priced = with_prices(inputs.groups) if self._is_by_price else ()
         if priced:
             inputs = replace(inputs, groups=priced)
-        result = plan(inputs, self._chain(self._expanders, inputs))
+        greedy = result = plan(inputs, self._chain(self._expanders, inputs))
         if not (priced and result.price):
             return result
         # The expanders pack less tightly than the last search, and another may run out of time.
@@ -47,7 +47,7 @@ class Solver:
             chain = self._chain(self._expanders, inputs)
             result = _cheaper(result, plan(replace(inputs, layout=layout), chain))
         if result.price:
-            result = _cheaper(result, self._cheapest(inputs, result))
+            result = _cheaper(result, self._cheapest(inputs, greedy))
         if result.assigned:
             self._remember(result, inputs.classifier)
         # Assignments would become hints, which only our own extender follows.
@@ -79,16 +79,22 @@ class Solver:
                 )
         return layout
 
-    def _cheapest(self, inputs: PlanInput, best: ScaleUpPlan) -> ScaleUpPlan:
+    def _cheapest(self, inputs: PlanInput, least_waste: ScaleUpPlan) -> ScaleUpPlan:
         from springtide.engine.cost.planner import plan_cheapest  # noqa: PLC0415 - HiGHS is slow to load
 
         # The search leaves pods with constraints to the expanders, of which either can be cheaper.
         by_price = plan(inputs, self._chain(_BY_PRICE, inputs))
-        names = _BY_PRICE if _cheaper(best, by_price) is by_price else self._expanders
+        greedy = _cheaper(least_waste, by_price)
+        names = _BY_PRICE if greedy is by_price else self._expanders
         cheapest = plan_cheapest(
-            inputs, self._chain(names, inputs), SEARCH_S_MAX, in_any_order=True, moves_gangs=False
+            inputs,
+            self._chain(names, inputs),
+            SEARCH_S_MAX,
+            in_any_order=True,
+            moves_gangs=False,
+            greedy=greedy,
         )
-        return _cheaper(cheapest.greedy, cheapest.plan)
+        return _cheaper(greedy, cheapest.plan)
 
     def _optimized(self, inputs: PlanInput, timeout_s: float) -> ScaleUpPlan:
         from springtide.engine.cost import planner, supply  # noqa: PLC0415 - HiGHS is slow to load

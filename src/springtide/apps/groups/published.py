@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from springtide.model.assumption import Assumption
 from springtide.model.disruption import ScaleDownSettings
 from springtide.model.node_group import NodeGroup
-from springtide.model.node_labels import KARPENTER_CAPACITY_TYPE, POOL_LABELS, ZONE
+from springtide.model.node_labels import INSTANCE_TYPE, KARPENTER_CAPACITY_TYPE, POOL_LABELS, ZONE
 from springtide.model.problem import InputProblem
 from springtide.wire import autoscaler_status, published_groups
 from springtide.wire.config import nodegroups
@@ -35,6 +35,7 @@ class AutoscalerGroups(msgspec.Struct, frozen=True, kw_only=True):
     source: str = ""
     documents: tuple[dict[str, Any], ...] = ()
     is_companion: bool = False
+    estimated: frozenset[str] = frozenset()
     scale_down: Mapping[str, ScaleDownSettings] = {}
     notes: tuple[str, ...] = ()
     assumptions: Mapping[str, Assumption] = {}
@@ -53,7 +54,9 @@ def with_published_groups(decoded: DecodedInput, namespace: str, now_s: float) -
     if not result.documents:
         return decoded
     collected = _collect(result.documents, result.source)
-    groups = collected.groups.values()
+    groups = (
+        _as_estimate(g) if g.name in result.estimated else g for g in collected.groups.values()
+    )
     return replace(
         decoded,
         groups=tuple(replace(group, is_discovered=result.is_companion) for group in groups),
@@ -64,6 +67,13 @@ def with_published_groups(decoded: DecodedInput, namespace: str, now_s: float) -
             entry for entry in decoded.pool_objects if not is_foreign_status(entry[1], namespace)
         ),
     )
+
+
+def _as_estimate(group: NodeGroup) -> NodeGroup:
+    from springtide.wire import catalog  # noqa: PLC0415 - slow to import
+
+    name = group.template.labels.get(INSTANCE_TYPE, "") if group.template else ""
+    return replace(group, instance_type=name, stated=None) if catalog.instance_type(name) else group
 
 
 def is_foreign_status(value: Mapping[str, Any], namespace: str) -> bool:
@@ -155,6 +165,7 @@ def _read(published: PublishedGroups, decoded: DecodedInput, source: str) -> Aut
         source=source,
         documents=(document, *(item for item in profiles if item["metadata"]["name"] not in known)),
         is_companion=published.is_companion,
+        estimated=frozenset(published.estimated),
         scale_down={
             group.name: published.scale_down.get(group.name, published.scale_down[""])
             for group in groups

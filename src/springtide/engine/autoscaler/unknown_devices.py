@@ -5,13 +5,16 @@ group that has never had a node is lent the devices of one pod, and the other po
 """
 
 import re
-from collections.abc import Collection, Container, Sequence
+from collections.abc import Collection, Container, Iterator, Mapping, Sequence
+from math import inf
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
 from springtide.base import quantity
+from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.scaleup.batches import batch_pods
 from springtide.engine.scaleup.plan_types import ScaleUpPlan, SizedGroup
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates.builder import NodeTemplate
@@ -37,49 +40,95 @@ _WAITING: Final = "the devices of an empty group are unknown; one new node is tr
 
 
 class DeviceTrials(msgspec.Struct, frozen=True, kw_only=True):
-    """The `groups` to plan with, the `uids` of the pods that get a node, and those `waiting` for it."""
+    """The `groups` to plan with, and the pods that are `waiting` for a trial node.
+
+    `lent` has the groups that have been lent the devices of a pod, by its UID.
+    """
 
     groups: tuple[SizedGroup, ...]
-    uids: Collection[str]
+    lent: Mapping[str, Collection[str]]
     waiting: Sequence[tuple[Sequence[Pod], str]]
+
+    def unused(self, plan: ScaleUpPlan) -> set[str]:
+        """Return the UIDs of the pods that a plan has given no trial node."""
+        steps = ((s.group.name, p.uid) for s in plan.steps for node in s.nodes for p in node.pods)
+        return self.lent.keys() - {uid for name, uid in steps if name in self.lent.get(uid, ())}
 
 
 def plan_device_trials(
-    plan: ScaleUpPlan, groups: Sequence[SizedGroup], remembered: Container[str]
+    plan: ScaleUpPlan,
+    groups: Sequence[SizedGroup],
+    classifier: PodClassifier,
+    *,
+    remembered: Container[str],
+    skipped: Container[str],
 ) -> DeviceTrials:
-    """Choose at most one of a plan's stuck pods for each pool. `remembered` groups have had a node."""
-    templates = [sized.template for sized in groups if isinstance(sized.template, NodeTemplate)]
-    seen = [t for t in templates if t.origin or t.group.name in remembered]
-    unseen = [t for t in templates if t.group.name not in remembered and _has_plain_gpus(t)]
-    lent: dict[str, NodeTemplate] = {}
-    uids, waiting = set(), list[Pod]()
-    for stuck in plan.unschedulable:
-        pod = stuck.pods[0]
-        if stuck.pod_class.device_requests or pod.gang_links or virtual_owner(pod):
+    """Choose at most one pod for each pool, except those with a `skipped` UID and their like.
+
+    The `remembered` groups have had a node.
+    """
+    seen, unseen = [], []
+    for sized in groups:
+        if not isinstance(template := sized.template, NodeTemplate) or template.inventories:
             continue
-        # A pool has one device plugin, so a node of any type has answered for all.
-        answered = {_pool(template) for template in seen if _lacking(template, pod.spec)}
-        candidates = [t for t in unseen if _pool(t) not in answered and _may_fit(t, pod.spec)]
-        if not set(map(_pool, lent.values())).isdisjoint(map(_pool, candidates)):
-            waiting += stuck.pods
+        if template.origin or sized.group.name in remembered:
+            seen.append(template)
+        elif has_catalog_devices(template) and lookup(template.node.capacity, _GPU) is not None:
+            unseen.append(template)
+    closed = {sized.group.name for sized in groups if not sized.may_gain_node}
+    templates: dict[str, NodeTemplate] = {}
+    lent, waiting = {}, list[Pod]()
+    wanting = _wanting(plan, classifier) if unseen else ()
+    for pods, priority in wanting:
+        pod = pods[0]
+        if pod.uid in skipped or pod.gang_links or virtual_owner(pod):
+            continue
+        candidates = [
+            template
+            for template in _candidates(pod.spec, seen, unseen)
+            if template.group.priority > priority and template.group.name not in closed
+        ]
+        if not set(map(_pool, templates.values())).isdisjoint(map(_pool, candidates)):
+            waiting += pods
         elif candidates:
-            lent |= {t.group.name: _with_devices_of(t, pod.spec) for t in candidates}
-            uids.add(pod.uid)
-            waiting += stuck.pods[1:]
+            templates |= {t.group.name: _with_devices_of(t, pod.spec) for t in candidates}
+            lent[pod.uid] = {template.group.name for template in candidates}
+            waiting += pods[1:]
     return DeviceTrials(
-        groups=tuple(replace(s, template=lent.get(s.group.name, s.template)) for s in groups),
-        uids=uids,
+        groups=tuple(replace(s, template=templates.get(s.group.name, s.template)) for s in groups),
+        lent=lent,
         waiting=[(waiting, _WAITING)] if waiting else [],
     )
 
 
+def _wanting(plan: ScaleUpPlan, classifier: PodClassifier) -> Iterator[tuple[Sequence[Pod], float]]:
+    """Yield equal pods without HAMi's devices, and the priority of the group that they would get."""
+    yield from ((s.pods, -inf) for s in plan.unschedulable if not s.pod_class.device_requests)
+    sizes = {name: size for name, size, _ in plan.sizes}
+    for step in plan.steps:
+        if step.size_after > sizes[step.group.name]:
+            batches = batch_pods([pod for node in step.nodes for pod in node.pods], classifier)
+            priority = step.group.priority
+            yield from ((b.pods, priority) for b in batches if not b.pod_class.device_requests)
+
+
+def _candidates(
+    spec: PodSpec, seen: Sequence[NodeTemplate], unseen: Sequence[NodeTemplate]
+) -> list[NodeTemplate]:
+    """Return the templates whose first node may have the devices of a pod."""
+    # A pool has one device plugin, so a node of any type has answered for all.
+    refuted = {_pool(template) for template in seen if _lacking(template, spec)}
+    shown = set(map(_pool, seen))
+    possible = [t for t in unseen if _pool(t) not in refuted and _may_fit(t, spec)]
+    likely = [t for t in possible if unmodelled_division(t) or _pool(t) in shown]
+    if likely or seen:
+        return likely
+    # Only a setting for the whole cluster is left, which the cheapest node shows as well as any.
+    return sorted(possible, key=lambda template: template.group.price or inf)[:1]
+
+
 def _pool(template: NodeTemplate) -> str:
     return pool_name(template.node, None) or template.group.name
-
-
-def _has_plain_gpus(template: NodeTemplate) -> bool:
-    is_plain = lookup(template.node.capacity, _GPU) is not None and not template.inventories
-    return is_plain and has_catalog_devices(template)
 
 
 def _lacking(template: NodeTemplate, spec: PodSpec) -> set[str]:

@@ -64,16 +64,17 @@ def plan_cheapest(
     *,
     in_any_order: bool = False,
     moves_gangs: bool = True,
+    greedy: ScaleUpPlan | None = None,
     with_spare_nodes: Callable[[ScaleUpPlan], ScaleUpPlan] = lambda packed: packed,
 ) -> CheapestPlan:
     """Compute the plan, leaving the ledger unchanged. Raises `MissingPriceError`.
 
     With `in_any_order`, the pods of a card fit whichever of them is scheduled first. Without
     `moves_gangs`, gangs keep their greedy nodes, because the cheapest ones are often of mixed types.
-    `with_spare_nodes` returns a plan as kube-scheduler needs it.
+    `with_spare_nodes` returns a plan as kube-scheduler needs it. `greedy` saves planning with the chain.
     """
     priced_templates(inputs.groups)  # A missing price is an error even if no node is needed.
-    greedy = plan(inputs, chain)
+    greedy = greedy or plan(inputs, chain)
     if not greedy.price:
         return CheapestPlan(plan=greedy, greedy=greedy)
     verified = with_spare_nodes(greedy)

@@ -40,6 +40,11 @@ class SizedGroup(msgspec.Struct, frozen=True, kw_only=True):
     upcoming_names: tuple[str, ...] = ()
     """For reports: those of the upcoming nodes that have a name already."""
 
+    @property
+    def may_gain_node(self) -> bool:
+        """Return whether a node is on its way, or may be requested."""
+        return bool(self.upcoming) or (self.size < self.group.max_size and not self.blocked_by)
+
 
 class PodAssignment(msgspec.Struct, frozen=True):
     """A pod, and the positions of the devices that it should get on its node."""
