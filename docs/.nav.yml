@@ -58,6 +58,7 @@ nav:
       - guides/provisioning-requests.md
       - guides/capacity-buffers.md
       - reference/providers.md
+      - reference/companion.md
       - reference/booking-label.md
   - Gang scheduler:
       - guides/share-a-cluster.md

@@ -207,6 +207,9 @@ class Simulator:
         self._cache = context.informers.cache
         self._is_companion = is_companion
         self._hints = HintTracker()
+        # With `--optimize`, the hints steer the pods.
+        has_hints = context.settings.optimize_s is not None
+        self._steers = is_companion and context.settings.nominates_pods and not has_hints
         self._cards = CardPlanner(self._cache)
         self._solver = Solver(context, is_companion=is_companion)
         self._request_memory = RequestMemory()
@@ -375,14 +378,12 @@ class Simulator:
     def _describe(
         self, loop: _Loop, result: ScaleUpPlan, unhelped: Reasons, displaced: Sequence[Pod]
     ) -> Simulation:
-        snapshot, settings = loop.state.snapshot, self._context.settings
-        # With `--optimize`, the hints steer the pods.
-        steers = self._is_companion and settings.nominates_pods and settings.optimize_s is None
-        classifier = loop.state.classifier
+        snapshot, classifier = loop.state.snapshot, loop.state.classifier
+        avoided = {}
+        if self._steers:
+            avoided = self._cards.avoided(result, loop.inputs.groups, classifier, loop.now_s)
         return Simulation(
-            avoided=self._cards.avoided(result, loop.inputs.groups, classifier, loop.now_s)
-            if steers
-            else {},
+            avoided=avoided,
             fitting=[
                 (pod, node)
                 for pod, node in result.on_existing
@@ -549,6 +550,7 @@ class Simulator:
                 bounds=settings.limits,
                 options=settings.scale_up,
                 reserved_uids=frozenset(self._hints.hints),
+                is_steered=self._steers,
             )
 
     def _fit_existing(

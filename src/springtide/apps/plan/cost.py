@@ -10,13 +10,13 @@ from springtide.apps.plan.report import OptimizationReport
 from springtide.engine.cost.planner import (
     plan_cheapest,
     single_group_plans,
-    unplaced_without_hints,
     with_packings,
     without_losses,
 )
 from springtide.engine.scaleup.expander import Expander
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, VerifiedPlan
 from springtide.engine.scaleup.planner import plan
+from springtide.engine.scaleup.unsteered import unplaced_without_hints
 from springtide.state.reporting.prices import PriceList
 
 CANDIDATES_MAX: Final = 4

@@ -161,6 +161,7 @@ class _AutoscalerGroup(SuggestingGroup):
 @option(
     "--expander",
     type=ChoiceListParam(EXPANDERS),
+    default="least-waste",
     help=f"Strategies for choosing a node group, applied in order: {', '.join(EXPANDERS)}.  "
     "[default: least-waste; in companion mode, priority and then the cheapest plan]",
 )
@@ -310,6 +311,8 @@ def autoscaler(ctx: click.Context, /, **options: Any) -> None:
     for name, value in options.items():
         if isinstance(value, float) and not math.isfinite(value):
             raise CommandError(f"--{name.replace('_', '-')} must be a finite number.", USAGE)
+    if ctx.get_parameter_source("expander") is ParameterSource.DEFAULT:
+        options["expander"] = ()  # The provider decides.
     from springtide.cli.autoscaler import flags, run  # noqa: PLC0415 - keeps --help fast
 
     run.execute(flags.AutoscalerFlags.from_options(options), ctx.meta[_WARNINGS])

@@ -61,7 +61,7 @@ class AutoscalerFlags(Flags, frozen=True):
     other_autoscaler_lease: tuple[str, ...]
     write_status_configmap: bool
     scan_interval: float
-    expander: tuple[str, ...] | None
+    expander: tuple[str, ...]
     optimize_s: float | None
     max_nodes_total: int
     capacity_ranges: tuple[CapacityRange, ...]

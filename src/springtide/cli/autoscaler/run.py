@@ -233,7 +233,7 @@ def _settings(flags: AutoscalerFlags) -> AutoscalerSettings:
         ),
         startup_taints=flags.startup_taint,
         status_taints=flags.status_taint,
-        expanders=flags.expander or (),
+        expanders=flags.expander,
         limits=ScaleUpLimits(
             nodes_total_max=flags.max_nodes_total,
             quotas=quotas,

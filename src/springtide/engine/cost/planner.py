@@ -22,10 +22,8 @@ from springtide.engine.cost.component import (
 )
 from springtide.engine.cost.search import countdown
 from springtide.engine.cost.supply import priced_templates
-from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.placement.scoring_input import ScoringInput
 from springtide.engine.scaleup.components import split_input, with_parts
-from springtide.engine.scaleup.estimation_context import prepare_estimates
 from springtide.engine.scaleup.expander import Expander
 from springtide.engine.scaleup.plan_types import (
     PlanInput,
@@ -34,7 +32,6 @@ from springtide.engine.scaleup.plan_types import (
 )
 from springtide.engine.scaleup.planner import plan
 from springtide.engine.scaleup.unschedulable import LIMIT
-from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 
@@ -150,17 +147,3 @@ def single_group_plans(
         verified = plan(replace(inputs, layout=layout), chain)
         if runs_as_much(verified, greedy):
             yield replace(verified, group_rejections=greedy.group_rejections)
-
-
-def unplaced_without_hints(inputs: PlanInput, result: ScaleUpPlan) -> tuple[Pod, ...]:
-    """Return the pods that the placement policies leave pending if all new nodes start together."""
-    overlay = Overlay(inputs.tables.ledger)
-    templates = [template for _, template in priced_templates(inputs.groups)]
-    added = {name: after - before for name, before, after in result.sizes}
-    planned = placed_uids(result)
-    with overlay.trial():
-        for context in prepare_estimates(templates, inputs.tables, overlay, ()):
-            for index in range(added[context.template.group.name]):
-                context.add(context.name(index))
-        pods = [pod for pod in inputs.pending if pod.uid in planned]
-        return fill_nodes(pods, inputs.tables, overlay, inputs.classifier).unplaced

@@ -78,6 +78,8 @@ class PlanInput(msgspec.Struct, frozen=True, kw_only=True):
     layout: NodeLayout = {}
     reserved_uids: frozenset[str] = frozenset()
     daemon_sets: Sequence[DaemonSet] = ()
+    is_steered: bool = False
+    """Small pods will be kept off the cards that the plan has for large ones."""
 
 
 class PlanStep(msgspec.Struct, frozen=True, kw_only=True):

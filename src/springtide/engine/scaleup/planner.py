@@ -56,6 +56,7 @@ from springtide.engine.scaleup.unschedulable import (
     UnschedulablePods,
     count_rejections,
 )
+from springtide.engine.scaleup.unsteered import unplaced_without_hints
 from springtide.engine.scaleup.zone_conflicts import groups_in_the_way, has_zonal_terms
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.capacity_request import is_spare
@@ -80,7 +81,9 @@ def plan(inputs: PlanInput, chain: Sequence[Expander]) -> ScaleUpPlan:
         planner = _Planner(inputs, chain)
         with planner.overlay.trial():
             tiered = planner.run(tiers)
-        if is_improvement(tiered, result):
+        if is_improvement(tiered, result) and (
+            inputs.is_steered or not unplaced_without_hints(inputs, tiered)
+        ):
             return replace(tiered, group_rejections=result.group_rejections)
     return result
 
