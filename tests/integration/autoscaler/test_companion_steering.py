@@ -152,7 +152,9 @@ async def test_report_ignores_avoided_types_until_they_are_overdue(tmp_path, cap
     assert ("large" not in added(report)) == stuck
 
 
-@pytest.mark.parametrize(("mib", "pauses"), [(9000, [10, 20, 40, 80]), (90_000, [])])
+@pytest.mark.parametrize(
+    ("mib", "pauses"), [(9000, [3, 3, 3, 3, 10, 10, 20, 40, 80]), (90_000, [])]
+)
 async def test_scheduler_is_woken_at_growing_intervals_while_a_pod_fits(mib, pauses):
     cluster = Purchases.on_aks(HAMI, gpu=A10)
     await cluster.warm()

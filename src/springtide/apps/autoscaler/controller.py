@@ -152,7 +152,7 @@ class AutoscalerController:
                     rested_s = clock.monotonic_s() + BATCH_S
                 was_triggered = False
                 with suppress(TimeoutError):
-                    async with asyncio.timeout(self._settings.scan_s):
+                    async with asyncio.timeout(min(self._settings.scan_s, self._retries.pause_s)):
                         await self._wake.wait()
                         was_triggered = True
                         await self._await_pause(rested_s)

@@ -6,6 +6,7 @@ reads new cards every 15 seconds, which is often after the node's last change.
 
 from collections.abc import Sequence
 from contextlib import suppress
+from math import inf
 from typing import Final
 
 from springtide.apps.autoscaler.context import AutoscalerContext
@@ -13,19 +14,29 @@ from springtide.base.annotations import RETRY_AT
 from springtide.edge.cluster import ClusterError, MetadataPatch, NotFoundError, node_ref
 from springtide.model.pod import Pod
 
-PAUSE_S_MIN: Final = 8.0
+PAUSE_S_MIN: Final = 3.0
+HAMI_POLL_S: Final = 15.0
+"""The pauses stay short for this long, and then double."""
 RETRIES_S_MAX: Final = 300.0
 WRITES_PER_LOOP_MAX: Final = 8
 """One change is enough for all pods that tolerate and select the node."""
 
 
 class SchedulerRetries:
-    """Changes an annotation of the node each time a pod's wait has doubled, and then removes it."""
+    """Changes an annotation of the node while a pod waits beside it, and then removes it."""
 
     def __init__(self, context: AutoscalerContext) -> None:
         self._context = context
         self._waits: dict[tuple[str, str], tuple[float, float]] = {}
         """By pod UID and node: since when the pod fits, and when the next retry is due."""
+
+    @property
+    def pause_s(self) -> float:
+        """Return how long the next loop may wait. Later retries are left to the regular scans."""
+        oldest_s = self._context.wall_clock.unix_s() - HAMI_POLL_S
+        return (
+            PAUSE_S_MIN if any(since_s > oldest_s for since_s, _ in self._waits.values()) else inf
+        )
 
     async def reconcile(self, fitting: Sequence[tuple[Pod, str]]) -> None:
         context = self._context
@@ -39,7 +50,7 @@ class SchedulerRetries:
         names = [*list(due)[:WRITES_PER_LOOP_MAX], *done]
         for key, (since_s, _) in waits.items():
             if key[1] in names:
-                self._waits[key] = since_s, now_s + max(PAUSE_S_MIN, now_s - since_s - PAUSE_S_MIN)
+                self._waits[key] = since_s, now_s + max(PAUSE_S_MIN, now_s - since_s - HAMI_POLL_S)
         try:
             for name in names:
                 await self._annotate(name, str(int(now_s)) if name in due else None)
