@@ -9,7 +9,7 @@ from springtide.apps.autoscaler.card_choice import AVOID_S_MAX
 from springtide.base.annotations import AVOIDED_CARDS, RETRY_AT
 from springtide.edge.cluster import ForbiddenError
 from springtide.vendors.nvidia.request import AVOID_TYPES
-from tests.support.builders.pools import GPU, added
+from tests.support.builders.pools import GPU
 from tests.support.harness.autoscaler import NODE_KIND, POD_KIND
 from tests.support.harness.companion import HAMI_PLUGIN
 from tests.support.harness.companion_purchases import HAMI, Purchases
@@ -149,7 +149,7 @@ async def test_report_ignores_avoided_types_until_they_are_overdue(tmp_path, cap
 
     report = Reports(tmp_path, capsys).json("plan", seen)[1]
 
-    assert ("large" not in added(report)) == stuck
+    assert ("1 fits nowhere" in report["summary"]) == stuck
 
 
 @pytest.mark.parametrize(

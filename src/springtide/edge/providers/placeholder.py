@@ -86,7 +86,8 @@ class PlaceholderProvider:
         self._finished: list[OwnedPod] = []
         self._has_anchors = False
         self._rivals: dict[str, CompanionGroup] = {}
-        """The nodes whose copies could take a placeholder that has caused no scale-up yet."""
+        """The nodes whose copies could take a placeholder."""
+        self._early: set[str] = set()
 
     async def pool_objects(self) -> list[PoolObject]:
         """Return Cluster Autoscaler's status. One in any other namespace may be a tenant's."""
@@ -120,17 +121,18 @@ class PlaceholderProvider:
         for node in nodes.values():
             if node.provider_id and not node.is_stopped:
                 members[group_name(self.managed, node.labels)].append(node)
-        self._nodes, self._pending, self._rivals = nodes, {}, {}
+        self._nodes, self._pending, self._rivals, self._early = nodes, {}, {}, set()
         self._finished = [pod for name in pods.keys() - self.managed.keys() for pod in pods[name]]
         groups = []
         for name, companion in self.managed.items():
             pending, finished, binding = _match(pods[name], members[name])
             self._finished += finished
-            if any(pod.metadata.uid not in decisions for pod in pending):
-                for node in members[name]:
-                    # A placeholder that is about to be bound still fills its node's copy itself.
-                    if hostname(node) not in binding:
-                        self._rivals[node.name] = companion
+            if pending:
+                # A placeholder that is about to be bound still fills its node's copy itself.
+                self._rivals |= {
+                    n.name: companion for n in members[name] if hostname(n) not in binding
+                }
+                self._early |= _early_nodes(pending, members[name], decisions)
             instances = list(map(_instance, members[name]))
             for pod in pending:
                 key = f"{SCHEME}://{pod.metadata.name}"
@@ -193,7 +195,9 @@ class PlaceholderProvider:
 
     async def fill_copies(self, starting: Collection[str]) -> None:
         """Keep an anchor and a filler for each `starting` node that could take a placeholder."""
-        wanted = {self._nodes[name].uid: name for name in starting if name in self._rivals}
+        rivals = {name: self._rivals[name].group.name for name in starting if name in self._rivals}
+        groups = {group for name, group in rivals.items() if name in self._early}
+        wanted = {self._nodes[name].uid: name for name, group in rivals.items() if group in groups}
         if not wanted and not self._has_anchors:
             return
         # 1. Create the anchors first, and delete them last: a filler without one buys a node.
@@ -258,6 +262,18 @@ def _refusal(event: _Event | None) -> ScaleUpFailure | None:
         return None
     message = f"Cluster Autoscaler refused the placeholder: {event.message}"
     return ScaleUpFailure(code="placeholderRefused", message=message)
+
+
+def _early_nodes(
+    pending: Sequence[OwnedPod], nodes: Sequence[Node], decided: Collection[str]
+) -> set[str]:
+    """Return the nodes that have joined before a placeholder was created, or decided on.
+
+    Its event alone proves no node: one that a copy had taken may get the node that it has caused.
+    """
+    is_decided = all(pod.metadata.uid in decided for pod in pending)
+    older = {host for pod in pending for host in pod.excluded_hosts()}
+    return {node.name for node in nodes if not is_decided or hostname(node) in older}
 
 
 def _match(
