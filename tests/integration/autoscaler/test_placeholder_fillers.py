@@ -85,3 +85,16 @@ async def test_forbidden_anchor_only_delays_the_node():
 
     await cluster.run(600)
     assert outcome(cluster) == (3, 0, 0)
+
+
+async def test_placeholder_whose_scale_up_has_served_another_still_gets_a_node():
+    cluster = await with_two_starting_nodes()
+    group = cluster.groups.pop()
+    await serve(cluster, 8, seconds=5)
+    cluster.record(named(cluster, "placeholder")[0], "TriggeredScaleUp")
+    await cluster.run(35)
+
+    cluster.groups.append(group)
+    await cluster.run(10)
+
+    assert len(cluster.bought) == 3
