@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
+from math import inf
 from typing import Final
 
 import msgspec
@@ -21,6 +22,8 @@ PULL_S_MAX: Final = 3600
 NO_RANK: Final = -1
 DEFAULT_QUEUE: Final = "default"
 EVICTED_FOR: Final = "evicted for "
+CHECKPOINT_ANNOTATION: Final = "springtide.io/last-checkpoint"
+"""When a job last saved its work, in RFC 3339, on any of its pods or on its pod group."""
 
 
 class ResourceLevel(msgspec.Struct, frozen=True, gc=False):
@@ -263,6 +266,7 @@ class CycleResult(msgspec.Struct, frozen=True, kw_only=True):
 
     `external_faults` are faulty tasks, with the fault type, that another controller restarts.
     `nominations` has the nodes that are held or reserved for waiting pods, by uid.
+    Evictions that wait for further pods are decided at `due_s`, even if nothing has changed.
     """
 
     assignments: tuple[Assignment, ...] = ()
@@ -270,3 +274,4 @@ class CycleResult(msgspec.Struct, frozen=True, kw_only=True):
     waiting: Mapping[str, Waiting] = {}
     external_faults: tuple[tuple[Task, str], ...] = ()
     nominations: Mapping[str, str] = {}
+    due_s: float = inf
