@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
+from math import inf
 from typing import Final
 
 from msgspec.structs import replace
@@ -42,14 +43,14 @@ class ImageCaches:
         self._image_bytes = image_bytes
         self._bytes_per_s = bytes_per_s
         self._cached: dict[str, list[_Images]] = defaultdict(list)
-        self._due_s: dict[tuple[str, _Images], float] = {}
+        self._due_s: dict[tuple[str, _Images], int] = {}
 
     def is_requested(self, node: str, pod: Pod) -> bool:
         """Return whether a node has a pod's images or is pulling them."""
         images = pod.preferences.images
         return images in self._cached[node] or (node, images) in self._due_s
 
-    def request(self, node: str, pod: Pod, now_s: float) -> float:
+    def request(self, node: str, pod: Pod, now_s: int) -> int:
         """Return when a node has a pod's images, which it pulls if it must."""
         images, cached = pod.preferences.images, self._cached[node]
         if images in cached:
@@ -60,8 +61,13 @@ class ImageCaches:
             queued = {key[1]: at_s for key, at_s in self._due_s.items() if key[0] == node}
             missing = set(images).difference(*cached, *queued)
             size = sum(self._image_bytes[_original(name)] for name in missing)
-            self._due_s[node, images] = max([now_s, *queued.values()]) + size / self._bytes_per_s
+            begin_s = max([now_s, *queued.values()])
+            self._due_s[node, images] = begin_s + round(size / self._bytes_per_s)
         return self._due_s[node, images]
+
+    def next_event_s(self) -> float:
+        """Return when the next pull ends."""
+        return min(self._due_s.values(), default=inf)
 
     def finish(self, until_s: float, pods: Iterable[Pod]) -> bool:
         """Store the images whose pulls have ended, and return whether there were any.

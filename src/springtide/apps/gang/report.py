@@ -70,8 +70,13 @@ class RunTotals(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     `starts` includes first starts, except those at the very beginning, and `warm_starts` needed no pull.
     `pre_pulls` are the images that were pulled in advance. That cannot help the
     `cold_starts_without_wait`, whose pods found room at once and had to pull.
-    `work_seconds` sums the time that pods ran. Nothing is deducted for `evictions`, although a real
-    job loses the work since its last checkpoint.
+    `work_seconds` sums the time that pods ran, including the work that evictions then lost.
+
+    The remaining fields count training jobs only. `gangs_evicted` are the evictions that stopped a
+    job, and `most_evictions` those of the job that had the most. They lost the
+    `lost_accelerator_seconds` since a checkpoint or start, which `net_accelerator_seconds` leaves out.
+    Of the `gang_restarts`, the `warm_gang_restarts` needed no pull on any node.
+    `longest_wait_seconds` is from eviction or submission to running, or to now if the job still waits.
     """
 
     time_to_run_seconds: int = 0
@@ -90,6 +95,13 @@ class RunTotals(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     cold_starts_without_wait: int = 0
     node_free: int = 0
     work_seconds: int = 0
+    lost_accelerator_seconds: int = 0
+    net_accelerator_seconds: int = 0
+    gangs_evicted: int = 0
+    most_evictions: int = 0
+    gang_restarts: int = 0
+    warm_gang_restarts: int = 0
+    longest_wait_seconds: int = 0
 
 
 class RunComparison(msgspec.Struct, frozen=True, kw_only=True):

@@ -1,31 +1,32 @@
 """One cluster of a simulation: its controllers, its kubelets and the gang scheduler.
 
-Time advances in steps. Evicted pods are recreated at once, and the cycles of a step repeat until
-nothing changes. Pulls, and so the times at which pods run, are exact to the second.
+Time advances from event to event, in whole seconds, with at most one cycle in a second.
 """
 
-from collections import Counter, defaultdict
-from collections.abc import Callable, Container, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Container, Iterator, Sequence
 from math import inf
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
+from springtide.apps.gang.cycle_timer import CycleTimer
 from springtide.apps.gang.images import ImageCaches
 from springtide.apps.gang.report import RunTotals
-from springtide.apps.gang.workloads import HOUR_S, START_S, STEP_S, Service, Training
-from springtide.base.clock import Rng
-from springtide.base.timestamps import format_timestamp
+from springtide.apps.gang.tally import totals_of
+from springtide.apps.gang.tenants import ServiceTenant, Tenant, WorkloadTenant
+from springtide.apps.gang.workloads import HOUR_S, START_S, STEP_S
+from springtide.base.timestamps import format_timestamp, parse_timestamp
 from springtide.edge.machine import MachineClock
 from springtide.engine.gang_scheduler.cycle import GangScheduler
 from springtide.engine.gang_scheduler.fair_share import FairShare
 from springtide.engine.gang_scheduler.lookahead import Lookahead
 from springtide.model.deletion_costs import cost_patch
-from springtide.model.gang_job import Assignment, GangConfig, GangInput, Job, WaitReason
+from springtide.model.gang_job import Assignment, CycleResult, GangConfig, GangInput, Job
 from springtide.model.pod import Pod
 from springtide.model.resources import amounts
-from springtide.policies.gang.registry import policy_for, policy_name
+from springtide.policies.gang.registry import policy_for
 from springtide.state.cache import ClusterCache
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.gang_input import GangInputBuilder
@@ -34,9 +35,7 @@ from springtide.wire.ascend.keys import REAL_CHIPS_ANNOTATION
 from springtide.wire.ascend.pods import pod_annotations
 from springtide.wire.documents import DecodedInput
 
-BACKGROUND: Final = "background"
-SEEDS: Final = 1 << 62
-_CYCLES_PER_STEP_MAX: Final = 20
+_FIRST_CYCLES_MAX: Final = 20
 
 
 class Restart(msgspec.Struct, frozen=True, kw_only=True):
@@ -51,170 +50,142 @@ class Restart(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SimulatedCluster:
-    """`fixed` has the objects and the bound pods that no workload controls. `rng` draws uids."""
+    """`objects` has everything but the nodes, the pods and the tenants' pod groups."""
 
     def __init__(
         self,
-        fixed: DecodedInput,
+        objects: DecodedInput,
         config: GangConfig,
-        workloads: Sequence[Service | Training],
+        tenants: Sequence[Tenant],
         images: ImageCaches,
-        rng: Rng,
         *,
         on_restart: Callable[[Restart], None] | None,
     ) -> None:
-        groups = [workload.job.group for workload in workloads]
-        kept = tuple(group for group in fixed.pod_groups if group not in groups)
-        self._objects = replace(fixed, nodes=(), pods=(), pod_groups=kept)
-        self._fixed_pods = {pod.key: pod for pod in fixed.pods}
+        self._objects = objects
         self._config = config
-        self._workloads = workloads
+        self._tenants = tenants
+        self._workloads = [tenant for tenant in tenants if isinstance(tenant, WorkloadTenant)]
         self._images = images
-        self._rng = rng
         self._on_restart = on_restart
-        self._sources = {pod.key: workload for workload in workloads for pod in workload.pods}
-        self._policies = {workload.job.key: policy_name(workload.job) for workload in workloads}
-        self._cache = ClusterCache(self._objects, PlacementPolicies(), with_preferences=True)
+        self._cache = ClusterCache(objects, PlacementPolicies(), with_preferences=True)
         self._inputs = GangInputBuilder()
         self._lookahead = Lookahead()
         self._scheduler = GangScheduler(policy_for, (FairShare(), self._lookahead))
-        self._pods: dict[str, Pod] = {}
-        self._running_s: dict[str, float] = {}
-        self._pre_pulls_s: dict[str, float] = {}
-        self._timeouts_s: set[float] = set()
+        self._timer = CycleTimer(config)
+        self._now_s = START_S
+        self._tenant_of: dict[str, Tenant] = {}
+        self._pre_pulls_s: dict[str, int] = {}
         self._last_node: dict[tuple[str, int, int], str] = {}
-        self._reasons: dict[str, str] = {}
-        self._shortfalls: dict[str, tuple[int, str]] = {}
-        self._waited: set[str] = set()
-        self._counts: dict[tuple[str, str], Counter[str]] = defaultdict(Counter)
 
-    def advance(self, now_s: int, background: Sequence[Pod]) -> None:
-        """Simulate the step that begins at this time."""
-        # 1. Create and delete pods to match the demand.
-        has_new_images = self._images.finish(now_s, self._pods.values())
-        demand = [
-            pod
-            for workload in self._workloads
-            for pod in workload.demand(now_s, self._pods, self._running_s)
-        ]
-        demand += background
-        # 2. Schedule if that can have another result than before.
-        self._waited = self._pending()
-        is_due = now_s % HOUR_S == 0 or min(self._timeouts_s, default=inf) <= now_s
-        self._timeouts_s = {at_s for at_s in self._timeouts_s if at_s > now_s}
-        is_due |= has_new_images and bool(self._lookahead.refused)  # A size may be known now.
-        if (is_due and self._waited) or self._pods.keys() != {pod.key for pod in demand}:
-            self._settle(demand, now_s)
-        if now_s == START_S:  # The pods that fit at the start count as running already.
-            self._images.finish(inf, self._pods.values())
-            self._running_s = dict.fromkeys(self._running_s, now_s)
-        # 3. Let the step pass.
-        self._pre_pull(now_s, now_s + STEP_S)
-        self._count_shortfalls()
-        for pod in self._pods.values():
-            if not pod.node_name:
-                self._count(pod, pending_s=STEP_S)
-            else:
-                left_s = max(self._running_s[pod.uid] - now_s, 0)
-                wait_s = round(min(left_s, STEP_S))
-                self._count(pod, image_wait_s=wait_s, work_s=STEP_S - wait_s)
+    def advance_hour(self) -> None:
+        """Simulate the next hour."""
+        end_s = self._now_s + HOUR_S
+        while (now_s := self._now_s) < end_s:
+            # 1. Let the kubelets and controllers act first, so that the cycle sees what they did.
+            has_new_images = self._images.finish(now_s, self._pods())
+            changes = [tenant.sync(now_s) for tenant in self._tenants]
+            # 2. Schedule if that can have another result than before.
+            if now_s == START_S:
+                self._fill()
+            elif (
+                now_s >= self._timer.due_s
+                or (any(changes) and self._has_decisions())
+                or (has_new_images and self._lookahead.refused)  # A size may be known now.
+            ):
+                self._run_cycle(now_s)
+            self._pre_pull(now_s)
+            # 3. Skip to the next event.
+            times = [tenant.next_event_s(now_s) for tenant in self._tenants]
+            next_s = min(end_s, self._timer.due_s, self._images.next_event_s(), *times)
+            self._now_s = max(int(next_s), now_s + 1)
+            for tenant in self._tenants:
+                tenant.elapse(now_s, self._now_s)
 
-    def totals(self, kinds: Container[str], policy: str) -> RunTotals:
+    def totals(self, kinds: Container[str], policy: str = "") -> RunTotals:
         """Return the totals so far of these kinds of workload, with one policy or with any."""
-        counts = Counter[str]()
-        for (kind, name), part in self._counts.items():
-            if kind in kinds and policy in {"", name}:
-                counts += part
-        return RunTotals(
-            time_to_run_seconds=counts["pending_s"] + counts["image_wait_s"],
-            image_wait_seconds=counts["image_wait_s"],
-            hit_rate=counts["returned"] / counts["rescheduled"] if counts["rescheduled"] else 1.0,
-            rescheduled=counts["rescheduled"],
-            returned=counts["returned"],
-            occupied=counts["occupied"],
-            evictions=counts["evictions"],
-            pulls=counts["pulls"],
-            pull_seconds=counts["pull_s"],
-            pending_pod_hours=round(counts["pending_s"] / HOUR_S),
-            starts=counts["starts"],
-            warm_starts=counts["warm_starts"],
-            pre_pulls=counts["pre_pulls"],
-            cold_starts_without_wait=counts["cold_starts_without_wait"],
-            node_free=counts["node_free"],
-            work_seconds=counts["work_s"],
-        )
+        tallies = [tenant.tally for tenant in self._tenants if tenant.tally.kind in kinds]
+        return totals_of([tally for tally in tallies if policy in {"", tally.policy}])
 
     def never_started(self) -> dict[str, str]:
         """Return the jobs of which no pod has run, with the last reason."""
         started = {job for job, _, _ in self._last_node}
-        return {job: reason for job, reason in self._reasons.items() if job not in started}
+        reasons = {tenant.workload.job.key: tenant.tally.reason for tenant in self._workloads}
+        return {job: reason for job, reason in reasons.items() if reason and job not in started}
 
     def shortfalls(self) -> dict[str, tuple[int, str]]:
-        """Return the services that had pods without a node: for how many seconds, and why."""
-        return self._shortfalls
+        """Return the services that had pods without a node: for how many seconds, and mostly why."""
+        shortfalls = {}
+        for tenant in self._workloads:
+            if isinstance(tenant, ServiceTenant) and (seconds := tenant.tally.shortfalls_s):
+                reason, _ = seconds.most_common(1)[0]
+                shortfalls[tenant.workload.job.key] = seconds.total(), reason
+        return shortfalls
 
-    def _count_shortfalls(self) -> None:
-        waiting = (self._sources.get(key) for key in self._pending())
-        for key in {workload.job.key for workload in waiting if isinstance(workload, Service)}:
-            if reason := self._reasons.get(key):
-                before_s, _ = self._shortfalls.get(key, (0, ""))
-                self._shortfalls[key] = before_s + STEP_S, reason
+    def _pods(self) -> Iterator[Pod]:
+        for tenant in self._tenants:
+            yield from tenant.controller.visible_pods()
 
-    def _pending(self) -> set[str]:
-        return {key for key, pod in self._pods.items() if not pod.node_name}
+    def _has_decisions(self) -> bool:
+        """Return whether there is anything to place, or to prepare for."""
+        if self._config.pre_pulls_max or any(t.controller.missing for t in self._tenants):
+            return True
+        return not all(pod.node_name for pod in self._pods())
 
-    def _settle(self, demand: Sequence[Pod], now_s: int) -> None:
-        for cycle in range(_CYCLES_PER_STEP_MAX):
-            self._pods = {
-                pod.key: self._pods.get(pod.key)
-                or replace(pod, uid=f"{self._rng.choice_index(SEEDS):016x}")
-                for pod in demand
-            }
-            if not self._run_cycle(now_s, cycle):
+    def _fill(self) -> None:
+        """Place the pods that fit at the start. They count as running already."""
+        for _ in range(_FIRST_CYCLES_MAX):
+            result = self._run_cycle(START_S)
+            if result.evictions or not result.assignments:
                 break
-        for timeout_s in (self._config.starvation_s, self._config.eviction_delay_s):
-            if timeout_s and self._pending() - self._waited:
-                self._timeouts_s.add(now_s + cycle + timeout_s)
-        for key, pod in self._pods.items():
-            if patch := cost_patch(pod.annotations, self._lookahead.deletion_costs.get(pod.uid)):
-                merged = {**pod.annotations, **patch}
-                annotations = {name: text for name, text in merged.items() if text is not None}
-                self._pods[key] = replace(pod, annotations=annotations)
+        self._images.finish(inf, self._pods())
+        for tenant in self._tenants:
+            tenant.running_s = dict.fromkeys(tenant.running_s, START_S)
 
-    def _run_cycle(self, now_s: int, cycle: int) -> bool:
-        """Run a cycle and carry out its decisions. Return whether there were any."""
+    def _run_cycle(self, now_s: int) -> CycleResult:
+        """Run a cycle and carry out its decisions."""
         cache = self._update_cache()
         with cache.open(clock=MachineClock(), groups=()) as state:
             gang_input = self._inputs.build(cache.input(), state, config=self._config)
             result = self._scheduler.run_cycle(
-                gang_input, state.tables, state.classifier, now_s=now_s + cycle
+                gang_input, state.tables, state.classifier, now_s=now_s
             )
         jobs = {job.key: job for job in gang_input.jobs}
-        for key, waiting in result.waiting.items():
-            if workload := self._sources.get(jobs[key].tasks[0].pod.key):
-                self._reasons[workload.job.key] = waiting.message
-            if waiting.reason is WaitReason.RETURN_WAIT:
-                self._timeouts_s.add(now_s + STEP_S)
+        self._timer.observe(result, jobs, now_s)
+        for job in gang_input.jobs:
+            if job.tasks and (waiting := result.waiting.get(job.key)):
+                self._tenant_of[job.tasks[0].pod.key].tally.reason = waiting.message
         by_job = defaultdict(list)
         for assignment in result.assignments:
             self._bind(jobs[assignment.job], assignment, gang_input, state, now_s)
             by_job[assignment.job].append(assignment)
         for key, assignments in by_job.items():
             self._start(jobs[key], assignments, gang_input, now_s)
-        for eviction in result.evictions:
-            pod = eviction.task.pod
-            self._count(pod, evictions=1)
-            self._pods.pop(pod.key, None)
-            self._fixed_pods.pop(pod.key, None)
-        return bool(result.assignments or result.evictions)
+        evicted = {e.task.pod.key for e in result.evictions if not e.task.pod.is_terminating}
+        for tenant in self._tenants:
+            if keys := evicted & tenant.controller.pods.keys():
+                tenant.evict(sorted(keys), now_s)
+        self._write_deletion_costs()
+        return result
+
+    def _write_deletion_costs(self) -> None:
+        costs = self._lookahead.deletion_costs
+        for tenant in self._workloads:
+            pods = tenant.controller.pods
+            for key, pod in pods.items():
+                if patch := cost_patch(pod.annotations, costs.get(pod.uid)):
+                    merged = {**pod.annotations, **patch}
+                    annotations = {name: text for name, text in merged.items() if text is not None}
+                    pods[key] = replace(pod, annotations=annotations)
 
     def _update_cache(self) -> ClusterCache:
-        cache, pods = self._cache, self._fixed_pods | self._pods
-        groups = (*self._objects.pod_groups, *(w.group for w in self._workloads if w.group))
-        cache.set_objects(replace(self._objects, pod_groups=groups))
+        cache, pods = self._cache, {pod.key: pod for pod in self._pods()}
+        for tenant in self._tenants:
+            self._tenant_of.update(dict.fromkeys(tenant.controller.pods, tenant))
+        groups = filter(None, (tenant.workload.group for tenant in self._workloads))
+        cache.set_objects(replace(self._objects, pod_groups=(*self._objects.pod_groups, *groups)))
         for name, node in self._images.nodes.items():
             cache.set_node(name, node)
-        for key in [*cache.pods, *pods]:
+        for key in cache.pods | pods:
             cache.set_pod(key, pods.get(key))
         return cache
 
@@ -236,10 +207,11 @@ class SimulatedCluster:
             annotations[REAL_CHIPS_ANNOTATION] = ",".join(map(str, assignment.grant.chips))
         for allocation in assignment.allocations:
             annotations |= state.families[allocation.family].encode(allocation)
-        self._pods[pod.key] = replace(
+        self._tenant_of[pod.key].controller.pods[pod.key] = replace(
             pod,
             node_name=assignment.node,
             phase="Running",
+            bound=format_timestamp(now_s),
             started=format_timestamp(now_s),
             annotations=annotations,
         )
@@ -257,13 +229,13 @@ class SimulatedCluster:
             if task.count and other.priority >= job.priority
         }
         free = self._free_devices(job.resource, gang_input)
+        running_s = {}
         for assignment, at_s in zip(assignments, pulled_s, strict=True):
-            self._running_s[assignment.task.pod.uid] = last_s if job.minimum > 1 else at_s
+            running_s[assignment.task.pod.uid] = last_s if job.minimum > 1 else at_s
             if assignment.task.count:
-                self._count_start(assignment, round(at_s - now_s), now_s)
-                self._count_return(assignment, round(at_s - now_s), now_s, occupied, free)
-        if self._config.min_run_s:
-            self._timeouts_s.add(now_s + self._config.min_run_s)
+                self._count_start(assignment, at_s - now_s, now_s)
+                self._count_return(assignment, at_s - now_s, now_s, occupied, free)
+        self._tenant_of[assignments[0].task.pod.key].start(running_s, now_s)
 
     def _free_devices(self, resource: str, gang_input: GangInput) -> dict[str, int]:
         """Return how much of a resource each node had left when the cycle began."""
@@ -272,7 +244,7 @@ class SimulatedCluster:
             for name, node in self._images.nodes.items()
         }
         for job in gang_input.jobs:
-            for task in job.running:
+            for task in (*job.running, *job.terminating):
                 if job.resource == resource and task.pod.node_name in free:
                     free[task.pod.node_name] -= task.count
         return free
@@ -281,7 +253,8 @@ class SimulatedCluster:
         pod, pulls = assignment.task.pod, pull_s > 0
         if now_s > START_S:
             self._count(pod, starts=1, warm_starts=not pulls)
-            self._count(pod, cold_starts_without_wait=pulls and pod.key not in self._waited)
+            has_waited = now_s - parse_timestamp(pod.created) >= STEP_S
+            self._count(pod, cold_starts_without_wait=pulls and not has_waited)
 
     def _count_return(
         self,
@@ -293,8 +266,9 @@ class SimulatedCluster:
     ) -> None:
         """Count a rank that ran before, and take what it needs from its previous node in `free`."""
         task, pod, node = assignment.task, assignment.task.pod, assignment.node
-        if (workload := self._sources.get(pod.key)) is None:
+        if not isinstance(tenant := self._tenant_of[pod.key], WorkloadTenant):
             return
+        workload = tenant.workload
         rank = workload.job.key, workload.generation, task.rank
         if previous := self._last_node.get(rank):
             self._count(pod, rescheduled=1, returned=previous == node)
@@ -314,21 +288,15 @@ class SimulatedCluster:
                 self._on_restart(restart)
         self._last_node[rank] = node
 
-    def _pre_pull(self, now_s: float, until_s: float) -> None:
-        """Begin the pulls that the last cycle asked for, each when an earlier one makes way."""
+    def _pre_pull(self, now_s: int) -> None:
+        """Begin the pulls that the last cycle asked for, as far as earlier ones have made way."""
         images, lookahead, limit = self._images, self._lookahead, self._config.pre_pulls_max
-        while now_s < until_s:
-            wanted = [p for p in lookahead.pulls if not images.is_requested(p.node, p.task.pod)]
-            if not wanted:
-                return
-            busy = {node: at_s for node, at_s in self._pre_pulls_s.items() if at_s > now_s}
-            for item in lookahead.limiter.start(wanted, busy, limit, now_s):
-                busy[item.node] = images.request(item.node, item.task.pod, now_s)
-                self._count(item.task.pod, pre_pulls=1)
-            self._pre_pulls_s, now_s = busy, min(busy.values(), default=until_s)
+        wanted = [p for p in lookahead.pulls if not images.is_requested(p.node, p.task.pod)]
+        busy = {node: at_s for node, at_s in self._pre_pulls_s.items() if at_s > now_s}
+        for item in lookahead.limiter.start(wanted, busy, limit, now_s):
+            busy[item.node] = images.request(item.node, item.task.pod, now_s)
+            self._count(item.task.pod, pre_pulls=1)
+        self._pre_pulls_s = busy
 
     def _count(self, pod: Pod, **counts: int) -> None:
-        if workload := self._sources.get(pod.key):
-            self._counts[workload.kind, self._policies[workload.job.key]].update(counts)
-        elif pod.key in self._pods:
-            self._counts[BACKGROUND, ""].update(counts)
+        self._tenant_of[pod.key].tally.counts.update({name: int(n) for name, n in counts.items()})

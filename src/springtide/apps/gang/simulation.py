@@ -8,23 +8,45 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from springtide.apps.gang.controllers import ControllerRules, PodController, rules_of
 from springtide.apps.gang.demand import background_demand
 from springtide.apps.gang.images import GC_LOW, ImageCaches
-from springtide.apps.gang.report import NEVER_STARTED, GangSimulationReport, RunComparison
-from springtide.apps.gang.simulated_cluster import BACKGROUND, SEEDS, Restart, SimulatedCluster
+from springtide.apps.gang.report import (
+    NEVER_STARTED,
+    GangSimulationReport,
+    RunComparison,
+    RunTotals,
+)
+from springtide.apps.gang.simulated_cluster import Restart, SimulatedCluster
+from springtide.apps.gang.tenants import (
+    BACKGROUND,
+    BackgroundTenant,
+    ServiceTenant,
+    Tenant,
+    TrainingTenant,
+)
+from springtide.apps.gang.training import (
+    Submission,
+    Training,
+    drawn_submissions,
+    with_checkpoint_annotation,
+)
 from springtide.apps.gang.workloads import (
     DAY_HOURS,
     HOUR_S,
     PROFILE_ANNOTATION,
+    SEEDS,
     START_S,
-    STEP_S,
+    Service,
+    hourly_replicas,
     replica_jobs,
-    workload_of,
 )
 from springtide.base.progress import ProgressReporter
+from springtide.base.timestamps import format_timestamp
 from springtide.edge.machine import SeededRng
 from springtide.engine.gang_scheduler.image_disks import disk_bytes, stored_bytes
 from springtide.engine.gang_scheduler.policy import InvalidJobError
+from springtide.engine.gang_scheduler.services import is_service
 from springtide.engine.scheduler.scoring.image_locality import listed_bytes
 from springtide.model.gang_job import GangConfig, GangInput, Job
 from springtide.model.ledger import Ledger
@@ -50,6 +72,8 @@ class SimulationOptions(msgspec.Struct, frozen=True, kw_only=True):
 
     `cached_images` overrides the size of the disks, and `pull_bytes_per_s` the scheduler's setting.
     Demand differs between days by up to `variation`. A training job runs for `job_s` on average.
+    With `states_checkpoints`, every job acts as if its pods had the annotation for that.
+    A replay gives `hourly_replicas` and `submissions` by job, in place of the drawn ones.
     """
 
     days: int
@@ -61,6 +85,9 @@ class SimulationOptions(msgspec.Struct, frozen=True, kw_only=True):
     job_s: float = 48 * HOUR_S
     pre_pulls_max: int = 0
     pull_bytes_per_s: int | None = None
+    states_checkpoints: bool = False
+    hourly_replicas: Mapping[str, Sequence[int]] = {}
+    submissions: Mapping[str, Sequence[Submission]] = {}
 
 
 def simulate(
@@ -70,33 +97,10 @@ def simulate(
     on_restart: Callable[[Restart], None] | None = None,
 ) -> GangSimulationReport:
     """Return the comparison, or raise `InvalidInputError`. Every accelerator job starts pending."""
-    _check_peaks(decoded)
-    decoded = with_workload_demand(decoded, None)
-    state = build_cluster_state(decoded, with_preferences=True)
-    gang_input = build_gang_input(decoded, state)
-    hours = options.days * DAY_HOURS
-    jobs = _simulated_jobs(gang_input, hours)
-    background = background_demand(
-        jobs, decoded.nodes, hours, churn=options.churn, rng=SeededRng(options.seed)
-    )
+    scenario = _Scenario(decoded, options)
+    jobs, hours = scenario.jobs, scenario.hours
+    runs = [scenario.cluster(prefers=prefers, on_restart=on_restart) for prefers in (True, False)]
     policies = {task.pod.key: policy_name(job) for job in jobs for task in job.tasks}
-    bound = [pod for pod in decoded.pods if pod.node_name and not pod.is_terminating]
-    fixed = replace(decoded, manifests=(), pods=tuple(p for p in bound if p.key not in policies))
-    bytes_per_s = options.pull_bytes_per_s or gang_input.config.pull_bytes_per_s
-    sizes = _image_bytes(jobs, state.snapshot.ledger, options.pull_s * bytes_per_s)
-    config = replace(gang_input.config, tracks_free_chips=True, pre_pulls_max=options.pre_pulls_max)
-    config, disks = _with_disks(config, fixed.nodes, jobs, sizes, options.cached_images)
-    runs = [
-        _cluster(
-            fixed,
-            replace(config, prefer_previous_node=prefers),
-            jobs,
-            ImageCaches(fixed.nodes, disks, sizes, bytes_per_s),
-            options,
-            on_restart=on_restart,
-        )
-        for prefers in (True, False)
-    ]
     names = sorted(set(policies.values()))
 
     def compare(kinds: Sequence[str], policy: str = "") -> RunComparison:
@@ -106,12 +110,10 @@ def simulate(
     timeline = []
     for hour in range(hours):
         progress.begin(f"Simulating hour {hour + 1} of {hours}")
-        for offset_s in range(0, HOUR_S, STEP_S):
-            for run in runs:
-                run.advance(START_S + hour * HOUR_S + offset_s, background[hour])
+        for run in runs:
+            run.advance_hour()
         timeline.append(compare(_KINDS))
-    unplanned = (*unplanned_pods(state.snapshot.blocked), *denied_pods(state.snapshot.denied))
-    problems = (*state.problems, *gang_input.problems, *unplanned, *_unmet_demand(runs[0], jobs))
+    problems = (*scenario.problems, *_unmet_demand(runs[0], jobs))
     return GangSimulationReport(
         hit_rate=timeline[-1].preferred.hit_rate,
         baseline_hit_rate=timeline[-1].baseline.hit_rate,
@@ -121,9 +123,103 @@ def simulate(
         policies={name: compare(_KINDS, name) for name in names},
         timeline=tuple(timeline),
         problems=problem_reports(replace(p, message=_for_simulate(p.message)) for p in problems),
-        input=_input_report(decoded, policies.keys()),
+        input=_input_report(scenario.decoded, policies.keys()),
         workloads={kind: compare([kind]) for kind in _KINDS},
     )
+
+
+def simulate_once(
+    decoded: DecodedInput, options: SimulationOptions, *, prefers: bool = True
+) -> dict[str, RunTotals]:
+    """Return the totals of only the preferred run or only the baseline, by kind of workload."""
+    scenario = _Scenario(decoded, options)
+    run = scenario.cluster(prefers=prefers, on_restart=None)
+    for _ in range(scenario.hours):
+        run.advance_hour()
+    return {kind: run.totals([kind]) for kind in _KINDS}
+
+
+class _Scenario:
+    """The checked input, from which each run gets a cluster with the same demand."""
+
+    def __init__(self, decoded: DecodedInput, options: SimulationOptions) -> None:
+        _check_peaks(decoded)
+        self.decoded = decoded = with_workload_demand(decoded, None)
+        state = build_cluster_state(decoded, with_preferences=True)
+        gang_input, snapshot = build_gang_input(decoded, state), state.snapshot
+        self.hours = options.days * DAY_HOURS
+        self.jobs = _simulated_jobs(gang_input, self.hours)
+        unplanned = (*unplanned_pods(snapshot.blocked), *denied_pods(snapshot.denied))
+        self.problems = (*state.problems, *gang_input.problems, *unplanned)
+        self._options = options
+        self._bytes_per_s = options.pull_bytes_per_s or gang_input.config.pull_bytes_per_s
+        self._sizes = _image_bytes(self.jobs, snapshot.ledger, options.pull_s * self._bytes_per_s)
+        config = replace(
+            gang_input.config, tracks_free_chips=True, pre_pulls_max=options.pre_pulls_max
+        )
+        self._config, self._disks = _with_disks(
+            config, decoded.nodes, self.jobs, self._sizes, options.cached_images
+        )
+
+    def cluster(
+        self, *, prefers: bool, on_restart: Callable[[Restart], None] | None
+    ) -> SimulatedCluster:
+        decoded, groups = self.decoded, [job.group for job in self.jobs]
+        kept = tuple(group for group in decoded.pod_groups if group not in groups)
+        return SimulatedCluster(
+            replace(decoded, nodes=(), pods=(), manifests=(), pod_groups=kept),
+            replace(self._config, prefer_previous_node=prefers),
+            list(self._tenants()),
+            ImageCaches(decoded.nodes, self._disks, self._sizes, self._bytes_per_s),
+            on_restart=on_restart,
+        )
+
+    def _tenants(self) -> Iterator[Tenant]:
+        decoded, jobs, options = self.decoded, self.jobs, self._options
+        rng = SeededRng(~options.seed)
+        # Each workload draws on its own, so that both runs get the same days and the same jobs.
+        seeds = {job.key: rng.choice_index(SEEDS) for job in jobs}
+        replicas = replica_jobs(jobs)
+        seeds |= {key: seeds[keys[0]] for key, keys in replicas.items()}
+        fixed = PodController(ControllerRules(), rng)
+        simulated = {task.pod.key for job in jobs for task in job.tasks}
+        for pod in decoded.pods:
+            if pod.node_name and not pod.is_terminating and pod.key not in simulated:
+                fixed.pods[pod.key] = pod
+        yield Tenant(fixed)
+        for job in map(self._as_stored, jobs):
+            controller = PodController(rules_of(job.tasks[0].pod, decoded.workloads), rng)
+            seed = seeds[job.key]
+            if PROFILE_ANNOTATION in job.annotations or is_service(job.tasks[0].pod):
+                yield ServiceTenant(controller, self._service(job, seed, replicas.get(job.key, ())))
+            else:
+                yield TrainingTenant(controller, self._training(job, seed))
+        background = background_demand(
+            jobs, decoded.nodes, self.hours, churn=options.churn, rng=SeededRng(options.seed)
+        )
+        yield BackgroundTenant(PodController(ControllerRules(), rng), background)
+
+    def _as_stored(self, job: Job) -> Job:
+        """Return a job with the pod group that a cluster would store, which keeps the job's age."""
+        # A group that annotations imply is no object: it comes and goes with its pods.
+        if job.group is None or job.group not in self.decoded.pod_groups:
+            return replace(job, group=None)
+        created = job.created or format_timestamp(START_S)
+        return replace(job, group=replace(job.group, created=created))
+
+    def _service(self, job: Job, seed: int, replicas: Sequence[str]) -> Service:
+        options, peak = self._options, len(replicas or job.tasks)
+        hourly = options.hourly_replicas.get(job.key) or hourly_replicas(
+            job, peak, days=options.days, variation=options.variation, rng=SeededRng(seed)
+        )
+        return Service(job, hourly, replicas)
+
+    def _training(self, job: Job, seed: int) -> Training:
+        if self._options.states_checkpoints:
+            job = with_checkpoint_annotation(job)
+        given = self._options.submissions.get(job.key)
+        submissions = given or drawn_submissions(self._options.job_s, SeededRng(seed))
+        return Training(job, iter(submissions), SeededRng(seed + SEEDS))
 
 
 def _unmet_demand(run: SimulatedCluster, jobs: Sequence[Job]) -> Iterator[InputProblem]:
@@ -151,34 +247,6 @@ def _input_report(decoded: DecodedInput, subjects: Collection[str]) -> InputRepo
 def _for_simulate(advice: str) -> str:
     """Name the command that has the dry run, which a simulation lacks."""
     return advice.replace("--server-dry-run", "'gang plan --server-dry-run'")
-
-
-def _cluster(
-    fixed: DecodedInput,
-    config: GangConfig,
-    jobs: Sequence[Job],
-    images: ImageCaches,
-    options: SimulationOptions,
-    *,
-    on_restart: Callable[[Restart], None] | None,
-) -> SimulatedCluster:
-    rng = SeededRng(~options.seed)
-    # Each workload draws on its own, so that both runs get the same days and the same jobs.
-    seeds = {job.key: rng.choice_index(SEEDS) for job in jobs}
-    replicas = replica_jobs(jobs)
-    seeds |= {key: seeds[keys[0]] for key, keys in replicas.items()}
-    workloads = [
-        workload_of(
-            job,
-            days=options.days,
-            variation=options.variation,
-            run_s=options.job_s,
-            rng=SeededRng(seeds[job.key]),
-            replicas=replicas.get(job.key, ()),
-        )
-        for job in jobs
-    ]
-    return SimulatedCluster(fixed, config, workloads, images, rng, on_restart=on_restart)
 
 
 def _check_peaks(decoded: DecodedInput) -> None:

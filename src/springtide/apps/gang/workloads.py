@@ -1,4 +1,4 @@
-"""The controllers of a simulation: services that follow a daily profile, and jobs that end."""
+"""The services of a simulation, which follow a daily profile, and what all workloads share."""
 
 import math
 import re
@@ -8,13 +8,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.apps.gang.images import with_new_build
 from springtide.base.clock import Rng
 from springtide.base.timestamps import format_timestamp
-from springtide.engine.gang_scheduler.services import is_replica, is_service
+from springtide.engine.gang_scheduler.services import is_replica
 from springtide.model.deletion_costs import deletion_cost
 from springtide.model.gang_job import Job
-from springtide.model.pod import Owner, Pod
+from springtide.model.pod import Pod
 from springtide.state.inputs import InvalidInputError
 from springtide.wire.ascend.keys import RANK_ANNOTATION
 from springtide.wire.ascend.values import is_integer
@@ -27,8 +26,7 @@ DAY_HOURS: Final = 24
 START_S: Final = 4_102_444_800
 """The year 2100, so that simulated pods are younger than those of the input."""
 _SHIFT_HOURS_MAX: Final = 5
-_GAP_HOURS_MAX: Final = 4
-_NEW_IMAGE_SHARE: Final = 0.5
+SEEDS: Final = 1 << 62
 _DRAWS: Final = 1_000_000
 _SET_LABEL: Final = LEADER_WORKER_SET.name_labels[0]
 _WORKER_LABEL: Final = LEADER_WORKER_SET.role_labels[0]
@@ -36,37 +34,29 @@ _ALLOCATION: Final = re.compile(r"huawei\.com/(Ascend|npu).*|hami\.io/.*(allocat
 
 
 class Service:
-    """Scales to a profile that each day is up to `variation` higher or lower, and shifted.
-
-    The profile counts the job's pods, or else the `replicas`, of which the job is one.
-    """
+    """Scales to the `hourly` counts: of the job's pods, or of the `replicas`, of which it is one."""
 
     kind = "inference"
     generation = 0
 
-    def __init__(
-        self, job: Job, days: int, variation: float, rng: Rng, replicas: Sequence[str]
-    ) -> None:
+    def __init__(self, job: Job, hourly: Sequence[int], replicas: Sequence[str]) -> None:
         self.job = job
         self.group = job.group
         self.pods = [unbound(task.pod) for task in job.tasks]
         self._index = replicas.index(job.key) if replicas else None
-        peak = len(replicas or self.pods)
-        profile = _profile(job, peak)
-        day = [profile[hour * len(profile) // DAY_HOURS] for hour in range(DAY_HOURS)]
-        self._replicas: list[int] = []
-        for _ in range(days):
-            factor = 1 + variation * uniform(rng, -1, 1) * (len(profile) > 1)
-            shift = round(variation * _SHIFT_HOURS_MAX * uniform(rng, -1, 1))
-            self._replicas += [
-                min(max(round(count * factor), min(count, 1)), peak)
-                for count in day[shift:] + day[:shift]
-            ]
+        self._replicas = hourly
+
+    def next_event_s(self, now_s: int) -> int:
+        """Return when demand changes within this hour, or else the next full hour."""
+        at_s, count = now_s - now_s % STEP_S + STEP_S, self._count(now_s)
+        while at_s % HOUR_S and self._count(at_s) == count:
+            at_s += STEP_S
+        return at_s
 
     def demand(
         self, now_s: int, live: Mapping[str, Pod], running_s: Mapping[str, float]
     ) -> list[Pod]:
-        """Return the pods that exist in a step. `live` and `running_s` describe the last one."""
+        """Return the pods that should exist. `running_s` is when each bound pod runs, by uid."""
         count, pods = self._count(now_s), self.pods
         if self._index is not None:
             return pods if self._index < count else []
@@ -80,67 +70,26 @@ class Service:
 
     def _count(self, now_s: int) -> int:
         """Scale out at the full hour, and scale in pod by pod, evenly over the hour."""
-        hour, offset_s = divmod(now_s - START_S, HOUR_S)
+        hour, offset_s = divmod(now_s - now_s % STEP_S - START_S, HOUR_S)
         before, after = self._replicas[max(hour - 1, 0)], self._replicas[hour]
         if after >= before:
             return after
         return before - math.ceil((before - after) * (offset_s + STEP_S) / HOUR_S)
 
 
-class Training:
-    """A series of like jobs. Each runs for about `run_s`, or for ever if that is 0.
-
-    The next arrives some hours later, under another name, and in half of the cases with a new image.
-    """
-
-    kind = "training"
-
-    def __init__(self, job: Job, run_s: float, rng: Rng) -> None:
-        self.group = job.group
-        self.pods = [unbound(task.pod) for task in job.tasks]
-        self.generation = 0
-        self.job = job
-        self._run_s = run_s
-        self._rng = rng
-        self._arrival_s = START_S
-        # The first job is already under way.
-        self._left_s = self._draw_run_s() * uniform(rng, 0, 1) if run_s else math.inf
-
-    def demand(
-        self, now_s: int, live: Mapping[str, Pod], running_s: Mapping[str, float]
-    ) -> list[Pod]:
-        """Return the pods that exist in a step. Only running pods have made progress."""
-        starts_s = (running_s.get(live[p.key].uid, now_s) for p in self.pods if p.key in live)
-        ran_s = sum(min(now_s - at_s, STEP_S) for at_s in starts_s if at_s < now_s)
-        self._left_s -= ran_s / len(self.pods)
-        if ran_s and self._left_s <= 0:
-            self._submit(now_s + HOUR_S * (1 + self._rng.choice_index(_GAP_HOURS_MAX)))
-        return self.pods if now_s >= self._arrival_s else []
-
-    def _draw_run_s(self) -> float:
-        return self._run_s * uniform(self._rng, 0.5, 1.5)
-
-    def _submit(self, at_s: int) -> None:
-        self.generation += 1
-        self._arrival_s, self._left_s = at_s, self._draw_run_s()
-        name = f"{self.job.key.partition('/')[2]}:{self.generation}"
-        owner = Owner(kind="Job", name=name, uid=f"{self.job.key}:{self.generation}")
-        created = format_timestamp(at_s)
-        has_new_image = uniform(self._rng, 0, 1) < _NEW_IMAGE_SHARE
-        self.pods = [
-            with_new_build(pod, owner.uid) if has_new_image else pod
-            for pod in (replace(pod, owner=owner, created=created) for pod in self.pods)
+def hourly_replicas(job: Job, peak: int, *, days: int, variation: float, rng: Rng) -> list[int]:
+    """Return a job's profile, each day up to `variation` higher or lower, and shifted."""
+    profile = _profile(job, peak)
+    day = [profile[hour * len(profile) // DAY_HOURS] for hour in range(DAY_HOURS)]
+    hourly = []
+    for _ in range(days):
+        factor = 1 + variation * uniform(rng, -1, 1) * (len(profile) > 1)
+        shift = round(variation * _SHIFT_HOURS_MAX * uniform(rng, -1, 1))
+        hourly += [
+            min(max(round(count * factor), min(count, 1)), peak)
+            for count in day[shift:] + day[:shift]
         ]
-        self.group = self.group and replace(self.group, owner=owner, created=created)
-
-
-def workload_of(
-    job: Job, *, days: int, variation: float, run_s: float, rng: Rng, replicas: Sequence[str]
-) -> Service | Training:
-    """Return the controller of a job, or raise `InvalidInputError`."""
-    if PROFILE_ANNOTATION in job.annotations or is_service(job.tasks[0].pod):
-        return Service(job, days, variation, rng, replicas)
-    return Training(job, run_s, rng)
+    return hourly
 
 
 def replica_jobs(jobs: Sequence[Job]) -> dict[str, list[str]]:
@@ -203,6 +152,7 @@ def unbound(pod: Pod) -> Pod:
         phase="Pending",
         created=pod.created or format_timestamp(START_S),
         started="",
+        bound="",
         annotations=annotations,
     )
 

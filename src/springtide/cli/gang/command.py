@@ -122,9 +122,9 @@ def plan(ctx: click.Context, /, *, allow_incomplete: bool, **options: Any) -> No
 def simulate(ctx: click.Context, /, **options: Any) -> None:
     """Simulate daily inference peaks against training jobs. Read-only.
 
-    Compares the time from eviction or submission to running with a baseline that prefers only
-    nodes with the image. The pod annotation springtide.io/daily-replicas gives a workload's
-    replicas over a day, such as "1,4,8,2".
+    Compares lost work, evictions, image pulls and waits with a baseline that prefers only nodes
+    with the image. The pod annotation springtide.io/daily-replicas gives a workload's replicas
+    over a day, such as "1,4,8,2".
 
     \b
       springtide gang simulate examples/tidal

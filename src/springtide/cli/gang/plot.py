@@ -24,9 +24,11 @@ class Metric(NamedTuple):
 TIME_TO_RUN: Final = Metric(
     "Time to run", lambda totals: totals.time_to_run_seconds / 3600, "{:,.1f} h"
 )
-IMAGE_WAIT: Final = Metric("Pulling", lambda totals: totals.image_wait_seconds / 3600, "{:,.1f} h")
 HIT_RATE: Final = Metric("Hit rate", lambda totals: totals.hit_rate, "{:.0%}")
-EVICTIONS: Final = Metric("Evictions", lambda totals: totals.evictions, "{:,.0f}")
+LOST_WORK: Final = Metric(
+    "Lost accelerator hours", lambda totals: totals.lost_accelerator_seconds / 3600, "{:,.1f}"
+)
+GANGS_EVICTED: Final = Metric("Gangs evicted", lambda totals: totals.gangs_evicted, "{:,.0f}")
 
 
 def timeline_svg(report: GangSimulationReport) -> str:
@@ -41,7 +43,7 @@ def timeline_svg(report: GangSimulationReport) -> str:
         f'<tspan fill="{_COLOURS["preferred"]}">with the preference (solid)</tspan> and',
         f'<tspan fill="{_COLOURS["baseline"]}">the baseline (dashed)</tspan></text>',
     ]
-    for index, metric in enumerate((TIME_TO_RUN, IMAGE_WAIT, HIT_RATE, EVICTIONS)):
+    for index, metric in enumerate((LOST_WORK, GANGS_EVICTED, TIME_TO_RUN, HIT_RATE)):
         x, y = _MARGIN + index % 2 * step_x, _MARGIN + index // 2 * step_y
         lines += [f'<g transform="translate({x} {y})">', *_panel(metric, report.timeline), "</g>"]
     return "\n".join([*lines, "</svg>", ""])

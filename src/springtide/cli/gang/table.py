@@ -11,7 +11,7 @@ from springtide.apps.gang.report import (
     RunComparison,
 )
 from springtide.base.formatting import pluralize
-from springtide.cli.gang.plot import EVICTIONS, HIT_RATE, IMAGE_WAIT, TIME_TO_RUN, Metric
+from springtide.cli.gang.plot import GANGS_EVICTED, HIT_RATE, LOST_WORK, TIME_TO_RUN, Metric
 from springtide.cli.output.layout import paragraph, table
 from springtide.model.gang_job import MissReason
 
@@ -19,7 +19,14 @@ _NO_PULL: Final = Metric(
     "No pull", lambda totals: totals.warm_starts / totals.starts if totals.starts else 1, "{:.0%}"
 )
 _PULLS: Final = Metric("Pulls", lambda totals: totals.starts - totals.warm_starts, "{:,.0f}")
-_WORK: Final = Metric("Work", lambda totals: totals.work_seconds / 3600, "{:,.1f} h")
+_IMAGE_WAIT: Final = Metric("Pulling", lambda totals: totals.image_wait_seconds / 3600, "{:,.1f} h")
+_EVICTIONS: Final = Metric("Evictions", lambda totals: totals.evictions, "{:,.0f}")
+_LONGEST_WAIT: Final = Metric(
+    "Longest wait", lambda totals: totals.longest_wait_seconds / 3600, "{:,.1f} h"
+)
+_NET_WORK: Final = Metric(
+    "Net accelerator hours", lambda totals: totals.net_accelerator_seconds / 3600, "{:,.1f}"
+)
 _MISSES: Final = {
     MissReason.FAULT: "the rank had a fault on {}",
     MissReason.NODE_GONE: "{} left the cluster",
@@ -87,14 +94,17 @@ def _simulation(report: GangSimulationReport, width: int | None) -> Iterator[lis
     if not kinds:
         yield [f"{period}, no pod had to wait or start again."]
         return
-    name, lead = next(iter(kinds.items()))
-    yield paragraph(
-        f"{period}, {name} pods took {TIME_TO_RUN.value(lead.preferred):,.1f} pod hours from "
-        f"eviction or submission to running, {_difference(lead)} in the baseline.",
-        width=width,
-    )
+    if training := kinds.get("training"):
+        yield paragraph(
+            f"{period}, training lost {LOST_WORK.text(training.preferred)} accelerator hours to "
+            f"evictions, {_difference(LOST_WORK, training)} in the baseline.",
+            width=width,
+        )
+        yield _training(training, width)
+    else:
+        yield paragraph(f"{period}, no training job had to wait or start again.", width=width)
     rows = [
-        [name, *_compared(TIME_TO_RUN, runs), _both(IMAGE_WAIT, runs)]
+        [name, *_compared(TIME_TO_RUN, runs), _both(_IMAGE_WAIT, runs)]
         for name, runs in kinds.items()
     ]
     yield table(
@@ -103,8 +113,6 @@ def _simulation(report: GangSimulationReport, width: int | None) -> Iterator[lis
     yield _counts("WORKLOAD", kinds, width)
     if len(report.policies) > 1:
         yield _counts("POLICY", report.policies, width)
-    if "training" in kinds:
-        yield from _training_work(kinds["training"], width)
     yield paragraph(
         "The baseline, also in parentheses, only prefers nodes that have the image. "
         "Compare several --seed values before you rely on a small difference.",
@@ -112,17 +120,22 @@ def _simulation(report: GangSimulationReport, width: int | None) -> Iterator[lis
     )
 
 
-def _training_work(runs: RunComparison, width: int | None) -> Iterator[list[str]]:
-    row = ["training", *_compared(_WORK, runs), _both(EVICTIONS, runs)]
-    yield table(("WORKLOAD", "WORK DONE", "BASELINE", "CHANGE", "EVICTIONS"), [row], width=width)
-    added = runs.preferred.evictions - runs.baseline.evictions
-    gain_hours = _WORK.value(runs.preferred) - _WORK.value(runs.baseline)
-    if added > 0 and gain_hours > 0:
-        yield paragraph(
-            "Simulated evictions lose no work. The gain is gone if each evicted pod loses "
-            f"{gain_hours / added:,.1f} hours of work since its last checkpoint.",
-            width=width,
-        )
+def _training(runs: RunComparison, width: int | None) -> list[str]:
+    def row(metric: Metric) -> tuple[str, ...]:
+        return metric.name, *_compared(metric, runs)
+
+    warm = [
+        f"{run.warm_gang_restarts:,} of {run.gang_restarts:,}"
+        for run in (runs.preferred, runs.baseline)
+    ]
+    rows = [
+        row(LOST_WORK),
+        row(GANGS_EVICTED),
+        ("Restarts without a pull", *warm, "-"),
+        row(_LONGEST_WAIT),
+        row(_NET_WORK),
+    ]
+    return table(("TRAINING", "RESULT", "BASELINE", "CHANGE"), rows, width=width)
 
 
 def _counts(title: str, parts: Mapping[str, RunComparison], width: int | None) -> list[str]:
@@ -133,7 +146,7 @@ def _counts(title: str, parts: Mapping[str, RunComparison], width: int | None) -
             _both(_NO_PULL, runs) if runs.preferred.starts else "-",
             _both(_PULLS, runs),
             f"{runs.preferred.pre_pulls:,}",
-            _both(EVICTIONS, runs),
+            _both(_EVICTIONS, runs),
         ]
         for name, runs in parts.items()
     ]
@@ -145,8 +158,8 @@ def _both(metric: Metric, runs: RunComparison) -> str:
     return f"{metric.text(runs.preferred)} ({metric.text(runs.baseline)})"
 
 
-def _difference(runs: RunComparison) -> str:
-    hours = round(TIME_TO_RUN.value(runs.preferred) - TIME_TO_RUN.value(runs.baseline), 1)
+def _difference(metric: Metric, runs: RunComparison) -> str:
+    hours = round(metric.value(runs.preferred) - metric.value(runs.baseline), 1)
     return f"{abs(hours):,.1f} {'more' if hours > 0 else 'fewer'} than" if hours else "as many as"
 
 

@@ -8,7 +8,7 @@ from typing import Final
 from springtide.apps.gang.report import RunTotals
 from springtide.apps.gang.simulated_cluster import Restart
 from springtide.apps.gang.simulation import SimulationOptions, simulate
-from springtide.apps.gang.workloads import Training
+from springtide.apps.gang.training import Training
 from springtide.base.formatting import format_age, pluralize
 from springtide.cli.input import read_input
 from springtide.cli.output.layout import TableStyle, paragraph

@@ -1,7 +1,6 @@
 """`springtide gang plan` and `springtide gang simulate`."""
 
 import json
-import re
 from pathlib import Path
 from xml.etree import ElementTree as ET
 
@@ -18,6 +17,7 @@ from tests.support.harness.topology_cluster import TopologyCluster, super_pods
 EXAMPLES = Path(__file__).parents[4] / "examples"
 POOLS = Path(__file__).with_name("pools")
 ONE_GANG = Path(__file__).parents[4] / "examples/one-gang/cluster.yaml"
+GRACE_S = 30
 SAME_DAYS = "--variation=0", "--job-time=0s"
 
 
@@ -137,8 +137,17 @@ def test_a_returning_pod_pulls_again_if_the_disk_is_too_small(gang, cached, pull
         "simulate", tidal_cluster(), "--days=2", *SAME_DAYS, "--cached-images", cached, "-o", "json"
     )
 
-    assert json.loads(out)["total"]["preferred"] == {
-        "timeToRunSeconds": 34 * 3600 + 600 * (2 + pulls),
+    totals = json.loads(out)["total"]["preferred"]
+    ran_s = totals.pop("lostAcceleratorSeconds") + totals.pop("netAcceleratorSeconds")
+    wait_s = 8.5 * 3600 + GRACE_S + 600 * bool(pulls)
+    assert ran_s == 16 * 2 * (24 * 3600 - wait_s)
+    assert totals == {
+        "gangsEvicted": 2,
+        "mostEvictions": 2,
+        "gangRestarts": 2,
+        "warmGangRestarts": 0 if pulls else 2,
+        "longestWaitSeconds": wait_s,
+        "timeToRunSeconds": 34 * 3600 + 8 * GRACE_S + 600 * (2 + pulls),
         "imageWaitSeconds": 600 * (2 + pulls),
         "hitRate": 1,
         "rescheduled": 6,
@@ -154,7 +163,7 @@ def test_a_returning_pod_pulls_again_if_the_disk_is_too_small(gang, cached, pull
         "coldStartsWithoutWait": 2 + pulls // 3,
         "nodeFree": 6,
         # Each day, one of the two nodes idles for half an hour of the scale-in.
-        "workSeconds": 95 * 3600 - 600 * (2 + pulls),
+        "workSeconds": 95 * 3600 - 8 * GRACE_S - 600 * (2 + pulls),
     }
 
 
@@ -204,7 +213,7 @@ def test_a_pull_takes_the_listed_size_over_the_bandwidth(gang, listed_bytes, fla
     totals = training_totals(gang, cluster, *flags)
 
     # The second replica leaves half an hour after the first.
-    assert totals["timeToRunSeconds"] == 2 * (8.5 * 3600 + pull_s)
+    assert totals["timeToRunSeconds"] == 2 * (8.5 * 3600 + GRACE_S + pull_s)
     assert totals["imageWaitSeconds"] == 2 * pull_s
 
 
@@ -231,42 +240,37 @@ def test_a_gang_runs_only_when_its_last_rank_has_the_image(gang):
 def test_training_works_only_while_it_waits_for_neither_nodes_nor_images(gang):
     totals = training_totals(gang, tidal_cluster(), "--cached-images=1", "--pull-time=7m")
 
-    assert totals["workSeconds"] == 2 * ((24 - 8.5) * 3600 - 420)
+    assert totals["workSeconds"] == 2 * ((24 - 8.5) * 3600 - GRACE_S - 420)
 
 
-@pytest.mark.parametrize(
-    ("hours", "evictions", "row", "break_even"),
-    [
-        (110, 8, "110.0 h 100.0 h +10.0% 8 (4)", ["2.5"]),
-        (110, 4, "110.0 h 100.0 h +10.0% 4 (4)", []),
-        (100, 8, "100.0 h 100.0 h +0.0% 8 (4)", []),
-        (90, 2, "90.0 h 100.0 h -10.0% 2 (4)", []),
-    ],
-)
-def test_the_break_even_is_shown_if_more_work_costs_more_evictions(
-    gang, hours, evictions, row, break_even
-):
-    report = json.loads(gang("simulate", tidal_cluster(), "--days=1", "-o", "json")[1])
+def test_the_table_leads_with_what_training_lost(gang):
+    report = json.loads(gang("simulate", tidal_cluster(), "--days=1", *SAME_DAYS, "-o", "json")[1])
     runs = report["workloads"]["training"]
-    runs["preferred"].update(workSeconds=hours * 3600, evictions=evictions)
-    runs["baseline"].update(workSeconds=100 * 3600, evictions=4)
+    runs["preferred"].update(lostAcceleratorSeconds=9 * 3600, netAcceleratorSeconds=110 * 3600)
+    runs["baseline"].update(lostAcceleratorSeconds=12 * 3600, netAcceleratorSeconds=100 * 3600)
+    runs["baseline"].update(gangsEvicted=2, gangRestarts=2)
 
-    styled = render(msgspec.convert(report, GangSimulationReport), 80)
-    text = " ".join(click.unstyle(styled).split())
+    text = click.unstyle(render(msgspec.convert(report, GangSimulationReport), 80))
 
-    assert f"WORK DONE BASELINE CHANGE EVICTIONS training {row}" in text
-    assert re.findall(r"each evicted pod loses (\S+) hours", text) == break_even
+    assert text.splitlines()[:9] == [
+        "In 24 hours with 0% churn, training lost 9.0 accelerator hours to evictions, 3.0",
+        "fewer than in the baseline.",
+        "",
+        "TRAINING                 RESULT  BASELINE  CHANGE",
+        "Lost accelerator hours   9.0     12.0      -25.0%",
+        "Gangs evicted            1       2         -50.0%",
+        "Restarts without a pull  1 of 1  1 of 2    -",
+        "Longest wait             8.5 h   8.5 h     +0.0%",
+        "Net accelerator hours    110.0   100.0     +10.0%",
+    ]
 
 
 @pytest.mark.exhaustive
-def test_the_result_leads_and_background_pods_count(gang):
+def test_background_pods_count_towards_the_total(gang):
     arguments = "simulate", tidal_cluster(), "--days=1", "--churn=0.5"
     report = json.loads(gang(*arguments, "-o", "json")[1])
     times = {k: runs["preferred"]["timeToRunSeconds"] for k, runs in report["workloads"].items()}
 
-    first_line = gang(*arguments)[1].splitlines()[0]
-
-    assert f"training pods took {times['training'] / 3600:.1f} pod hours" in first_line
     assert times["background"] > 0
     assert report["total"]["preferred"]["timeToRunSeconds"] == sum(times.values())
 
