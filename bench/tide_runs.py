@@ -40,6 +40,10 @@ def run(
     """Return the totals by kind. `workload` is a name, a file of manifests, or a trace's folder."""
     if paths := _files(workload):
         decoded = _read(paths)
+    elif not Path(workload).is_dir():
+        raise TraceError(
+            f"{workload}: it is no file, no folder, and none of {', '.join(WORKLOADS)}."
+        )
     else:
         source, options = read_trace(Path(workload), options)
         decoded = decode([source], with_preferences=True)

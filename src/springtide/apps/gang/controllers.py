@@ -13,23 +13,32 @@ from springtide.base.clock import Rng
 from springtide.base.timestamps import format_timestamp
 from springtide.engine.gang_scheduler.services import is_replica
 from springtide.model.pod import Pod
+from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
+from springtide.wire.k8s.controllers.missing import desired_state
 from springtide.wire.k8s.gang_links import VOLCANO_TASK
 from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
 
 _DEFAULT_GRACE_S: Final = 30
+_GRACE_S_MAX: Final = 365 * 24 * 3600
+"""Longer than any simulation, and short enough to give a valid date."""
 _BACKOFF_S: Final = 10
 _BACKOFF_S_MAX: Final = 600
 """The Job controller's `DefaultJobPodFailureBackOff` and `MaxJobPodFailureBackOff`."""
 _LATER_BATCHES_S: Final = 1
 """Batches of 2, 4, 8... pods each take one round trip, so the next cycle sees them all."""
+_VOLCANO_GROUP: Final = "batch.volcano.sh"
 # The pods of a manifest have its kind as their owner, not the Job that it would create.
 _JOB_KINDS: Final = frozenset({"Job", "CronJob", "JobSet", "TrainJob"})
 
 
 class ControllerRules(msgspec.Struct, frozen=True, kw_only=True):
-    """The defaults are those of a controller that reuses its pods' names, as Volcano's does."""
+    """The defaults are those of a controller that reuses its pods' names, as Volcano's does.
 
+    `grace_s` applies to pods that state none.
+    """
+
+    grace_s: int = _DEFAULT_GRACE_S
     starts_slowly: bool = False
     replaces_terminating: bool = False
     backs_off: bool = False
@@ -38,15 +47,17 @@ class ControllerRules(msgspec.Struct, frozen=True, kw_only=True):
 
 def rules_of(pod: Pod, workloads: Mapping[WorkloadKey, WorkloadEntry]) -> ControllerRules:
     """Return how a pod's controller behaves."""
-    if is_replica(pod):
-        return ControllerRules(starts_slowly=True, replaces_terminating=True)
-    if pod.owner is None or pod.owner.kind not in _JOB_KINDS:
+    if pod.owner is None:
         return ControllerRules()
     name = pod.owner.kind, pod.namespace, pod.owner.name
-    if VOLCANO_TASK in pod.annotations or WorkloadKey("batch.volcano.sh", *name) in workloads:
-        return ControllerRules()
-    rules = ControllerRules(starts_slowly=True, replaces_terminating=True, backs_off=True)
-    entry = workloads.get(WorkloadKey("batch", *name))
+    entry = next((entry for key, entry in workloads.items() if key[1:] == name), None)
+    rules = ControllerRules(grace_s=_template_grace_s(entry)) if entry else ControllerRules()
+    if is_replica(pod):
+        return replace(rules, starts_slowly=True, replaces_terminating=True)
+    is_volcano = entry.key.group == _VOLCANO_GROUP if entry else VOLCANO_TASK in pod.annotations
+    if is_volcano or pod.owner.kind not in _JOB_KINDS:
+        return rules
+    rules = replace(rules, starts_slowly=True, replaces_terminating=True, backs_off=True)
     if entry is None or not isinstance(entry.workload, schema.Job):
         return rules
     spec = entry.workload.spec
@@ -56,6 +67,16 @@ def rules_of(pod: Pod, workloads: Mapping[WorkloadKey, WorkloadEntry]) -> Contro
         replaces_terminating=not spec.pod_failure_policy,
         counts_per_index=spec.backoff_limit_per_index is not None,
     )
+
+
+def _template_grace_s(entry: WorkloadEntry) -> int:
+    """Return a workload's longest grace period, which the pods of a manifest do not carry."""
+    try:
+        roles = desired_state(entry, ()).roles
+    except MalformedObjectError:
+        return _DEFAULT_GRACE_S  # A TrainJob has its templates in its runtime.
+    periods = [role.template.spec.termination_grace_period_seconds for role in roles]
+    return max((_DEFAULT_GRACE_S if s is None else s for s in periods), default=_DEFAULT_GRACE_S)
 
 
 class PodController:
@@ -144,7 +165,8 @@ class PodController:
         pod = self.pods.pop(key)
         if not pod.node_name:
             return now_s
-        gone_s = now_s + (_DEFAULT_GRACE_S if pod.grace_s is None else pod.grace_s)
+        grace_s = self._rules.grace_s if pod.grace_s is None else pod.grace_s
+        gone_s = now_s + min(max(grace_s, 0), _GRACE_S_MAX)
         deleted = replace(pod, is_terminating=True, deleted=format_timestamp(gone_s))
         self._terminating.append((deleted, gone_s))
         return gone_s

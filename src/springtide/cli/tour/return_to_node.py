@@ -18,7 +18,7 @@ from springtide.state.reporting.reporter import Reporter
 
 INPUT: Final = ("one-gang", "tidal/scheduler.yaml")
 OPTIONS: Final = SimulationOptions(days=7, churn=0, seed=100, cached_images=3, pull_s=600)
-"""Those of the first run in `bench/hit_rate.py`, which the README quotes."""
+"""Those of the first seed of `one-gang` in `bench/hit_rate.py`, which the README quotes."""
 
 
 def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
