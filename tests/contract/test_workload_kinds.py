@@ -11,6 +11,7 @@ from typing import NamedTuple
 import pytest
 
 from springtide.apps import snapshot
+from springtide.cli.main import run
 from springtide.wire.documents import decode
 from springtide.wire.k8s.controllers.fields import merge, nest
 from springtide.wire.k8s.controllers.status import (
@@ -141,6 +142,88 @@ def test_of_built_in_kinds_only_a_job_ends_and_runs_in_turns(value):
     entry = entry_of(stored(value))
 
     assert runs_in_turns(entry) == (value["kind"] == "Job") != is_service(entry)
+
+
+SERVICES = {"LeaderWorkerSet", "RayService", "InferenceService"}
+# The owner that a running operator gives its pods, if it is not the workload.
+CHILD_KINDS = {
+    "TrainJob": "Job",
+    "JobSet": "Job",
+    "LeaderWorkerSet": "StatefulSet",
+    "RayJob": "RayCluster",
+    "RayService": "RayCluster",
+    "InferenceService": "ReplicaSet",
+}
+SERVING = {"ray.io/serve": "true"}
+
+
+def owned_by(kind, name):
+    return [{"kind": kind, "name": name, "uid": f"uid-{kind}-{name}", "controller": True}]
+
+
+def peak(owners, labels):
+    """Return a full cluster, in which an urgent gang has its minimum and wants one more pod."""
+
+    def pod(name, node_name, priority, **metadata):
+        spec = template(schedulerName="springtide-gang", nodeName=node_name, priority=priority)
+        status = {"phase": "Running" if node_name else "Pending"}
+        return stored(manifest("v1", "Pod", spec["spec"], name), status, namespace="ml", **metadata)
+
+    gang = {"springtide.io/gang": "w", "springtide.io/gang-min-size": "2"}
+    metadata = {"ownerReferences": owners, "labels": labels, "annotations": gang}
+    members = [
+        pod(f"w-{index}", name, 1000, **metadata) for index, name in enumerate(("a", "a", ""))
+    ]
+    return [
+        node("a", 3),
+        pod("victim", "a", 1, ownerReferences=owned_by("Job", "victim")),
+        *members,
+    ]
+
+
+@pytest.fixture
+def evicted(tmp_path, capsys):
+    def plan(objects):
+        path = tmp_path / "peak.json"
+        path.write_text(as_list(objects))
+        run(["gang", "plan", "-o", "json", "-f", str(path)])
+        report = json.loads(capsys.readouterr().out)
+        assert report["jobs"]
+        assert report["problems"] == []
+        return [item["pod"] for item in report["evictions"]]
+
+    return plan
+
+
+@every_kind
+def test_only_a_service_evicts_beyond_its_minimum_when_only_pods_are_seen(row, evicted):
+    planned = read(*CLUSTER, sample(row)).manifests[0]
+    labels = dict(planned.labels) | (SERVING if row.kind == "RayService" else {})
+
+    victims = evicted(peak(owned_by(CHILD_KINDS.get(row.kind, row.kind), "w"), labels))
+
+    assert victims == (["ml/victim"] if row.kind in SERVICES else [])
+    assert planned.facts.is_service == (row.kind in SERVICES)
+
+
+@pytest.mark.parametrize(("kind", "victims"), [("RayService", ["ml/victim"]), ("RayJob", [])])
+def test_ray_cluster_takes_the_answer_of_its_stored_parent(kind, victims, evicted):
+    parent = stored(MANIFESTS[kind], LIVES[kind].running, namespace="ml")
+
+    assert evicted([parent, *peak(owned_by("RayCluster", "w-abcde"), {})]) == victims
+
+
+def test_unknown_kind_evicts_nothing_beyond_its_minimum(evicted):
+    assert evicted(peak(owned_by("Novel", "w"), SERVING)) == []
+
+
+def test_pods_of_a_ray_service_stay_a_service_in_an_anonymised_snapshot():
+    source = InputSource("in.json", as_list(peak(owned_by("RayCluster", "w"), SERVING)).encode())
+
+    saved = snapshot.run([source], snapshot.SnapshotOptions(key=b"key"))
+
+    pods = decode([InputSource("saved.json", saved.data)]).pods
+    assert [pod.facts.is_service for pod in pods if pod.gang_links] == [True] * 3
 
 
 def condition(status, reason="", message="", name="Ready"):
@@ -289,10 +372,7 @@ def test_changed_template_replaces_pods_by_kind_and_strategy(value, rolls):
     assert rolls_pods(entry_of(stored(value))) == rolls
 
 
-MAY_NAME_KINDS = {
-    "wire/k8s/controllers/operators/": "the operators' own modules",
-    "engine/gang_scheduler/services.py": "the engine may not import wire formats",
-}
+OPERATORS = "wire/k8s/controllers/operators/"
 
 
 def literals(text):
@@ -315,10 +395,19 @@ def test_only_its_operators_module_names_a_kind():
     source, found = ROOT / "src/springtide", []
     for path in source.rglob("*.py"):
         relative, text = path.relative_to(source).as_posix(), path.read_text()
-        if not relative.startswith(tuple(MAY_NAME_KINDS)) and any(name in text for name in names):
+        if not relative.startswith(OPERATORS) and any(name in text for name in names):
             found += [(relative, value) for value in literals(text) if pattern.search(value)]
 
     assert found == []
+
+
+def test_engine_names_no_label_of_an_operator():
+    keys = {key for row in TABLE for key in (*row.name_labels, *row.role_labels) if "/" in key}
+    # Volcano is also a scheduler, whose own keys the engine honours.
+    domains = {key.partition("/")[0] for key in keys} - {"volcano.sh"}
+    texts = {path: path.read_text() for path in (ROOT / "src/springtide/engine").rglob("*.py")}
+
+    assert [path for path in texts if any(f'"{name}/' in texts[path] for name in domains)] == []
 
 
 # The table is built on import, so the new module must join it in a process of its own.

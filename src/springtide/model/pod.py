@@ -14,6 +14,7 @@ from springtide.model.pod_affinity import NO_INTER_POD_CONSTRAINTS, InterPodCons
 from springtide.model.preferences import NO_PREFERENCES, Preferences
 from springtide.model.resources import Resources
 from springtide.model.volumes import Volume
+from springtide.model.workload_facts import BATCH, BUILT_IN_FACTS, WorkloadFacts
 
 MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 UNSCHEDULABLE = "Unschedulable"
@@ -194,6 +195,7 @@ class Pod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     - `is_preempted`: the pod is terminating because of preemption.
     - `made_claims`: generated ResourceClaims by pod claim name; an empty one was not needed.
     - `gang_links`: gang references; the first that resolves is used.
+    - `operator_facts`: set only if an operator adds to what the owner's kind says; read `facts`.
     - `preferences`: populated only when decoding for scoring.
     - `deleted`, `grace_s`: the deletion timestamp and the termination grace period.
     - `local_volumes`: the names of hostPath and disk-backed emptyDir volumes.
@@ -237,6 +239,14 @@ class Pod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     grace_s: int | None = None
     local_volumes: tuple[str, ...] = ()
     has_visible_devices: bool = False
+    operator_facts: WorkloadFacts | None = None
+
+    @property
+    def facts(self) -> WorkloadFacts:
+        """Return what kind of workload the pod belongs to."""
+        if self.operator_facts is not None:
+            return self.operator_facts
+        return BUILT_IN_FACTS.get(self.owner.kind, BATCH) if self.owner else BATCH
 
     @property
     def key(self) -> str:

@@ -31,7 +31,8 @@ class AffinityTerm(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, g
     """A pod affinity or anti-affinity term.
 
     The API server merges `match_label_keys` and `mismatch_label_keys` into the selector, so they
-    matter only for manifests.
+    matter only for manifests. If an operator has written the term, `exclusive_unit` names what gets
+    a domain of its own.
     """
 
     topology_key: str
@@ -40,6 +41,7 @@ class AffinityTerm(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, g
     namespace_selector: LabelSelector | None = None
     match_label_keys: tuple[str, ...] = ()
     mismatch_label_keys: tuple[str, ...] = ()
+    exclusive_unit: str = ""
 
 
 class InterPodConstraints(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=False):

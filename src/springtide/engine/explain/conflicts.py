@@ -9,7 +9,6 @@ from msgspec.structs import replace
 from springtide.base.formatting import join_truncated
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange
 from springtide.engine.explain.trial import PodTrial
-from springtide.engine.scaleup.causes import exclusive_unit
 from springtide.engine.scheduler.framework.inter_pod_affinity import (
     ANTI_AFFINITY_MISMATCH,
     EXISTING_ANTI_AFFINITY_MISMATCH,
@@ -58,7 +57,7 @@ def suggest_foreign_relaxation(
     for row in islice(rows, ROWS_MAX):
         avoiding = list(_avoiding(pod, row, ledger, residents))
         terms = (term for other in avoiding for term in other.spec.neighbours.anti_affinity)
-        if any(map(exclusive_unit, terms)):
+        if any(term.exclusive_unit for term in terms):
             continue  # An operator has written it, so the job's owner has nothing to drop.
         others = {other.uid: other.key for other in avoiding}
         with overlay.trial():

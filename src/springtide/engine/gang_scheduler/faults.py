@@ -32,7 +32,6 @@ JOB_RESTART_CYCLES: Final = 12
 _CYCLE_S: Final = 1
 """Cycles that follow each other more closely count as one."""
 _FAULT_LABEL: Final = "fault-type"
-_REPLICA_TYPE_LABEL: Final = "training.kubeflow.org/replica-type"
 _HOT_SWITCH_ANNOTATION: Final = "needVolcanoOpe"
 
 
@@ -186,8 +185,7 @@ def _escalated(session: Session, job: Job, record: FaultRecord) -> Sequence[Task
 def _restart(session: Session, job: Job, record: FaultRecord, tasks: Sequence[Task]) -> None:
     scope = job.recovery.scope
     has_master = any(
-        task.role == "master"
-        or (task.rank == 0 and task.pod.labels.get(_REPLICA_TYPE_LABEL) != "worker")
+        task.role == "master" or (task.rank == 0 and task.pod.facts.fixed_role != "worker")
         for task in tasks
     )
     if scope is RestartScope.JOB or (has_master and scope is not RestartScope.POD_ONLY):

@@ -1,23 +1,17 @@
 """Tells the pods of inference services from those of training jobs, by their controller."""
 
-from typing import Final
-
 from springtide.model.gang_job import Job
 from springtide.model.pod import Pod
-
-# The pods of a manifest have the Deployment as their owner.
-_REPLICA_KINDS: Final = frozenset({"ReplicaSet", "Deployment"})
-_SERVICE_KINDS: Final = _REPLICA_KINDS | {"StatefulSet", "LeaderWorkerSet", "ReplicationController"}
 
 
 def is_service(pod: Pod) -> bool:
     """Return whether a pod's controller keeps it running, instead of running it to completion."""
-    return pod.owner is not None and pod.owner.kind in _SERVICE_KINDS
+    return pod.facts.is_service
 
 
 def is_replica(pod: Pod) -> bool:
     """Return whether a pod is one of a ReplicaSet's interchangeable pods."""
-    return pod.owner is not None and pod.owner.kind in _REPLICA_KINDS
+    return pod.facts.is_replica
 
 
 def has_independent_replicas(job: Job) -> bool:

@@ -40,14 +40,7 @@ _DEFAULT_GRACE_S: Final = 30
 _TERMINATION_SLACK_S: Final = 30
 _REPLICA_SETS: Final = frozenset({"ReplicationController", "ReplicaSet"})
 _BUILT_IN: Final = _REPLICA_SETS | {"Job", "StatefulSet"}
-_REPLICATED: Final = _REPLICA_SETS | {"StatefulSet"}
-_GROUP_LABELS: Final = {
-    "leaderworkerset.sigs.k8s.io/name": "leaderworkerset.sigs.k8s.io/size",
-    "kueue.x-k8s.io/pod-group-name": "kueue.x-k8s.io/pod-group-total-count",
-    "jobset.sigs.k8s.io/jobset-name": "",
-}
-"""Labels of pods that restart or fail together, each with the annotation for the group's size."""
-_GROUP_KEYS: Final = frozenset(_GROUP_LABELS)
+"""The controllers that Cluster Autoscaler's drain rules know."""
 _RULE_INPUTS: Final = attrgetter(
     *("spec", "owner", "namespace", "labels", "annotations", "phase", "ready"),
     *("deleted", "is_terminating", "gang_links", "local_volumes", "node_name"),
@@ -226,7 +219,7 @@ class DrainRules:
 
     def protection(self, pod: Pod) -> BlockingReason | None:
         """Apply the rules that other autoscalers lack."""
-        is_member = (pod.gang_links and self._is_gang_member(pod)) or _is_group_member(pod)
+        is_member = (pod.gang_links and self._is_gang_member(pod)) or pod.facts.restarts_with_group
         # Kueue would send the replacement to the node or domain that it has assigned.
         is_member = is_member or not TOPOLOGY_ANNOTATIONS.isdisjoint(pod.annotations)
         if is_member and not pod.is_finished:
@@ -394,15 +387,8 @@ def _blocked_by(pod: Pod, reason: BlockingReason, detail: str = "") -> Unremovab
 
 def returns_disruption(pod: Pod) -> bool:
     """Return whether a drain can wait for the pod's replacement to restore its budget."""
-    is_replica = pod.owner is not None and pod.owner.kind in _REPLICATED
+    is_replica = pod.owner is not None and pod.owner.kind in _BUILT_IN and pod.facts.is_service
     return is_replica and pod.ready == "True" and not tolerates_drain(pod.spec)
-
-
-def _is_group_member(pod: Pod) -> bool:
-    return not _GROUP_KEYS.isdisjoint(pod.labels) and any(
-        label in pod.labels and pod.annotations.get(size) != "1"
-        for label, size in _GROUP_LABELS.items()
-    )
 
 
 def _kept_volumes(pod: Pod) -> list[str]:

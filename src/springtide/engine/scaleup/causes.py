@@ -23,17 +23,11 @@ from springtide.model.accelerators import accelerator_family
 from springtide.model.ledger import Ledger
 from springtide.model.node import Node
 from springtide.model.pod import Pod, PodSpec
-from springtide.model.pod_affinity import AffinityTerm
 from springtide.model.rejection import Rejection
 
 _ENFORCED: Final = "node(s) didn't match scheduler-enforced node affinity"
 _NODES_MAX: Final = 256
 """How many nodes with the same rejection are examined for their taints and labels."""
-_EXCLUSIVE: Final = {
-    "jobset.sigs.k8s.io/job-key": "Job",
-    "leaderworkerset.sigs.k8s.io/group-key": "group",
-}
-"""The labels by which operators turn their exclusive topology into anti-affinity."""
 _HOLDERS_MAX: Final = 3
 
 
@@ -80,16 +74,10 @@ def _pod_affinity(spec: PodSpec, rejection: Rejection) -> Iterator[str]:
     ):
         for term in terms if reason in rejection.reasons else ():
             selector = format_label_selector(term.selector)
-            if unit := exclusive_unit(term):
+            if unit := term.exclusive_unit:
                 yield f"each {unit} needs a {term.topology_key} of its own, and none is left"
                 continue
             yield f"the pod {verb} matching {selector} in the same {term.topology_key}"
-
-
-def exclusive_unit(term: AffinityTerm) -> str:
-    """Return what gets a domain of its own, if an operator has written this term; or ''."""
-    selector = format_label_selector(term.selector)
-    return next((name for key, name in _EXCLUSIVE.items() if f"{key} notin" in selector), "")
 
 
 def device_holders(

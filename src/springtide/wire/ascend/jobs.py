@@ -10,17 +10,10 @@ from springtide.model.workload import HASH_LABEL
 from springtide.wire.ascend.keys import RANK_ANNOTATION
 from springtide.wire.ascend.values import is_integer, parse_choice, parse_integer, parse_seconds
 from springtide.wire.errors import MalformedObjectError
-from springtide.wire.k8s.gang_links import VOLCANO_TASK, role_of
+from springtide.wire.k8s.controllers.pod_facts import LEADING_ROLES, index_of
+from springtide.wire.k8s.gang_links import role_of
 
 _PARTIAL_GANG_TIMEOUT: Final = "springtide.io/partial-gang-timeout"
-_INDEX_KEYS: Final = (
-    "leaderworkerset.sigs.k8s.io/worker-index",
-    "apps.kubernetes.io/pod-index",
-    "batch.kubernetes.io/job-completion-index",
-    "training.kubeflow.org/replica-index",
-    "volcano.sh/task-index",
-)
-_LEADING_ROLES: Final = frozenset({"master", "chief", "launcher", "leader", "head"})
 _STATELESS_APPS: Final = frozenset({"mindie-ms-controller", "mindie-ms-coordinator"})
 
 
@@ -101,7 +94,7 @@ def _global_indexes(pods: Sequence[Pod]) -> dict[str, int]:
     """Return the controller's indexes, which restart in each role, as one sequence."""
     by_role: dict[str, dict[str, int]] = {}
     for pod in pods:
-        if is_integer(text := _index(pod)):
+        if is_integer(text := index_of(pod)):
             by_role.setdefault(role_of(pod), {})[pod.uid] = int(text)
     indexes: dict[str, int] = {}
     offset = 0
@@ -112,13 +105,4 @@ def _global_indexes(pods: Sequence[Pod]) -> dict[str, int]:
 
 
 def _role_order(role: str) -> tuple[bool, str]:
-    return role.lower() not in _LEADING_ROLES, role
-
-
-def _index(pod: Pod) -> str:
-    for key in _INDEX_KEYS:
-        if text := pod.labels.get(key) or pod.annotations.get(key):
-            return text
-    kind = "" if pod.owner is None else pod.owner.kind
-    is_numbered = kind == "StatefulSet" or (kind == "Job" and VOLCANO_TASK in pod.annotations)
-    return pod.name.rpartition("-")[2] if is_numbered else ""
+    return role.lower() not in LEADING_ROLES, role

@@ -23,7 +23,7 @@ from springtide.wire.k8s.decode_cache import (
     is_present,
     parse_resources,
 )
-from springtide.wire.k8s.pods import to_owner
+from springtide.wire.k8s.metadata import to_owner
 from springtide.wire.k8s.schema import ABSENT, ApiStruct, Quantities
 from springtide.wire.k8s.storage import to_claim_templates
 from springtide.wire.k8s.workloads import namespace_of

@@ -6,8 +6,8 @@ import msgspec
 
 from springtide.model.disruption import DisruptionBudget
 from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s.metadata import DEFAULT_NAMESPACE
 from springtide.wire.k8s.pod_affinity import to_selector
-from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
 from springtide.wire.k8s.schema import ApiStruct, LabelSelector, Metadata
 
 

@@ -25,7 +25,7 @@ from springtide.model.resource_slices import DeviceClass, ResourceSlice, TaintRu
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import dra_schema
 from springtide.wire.k8s.decode_cache import parse_resources
-from springtide.wire.k8s.pods import DEFAULT_NAMESPACE, to_owner
+from springtide.wire.k8s.metadata import DEFAULT_NAMESPACE, to_owner
 from springtide.wire.k8s.resource_slices import (
     to_device_class,
     to_selectors,

@@ -61,7 +61,7 @@ def gang_links(
 def role_of(pod: Pod) -> str:
     """Return the name of the pod template within its job, or ''."""
     task = next((link.task for link in pod.gang_links if link.task), "")
-    return task or pod.labels.get("training.kubeflow.org/replica-type", "")
+    return task or pod.facts.fixed_role
 
 
 def parse_size(text: str) -> int:

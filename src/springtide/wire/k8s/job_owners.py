@@ -10,6 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.model.pod import Pod
+from springtide.wire.k8s.controllers.pod_facts import inherited_facts
 from springtide.wire.k8s.controllers.table import TABLE
 from springtide.wire.k8s.kinds import API_KINDS
 from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
@@ -44,7 +45,8 @@ def with_marks(pods: Sequence[Pod], jobs: Mapping[str, Job]) -> tuple[Pod, ...]:
         if job := jobs.get(pod.key):
             annotations = {**pod.annotations, _MARK: "/".join(job)}
             annotations = shared.setdefault((id(pod.annotations), job), annotations)
-            marked.append(replace(pod, annotations=annotations))
+            facts = inherited_facts(pod, parent_kind=job[0])
+            marked.append(replace(pod, annotations=annotations, operator_facts=facts))
         else:
             marked.append(pod)
     return tuple(marked)

@@ -18,9 +18,9 @@ from springtide.wire.k8s.controllers.table import TABLE
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.disruption import PodDisruptionBudget, to_budget
 from springtide.wire.k8s.limit_ranges import LimitRange
+from springtide.wire.k8s.metadata import DEFAULT_NAMESPACE
 from springtide.wire.k8s.nodes import to_node
 from springtide.wire.k8s.pod_groups import PodGroup, Workload
-from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
 from springtide.wire.k8s.queues import Queue, to_queue
 from springtide.wire.k8s.resource_quotas import ResourceQuota, to_quota
 from springtide.wire.k8s.workloads import kind_of, namespace_of

@@ -9,7 +9,7 @@ from springtide.wire.k8s.admission_input import ManifestObject
 from springtide.wire.k8s.decode_cache import decode_untyped
 from springtide.wire.k8s.helm_hooks import hook_events
 from springtide.wire.k8s.kinds import API_KINDS, SPRINGTIDE_GROUP, group_of, raw_object_name
-from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
+from springtide.wire.k8s.metadata import DEFAULT_NAMESPACE
 from springtide.wire.origin import Origin
 
 _CLUSTER_WIDE: Final = frozenset(kind.key for kind in API_KINDS if not kind.is_namespaced)

@@ -50,9 +50,10 @@ from springtide.wire.k8s.kinds import (
     name_of,
     raw_object_name,
 )
+from springtide.wire.k8s.metadata import to_owner
 from springtide.wire.k8s.pod_groups import PodGroup, PodGroupCollector
 from springtide.wire.k8s.pod_selectors import SelectorCollector
-from springtide.wire.k8s.pods import is_manifest, to_owner, to_pod
+from springtide.wire.k8s.pods import is_manifest, to_pod
 from springtide.wire.k8s.reach import reach_of, reach_of_object, reach_of_workload
 from springtide.wire.k8s.resource_quotas import ResourceQuota
 from springtide.wire.k8s.storage import StorageCollector

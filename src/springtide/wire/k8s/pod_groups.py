@@ -22,7 +22,7 @@ from springtide.wire.k8s.group_topology import (
     kubernetes_topology,
     volcano_topology,
 )
-from springtide.wire.k8s.pods import DEFAULT_NAMESPACE, to_owner
+from springtide.wire.k8s.metadata import DEFAULT_NAMESPACE, to_owner
 from springtide.wire.k8s.schema import ApiStruct, Condition, Metadata
 
 APIS: Final = ("scheduling.k8s.io", "scheduling.x-k8s.io", "scheduling.volcano.sh")

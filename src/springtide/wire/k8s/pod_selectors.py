@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from springtide.base.selectors import LabelSelector
 from springtide.model.pod_selectors import ControllerKey, PodSelectors
 from springtide.wire.k8s import schema
+from springtide.wire.k8s.metadata import DEFAULT_NAMESPACE
 from springtide.wire.k8s.pod_affinity import to_selector
-from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
 
 
 class SelectorCollector:

@@ -5,7 +5,7 @@ A stored pod is converted as is. A manifest, which has no UID or status, gets ad
 
 import re
 from contextlib import suppress
-from functools import lru_cache, partial
+from functools import partial
 from operator import attrgetter
 from sys import intern
 from typing import Final
@@ -17,7 +17,6 @@ from springtide.model.pod import (
     ContainerExit,
     ContainerResize,
     ContainerStatus,
-    Owner,
     Pod,
     PodReport,
     PodResize,
@@ -27,8 +26,10 @@ from springtide.model.pod import (
 from springtide.model.resources import Resources
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
+from springtide.wire.k8s.controllers.pod_facts import operator_facts, with_exclusive_units
 from springtide.wire.k8s.decode_cache import DecodeCache, fragment_key, is_present
 from springtide.wire.k8s.gang_links import gang_links
+from springtide.wire.k8s.metadata import DEFAULT_NAMESPACE, to_owner
 from springtide.wire.k8s.pod_affinity import merge_label_keys
 from springtide.wire.k8s.pod_specs import to_spec
 from springtide.wire.k8s.preferences import to_preferences
@@ -38,7 +39,6 @@ from springtide.wire.k8s.visible_devices import has_visible_devices
 RESIZE_PENDING: Final = "PodResizePending"
 INFEASIBLE: Final = "Infeasible"
 
-DEFAULT_NAMESPACE: Final = "default"
 SCHEDULED: Final = "PodScheduled"
 READY: Final = "Ready"
 DISRUPTED: Final = "DisruptionTarget"
@@ -64,6 +64,8 @@ def to_pod(pod: schema.Pod, cache: DecodeCache, *, is_manifest: bool = False) ->
     spec = to_spec(pod.spec, cache, is_manifest=is_manifest)
     if is_manifest:
         spec = merge_label_keys(spec, metadata.labels)
+    if spec.neighbours.anti_affinity:
+        spec = with_exclusive_units(spec)
     scheduled, readiness = _read_conditions(status.conditions)
     unscheduled = scheduled if scheduled.status == "False" else _NO_CONDITION
     ready = intern(readiness.status)
@@ -106,23 +108,11 @@ def to_pod(pod: schema.Pod, cache: DecodeCache, *, is_manifest: bool = False) ->
         local_volumes=_local_volumes(pod.spec.volumes),
         has_visible_devices=has_visible_devices(pod.spec.containers + pod.spec.init_containers),
         gang_links=gang_links(metadata, pod.spec, owner),
+        operator_facts=operator_facts(metadata, owner),
         preferences=to_preferences(
             pod.spec, cache, labels=metadata.labels if is_manifest else None
         ),
     )
-
-
-def to_owner(metadata: schema.Metadata) -> Owner | None:
-    """Return the controller of an object, None if it has none."""
-    for reference in metadata.owner_references:
-        if reference.controller:
-            return _interned_owner(reference.kind, reference.name, reference.uid)
-    return None
-
-
-@lru_cache(maxsize=1024)
-def _interned_owner(kind: str, name: str, uid: str) -> Owner:
-    return Owner(kind=kind, name=name, uid=uid)
 
 
 def _privileged(spec: schema.PodSpec) -> tuple[str, ...]:

@@ -7,7 +7,7 @@ from springtide.model.problem import Reach
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.kinds import Object
-from springtide.wire.k8s.pods import to_owner
+from springtide.wire.k8s.metadata import to_owner
 from springtide.wire.k8s.workloads import kind_of, namespace_of
 
 

@@ -9,7 +9,7 @@ import msgspec
 from springtide.model.quotas import LIMITS_PREFIX, NamespaceQuota, QuotaScope
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.decode_cache import DecodeCache
-from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
+from springtide.wire.k8s.metadata import DEFAULT_NAMESPACE
 from springtide.wire.k8s.schema import ABSENT, ApiStruct, Metadata
 
 

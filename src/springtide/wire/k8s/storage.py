@@ -25,7 +25,7 @@ from springtide.model.storage import (
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema, storage_schema
 from springtide.wire.k8s.decode_cache import decode_typed, parse_resources
-from springtide.wire.k8s.pods import DEFAULT_NAMESPACE, to_owner
+from springtide.wire.k8s.metadata import DEFAULT_NAMESPACE, to_owner
 from springtide.wire.k8s.resource_slices import to_amount
 
 STORAGE: Final = "storage"

@@ -11,7 +11,7 @@ from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.table import RUNTIME_KINDS
 from springtide.wire.k8s.dormant import is_dormant
 from springtide.wire.k8s.kinds import DECODERS, group_of
-from springtide.wire.k8s.pods import to_owner
+from springtide.wire.k8s.metadata import to_owner
 from springtide.wire.k8s.workloads import (
     Replicated,
     WorkloadEntry,

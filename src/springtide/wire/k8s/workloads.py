@@ -11,9 +11,9 @@ from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.gang_links import parse_size
+from springtide.wire.k8s.metadata import DEFAULT_NAMESPACE
 from springtide.wire.k8s.pod_affinity import merge_label_keys
 from springtide.wire.k8s.pod_specs import to_spec
-from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
 
 REPLICAS_MAX: Final = 100_000
 TEMPLATE_PATH: Final = "spec.template.spec"

@@ -36,6 +36,7 @@ KEYS: Final = frozenset(
     {term for term in TERMS if "/" in term}
     | {COMPLETION_INDEX}
     | {key for row in TABLE for key in (*row.name_labels, *row.role_labels)}
+    | {row.service_label for row in TABLE if row.service_label}
 )
 """Label and annotation keys."""
 NAMES: Final = frozenset(

@@ -17,7 +17,6 @@ from springtide.engine.explain.device_results import confirmed_rows
 from springtide.engine.explain.explanation import with_templates
 from springtide.engine.explain.moves import MoveSearch, device_resource
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.scaleup.causes import exclusive_unit
 from springtide.engine.scaleup.failed_scheduling import ExistingRows, failed_scheduling_message
 from springtide.engine.scaleup.volume_causes import VOLUME_PLUGINS, volume_advice
 from springtide.engine.scheduler.framework.inter_pod_affinity import ANTI_AFFINITY_MISMATCH
@@ -239,7 +238,7 @@ def _missing_domain_remedy(pod_class: PodClass, rejections: Iterable[Rejection])
     """Return the remedy for a pod that finds no rack or other domain of its own, or ''."""
     if any(ANTI_AFFINITY_MISMATCH in rejection.reasons for rejection in rejections):
         for term in pod_class.info.spec.neighbours.anti_affinity:
-            if unit := exclusive_unit(term):
+            if unit := term.exclusive_unit:
                 return f"Add nodes in another {term.topology_key}, or run fewer {unit}s at once."
     return ""
 

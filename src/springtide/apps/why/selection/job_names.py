@@ -8,7 +8,7 @@ from springtide.apps.why.selection.pod_names import is_pod_kind, key_of
 from springtide.model.capacity_request import CapacityBuffer, ProvisioningRequest
 from springtide.wire.k8s.controllers.table import TABLE
 from springtide.wire.k8s.kinds import API_KINDS
-from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
+from springtide.wire.k8s.metadata import DEFAULT_NAMESPACE
 
 POD_GROUP: Final = "PodGroup"
 _SHORT_NAMES: Final = {

@@ -22,7 +22,7 @@ from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.admission_input import ManifestObject, object_of, submitted_labels
 from springtide.wire.k8s.controllers.ownership import Ownership, implied_owners
 from springtide.wire.k8s.job_owners import marked_job
-from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
+from springtide.wire.k8s.metadata import DEFAULT_NAMESPACE
 from springtide.wire.k8s.workloads import WorkloadEntry
 
 PLAIN_JOBS_MAX: Final = 20

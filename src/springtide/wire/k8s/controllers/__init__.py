@@ -2,6 +2,7 @@
 
 `kind` says what can be asked of a custom workload kind, `operators` has the answers, and `table`
 lists the kinds. These load at start-up, with the records of `fields` and `desired`.
+`pod_facts` puts their answers on each pod, for the engine.
 `custom` evaluates a row, and `status` says how a workload runs. `ownership` finds the existing pods,
 `missing` computes the rest, and `expansion` creates them. `appliers` and `apply` merge a manifest
 into its stored workload for `applied`, `autoscaled` sets its replicas, and `updates` and `rollouts`

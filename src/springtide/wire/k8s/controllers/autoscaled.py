@@ -13,7 +13,7 @@ from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.fields import Field, to_field
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS, row_of
-from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
+from springtide.wire.k8s.metadata import DEFAULT_NAMESPACE
 from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
 
 _PAUSED: Final = 'metadata.annotations["autoscaling.keda.sh/paused"]'

@@ -11,6 +11,7 @@ from springtide.model.pod import GangLink, Owner, Pod
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.gangs import workload_gangs
 from springtide.wire.k8s.controllers.missing import MissingPods, MissingRole
+from springtide.wire.k8s.controllers.pod_facts import operator_facts, with_exclusive_units
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.gang_links import gang_links
@@ -102,6 +103,8 @@ class WorkloadExpander:
         uid = entry.uid or (f"{key.group}/{key.label}" if role.name else key.label)
         owner = Owner(kind=key.kind, name=key.name, uid=uid)
         own_links = gang_links(metadata, spec, owner)
+        pod_spec = with_exclusive_units(missing_role.spec)
+        facts = operator_facts(metadata, owner)
         preferences = to_preferences(spec, self._cache, labels=metadata.labels)
         # A gang with pods that exist has started, so only wholly new replicas form one.
         total = sum(desired.count for desired in missing.state.roles)
@@ -123,12 +126,13 @@ class WorkloadExpander:
                 namespace=key.namespace,
                 name=name,
                 uid=f"{key.namespace}/{name}",
-                spec=missing_role.spec,
+                spec=pod_spec,
                 labels=metadata.labels,
                 annotations=metadata.annotations,
                 owner=owner,
                 created=entry.workload.metadata.creation_timestamp or "",
                 gang_links=links,
+                operator_facts=facts,
                 preferences=preferences,
                 priority_class=spec.priority_class_name,
                 has_deadline=spec.active_deadline_seconds is not None,

@@ -233,6 +233,22 @@ class WorkloadKind(Struct, frozen=True, kw_only=True):
     # Once resolved, it has its network topology where a Volcano Job has it.
     has_volcano_spec: ClassVar[bool] = False
 
+    # The label that tells the pods of this service's cluster from those of a job's.
+    service_label: ClassVar[str] = ""
+    # The label or annotation with a pod's number within its role.
+    index_label: ClassVar[str] = ""
+    # Without that, the number ends the name of a pod that has its role in an annotation.
+    numbers_pod_names: ClassVar[bool] = False
+    # The roles whose pods take the first ranks.
+    leading_roles: ClassVar[Words] = ()
+    # The operator defines what the values of the first of `role_labels` mean, and not the user.
+    has_fixed_roles: ClassVar[bool] = False
+    # Losing a pod restarts or fails others, unless the annotation says that its group has size 1.
+    restarts_together: ClassVar[bool] = False
+    group_size_annotation: ClassVar[str] = ""
+    # The label by which an exclusive topology becomes anti-affinity, and a word for what it names.
+    exclusive_unit: ClassVar[tuple[str, str]] = ("", "")
+
     # Child objects own its pods, which name it in the first of `name_labels`.
     owns_indirectly: ClassVar[bool] = False
     # That label is a child's, so it does not prove that a workload of this kind exists.

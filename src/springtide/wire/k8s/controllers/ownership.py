@@ -11,7 +11,7 @@ from typing import Final
 from springtide.model.pod import Owner, Pod
 from springtide.model.workload import HASH_LABEL
 from springtide.wire.k8s.controllers.table import TABLE
-from springtide.wire.k8s.pods import to_owner
+from springtide.wire.k8s.metadata import to_owner
 from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
 
 _DEPTH_MAX: Final = 8

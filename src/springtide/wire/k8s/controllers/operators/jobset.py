@@ -52,6 +52,8 @@ _DROPS: Final = "kubectl would remove stored values, such as completionMode; add
 class ReplicatedJobs(WorkloadKind, frozen=True):
     """The rules that a JobSet shares with the kinds that become one."""
 
+    restarts_together = True
+    exclusive_unit = ("jobset.sigs.k8s.io/job-key", "Job")
     owns_indirectly = True
     has_kueue_integration = True
     kueue_job_labels = "spec.replicatedJobs.*.template.metadata.labels"

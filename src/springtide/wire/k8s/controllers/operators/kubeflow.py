@@ -32,6 +32,9 @@ class CommonJob(WorkloadKind, frozen=True):
         "kubeflow.org/training-operator",
         "kubeflow.org/mpi-operator",
     )
+    index_label = "training.kubeflow.org/replica-index"
+    leading_roles: ClassVar[Words] = ("master", "chief", "launcher")
+    has_fixed_roles = True
 
     def queue(self, root: Field) -> str:
         return super().queue(root) or root["spec.runPolicy.schedulingPolicy.queue"].text()

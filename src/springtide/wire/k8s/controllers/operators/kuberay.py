@@ -91,6 +91,7 @@ class RayKind(WorkloadKind, frozen=True):
     name_length_max: ClassVar[int]
 
     snapshot_names: ClassVar[Words] = ("ray.io/kuberay-operator",)
+    leading_roles: ClassVar[Words] = ("head",)
     has_volcano_spec = True
     has_kueue_integration = True
     added_init_containers: ClassVar[Words] = (_WAITER,)
@@ -312,6 +313,8 @@ class RayService(ClusterOwner, frozen=True):
     )  # fmt: skip
     snapshot_maps: ClassVar[Words] = ("applicationStatuses",)
     is_service = True
+    # As `BuildPod`. The value says only whether the pod takes traffic now.
+    service_label = "ray.io/serve"
     named_children: ClassVar[Words] = (_CLUSTER,)
     revision_label = "ray.io/cluster"
     updating_condition = "UpgradeInProgress"

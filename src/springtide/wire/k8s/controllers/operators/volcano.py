@@ -20,6 +20,8 @@ class VolcanoJob(WorkloadKind, frozen=True):
     short_names: ClassVar[Words] = ("vcjob", "vj")
     controller_name = "Volcano's job controller"
     has_volcano_spec = True
+    index_label = "volcano.sh/task-index"
+    numbers_pod_names = True
 
     @property
     def typed_name(self) -> str:
