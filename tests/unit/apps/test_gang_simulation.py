@@ -78,7 +78,15 @@ def test_an_evicted_job_gets_pods_when_its_controller_would_create_them(
         at_s = min(at_s for at_s in seen if at_s > evicted_s and seen[at_s].tasks)
         assert (at_s - evicted_s, len(seen[at_s].pending)) == (delay_s, first_batch)
         assert len(seen[at_s].terminating) == (4 if delay_s < 30 else 0)
-        assert seen[at_s].created == seen[START_S].created
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize(("make", "keeps_age"), [(volcano_job, True), (indexed_job, False)])
+def test_only_a_job_with_a_stored_pod_group_keeps_its_age(cycles, make, keeps_age):
+    simulated(*cluster(2), service(0, 1), make("train", 2))
+
+    first, *_, last = cycles.of("train").values()
+    assert (last.created == first.created) is keeps_age
 
 
 @pytest.mark.parametrize(("grace_s", "wait_s"), [(None, 30), (0, 1), (120, 120)])

@@ -39,6 +39,7 @@ class ControllerRules(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     grace_s: int = _DEFAULT_GRACE_S
+    creates_pod_group: bool = False
     starts_slowly: bool = False
     replaces_terminating: bool = False
     backs_off: bool = False
@@ -55,7 +56,9 @@ def rules_of(pod: Pod, workloads: Mapping[WorkloadKey, WorkloadEntry]) -> Contro
     if is_replica(pod):
         return replace(rules, starts_slowly=True, replaces_terminating=True)
     is_volcano = entry.key.group == _VOLCANO_GROUP if entry else VOLCANO_TASK in pod.annotations
-    if is_volcano or pod.owner.kind not in _JOB_KINDS:
+    if is_volcano:
+        return replace(rules, creates_pod_group=True)
+    if pod.owner.kind not in _JOB_KINDS:
         return rules
     rules = replace(rules, starts_slowly=True, replaces_terminating=True, backs_off=True)
     if entry is None or not isinstance(entry.workload, schema.Job):

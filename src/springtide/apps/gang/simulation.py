@@ -48,6 +48,7 @@ from springtide.engine.gang_scheduler.image_disks import disk_bytes, stored_byte
 from springtide.engine.gang_scheduler.policy import InvalidJobError
 from springtide.engine.gang_scheduler.services import is_service
 from springtide.engine.scheduler.scoring.image_locality import listed_bytes
+from springtide.model.gang import GangApi
 from springtide.model.gang_job import GangConfig, GangInput, Job
 from springtide.model.ledger import Ledger
 from springtide.model.node import Node
@@ -187,8 +188,9 @@ class _Scenario:
             if pod.node_name and not pod.is_terminating and pod.key not in simulated:
                 fixed.pods[pod.key] = pod
         yield Tenant(fixed)
-        for job in map(self._as_stored, jobs):
-            controller = PodController(rules_of(job.tasks[0].pod, decoded.workloads), rng)
+        for given in jobs:
+            rules = rules_of(given.tasks[0].pod, decoded.workloads)
+            job, controller = self._as_stored(given, rules), PodController(rules, rng)
             seed = seeds[job.key]
             if PROFILE_ANNOTATION in job.annotations or is_service(job.tasks[0].pod):
                 yield ServiceTenant(controller, self._service(job, seed, replicas.get(job.key, ())))
@@ -199,11 +201,14 @@ class _Scenario:
         )
         yield BackgroundTenant(PodController(ControllerRules(), rng), background)
 
-    def _as_stored(self, job: Job) -> Job:
+    def _as_stored(self, job: Job, rules: ControllerRules) -> Job:
         """Return a job with the pod group that a cluster would store, which keeps the job's age."""
         # A group that annotations imply is no object: it comes and goes with its pods.
         if job.group is None or job.group not in self.decoded.pod_groups:
             return replace(job, group=None)
+        # Nor is one that is derived from a workload. Without a time, the job is as old as its pods.
+        if job.group.api == GangApi.ANNOTATION and not rules.creates_pod_group:
+            return job
         created = job.created or format_timestamp(START_S)
         return replace(job, group=replace(job.group, created=created))
 

@@ -158,4 +158,5 @@ class Training:
         if submission.has_new_image:
             self.pods = [with_new_build(pod, owner.uid) for pod in self.pods]
         if self.group:
-            self.group = replace(self.group, owner=owner, created=format_timestamp(self._arrival_s))
+            created = format_timestamp(self._arrival_s) if self.group.created else ""
+            self.group = replace(self.group, owner=owner, created=created)
