@@ -16,6 +16,7 @@ from springtide.apps.doctor.report import DoctorReport, Finding
 from springtide.apps.doctor.scale_up_checks import check_scale_ups, check_status
 from springtide.apps.doctor.scheduler_checks import check_schedulers
 from springtide.apps.doctor.sidecar_checks import check_lingering, check_uncounted
+from springtide.apps.doctor.surge_checks import check_surges
 from springtide.base.clock import Clock
 from springtide.state.inputs import InvalidInputError, families_of
 from springtide.state.registry import PlacementPolicies
@@ -45,6 +46,8 @@ async def diagnose(
     notes: list[str] = []
     outlook: list[str] = []
     decoded, resources = await _check_devices(probes, cluster, now_s, notes)
+    listed = await probes.items(api.DEPLOYMENTS, api.ListPage[api.Deployment])
+    deployments = [d for d in listed or () if d.spec.replicas]
     error: Exception | None = cluster if isinstance(cluster, DocumentError) else None
     if isinstance(cluster, DecodedInput):
         try:
@@ -52,13 +55,12 @@ async def diagnose(
             probes.findings += check_scale_ups(cluster)
             probes.findings += check_schedulers(cluster)
             probes.findings += check_pending(cluster, now_s=now_s, clock=clock, notes=notes)
+            probes.findings += check_surges(cluster, deployments, now_s)
         except (DocumentError, InvalidInputError) as invalid:
             error = invalid
     if error and not any(finding.object == "ConfigMap" for finding in probes.findings):
         remedy = "Correct the object, so that pending pods can be explained."
         probes.findings.append(Finding("incomplete", "pending pods", str(error), remedy))
-    listed = await probes.items(api.DEPLOYMENTS, api.ListPage[api.Deployment])
-    deployments = [d for d in listed or () if d.spec.replicas]
     installed = [d for d in deployments if d.component in CORE_PERMISSIONS]
     components = {d.component for d in installed}
     findings = probes.findings

@@ -106,6 +106,7 @@ class _Selector(_Object, frozen=True):
 class _DeploymentSpec(_Object, frozen=True):
     template: PodTemplate
     replicas: int = 1
+    strategy: dict[str, object] = msgspec.field(default_factory=dict)
     selector: _Selector = msgspec.field(default_factory=_Selector)
 
 

@@ -68,8 +68,7 @@ def deployment_rollout(
     ordered.sort(key=lambda pod: (deletion_rank(pod), -crowding[pod.node_name]))
     unavailable = max_unavailable(spec, replicas)
     needed = replicas - unavailable - current
-    surge, is_percentage = _fencepost(spec["strategy.rollingUpdate.maxSurge"])
-    surge = -(-surge * replicas // _PERCENT) if is_percentage else surge
+    surge = max_surge(spec, replicas)
     kept = max(0, min(sum(map(is_ready, old)), needed))
     # A higher count first scales the old ReplicaSet, whose pods then take the free room.
     grown = 0 if current or not kept else min(needed - kept, replicas - len(old))
@@ -88,6 +87,12 @@ def deletion_rank(pod: Pod) -> tuple[bool, bool, int]:
     """A ReplicaSet deletes its unbound pods first, then unready ones, then those of lower cost."""
     cost = pod.annotations.get(_DELETION_COST, "")
     return bool(pod.node_name), is_ready(pod), int(cost) if _COST.fullmatch(cost) else 0
+
+
+def max_surge(spec: Field, replicas: int) -> int:
+    """Return how many pods a rolling update may add to the replicas. Raises MalformedObjectError."""
+    surge, is_percentage = _fencepost(spec["strategy.rollingUpdate.maxSurge"])
+    return -(-surge * replicas // _PERCENT) if is_percentage else surge
 
 
 def max_unavailable(spec: Field, replicas: int) -> int:
