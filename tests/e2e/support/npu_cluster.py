@@ -30,6 +30,11 @@ POLICIES = {
     "super-pod": {POLICY: "chip8-node8-sp", "sp-block": "16"},
     "multilevel": {POLICY: "multilevel", "huawei.com/affinity-config": "level1=2"},
 }
+NETWORK = {
+    "super-pod-size": "4",
+    "reserve-nodes": "0",
+    "resource-level-config": '{"default": {"level1": {"label": "leaf"}, "level2": {"label": "spine"}}}',
+}
 TERMINATION_S = 0.3
 
 
@@ -64,8 +69,10 @@ class NpuCluster:
     """
 
     def __init__(self, plane, nodes=8, scheduler_name="springtide-gang", crds=None):
-        self.plane, self.scheduler_name, self.config = plane, scheduler_name, CONFIG
+        self.plane, self.scheduler_name = plane, scheduler_name
+        self.config = plane.layout.file(CONFIG.name)
         self.objects, self.ports, self.violations = GangCluster(), {}, []
+        self.configure({"return-hold": "0s"})
         if crds is None:
             install_crd(plane, "scheduling.volcano.sh/v1beta1", "PodGroup", has_status=False)
             install_crd(plane, "scheduling.volcano.sh/v1beta1", "Queue", scope="Cluster")
@@ -78,6 +85,12 @@ class NpuCluster:
             for document in yaml.load_documents((EXAMPLE / name).read_bytes(), name):
                 plane.create(path, document.value)
         self._wait_for_taints(0)
+
+    def configure(self, params):
+        """Write the guide's configuration, with the nodes' network and these init-params."""
+        config = pyyaml.safe_load(CONFIG.read_text())
+        config["configurations"][0]["arguments"] |= NETWORK | params
+        self.config.write_text(pyyaml.safe_dump(config))
 
     def scale_up_to(self, size):
         first = len(self.objects.nodes)

@@ -1,7 +1,11 @@
 """Volcano's real controllers, with `gang run` or with Volcano's scheduler and the sidecar."""
 
 import os
+import sys
 from pathlib import Path
+from urllib.request import urlopen
+
+import yaml
 
 from tests.e2e.support.helm_cluster import helm
 from tests.e2e.support.npu_cluster import CONFIG, PODS, POLICIES, NpuCluster
@@ -21,6 +25,8 @@ JOBS = "/apis/batch.volcano.sh/v1alpha1/namespaces/default/jobs"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 GPU = "nvidia.com/gpu"
 PARTIAL_GANG_S = 2
+PATCH = CONFIG.with_name("volcano-patch.yaml")
+SCHEDULER_FLAG, SIDECAR = (step["value"] for step in yaml.safe_load(PATCH.read_text()))
 
 
 def start_volcano_controllers(plane, scheduler_name):
@@ -42,7 +48,7 @@ def start_volcano_scheduler(plane, name, config):
         f"--listen-address=127.0.0.1:{free_port()}",
         "--leader-elect=false",
         "--cache-dumper=false",
-        "--percentage-nodes-to-find=100",
+        SCHEDULER_FLAG,
         "--schedule-period=300ms",
         "-v=3",
     ]
@@ -54,24 +60,53 @@ class VolcanoCluster(NpuCluster):
 
     def __init__(self, plane, mode, folder):
         name = "volcano" if mode == "volcano" else "springtide-gang"
+        self._extender_port = free_port()
         super().__init__(plane, scheduler_name=name, crds=Path(CRDS))
-        self.mode, self.folder, self.config = mode, folder, folder / CONFIG.name
+        self.mode, self.folder = mode, folder
         self.ports["gang"] = free_port()
-        self.config.write_text(
-            CONFIG.read_text().replace("8087", str(self.ports["gang"]))
-            + f"      partial-gang-timeout: {PARTIAL_GANG_S}s\n"
-        )
+        self.configure({"partial-gang-timeout": f"{PARTIAL_GANG_S}s"})
+
+    def configure(self, params):
+        super().configure(params)
+        self.config.write_text(self.config.read_text().replace(":8087", f":{self._extender_port}"))
 
     def start_programs(self):
         plane = self.plane
         plane.create("/api/v1/namespaces", {"metadata": {"name": "volcano-system"}})
         grant(plane, self._permissions())
         start_volcano_controllers(plane, self.scheduler_name)
-        flags = ["--enqueue"] if self.mode == "run" else []
-        self.start("gang", self.mode, *flags, kubeconfig=plane.kubeconfig(self.mode))
         if self.mode == "volcano":
+            self.start_sidecar()
             self.start_scheduler("volcano", self.config)
+        else:
+            self.start("gang", "run", "--enqueue", kubeconfig=plane.kubeconfig("run"))
         eventually(lambda: self.metric("gang", "leader"), bool, timeout_s=120)
+
+    def start_sidecar(self):
+        """Run the container of the shipped patch, with its mount and ports moved to local ones."""
+        probe, metrics_address = SIDECAR["readinessProbe"], f"127.0.0.1:{self.ports['gang']}"
+        ports = {port["name"]: port["containerPort"] for port in SIDECAR["ports"]}
+        moves = {
+            f"={SIDECAR['volumeMounts'][0]['mountPath']}/": f"={self.config.parent}/",
+            ":8087": f":{self._extender_port}",
+            f"=:{ports[probe['httpGet']['port']]}": f"={metrics_address}",
+        }
+        arguments = SIDECAR["args"]
+        for old, new in moves.items():
+            assert any(old in argument for argument in arguments), old
+            arguments = [argument.replace(old, new) for argument in arguments]
+        kubeconfig = f"--kubeconfig={self.plane.kubeconfig('volcano')}"
+        processes = self.plane.processes
+        processes.start("gang", [sys.executable, "-m", "springtide", *arguments, kubeconfig])
+
+        def is_ready():
+            try:
+                with urlopen(f"http://{metrics_address}{probe['httpGet']['path']}", timeout=5):
+                    return True
+            except OSError:
+                return False
+
+        processes.wait_until(is_ready, "ready", name="gang", timeout_s=90)
 
     def start_scheduler(self, name, config):
         start_volcano_scheduler(self.plane, name, config)
@@ -134,7 +169,8 @@ class VolcanoCluster(NpuCluster):
             self.plane.request("DELETE", path)
         eventually(lambda: self.plane.request("DELETE", PODS)["items"], lambda pods: not pods)
         super().reset()
-        assert "forbidden" not in self.plane.processes.log("gang").read_text()
+        for name in self.ports:
+            assert "forbidden" not in self.plane.processes.log(name).read_text()
 
     def _start_pod(self, path, uid):
         super()._start_pod(path, uid, conditions=[{"type": "Ready", "status": "True"}])
