@@ -127,7 +127,8 @@ gang:
   # Nodes that pull images in advance at a time. Above 0, the scheduler may create pods in every namespace.
   prePullLimit: 0
   # The text of a volcano-scheduler.conf. Keep starvation-timeout in your own, or large jobs can wait for ever.
-  # Where training shares nodes with Deployments, we recommend adding steer-scale-in: "true", and no return-hold.
+  # Where training shares nodes with Deployments, we recommend adding steer-scale-in: "true".
+  # Add return-hold: 24h too, unless gangs queue for a busy cluster.
   volcanoConfig: |
     configurations:
       - name: init-params
