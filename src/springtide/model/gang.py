@@ -24,6 +24,9 @@ HELD_REASONS: Final = PROMISED_REASONS | {"Restarting", "WaitingForPodGroup"}
 GANG_SCHEDULER: Final = "springtide-gang"
 """The default name of `gang run`, and the one by which the reports recognize its pods."""
 
+GANG_STATUS_CONFIG_MAP: Final = f"{GANG_SCHEDULER}-status"
+VOLCANO_NAMESPACE: Final = "volcano-system"
+VOLCANO_STATUS_CONFIG_MAP: Final = "volcano-status"
 GANG_CONFIG_MAP: Final = "springtide-gang"
 """The chart's ConfigMap with the settings of `gang run`, whatever the scheduler's name."""
 

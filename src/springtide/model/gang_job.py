@@ -40,7 +40,7 @@ class GangConfig(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     prefer_previous_node: bool = True
-    previous_node_ttl_s: float = 24 * 3600
+    previous_node_ttl_s: float = 72 * 3600
     return_wait_s: float | None = None
     return_hold_s: float = 0
     starvation_s: float = 0
@@ -120,7 +120,9 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     `owner` identifies the workload across restarts; without one, nodes are not remembered.
     `tasks` are the live pods by rank: `running` (bound), `pending`, or gated. `is_npu` says that
     MindCluster manages the `resource`. A job with an `error` is not scheduled. `excluded`
-    has names of nodes that the job must not use, with the reason.
+    has names of nodes that the job must not use, with the reason. `workload` is the
+    `Kind/namespace/name` by which users know it. `checkpoints_s` are the times that it states,
+    the latest first, and 0 for an invalid one.
     """
 
     key: str
@@ -147,6 +149,8 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     excluded: tuple[tuple[frozenset[str], str], ...] = ()
     error: str = ""
     topology: TopologyBlock | None = None
+    workload: str = ""
+    checkpoints_s: tuple[float, ...] = ()
 
     @property
     def sort_key(self) -> tuple[int, bool, str, str]:
@@ -253,11 +257,11 @@ def after_eviction(waiting: Waiting, preemptor: str) -> Waiting:
     return Waiting(waiting.reason, f"{EVICTED_FOR}{preemptor}; {waiting.message}")
 
 
-def split_eviction(pod: Pod) -> tuple[str, str]:
-    """Return the job for which a pod's job was evicted, if it was, and why the pod waits."""
-    if not pod.scheduled_message.startswith(EVICTED_FOR):
-        return "", pod.scheduled_message
-    preemptor, _, wait = pod.scheduled_message.removeprefix(EVICTED_FOR).partition("; ")
+def split_eviction(message: str) -> tuple[str, str]:
+    """Return the workload for which a job was evicted, if it was, and why the job waits."""
+    if not message.startswith(EVICTED_FOR):
+        return "", message
+    preemptor, _, wait = message.removeprefix(EVICTED_FOR).partition("; ")
     return preemptor, wait
 
 
@@ -266,7 +270,7 @@ class CycleResult(msgspec.Struct, frozen=True, kw_only=True):
 
     `external_faults` are faulty tasks, with the fault type, that another controller restarts.
     `nominations` has the nodes that are held or reserved for waiting pods, by uid.
-    Evictions that wait for further pods are decided at `due_s`, even if nothing has changed.
+    A short wait ends at `due_s`, so a cycle should run then even if nothing has changed.
     """
 
     assignments: tuple[Assignment, ...] = ()

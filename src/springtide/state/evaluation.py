@@ -29,6 +29,7 @@ from springtide.state.checks.pods import PodChecks, has_hidden_request
 from springtide.state.checks.pools import pool_problems
 from springtide.state.cluster_state import ClusterState, ConnectExtenders, build_cluster_state
 from springtide.state.extenders.clients import assume_extenders_agree
+from springtide.state.gang_evictions import evictions_by_workload
 from springtide.state.gang_forecast import GangForecast, needs_cycle, without_promised
 from springtide.state.inputs import input_report
 from springtide.state.pod_owners import PodOwners
@@ -272,7 +273,7 @@ class Evaluation:
     def gang_forecast(self) -> GangForecast:
         """Return what the gang scheduler does next with its pods."""
         if not needs_cycle(self.state.snapshot, self.decoded.pods):
-            return GangForecast()
+            return GangForecast(evictions=evictions_by_workload(self.decoded))
         from springtide.state.gang_forecaster import forecast_gangs  # noqa: PLC0415 - slow to load
 
         return forecast_gangs(self.decoded, self.policies)

@@ -14,9 +14,11 @@ from springtide.model.gang_job import Assignment, CycleResult, EvictionReason, G
 from springtide.policies.gang.registry import policy_for
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.gang_settings import SchedulerSettings
+from springtide.state.gang_policies.stored_records import restore_entries
 from springtide.state.preemption import OWN_PREEMPTION
 from springtide.state.queues.admission import Queues
 from springtide.wire.documents import DecodedInput
+from springtide.wire.gang_records import CacheEntry
 
 EARLIER_QUEUES: Final = Queues.KUEUE | Queues.VOLCANO_SCHEDULER
 """These decide before a cycle, which applies Volcano's queues itself, with their evictions."""
@@ -47,13 +49,14 @@ def next_cycle(
     *,
     now_s: float,
     earlier: GangInput | None = None,
+    records: Sequence[CacheEntry] = (),
     taken: Sequence[Assignment] = (),
     without_victims: Container[str] = (),
 ) -> Cycle:
     """Return the decisions once `eviction-delay` has passed. The ledger is unchanged.
 
-    An `earlier` input shows where ranks ran. Other schedulers have `taken` some places.
-    The jobs `without_victims` are known to evict nothing.
+    An `earlier` input and the published `records` show where ranks ran. Other schedulers have
+    `taken` some places. The jobs `without_victims` are known to evict nothing.
     """
 
     def occupy_taken(session: Session) -> None:
@@ -63,16 +66,20 @@ def next_cycle(
     action = FairShare(
         preempts=settings.allows(EvictionReason.PREEMPT),
         reclaims=settings.allows(EvictionReason.RECLAIM),
+        waits_for_pods=False,
     )
     allowed = action.evicts_for
     action.evicts_for = lambda job: () if job.key in without_victims else allowed(job)
     scheduler = GangScheduler(policy_for, (occupy_taken, action))
+    restore_entries(scheduler.history, records)
     if earlier:
         scheduler.history.observe(earlier, now_s)
     config = replace(gang_input.config, eviction_delay_s=0)
     if settings.config is None and gang_input.nominations:
         # The defaults would end every hold that the pods show.
         config = replace(config, starvation_s=inf, return_hold_s=inf)
+    elif settings.config is None and any(item.eviction and item.eviction.held for item in records):
+        config = replace(config, return_hold_s=inf)
     gang_input = replace(gang_input, config=config)
     result = scheduler.run_cycle(gang_input, state.tables, state.classifier, now_s=now_s)
     return Cycle(result, tuple(chain(*action.reservations.plans.values())))

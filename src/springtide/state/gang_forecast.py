@@ -10,6 +10,7 @@ from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.state.pod_owners import workload_name
 from springtide.state.snapshot import ClusterSnapshot
+from springtide.wire.gang_records import StoredEviction
 
 
 class PodForecast(msgspec.Struct, frozen=True, kw_only=True):
@@ -30,12 +31,21 @@ class GangForecast(msgspec.Struct, frozen=True, kw_only=True):
     """The `pods` by UID. Those that wait for something other than room are left out.
 
     `evicted_for` names, by UID, the workload that took the place of a pod's job.
+    `evictions` are those that the scheduler has published, also behind Volcano, by workload.
     """
 
     pods: Mapping[str, PodForecast] = {}
     evicted_for: Mapping[str, str] = {}
+    evictions: Mapping[str, Sequence[StoredEviction]] = {}
     assumption: str = ""
     problems: tuple[InputProblem, ...] = ()
+
+    def eviction_of(self, pods: Iterable[Pod]) -> StoredEviction | None:
+        for pod in pods if self.evictions else ():
+            for eviction in self.evictions.get(workload_name(pod), ()):
+                if _may_be_in(pod, eviction.job):
+                    return eviction
+        return None
 
     def notes(self, pods: Iterable[Pod]) -> list[str]:
         """Return the assumption about the settings, if the evictions for these pods rest on it."""
@@ -44,6 +54,15 @@ class GangForecast(msgspec.Struct, frozen=True, kw_only=True):
             if forecast and forecast.victims and not forecast.is_promised:
                 return [self.assumption]
         return []
+
+
+def _may_be_in(pod: Pod, job: str) -> bool:
+    """Tell the gangs of one workload apart. An operator may add a suffix to a group's name."""
+    name, _, replica = job.partition("/")[2].partition("/")
+    return not pod.gang_links or any(
+        f"{name}-".startswith(f"{link.name}-") and link.replica == replica
+        for link in pod.gang_links
+    )
 
 
 def needs_cycle(snapshot: ClusterSnapshot, stored: Iterable[Pod]) -> bool:

@@ -17,6 +17,7 @@ from springtide.state.gang_cycle import (
     next_cycle,
     split_nominations,
 )
+from springtide.state.gang_evictions import evictions_by_workload, published_entries
 from springtide.state.gang_forecast import GangForecast, PodForecast, promised_pods
 from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.state.gang_policies.gang_settings import read_settings
@@ -47,12 +48,18 @@ def forecast_gangs(decoded: DecodedInput, policies: PlacementPolicies) -> GangFo
     if settings.assumption and not gang_input.config.eviction_delay_s:
         rejected = {job.key for job in gang_input.jobs if _is_rejected(job)}
     cycle = next_cycle(
-        gang_input, state, settings, now_s=present_s(decoded), without_victims=rejected
+        gang_input,
+        state,
+        settings,
+        now_s=present_s(decoded),
+        records=published_entries(decoded, scheduler=GANG_SCHEDULER),
+        without_victims=rejected,
     )
     forecaster = _Forecaster(gang_input, cycle, promised)
     return GangForecast(
         pods={uid: item for job in gang_input.jobs for uid, item in forecaster.of_job(job)},
         evicted_for=dict(forecaster.evicted()),
+        evictions=evictions_by_workload(decoded),
         assumption=settings.assumption,
         problems=tuple(
             replace(problem, source=decoded.sources.get(problem.object, ""))
@@ -97,7 +104,7 @@ class _Forecaster:
             node = self._assigned.get(pod.uid, "")
             # A cycle without the scheduler's memory may place a pod that it keeps waiting.
             if pod.uid in self._promised and not self._has_promised_room(pod):
-                wait = split_eviction(pod)[1] or pod.scheduled_reason
+                wait = split_eviction(pod.scheduled_message)[1] or pod.scheduled_reason
                 yield pod.uid, PodForecast(victims=victims, wait=wait, is_promised=True)
             elif node:
                 is_held = node in self._held and pod.uid not in self._input.nominations
@@ -113,9 +120,10 @@ class _Forecaster:
         """Yield the UID of each pod of an evicted job, and the name of the preemptor."""
         for job in self._input.jobs:
             for task in job.pending:
-                name, _ = split_eviction(task.pod)
+                name, _ = split_eviction(task.pod.scheduled_message)
+                # Earlier releases wrote the key of a job.
                 if (preemptor := self._jobs.get(name)) and preemptor.tasks:
-                    name = workload_name(preemptor.tasks[0].pod).replace("/", " ", 1)
+                    name = workload_name(preemptor.tasks[0].pod)
                 if name:
                     yield task.pod.uid, name
 
@@ -130,7 +138,7 @@ class _Forecaster:
             keys.update(self._victims_on.get(self._reserved.get(pod.uid, ""), ()))
             # Only the message tells the pods that were evicted from those that end by themselves.
             if pod.scheduled_reason == WaitReason.PREEMPTION:
-                words = split_eviction(pod)[1].replace(",", " ").split()
+                words = split_eviction(pod.scheduled_message)[1].replace(",", " ").split()
                 if named := self._jobs.keys() & words:
                     # It names only the first few.
                     node = self._input.nominations.get(pod.uid, "")

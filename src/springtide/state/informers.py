@@ -386,6 +386,8 @@ def _section(resource: ApiResource) -> str:
         return "storage.k8s.io"
     if resource.kind in {"PriorityClass", "RuntimeClass"}:
         return "apps"  # They apply to the pod templates of DaemonSets.
+    if "-status," in resource.field_selector:
+        return "status"  # It changes too often to decode the configurations with it.
     return resource.group or resource.plural
 
 

@@ -10,6 +10,7 @@ from springtide.engine.templates.builder import group_nodes
 from springtide.model.prices import is_prepaid
 from springtide.model.provider import ProviderGroup
 from springtide.state.cluster_state import ClusterState
+from springtide.state.gang_evictions import held_homes
 from springtide.state.gangs.definition import with_implied_groups
 from springtide.state.node_managers import Overrides, is_uninitialized, node_options
 from springtide.state.prediction import scoring_input
@@ -52,6 +53,7 @@ def scale_down_input(
         for node in decoded.nodes
         if is_prepaid(billing_labels(node, by_name.get(group_of.get(node.name, ""))))
     }
+    homes = held_homes(decoded)
     return ScaleDownInput(
         tables=state.tables,
         classifier=state.classifier,
@@ -63,6 +65,8 @@ def scale_down_input(
         },
         group_of=group_of,
         prepaid=prepaid,
+        kept=frozenset(homes),
+        homes=homes,
         node_prices=PriceList.of(decoded).prices_by_node(),
         excluded={node.name for node in decoded.nodes if is_uninitialized(node)},
         node_options=node_options(decoded, group_of, overrides or {}),

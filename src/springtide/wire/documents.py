@@ -40,6 +40,7 @@ from springtide.wire import configurations, priorities, snapshot_marker, yaml
 from springtide.wire.ascend.keys import is_gang_config_map
 from springtide.wire.custom_resources import GROUP, KINDS, CustomResourceCollector
 from springtide.wire.errors import MalformedDocumentError, MalformedObjectError
+from springtide.wire.gang_records import PublishedRecords, decode_published, is_gang_status
 from springtide.wire.k8s import pool_kinds
 from springtide.wire.k8s.admission_input import (
     ApiAdmission,
@@ -81,6 +82,7 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     - `custom_objects`: custom resources of kinds that are not modelled.
     - `namespaces`: labels by namespace.
     - `config_maps`: MindCluster's health reports and Volcano's configuration.
+    - `gang_records`: what each gang scheduler has published of its victims.
     - `raws`: the original JSON of nodes and unbound pods (or their templates), if requested.
     - `sources`: the location of each object, by `Node/name`, `Pod/namespace/name` and so on.
     - `counts`, `ignored`: the number of all objects and of unused objects, by kind.
@@ -112,6 +114,7 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     device_config: Mapping[str, object] | None = None
     scheduler: configurations.LoadedSchedulerConfig | None = None
     config_maps: tuple[ConfigMap, ...] = ()
+    gang_records: tuple[PublishedRecords, ...] = ()
     raws: Mapping[str, msgspec.Raw] = {}
     sources: Mapping[str, str] = {}
     problems: tuple[InputProblem, ...] = ()
@@ -271,6 +274,7 @@ class InputDecoder:
         self._keeps_raws = keeps_raws
         self._objects = ObjectCollector(keeps_raws=keeps_raws, with_preferences=with_preferences)
         self._config_maps: list[ConfigMap] = []
+        self._gang_records: list[PublishedRecords] = []
         self._has_own_extender = False
         self._custom = CustomResourceCollector()
         self._pool_objects: list[pool_kinds.PoolObject] = []
@@ -379,6 +383,7 @@ class InputDecoder:
             suspended_pods=frozenset(objects.suspended_pods),
             kueue_config=self._kueue_config,
             config_maps=tuple(self._config_maps),
+            gang_records=tuple(self._gang_records),
             raws=objects.raws,
             sources={**objects.sources, **custom.sources},
             problems=(*self.reader.problems, *objects.problems, *custom.problems, *problems),
@@ -513,6 +518,12 @@ class InputDecoder:
             self._pool_objects.append(("ConfigMap", value, origin))
             return True
         name = raw_object_name("ConfigMap", value, origin.field_path)
+        if is_gang_status(value):
+            try:
+                self._gang_records += decode_published(value)
+            except MalformedObjectError as error:
+                self._objects.problem(origin.label, name, error)
+            return True
         # It is listed by its name in every namespace, so it must configure nothing else.
         if name.endswith(f"/{GANG_CONFIG_MAP}"):
             return self._add_gang_config_map(value, name, origin)

@@ -217,3 +217,30 @@ def test_readiness_fails_if_volcano_does_not_call_allocate_func(cluster, plane, 
     cluster.plane.request("DELETE", PODS)
     eventually(readiness, lambda body: b"allocateFunc" not in body)
     cluster.violations.clear()
+
+
+def test_the_reports_name_the_deployment_for_which_a_job_was_evicted(cluster, job):
+    policies = [{"event": "PodEvicted", "action": "RestartJob"}]
+    cluster.use_nodes("n0", "n1")
+    cluster.submit_job(job, 2, priorityClassName="training", policies=policies)
+    cluster.wait(job, 2)
+    namespace = "volcano-system" if cluster.mode == "volcano" else "kube-system"
+    status = (
+        "gang",
+        "status",
+        f"--namespace={namespace}",
+        f"--scheduler-name={cluster.scheduler_name}",
+    )
+
+    cluster.deploy("chat", 1, priority="inference", pods=INDEPENDENT)
+
+    cluster.wait("chat", 1)
+    eventually(
+        lambda: cluster.report(*status),
+        lambda text: (
+            "2 pending): WaitingForPreviousNode: evicted for Deployment/default/chat" in text
+        ),
+    )
+    answer = cluster.report("why", f"vcjob/{job}")
+    assert "It was evicted for Deployment default/chat." in answer
+    assert "return-hold has not expired" in answer

@@ -1,6 +1,7 @@
 """NPU nodes, Volcano's CRDs and gang workloads on a real control plane."""
 
 import re
+import subprocess
 import sys
 import threading
 import time
@@ -119,6 +120,13 @@ class NpuCluster:
     def metric(self, process, name):
         with suppress(OSError):
             return metrics(self.ports[process])[f"springtide_gang_{name}"]
+
+    def report(self, *arguments):
+        """Return what a command prints, on one line."""
+        kubeconfig = f"--kubeconfig={self.plane.kubeconfig('admin')}"
+        command = [sys.executable, "-m", "springtide", *arguments, kubeconfig]
+        result = subprocess.run(command, capture_output=True, text=True, check=False)
+        return " ".join(result.stdout.split())
 
     def patch(self, path, body):
         return self.plane.request("PATCH", path, body, content_type="application/merge-patch+json")

@@ -188,10 +188,12 @@ class VolcanoCluster(NpuCluster):
     def _permissions(self):
         if self.mode == "volcano":
             return CONFIG.with_name("volcano-rbac.yaml")
-        values = (
-            "--set=image.repository=x,gang.enabled=true,gang.enqueue=true,gang.faultRetries=true"
-        )
-        options = "--namespace=kube-system", "--show-only=templates/gang/rbac.yaml", values
-        path = self.folder / "rbac.yaml"
-        path.write_text(helm("template", "springtide", CHART, *options).stdout)
-        return path
+        return chart_permissions(self.folder)
+
+
+def chart_permissions(folder):
+    values = "--set=image.repository=x,gang.enabled=true,gang.enqueue=true,gang.faultRetries=true"
+    options = "--namespace=kube-system", "--show-only=templates/gang/rbac.yaml", values
+    path = folder / "rbac.yaml"
+    path.write_text(helm("template", "springtide", CHART, *options).stdout)
+    return path

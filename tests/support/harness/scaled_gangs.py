@@ -5,6 +5,7 @@ import asyncio
 from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.gang_job import GangConfig
 from springtide.state.informers import watched_resources
+from springtide.wire.k8s.api_resources import gang_resources
 from tests.support.builders.gpu_clusters import GPU, plain_node
 from tests.support.fakes.cloud import Pool, timestamp
 from tests.support.harness.autoscaler import POD_KIND, TICK_S, AutoscaledCluster
@@ -27,7 +28,7 @@ class ScaledGangs:
 
     def __init__(self, **pools):
         self.scaled, self.objects = AutoscaledCluster(**pools), GangCluster(resource=GPU)
-        self.scaled.resources = watched_resources()
+        self.scaled.resources = (*watched_resources(), *gang_resources("default"))
         self.calls = self.scaled.cloud.calls
         self.live = LiveGangs(self.objects)
         self.live.store = self.scaled.store

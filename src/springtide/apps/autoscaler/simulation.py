@@ -68,6 +68,7 @@ from springtide.model.provider import ProviderGroup
 from springtide.model.rejection import Rejection
 from springtide.state.cluster_state import ClusterState
 from springtide.state.extenders.call_budget import ExtenderCallOptions
+from springtide.state.gang_evictions import held_homes
 from springtide.state.gang_policies.gang_fit import find_policy_jobs
 from springtide.state.gang_policies.holds import plan_around_holds
 from springtide.state.gang_policies.policy_planning import plan_with_policies
@@ -606,6 +607,7 @@ class Simulator:
         free = {pod.uid for pod, _ in placed if not (pod.scheduled_reason or pod.gang_links)}
         planned = (pair for pair in result.on_existing if pair[0].uid not in free)
         nominees = state.snapshot.nominees()
+        homes = held_homes(self._cache.objects, self._context.wall_clock.unix_s())
         return ScaleDownInput(
             tables=state.tables,
             classifier=state.classifier,
@@ -621,8 +623,9 @@ class Simulator:
             excluded=inputs.starting.union(self._hints.placeholders),
             failed=inputs.failed,
             kept=frozenset(name for _, name in (*planned, *placed)).union(
-                pod.nominated_node for pod in nominees
+                (pod.nominated_node for pod in nominees), homes
             ),
+            homes=homes,
             scoring=scoring_input(self._cache.objects, state),
             replacements=self._cache.job_policies,
             catalog_gpu=catalog_gpu,

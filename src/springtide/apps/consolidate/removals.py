@@ -109,7 +109,7 @@ class Removals:
         """Return the result in which a node that is held for a request, buffer or gang names that."""
         nominees = self.evaluation.state.snapshot.nominees()
         pods = (*self.evaluation.decoded.manifests, *nominees)
-        held = held_nodes(result.unremovable, pods, self.cluster.tables.ledger)
+        held = held_nodes(result.unremovable, pods, self.cluster)
         used = dict(result.utilization)
         # A gang also holds room that other pods still use, which would count twice.
         holders = [pod for pod in nominees if pod.spec.scheduler_name == GANG_SCHEDULER]

@@ -16,6 +16,8 @@ from springtide.model.pod import Pod
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.missing import desired_state
+from springtide.wire.k8s.controllers.operators.jobset import ReplicatedJobs
+from springtide.wire.k8s.controllers.table import TABLE
 from springtide.wire.k8s.gang_links import VOLCANO_TASK
 from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
 
@@ -29,7 +31,9 @@ _LATER_BATCHES_S: Final = 1
 """Batches of 2, 4, 8... pods each take one round trip, so the next cycle sees them all."""
 _VOLCANO_GROUP: Final = "batch.volcano.sh"
 # The pods of a manifest have its kind as their owner, not the Job that it would create.
-_JOB_KINDS: Final = frozenset({"Job", "CronJob", "JobSet", "TrainJob"})
+_JOB_KINDS: Final = frozenset(
+    {"Job", "CronJob", *(row.kind for row in TABLE if isinstance(row, ReplicatedJobs))}
+)
 
 
 class ControllerRules(msgspec.Struct, frozen=True, kw_only=True):

@@ -33,6 +33,7 @@ from springtide.state.gang_cycle import (
     next_cycle,
     split_nominations,
 )
+from springtide.state.gang_evictions import published_entries
 from springtide.state.gang_policies.fatal_evictions import fatal_evictions
 from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.state.gang_policies.gang_settings import read_settings
@@ -75,6 +76,7 @@ def plan_gangs(
             state,
             settings,
             now_s=now_s,
+            records=published_entries(decoded, scheduler=name),
             earlier=build_gang_input(previous, earlier, config=gang_input.config),
             taken=placed,
         )

@@ -14,6 +14,7 @@ from typing import Final, Never
 
 import msgspec
 
+from springtide.apps.gang_scheduler.absent_workloads import AbsentWorkloads
 from springtide.apps.gang_scheduler.context import GangContext, ref_of
 from springtide.apps.gang_scheduler.deletion_costs import outdated_costs, write_costs
 from springtide.apps.gang_scheduler.fault_store import FaultStore
@@ -57,6 +58,7 @@ class GangController(ABC):
         self.unconfirmed: dict[str, PlannedBind] = {}
         self.requests = asyncio.Semaphore(REQUESTS_MAX)
         self._store = StateStore(context, self.planner.scheduler.history)
+        self._absent = AbsentWorkloads(context, self.planner.scheduler.history)
         self._events = ScaleUpEvents(context)
         self._faults = FaultStore(context, self.planner.scheduler.history)
         self._recorder = EventRecorder(
@@ -100,9 +102,11 @@ class GangController(ABC):
                 except Exception as error:  # noqa: BLE001 - the top of the loop
                     context.metrics.errors.labels("cycle").inc()
                     log_exception(context.log, "cycle", error)
-                deadline_s = clock.monotonic_s() + PERIOD_S
+                left_s = self.decisions.result.due_s - context.wall_clock.unix_s()
+                period_s = min(left_s, PERIOD_S) if left_s > 0 else PERIOD_S
+                deadline_s = clock.monotonic_s() + period_s
                 # The pause lets events accumulate and leaves CPU time for writes.
-                pause_s = min(max(4 * spent_s, PAUSE_S_MIN), PERIOD_S)
+                pause_s = min(max(4 * spent_s, PAUSE_S_MIN), period_s)
                 await asyncio.sleep(PERIOD_S if self.planner.is_recovering else pause_s)
                 with suppress(TimeoutError):
                     async with asyncio.timeout(deadline_s - clock.monotonic_s()):
@@ -187,6 +191,7 @@ class GangController(ABC):
         # 3. Drop the binds that the cache shows as settled; the plan holds chips for all others.
         now_s = context.wall_clock.unix_s()
         self._confirm_binds(now_s)
+        self._absent.forget_ended()
         for kind, seconds in self._start_times.finished(cache.pods, now_s):
             context.metrics.time_to_run.labels(kind).observe(seconds)
         # 4. Plan in a thread, so that the lease, the probes and running writes go on.
@@ -217,8 +222,10 @@ class GangController(ABC):
         self._publish()
         # 8. Evict, and bind the pods or offer their nodes to Volcano.
         await self.act()
-        # 9. Prepare the nodes of the gangs that still wait.
+        # 9. Prepare the nodes of the gangs that still wait, and ask after those without pods.
         self._prepare_nodes()
+        for owner, read in self._absent.reads(self.decisions.absent):
+            self.start("read_owner", owner, read)
         return spent_s if version != cache.version else 0
 
     def _prepare_nodes(self) -> None:

@@ -15,8 +15,15 @@ _OPERATORS_DEFAULT: Final = "volcano"
 """The scheduler that operators give to the pods of a Volcano PodGroup if none is named."""
 
 
+def is_readable(kind: str) -> bool:
+    return any(resource.kind == kind for resource in QUEUED_WORKLOADS)
+
+
 async def read_owner(context: GangContext, namespace: str, owner: Owner) -> dict[str, Any] | None:
-    """Return the object, or None if it is gone or of another kind. May raise ClusterError."""
+    """Return the object, or None if it is gone or of another kind. May raise ClusterError.
+
+    An owner without a uid matches by its name.
+    """
     for resource in (resource for resource in QUEUED_WORKLOADS if resource.kind == owner.kind):
         for version in resource.versions:
             kind = TypedResource[Any](replace(resource, versions=(version,)), msgspec.json.decode)
@@ -26,7 +33,7 @@ async def read_owner(context: GangContext, namespace: str, owner: Owner) -> dict
                 )
             except (NotFoundError, NotServedError):
                 continue
-            if obj["metadata"]["uid"] == owner.uid:
+            if owner.uid in {"", obj["metadata"]["uid"]}:
                 return obj
     return None
 

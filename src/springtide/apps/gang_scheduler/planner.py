@@ -22,6 +22,7 @@ from springtide.engine.gang_scheduler.partial_gangs import (
     first_bind_marks,
 )
 from springtide.engine.gang_scheduler.queues import QueueAccount
+from springtide.engine.gang_scheduler.return_hold import absent_jobs
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.scheduler.scoring.image_locality import has_all_images
 from springtide.model.columns import Bool
@@ -59,7 +60,10 @@ class PlannedBind(msgspec.Struct, frozen=True):
 
 
 class Decisions(msgspec.Struct, frozen=True, kw_only=True):
-    """The outcome of a cycle. `reserved` has the future nodes of preempting pods, by uid."""
+    """The outcome of a cycle. `reserved` has the future nodes of preempting pods, by uid.
+
+    `absent` has the reasons of the evicted jobs that have no pods.
+    """
 
     jobs: Mapping[str, Job] = {}
     result: CycleResult = CycleResult()
@@ -73,6 +77,7 @@ class Decisions(msgspec.Struct, frozen=True, kw_only=True):
     deletion_costs: Mapping[str, int] = {}
     pulls: Sequence[Pull] = ()
     refused_pulls: Mapping[str, str] = {}
+    absent: Mapping[str, Waiting] = {}
 
 
 class GangPlanner:
@@ -138,6 +143,7 @@ class GangPlanner:
         placed = defaultdict(list)
         for assignment in result.assignments:
             placed[assignment.job].append(assignment)
+        absent = dict(absent_jobs(self.scheduler.history.evicted.homes, jobs, settings.config))
         is_busy = result.assignments or result.waiting or result.evictions or self.is_recovering
         return Decisions(
             jobs=jobs,
@@ -153,12 +159,13 @@ class GangPlanner:
                 *self._contests,
                 *(f"{e.object}: {e.field}: {e.message}" for e in gang_input.problems),
             ),
-            is_idle=not (is_busy or unconfirmed) and self._partial_gangs.is_idle,
+            is_idle=not (is_busy or unconfirmed or absent) and self._partial_gangs.is_idle,
             outdated_marks=self._partial_gangs.outdated,
             npu_nodes=gang_input.npu_nodes,
             deletion_costs=self.lookahead.deletion_costs,
             pulls=self.lookahead.pulls,
             refused_pulls=self.lookahead.refused,
+            absent=absent,
         )
 
     @property
@@ -186,10 +193,10 @@ class GangPlanner:
         return replace(job, excluded=(*job.excluded, *unknown)) if unknown and job.resource else job
 
     def _with_preemptor(self, job: Job, waiting: Waiting) -> Waiting:
-        record = self.scheduler.history.preempted.get(job.owner)
+        record = self.scheduler.history.evicted.preemption(job)
         if record is None or waiting.reason is WaitReason.RESTARTING:
             return waiting
-        return after_eviction(waiting, record.preemptor)
+        return after_eviction(waiting, record.cause)
 
     def _hold_unconfirmed(self, session: Session) -> None:
         for bind in self._unconfirmed:

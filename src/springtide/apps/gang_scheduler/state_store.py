@@ -3,7 +3,7 @@
 import asyncio
 import math
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
 from typing import Final
@@ -15,19 +15,19 @@ from springtide.apps.gang_scheduler.context import GangContext
 from springtide.apps.gang_scheduler.planner import Decisions
 from springtide.base.timestamps import format_timestamp
 from springtide.edge.cluster import CONFIG_MAP, CONFIG_MAPS, ClusterError, NotFoundError, ObjectRef
-from springtide.engine.gang_scheduler.history import History, Preemption
+from springtide.engine.gang_scheduler.history import History
 from springtide.model.config_map import ConfigMap
-from springtide.model.gang_job import WaitReason
+from springtide.model.gang_job import Job, WaitReason, split_eviction
+from springtide.state.gang_policies.stored_records import restore_entries, stored_entries
+from springtide.wire.gang_records import EVICTED_KEY, CacheEntry, encode_cache, encode_published
 from springtide.wire.gang_state import (
     CACHE_KEY,
     STATUS_KEY,
     WAITING_JOBS_MAX,
-    CacheEntry,
     GangStatus,
     QueueStatus,
     WaitingJob,
     config_map_name,
-    encode_cache,
 )
 
 INTERVAL_S: Final = 2.0
@@ -42,11 +42,10 @@ class StateStore:
     def __init__(self, context: GangContext, history: History) -> None:
         self._context = context
         self._history = history
-        self._cache = history.cache
-        self._preempted: set[str] = set()
+        self._victims: set[str] = set()
         self._locks = {STATUS_KEY: asyncio.Lock(), CACHE_KEY: asyncio.Lock()}
-        self._desired: dict[str, str] = {}
-        self._written: dict[str, str] = {}
+        self._desired: dict[str, dict[str, str]] = {}
+        self._written: dict[str, dict[str, str]] = {}
         self._status = GangStatus()
         self._is_current = False
         self._built_s = self._stamped_s = -math.inf
@@ -59,15 +58,8 @@ class StateStore:
         name = config_map_name(settings.scheduler_name, CACHE_KEY)
         try:
             config_map = await context.cluster.read(CONFIG_MAP, name, namespace=settings.namespace)
-            for entry in msgspec.json.decode(
-                config_map.data.get(CACHE_KEY, ""), type=list[CacheEntry]
-            ):
-                self._cache.restore(
-                    entry.owner, entry.nodes, last_seen_s=entry.seen, name=entry.name
-                )
-                if entry.preemptor:
-                    record = Preemption(entry.evicted, entry.preemptor, is_inherited=True)
-                    self._history.preempted[entry.owner] = record
+            text = config_map.data.get(CACHE_KEY, "")
+            restore_entries(self._history, msgspec.json.decode(text, type=list[CacheEntry]))
         except NotFoundError:
             pass
         except (ClusterError, msgspec.DecodeError, RecursionError) as error:
@@ -89,10 +81,10 @@ class StateStore:
             if status != self._status or now_s >= self._stamped_s + HEARTBEAT_S:
                 self._status, self._stamped_s = status, now_s
                 stamped = replace(status, time=format_timestamp(context.wall_clock.unix_s()))
-                self._desired[STATUS_KEY] = msgspec.json.encode(stamped).decode()
-            self._encode_cache()
-        elif not self._preempted.issuperset(self._history.preempted):
-            self._encode_cache()
+                self._desired[STATUS_KEY] = {STATUS_KEY: msgspec.json.encode(stamped).decode()}
+            self._encode_records(decisions)
+        elif not self._victims >= _victims(decisions):
+            self._encode_records(decisions)
         return [key for key, text in self._desired.items() if text != self._written.get(key)]
 
     async def save_preemptions(self) -> None:
@@ -108,28 +100,32 @@ class StateStore:
             if self._desired.get(key) != self._written.get(key):
                 await self._write(key, self._desired[key])
 
-    def _encode_cache(self) -> None:
-        cache, preempted = self._cache, self._history.preempted
-        self._preempted = set(preempted)
-        if self._context.settings.persists_cache:
-            evictions = {owner: (item.at_s, item.preemptor) for owner, item in preempted.items()}
-            self._desired[CACHE_KEY] = encode_cache(
-                cache.committed, cache.last_seen_s, cache.names, evictions
-            )
+    def _encode_records(self, decisions: Decisions) -> None:
+        context, self._victims = self._context, _victims(decisions)
+        waits = {
+            key: split_eviction(waiting.message)[1]
+            for key, waiting in (*decisions.result.waiting.items(), *decisions.absent.items())
+            if waiting.reason is WaitReason.RETURN_WAIT
+        }
+        entries = list(stored_entries(self._history, waits))
+        name, now_s = context.settings.scheduler_name, context.wall_clock.unix_s()
+        published = {EVICTED_KEY: encode_published(entries, name, now_s)}
+        self._desired[STATUS_KEY] = self._desired[STATUS_KEY] | published
+        if context.settings.persists_cache:
+            self._desired[CACHE_KEY] = {CACHE_KEY: encode_cache(entries)}
 
-    async def _write(self, key: str, text: str) -> None:
+    async def _write(self, key: str, data: dict[str, str]) -> None:
         cluster, namespace = self._context.cluster, self._context.settings.namespace
-        name, data = config_map_name(self._context.settings.scheduler_name, key), {key: text}
+        name = config_map_name(self._context.settings.scheduler_name, key)
         target = ObjectRef(resource=CONFIG_MAPS, namespace=namespace, name=name)
         try:
             await cluster.patch_data(target, data)
         except NotFoundError:
             await cluster.create_config_map(ConfigMap(namespace=namespace, name=name, data=data))
-        self._written[key] = text
+        self._written[key] = data
 
     def _build_status(self, decisions: Decisions) -> GangStatus:
         metrics, waiting = self._context.metrics, decisions.result.waiting
-        jobs = (job for job in decisions.jobs.values() if job.key in waiting)
         unreadable = (
             f"{key}: {reason}" for key, reason in self._context.informers.unreadable.items()
         )
@@ -148,24 +144,29 @@ class StateStore:
                 for resource, demand in sorted(account.demand.items())
                 if demand
             ),
-            waiting=tuple(
-                WaitingJob(
-                    name=job.key,
-                    queue=job.queue[:MESSAGE_CHARS_MAX],
-                    running=len(job.running),
-                    pending=len(job.pending),
-                    reason=waiting[job.key].reason,
-                    message=waiting[job.key].message[:MESSAGE_CHARS_MAX],
-                )
-                for job in islice(jobs, WAITING_JOBS_MAX)
-            ),
-            waiting_count=len(waiting),
+            waiting=tuple(islice(self._waiting_jobs(decisions), WAITING_JOBS_MAX)),
+            waiting_count=len(waiting.keys() | decisions.absent.keys()),
             returned=metrics.returned,
             misses=dict(metrics.misses),
             hit_rate=metrics.hit_rate,
             evictions=dict(metrics.evictions),
             problems=tuple(problem[:MESSAGE_CHARS_MAX] for problem in problems),
         )
+
+    def _waiting_jobs(self, decisions: Decisions) -> Iterator[WaitingJob]:
+        reasons = {**decisions.absent, **decisions.result.waiting}
+        homes = self._history.evicted.homes
+        absent = {key: Job(key=key, queue=homes[key].wanted.queue) for key in decisions.absent}
+        for key, job in {**absent, **decisions.jobs}.items():
+            if waiting := reasons.get(key):
+                yield WaitingJob(
+                    name=key,
+                    queue=job.queue[:MESSAGE_CHARS_MAX],
+                    running=len(job.running),
+                    pending=len(job.pending),
+                    reason=waiting.reason,
+                    message=waiting.message[:MESSAGE_CHARS_MAX],
+                )
 
     def _export(self, status: GangStatus, decisions: Decisions) -> None:
         metrics = self._context.metrics
@@ -179,3 +180,7 @@ class StateStore:
             metrics.fair_share.labels(queue.name, queue.resource).set(queue.fair_share)
         for problem in set(status.problems).difference(self._status.problems):
             self._context.log("invalid_input", level="warning", message=problem)
+
+
+def _victims(decisions: Decisions) -> set[str]:
+    return {eviction.job for eviction in decisions.result.evictions if eviction.preemptor}

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from springtide.model.assumption import Assumption
 from springtide.model.disruption import ScaleDownSettings
+from springtide.model.gang import VOLCANO_NAMESPACE
 from springtide.model.node_group import NodeGroup
 from springtide.model.node_labels import INSTANCE_TYPE, KARPENTER_CAPACITY_TYPE, POOL_LABELS, ZONE
 from springtide.model.problem import InputProblem
@@ -44,6 +45,7 @@ class AutoscalerGroups(msgspec.Struct, frozen=True, kw_only=True):
 
 def with_published_groups(decoded: DecodedInput, namespace: str, now_s: float) -> DecodedInput:
     """Return the input with the groups of the autoscaler in `namespace`, unless it has its own."""
+    decoded = _with_trusted_records(decoded, namespace)
     result = read_published_groups(decoded, namespace, now_s)
     decoded = replace(
         decoded,
@@ -67,6 +69,19 @@ def with_published_groups(decoded: DecodedInput, namespace: str, now_s: float) -
             entry for entry in decoded.pool_objects if not is_foreign_status(entry[1], namespace)
         ),
     )
+
+
+def _with_trusted_records(decoded: DecodedInput, namespace: str) -> DecodedInput:
+    """The chart installs the gang scheduler beside the autoscaler."""
+    trusted = namespace, SYSTEM_NAMESPACE, VOLCANO_NAMESPACE
+    notes = [
+        f"The gang scheduler's status in {item.namespace} is not used. If yours runs there, "
+        "pass --autoscaler-namespace."
+        for item in decoded.gang_records
+        if item.entries and item.namespace not in trusted
+    ]
+    records = tuple(item for item in decoded.gang_records if item.namespace in trusted)
+    return replace(decoded, gang_records=records, notes=(*decoded.notes, *notes[:1]))
 
 
 def _as_estimate(group: NodeGroup) -> NodeGroup:

@@ -14,6 +14,7 @@ from springtide.apps.snapshot.losses import find_losses
 from springtide.wire import priorities, snapshot_marker
 from springtide.wire.documents import DecodedInput, decode
 from springtide.wire.errors import InvalidDocumentError
+from springtide.wire.gang_records import is_gang_status
 from springtide.wire.k8s import pool_kinds
 from springtide.wire.k8s.capacity_holds import pool_rules
 from springtide.wire.k8s.kinds import group_of
@@ -73,6 +74,7 @@ def run(sources: Sequence[InputSource], choices: SnapshotOptions) -> SnapshotRes
         objects, assumptions = replace_pool_definitions(objects)
         # The text of an event can hold anything, and its reason says little without it.
         objects = [obj for obj in objects if obj.get("kind") != "Event"]
+        objects = [o for o in objects if not (o.get("kind") == "ConfigMap" and is_gang_status(o))]
         notes += assumptions
         objects = anonymize_objects(
             objects, Pseudonyms(choices.key, keeps_order=choices.keeps_order)

@@ -455,7 +455,7 @@ def _with_forecast(
 ) -> dict[str, PodWhy]:
     """Return the entries of the gang scheduler's pods, as its own cycle decides."""
     forecast = evaluation.gang_forecast
-    if not (forecast.pods or forecast.evicted_for):
+    if not (forecast.pods or forecast.evicted_for or forecast.evictions):
         return {}
     from springtide.apps.why.causes.gang_forecast import with_forecast  # noqa: PLC0415 - slow to load
 

@@ -43,12 +43,12 @@ from springtide.wire import priorities
 from springtide.wire.documents import DecodedInput, decode
 from springtide.wire.k8s.api_resources import (
     CAPACITY_BUFFERS,
-    GANG_SETTINGS,
     JOBS,
     KUEUE_RESOURCES,
     PROVISIONING_REQUESTS,
     TEMPLATE_RESOURCES,
     ApiResource,
+    gang_resources,
 )
 
 _OBJECT_NAME: Final = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
@@ -121,8 +121,7 @@ async def _serve(
 def _resources(settings: AutoscalerSettings, provider: ProviderSettings) -> Iterator[ApiResource]:
     yield from watched_resources()
     yield from KUEUE_RESOURCES
-    own = f"{GANG_SETTINGS.field_selector},metadata.namespace={settings.namespace}"
-    yield replace(GANG_SETTINGS, field_selector=own)
+    yield from gang_resources(settings.namespace)
     is_companion = provider.name in {"karpenter", "placeholder"}
     if settings.scales_down and (settings.consolidates or not is_companion):
         yield JOBS

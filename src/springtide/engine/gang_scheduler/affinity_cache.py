@@ -8,74 +8,74 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from springtide.engine.gang_scheduler.services import is_replica
 from springtide.model.gang_job import NO_RANK, Job
+from springtide.model.workload_record import WorkloadRecord
 
 
 class AffinityCache:
-    """Maps owner and rank to a node name. `names` has each owner's namespace, kind and name."""
+    """`records` has one record for each workload, by `Job.owner`."""
 
     def __init__(self) -> None:
-        self.committed: dict[str, dict[int, str]] = {}
-        self.last_seen_s: dict[str, float] = {}
-        self.names: dict[str, str] = {}
+        self.records: dict[str, WorkloadRecord] = {}
         self._tentative: dict[str, dict[int, str]] = {}
-        self._pending_s: dict[str, dict[int, float]] = {}
 
     def __len__(self) -> int:
         """Return the number of committed entries."""
-        return sum(map(len, self.committed.values()))
+        return sum(len(record.home) for record in self.records.values())
+
+    def of(self, owner: str, now_s: float) -> WorkloadRecord:
+        """Return the record of an owner, which is created on first use."""
+        if (record := self.records.get(owner)) is None:
+            record = self.records[owner] = WorkloadRecord(seen_s=now_s)
+        return record
 
     def observe(self, jobs: Iterable[Job], *, now_s: float, ttl_s: float) -> None:
         """Begin a cycle: drop tentative entries and expired owners, and commit bound pods."""
         self._tentative.clear()
-        for owner in [key for key, seen_s in self.last_seen_s.items() if now_s - seen_s > ttl_s]:
-            del self.committed[owner], self.last_seen_s[owner]
-            self._pending_s.pop(owner, None)
-            self.names.pop(owner, None)
-        jobs = [job for job in jobs if job.owner and job.resource]
-        self._inherit(jobs)
-        for job in jobs:
-            nodes = self.committed.setdefault(job.owner, {})
-            self.last_seen_s[job.owner] = now_s
+        for owner in [key for key, item in self.records.items() if now_s - item.seen_s > ttl_s]:
+            del self.records[owner]
+        seen = [(job, self.of(job.owner, now_s)) for job in jobs if job.owner and job.resource]
+        self._inherit(seen)
+        for job, record in seen:
+            record.seen_s, nodes = now_s, record.home
             for task in (*job.terminating, *job.failed):
                 if task.pod.node_name:
                     nodes.setdefault(task.rank, task.pod.node_name)
             for task in job.running:
                 nodes[task.rank] = task.pod.node_name
                 if is_replica(task.pod):  # It may have taken another rank than it had when pending.
-                    self._pending_s.setdefault(job.owner, {}).setdefault(task.rank, now_s)
+                    record.pending_s.setdefault(task.rank, now_s)
             nodes.pop(NO_RANK, None)
             for task in job.pending:
-                self._pending_s.setdefault(job.owner, {})[task.rank] = now_s
+                record.pending_s[task.rank] = now_s
 
-    def _inherit(self, jobs: Sequence[Job]) -> None:
+    def _inherit(self, seen: Sequence[tuple[Job, WorkloadRecord]]) -> None:
         """Give an owner that was deleted and created again the entries of its earlier uid."""
-        new = {job.owner: _name_of(job) for job in jobs if job.owner not in self.names}
+        new = [(job, record) for job, record in seen if record.name is None]
         if not new:
             return
-        live = {job.owner for job in jobs if job.tasks}
-        gone = sorted(self.names.keys() - live, key=self.last_seen_s.__getitem__)
-        earlier = {self.names[owner]: owner for owner in gone if self.names[owner]}
-        for owner, name in new.items():
-            if owner not in self.committed and name in earlier:
-                self.committed[owner] = dict(self.committed[earlier[name]])
-        self.names |= new
+        live = {job.owner for job, _ in seen if job.tasks}
+        gone = [item for owner, item in self.records.items() if item.name and owner not in live]
+        earlier = {item.name: item for item in sorted(gone, key=lambda item: item.seen_s)}
+        for job, record in new:
+            record.name = name_of(job)
+            if not record.home and record.name in earlier:
+                record.home = dict(earlier[record.name].home)
 
     def absent(self, jobs: Iterable[Job]) -> Iterator[tuple[str, float]]:
         """Yield the node of each rank that has no pod, and when the rank was last pending."""
         present = {(job.owner, task.rank) for job in jobs for task in job.tasks}
-        for owner, times in self._pending_s.items():
-            for rank, node in self.committed[owner].items():
-                if rank in times and (owner, rank) not in present:
-                    yield node, times[rank]
+        for owner, record in self.records.items():
+            for rank, node in record.home.items():
+                if rank in record.pending_s and (owner, rank) not in present:
+                    yield node, record.pending_s[rank]
 
     def restore(
         self, owner: str, nodes: Mapping[int, str], *, last_seen_s: float, name: str = ""
     ) -> None:
         """Add entries from an earlier process. Entries that are already known take precedence."""
-        self.committed[owner] = {**nodes, **self.committed.get(owner, {})}
-        self.last_seen_s.setdefault(owner, last_seen_s)
-        if name:
-            self.names.setdefault(owner, name)
+        record = self.of(owner, last_seen_s)
+        record.home = {**nodes, **record.home}
+        record.name = record.name or name or None
 
     def record(self, owner: str, rank: int, node: str) -> None:
         """Note an allocation of the current cycle."""
@@ -87,10 +87,11 @@ class AffinityCache:
 
     def preferred(self, owner: str) -> dict[int, str]:
         """Return the nodes of all ranks of an owner."""
-        return self.committed.get(owner, {}) | self._tentative.get(owner, {})
+        record = self.records.get(owner)
+        return (record.home if record else {}) | self._tentative.get(owner, {})
 
 
-def _name_of(job: Job) -> str:
+def name_of(job: Job) -> str:
     """Return `Job.owner` with a name in place of the uid, or '' if it has no uid."""
     pods = [task.pod for task in (*job.tasks[:1], *job.terminating[:1], *job.failed[:1])]
     for owner in (job.group.owner if job.group else None, *(pod.owner for pod in pods)):

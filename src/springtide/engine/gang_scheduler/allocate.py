@@ -16,6 +16,7 @@ from springtide.model.columns import Float64
 from springtide.model.gang_job import (
     NO_RANK,
     Assignment,
+    GangConfig,
     Job,
     MissReason,
     Task,
@@ -141,9 +142,9 @@ def explain_shortage(session: Session, job: Job) -> Waiting:
     return Waiting(WaitReason.RESOURCES, message)
 
 
-def exceeds_tolerance(session: Session, moved: int, total: int) -> bool:
+def exceeds_tolerance(config: GangConfig, moved: int, total: int) -> bool:
     """Return whether a held gang waits. That idles the nodes of all ranks, so a few do not pay."""
-    return 100 * moved > session.config.return_tolerance_percent * total
+    return 100 * moved > config.return_tolerance_percent * total
 
 
 def held_for_return(busy: Iterable[str]) -> Waiting:
@@ -260,7 +261,7 @@ def _wait_for_previous_node(
 ) -> Waiting | None:
     """Delay a placement that misses a busy node, as `return-hold` and `return-wait` allow."""
     busy = [item.previous_node for item in placed if item.miss is MissReason.NODE_BUSY]
-    if job.key in session.history.holding and _is_worth_waiting(session, placed):
+    if job.key in session.history.evicted.holding and _is_worth_waiting(session, placed):
         return held_for_return(busy)
     wait_s = session.config.return_wait_s or 0
     for other in session.jobs.values() if busy and wait_s else ():
@@ -279,4 +280,4 @@ def _is_worth_waiting(session: Session, placed: Sequence[Assignment]) -> bool:
     if session.config.pre_pulls_max:  # Other nodes were prepared so that the gang can use them.
         has_images = cache(partial(has_all_images, ledger=session.ledger))
         moved = [m for m in moved if not has_images(m.task.pod.preferences.images)[m.holding.row]]
-    return exceeds_tolerance(session, len(moved), len(placed))
+    return exceeds_tolerance(session.config, len(moved), len(placed))

@@ -9,7 +9,7 @@ nodes takes those of its last ranks, which breaks the fewest blocks.
 from collections.abc import Callable, Collection, Mapping
 from functools import cached_property
 from math import inf
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -18,7 +18,16 @@ from springtide.engine.gang_scheduler.services import has_independent_replicas, 
 from springtide.model.columns import Float64, Rows
 from springtide.model.gang_job import Job
 
+HOME_LEVELS: Final = 64
 _RANK_WEIGHT: Final = 1e-3
+
+
+class HomeRows(NamedTuple):
+    """The rows that a job wants back, by the names of their nodes."""
+
+    job: str
+    is_gang: bool
+    rows: Mapping[str, int]
 
 
 class RowContention:
@@ -28,6 +37,7 @@ class RowContention:
         self,
         jobs: Collection[Job],
         preference: Callable[[Job], Preference],
+        homes: Collection[HomeRows],
         absent_s: Mapping[int, float],
         by_name: Rows,
     ) -> None:
@@ -35,9 +45,9 @@ class RowContention:
         self._preference = preference
         self._by_name = by_name
         self._pending = np.zeros(len(by_name))
-        for job in jobs:
-            if job.pending and (rows := preference(job).rows):
-                self._pending[[rows[task.rank] for task in job.pending if task.rank in rows]] += 1
+        self._homes = {home.job: home for home in homes if home.is_gang}
+        for home in homes:
+            self._pending[list(home.rows.values())] += 1
         # Demand tends to repeat, so the rank that started longest ago is expected back first.
         self._expected = np.zeros(len(by_name))
         self._expected[list(absent_s)] = list(absent_s.values())
@@ -63,6 +73,20 @@ class RowContention:
             costs[self._substitutes] = 2 - costs[self._substitutes]
             costs[self._pending > 0] += 2
         return costs
+
+    def home_costs(self, job: Job) -> Float64 | None:
+        """Return whole numbers by row: 0, or more in the home of another gang that is nearer to starting."""
+        if not self._homes:
+            return None
+        costs = self._home_levels.copy()
+        if own := self._homes.get(job.key):
+            costs[list(own.rows.values())] = 0
+        return costs
+
+    @cached_property
+    def _home_levels(self) -> Float64:
+        _, levels = np.unique(np.append(self._nearness, 0), return_inverse=True)
+        return levels[:-1].clip(max=HOME_LEVELS).astype(np.float64)
 
     def order(self, job: Job) -> Rows:
         """Return all rows by cost, then by name."""
@@ -95,13 +119,11 @@ class RowContention:
     @cached_property
     def _nearness(self) -> Float64:
         """Return costs that send replicas to the nodes of the gang that is furthest from starting."""
-        busy = {task.pod.node_name for job in self._jobs for task in job.running if task.count}
         costs = np.zeros(len(self._by_name))
-        for job in self._jobs:
-            if job.minimum > 1 and job.pending:
-                preference = self._preference(job)
-                lost = len(busy.intersection(preference.previous.values()))
-                costs[list(preference.rows.values())] += 1 / (1 + lost)
+        jobs = self._jobs if self._homes else ()
+        busy = {task.pod.node_name for job in jobs for task in job.running if task.count}
+        for home in self._homes.values():
+            costs[list(home.rows.values())] += 1 / (1 + len(busy.intersection(home.rows)))
         return costs
 
     @cached_property
@@ -112,4 +134,6 @@ class RowContention:
             if job.minimum > 1:
                 rows = [row for _, row in sorted(self._preference(job).rows.items())]
                 costs[rows] = np.linspace(_RANK_WEIGHT, 0, len(rows))
+        for home in self._homes.values():
+            costs[list(home.rows.values())] = np.linspace(_RANK_WEIGHT, 0, len(home.rows))
         return costs

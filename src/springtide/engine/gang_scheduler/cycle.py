@@ -37,6 +37,7 @@ class GangScheduler:
                 waiting=session.waiting,
                 external_faults=tuple(external_faults),
                 nominations=session.nominations,
+                due_s=session.due_s,
             )
 
     @contextmanager

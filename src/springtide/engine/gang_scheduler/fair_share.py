@@ -4,9 +4,8 @@ Allocation uses the capacity that is free now. Evictions are planned on the clus
 once terminating pods have left, so that capacity which is already being freed costs no victims.
 """
 
-import heapq
-from collections import defaultdict, deque
-from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Final
 
@@ -15,33 +14,39 @@ from msgspec.structs import replace
 from springtide.base.formatting import join_truncated
 from springtide.engine.gang_scheduler.allocate import (
     allocate_job,
-    missing_pods,
     pending_jobs,
+)
+from springtide.engine.gang_scheduler.arrivals import WAITING_FOR_PODS, Arrivals
+from springtide.engine.gang_scheduler.cheapest_victims import cheapest_plan
+from springtide.engine.gang_scheduler.joint_plan import (
+    EvictionPlanner,
+    EvictionPolicy,
+    JointPlan,
+    Step,
+    note_choices,
 )
 from springtide.engine.gang_scheduler.min_resources import Started, keep, start_job
 from springtide.engine.gang_scheduler.min_run_time import MinRunTime
 from springtide.engine.gang_scheduler.node_wait import NodeWait
-from springtide.engine.gang_scheduler.preemption import PreemptionPlan, VictimSearch, required_count
+from springtide.engine.gang_scheduler.preemption import PreemptionPlan
 from springtide.engine.gang_scheduler.pull_wait import wait_instead_of_pulling
 from springtide.engine.gang_scheduler.queues import QueueAccount, QueueShares
-from springtide.engine.gang_scheduler.reclaim import ReclaimRules
 from springtide.engine.gang_scheduler.reservations import Reservations, unplaced
 from springtide.engine.gang_scheduler.return_hold import nominate_previous_nodes
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.starvation import Hold, Starvation, barred, behind
 from springtide.engine.gang_scheduler.victims import collect_victims
+from springtide.model.gang import VOLCANO_GENERATED_PREFIX
 from springtide.model.gang_job import (
     NODE_SHORTAGES,
     Assignment,
     Eviction,
     EvictionReason,
     Job,
-    MissReason,
+    Task,
     Waiting,
     WaitReason,
 )
-
-EvictionPolicy = Callable[[Job], Sequence[EvictionReason]]
 
 SHORTAGES: Final = {*NODE_SHORTAGES, WaitReason.QUEUE}
 
@@ -53,7 +58,9 @@ class FairShare:
     when the action begins are being bound, and are left alone.
     """
 
-    def __init__(self, *, preempts: bool = True, reclaims: bool = True) -> None:
+    def __init__(
+        self, *, preempts: bool = True, reclaims: bool = True, waits_for_pods: bool = True
+    ) -> None:
         enabled = {EvictionReason.RECLAIM: reclaims, EvictionReason.PREEMPT: preempts}
         reasons = [reason for reason, is_enabled in enabled.items() if is_enabled]
         self.evicts_for: EvictionPolicy = lambda _: reasons
@@ -61,14 +68,23 @@ class FairShare:
         self.starvation = Starvation()
         self._min_run_time = MinRunTime()
         self._node_wait = NodeWait()
+        self._arrivals = Arrivals()
+        self._waits_for_pods = waits_for_pods
         self.accounts: Sequence[QueueAccount] = ()
 
     def __call__(self, session: Session) -> None:
         """Add this cycle's assignments, evictions and reasons for waiting to the session."""
         self.reservations.observe(session)
         self._min_run_time.observe(session)
+        if self._waits_for_pods:
+            self._arrivals.observe(session)
         cycle = _Cycle(
-            session, self.reservations, self.starvation, self._node_wait, self.evicts_for
+            session,
+            self.reservations,
+            self.starvation,
+            self._node_wait,
+            self.evicts_for,
+            arrivals=self._arrivals,
         )
         cycle.allocate()
         cycle.free_capacity(self._min_run_time.protected)
@@ -84,11 +100,14 @@ class _Cycle:
         starvation: Starvation,
         node_wait: NodeWait,
         evicts_for: EvictionPolicy,
+        *,
+        arrivals: Arrivals,
     ) -> None:
         self._session = session
         self._reservations = reservations
         self._starvation = starvation
         self._node_wait = node_wait
+        self._arrivals = arrivals
         self._evicts_for = evicts_for
         pending = pending_jobs(session)
         self.shares = QueueShares(session, pending)
@@ -105,12 +124,11 @@ class _Cycle:
             starvation.inherit(session, self.shares, self._jobs)
         starvation.observe([job for job in self._jobs if job.key not in reservations.plans])
         self._withdrawn: list[str] = []
-        self._displaced: set[str] = set()
         self._victims_on: dict[str, set[str]] = defaultdict(set)
         for eviction in reservations.evictions.values():
             self._victims_on[eviction.task.pod.node_name].add(eviction.job)
         for job in session.jobs.values():
-            record = session.history.preempted.get(job.owner) if job.terminating else None
+            record = session.history.evicted.preemption(job) if job.terminating else None
             for task in job.terminating if record and record.is_inherited else ():
                 self._victims_on[task.pod.node_name].add(job.key)
         for eviction in session.evictions:
@@ -131,7 +149,7 @@ class _Cycle:
         # Whoever took these placements would bind only in the next cycle, and could lose them too.
         self._binding |= session.assignments.keys()
         self._keep_min_resources()
-        for job in self._in_order(jobs):
+        for job in self.shares.in_order(jobs):
             if waiting := self._allocate(job):
                 session.waiting[job.key] = waiting
                 if job.minimum > 1 and session.preference(job).rows:
@@ -155,7 +173,7 @@ class _Cycle:
                     session.release(uid)
                 if reservations.leaving:
                     self._keep_min_resources()
-                self._plan_evictions(jobs, protected)
+                self._evict(jobs, protected)
             for uid in self._withdrawn:
                 session.release(uid)
         for key, plan in reservations.plans.items():
@@ -164,32 +182,20 @@ class _Cycle:
     def nominate(self) -> None:
         session = self._session
         for key, waiting in session.waiting.items():
-            is_held = key in session.history.holding and waiting.reason is not WaitReason.PREEMPTION
+            is_held = (
+                key in session.history.evicted.holding
+                and waiting.reason is not WaitReason.PREEMPTION
+            )
             is_returning = is_held or waiting.reason is WaitReason.RETURN_WAIT
             if is_returning and (job := unplaced(session, session.jobs[key])).pending:
                 nominate_previous_nodes(session, job)
         self._starvation.nominate(session)
 
-    def _in_order(self, jobs: Iterable[Job]) -> Iterator[Job]:
-        """Yield the next job of the neediest queue, given what was charged for earlier jobs."""
-        queues: dict[str, deque[Job]] = defaultdict(deque)
-        for job in jobs:
-            if job.running and missing_pods(job, ()):
-                yield job  # A partial gang holds devices that it cannot use yet.
-            else:
-                queues[job.queue].append(job)
-        heap = sorted((self.shares.order(queue[0]), name) for name, queue in queues.items())
-        while heap:
-            _, name = heapq.heappop(heap)
-            yield queues[name].popleft()
-            if queues[name]:
-                heapq.heappush(heap, (self.shares.order(queues[name][0]), name))
-
     def _allocate(self, job: Job) -> Waiting | None:
         if job.minimum > 1 and job.key in self._reservations.plans:
             return None  # Surplus pods must not start before the reserved minimum.
         if self._starvation.holds:
-            binding, advisory = self._starvation.against(self.shares, job)
+            binding, advisory = self._starvation.against(self._session, self.shares, job)
             placed, waiting = self._start_behind(job, binding, advisory)
             job = barred(job, binding)
         else:
@@ -246,41 +252,47 @@ class _Cycle:
             session.commit()
             self._reservations.cancel(job.key)
 
-    def _plan_evictions(self, jobs: Sequence[Job], protected: set[str]) -> None:
-        session = self._session
-        rules = ReclaimRules(session, self.shares, jobs)
-        excluded = {*self._reservations.since_s, *(e.task.pod.uid for e in session.evictions)}
+    def _evict(self, jobs: Sequence[Job], protected: set[str]) -> None:
+        session, reservations = self._session, self._reservations
+        excluded = {*reservations.since_s, *(e.task.pod.uid for e in session.evictions)}
         excluded |= self._binding
-        search_among = partial(VictimSearch, session, self.shares, rules, self._reservations)
-        search = search_among(collect_victims(session, excluded | protected))
-        infeasible: dict[Hashable, list[Job]] = {}
-        for job in self._in_order(jobs):
-            if job.key in self._displaced:
-                continue
-            binding, _ = self._starvation.against(self.shares, job)
-            if (shape := (self._shape(job), *(hold.job.key for hold in binding))) in infeasible:
-                infeasible[shape].append(job)
-                continue
-            with behind(self.shares, job, binding) as later:
-                if (plan := self._plan(later, search)).assignments:
-                    self._reserve(later, self._with_displaced(later, plan, search), search)
-                else:
-                    infeasible[shape] = [job]
-        if protected and infeasible:
-            search = search_among(collect_victims(session, excluded))
-            for alike in infeasible.values():
-                self._explain_protection(alike, self._plan(alike[0], search), protected)
+        planner = EvictionPlanner(
+            session=session,
+            shares=self.shares,
+            reservations=reservations,
+            starvation=self._starvation,
+            jobs=jobs,
+            evicts_for=self._evicts_for,
+            getting_nodes=self._node_wait.waiting,
+            vacated=self._victims_on.keys(),
+        )
+        victims = collect_victims(session, excluded | protected)
+        unprotected = partial(collect_victims, session, excluded) if protected else None
+        plan = planner.plan(victims, unprotected)
+        for alike, blocked in plan.blocked:
+            self._explain_protection(alike, blocked, protected)
+        if self._arrivals.delays(session, plan):
+            self._postpone(plan)
+            return
+        plan = cheapest_plan(planner, plan, victims)
+        self.shares.restore(plan.usage)
+        for step in plan.steps:
+            self._carry_out(step)
+        note_choices(session, plan)
 
-    def _plan(self, job: Job, search: VictimSearch) -> PreemptionPlan:
-        is_freeing = self._reservations.leaving or self._displaced
-        best = search.attempt(job) if is_freeing else PreemptionPlan()
-        if waiting := self._node_wait.waiting:
-            job = replace(job, pending=tuple(t for t in job.pending if t.pod.uid not in waiting))
-        may_evict = all(task.pod.spec.may_preempt for task in job.pending)
-        for reason in self._evicts_for(job) if may_evict else ():
-            if len(best.assignments) < len(job.pending):
-                best = max(best, search.plan(job, reason), key=lambda p: len(p.assignments))
-        return best
+    def _postpone(self, plan: JointPlan) -> None:
+        """Evict nobody yet, but start no job on the free room that the preemptors need."""
+        session, is_certain = self._session, True
+        for step in plan.steps:
+            if is_certain := is_certain and not step.evicts:
+                self._carry_out(step)
+                continue
+            if step.claimed:
+                session.waiting[step.job.key] = WAITING_FOR_PODS
+            self._withdrawn += step.moved
+            for victim, task in step.released:
+                if task.pod.uid in session.assignments:
+                    self._withdraw(victim, task, _cause(victim, step.job)[1])
 
     def _explain_protection(
         self, jobs: Iterable[Job], plan: PreemptionPlan, protected: set[str]
@@ -294,78 +306,48 @@ class _Cycle:
             note = f"evictions wait for the minimum run time of {join_truncated(sorted(young))}"
             self._session.waiting[job.key] = replace(waiting, message=f"{waiting.message}; {note}")
 
-    def _with_displaced(
-        self, job: Job, plan: PreemptionPlan, search: VictimSearch
-    ) -> PreemptionPlan:
-        """Add the pods just placed elsewhere, if the same evictions let more of them return."""
-        session = self._session
-        assigned = filter(None, (session.assignments.get(task.pod.uid) for task in job.running))
-        displaced = [item for item in assigned if item.miss is MissReason.NODE_BUSY]
-        # The pods that still start now must reach the minimum by themselves.
-        if (
-            not (displaced and plan.victims)
-            or job.minimum > 1
-            or session.policy(job).block_size > 1
-        ):
-            return plan
-        tasks = [item.task for item in displaced]
-        session.fork()
-        for task in tasks:
-            session.release(task.pod.uid)
-        self.shares.charge(job, tasks, -1)
-        whole = replace(unplaced(session, session.jobs[job.key]), excluded=job.excluded)
-        joint = search.attempt(whole, plan.victims)
-        if joint.quality > PreemptionPlan((*plan.assignments, *displaced)).quality:
-            session.commit()
-            self._withdrawn += [task.pod.uid for task in tasks]
-            return joint
-        session.revert()
-        self.shares.charge(job, tasks)
-        return plan
-
-    def _shape(self, job: Job) -> Hashable:
-        """Return a key that is equal for jobs which the same evictions would help."""
-        if job.running or job.role_minimums:
-            return job.key
-        kinds = tuple([self._session.evaluate(job, task) for task in job.pending])
-        policy = repr(self._session.policy(job)), *self._evicts_for(job)
-        size = job.minimum, job.pending[0].pod.spec, job.group and job.group.min_resources
-        waits = sum(task.pod.uid in self._node_wait.waiting for task in job.pending)
-        return job.queue, job.priority, size, required_count(job), kinds, policy, waits
-
-    def _reserve(self, job: Job, plan: PreemptionPlan, search: VictimSearch) -> None:
-        session, released = self._session, search.apply(job, plan)
-        # A victim may have no tasks, and later jobs must still try the room that it leaves.
-        self._displaced.update(victim.job.key for victim in plan.victims)
-        for victim, task in released:
-            reason, message = EvictionReason.PREEMPT, f"preempted by {job.key}"
-            if victim.queue != job.queue:
-                reason = EvictionReason.RECLAIM
-                message = f"reclaimed by queue {job.queue} for {job.key}"
+    def _carry_out(self, step: Step) -> None:
+        job = step.job
+        self._withdrawn += step.moved
+        for victim, task in step.released:
+            reason, message = _cause(victim, job)
             if task.pod.node_name:
                 self._victims_on[task.pod.node_name].add(victim.key)
                 eviction = Eviction(
                     job=victim.key, task=task, reason=reason, message=message, preemptor=job.key
                 )
-                self._reservations.evict(session, eviction)
+                self._reservations.evict(self._session, eviction)
             else:
-                self._withdrawn.append(task.pod.uid)
-                session.nominations.pop(task.pod.uid, None)
-                session.waiting[victim.key] = Waiting(WaitReason.RESOURCES, message)
-        # Capacity that frees up by itself is not reserved: a restarting job may want it back.
-        if plan.victims or any(item.node in self._victims_on for item in plan.assignments):
+                self._withdraw(victim, task, message)
+        if step.is_reserved:
             self._starvation.holds.pop(job.key, None)
-            self._reservations.reserve(job, plan.assignments, released)
+            self._reservations.reserve(job, step.plan.assignments, step.released)
         else:
-            self._wait_for(job.key, plan.assignments)
+            self._wait_for(job.key, step.plan.assignments)
+
+    def _withdraw(self, job: Job, task: Task, message: str) -> None:
+        self._withdrawn.append(task.pod.uid)
+        self._session.nominations.pop(task.pod.uid, None)
+        self._session.waiting[job.key] = Waiting(WaitReason.RESOURCES, message)
 
     def _wait_for(self, key: str, plan: Sequence[Assignment]) -> None:
         nodes = sorted({item.node for item in plan})
         victims = sorted({key for node in nodes for key in self._victims_on.get(node, ())})
         pods = f"the evicted pods of {join_truncated(victims)}" if victims else "other pods"
         message = f"waiting for {pods} to leave {join_truncated(nodes)}"
-        is_held = key in self._session.history.holding and key not in self._reservations.plans
+        is_held = (
+            key in self._session.history.evicted.holding and key not in self._reservations.plans
+        )
         is_return = is_held and not any(item.miss for item in plan)
         reason = WaitReason.RETURN_WAIT if is_return else WaitReason.PREEMPTION
         self._session.waiting[key] = Waiting(reason, message)
         self._session.nominate(plan)
+
+
+def _cause(victim: Job, preemptor: Job) -> tuple[EvictionReason, str]:
+    # Volcano names the group of a Deployment after a uid.
+    is_generated = preemptor.group and preemptor.group.name.startswith(VOLCANO_GENERATED_PREFIX)
+    name = preemptor.workload if is_generated else preemptor.key
+    if victim.queue == preemptor.queue:
+        return EvictionReason.PREEMPT, f"preempted by {name}"
+    return EvictionReason.RECLAIM, f"reclaimed by queue {preemptor.queue} for {name}"

@@ -5,7 +5,7 @@ first to go in a scale-in, and its image can be pulled. Neither idles a device n
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from math import inf
 from typing import Final
 from zlib import crc32
@@ -61,8 +61,9 @@ class Lookahead:
             return
         gangs = _waiting_gangs(session)
         plans = _expected_placements(session, gangs) if gangs else []
-        if config.steers_scale_in and plans:
-            self.deletion_costs = _deletion_costs(session, plans)
+        wanted = [*({item.node for item in plan} for plan in plans), *_homes_without_pods(session)]
+        if config.steers_scale_in and wanted:
+            self.deletion_costs = _deletion_costs(session, wanted[:GANGS_MAX])
         if config.pre_pulls_max:
             self._choose_pulls(session, likely_nodes(session, gangs, plans))
 
@@ -132,6 +133,14 @@ def _waiting_gangs(session: Session) -> list[Job]:
     return ([job for job in jobs if job.minimum > 1] or jobs)[:GANGS_MAX]
 
 
+def _homes_without_pods(session: Session) -> Iterator[set[str]]:
+    """Yield the nodes of the evicted gangs whose controllers have yet to create their pods."""
+    for key, home in session.history.evicted.homes.items():
+        job = session.jobs.get(key)
+        if home.wanted.minimum > max(len(job.pending) if job else 0, 1):
+            yield set(home.nodes.values())
+
+
 def _expected_placements(session: Session, gangs: Sequence[Job]) -> list[Sequence[Assignment]]:
     """Return where the gangs start once enough replicas and single pods have left."""
     leaving: dict[int, list[str]] = defaultdict(list)
@@ -178,7 +187,7 @@ def _place(session: Session, gang: Job, leaving: dict[int, list[str]]) -> Sequen
     return plan
 
 
-def _deletion_costs(session: Session, plans: Sequence[Sequence[Assignment]]) -> dict[str, int]:
+def _deletion_costs(session: Session, wanted: Sequence[set[str]]) -> dict[str, int]:
     """Clear the gang with the fewest replicas in its way first, and the emptiest nodes first.
 
     Costs run from -999 to -1, above that of a replica that the replicas adapter has drained. They
@@ -191,7 +200,7 @@ def _deletion_costs(session: Session, plans: Sequence[Sequence[Assignment]]) -> 
         if not any(has_own_cost(pod.annotations) for pod in pods):
             for pod in pods:
                 replicas[pod.node_name].append(pod.uid)
-    groups = [{item.node for item in plan} & replicas.keys() for plan in plans]
+    groups = [nodes & replicas.keys() for nodes in wanted]
     groups.sort(key=lambda nodes: sum(len(replicas[node]) for node in nodes))
     costs: dict[str, int] = {}
     for tier, nodes in [*enumerate(groups), (GANGS_MAX, replicas)]:

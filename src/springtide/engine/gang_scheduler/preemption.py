@@ -13,6 +13,7 @@ from math import inf
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from springtide.engine.gang_scheduler.allocate import missing_pods, required_first
 from springtide.engine.gang_scheduler.min_resources import keep, kept, release_kept, start_job
@@ -41,10 +42,11 @@ _Filter = Callable[[Victim], object]
 
 
 class PreemptionPlan(msgspec.Struct, frozen=True):
-    """Where a job's pods go once the victims have left."""
+    """Where a job's pods go once the victims have left. They leave for `claimed` of the pods."""
 
     assignments: tuple[Assignment, ...] = ()
     victims: Sequence[Victim] = ()
+    claimed: int = 0
 
     @property
     def quality(self) -> tuple[int, int]:
@@ -97,19 +99,26 @@ class VictimSearch:
 
     def plan(self, job: Job, reason: EvictionReason) -> PreemptionPlan:
         """Return the plan that starts the most pods; it is empty if no eviction helps."""
-        count = required_count(job)
-        # No quota protects a leader within its queue, so it is never left without its workers.
-        own = Claim(job, count, frozenset({job.queue}), lambda victim, _: bool(victim.tasks))
-        claims: Iterable[Claim] = [own]
-        if reason is EvictionReason.RECLAIM:
-            claims = self._rules.claims(job, count, self._queues)
         best = PreemptionPlan()
-        for claim in claims:
+        for claim in self._claims(job, reason):
             if claim.queues and claim.count > len(best.assignments):
-                best = max(best, self._pursue(claim), key=lambda plan: len(plan.assignments))
+                plan = self._pursue(claim)
+                if len(plan.assignments) > len(best.assignments):
+                    best = replace(plan, claimed=min(claim.count, len(plan.assignments)))
             if len(best.assignments) == len(job.pending):
                 break
         return best
+
+    def passed_over(self) -> set[Victim]:
+        """Return the victims that the plans so far could choose from, and did not take."""
+        return set().union(*self._orders.values())
+
+    def _claims(self, job: Job, reason: EvictionReason) -> Iterable[Claim]:
+        count = required_count(job)
+        if reason is EvictionReason.RECLAIM:
+            return self._rules.claims(job, count, self._queues)
+        # No quota protects a leader within its queue, so it is never left without its workers.
+        return [Claim(job, count, frozenset({job.queue}), lambda victim, _: bool(victim.tasks))]
 
     def attempt(self, job: Job, victims: Sequence[Victim] = ()) -> PreemptionPlan:
         """Return the placement that a job would get without these victims. Changes nothing."""
@@ -205,17 +214,17 @@ class VictimSearch:
 
         if (cheapest := next(filter(is_useful, order), None)) is None:
             return
-        # A return saves minutes, and a larger victim would wait for hours.
-        size_max = cheapest.cost.accelerators
+        # A return saves minutes, and a dearer victim may lose hours.
+        work_max = cheapest.cost.work
         rows_held = Counter(
             victim
             for row in self._previous_rows(job)
             for victim in self._on_row.get(row, ())
-            if victim in order and victim.cost.accelerators <= size_max
+            if victim in order and victim.cost.work <= work_max
         )
         on_previous = sorted(rows_held, key=lambda item: (item.cost, -rows_held[item]))
         seen = set()
-        for victim in merge(on_previous, order, key=lambda item: item.cost[:3]):
+        for victim in merge(on_previous, order, key=lambda item: item.cost.tier):
             if victim not in seen and is_useful(victim):
                 seen.add(victim)
                 yield victim

@@ -2,6 +2,10 @@
 
 That is known only of terminating pods, which have a deadline. The gang keeps its places meanwhile,
 since losing one to another job would cost far more than the pull.
+
+A gang that moves into another's home makes both pull, and their homes overlap from then on. Just
+after an eviction, those nodes are also the next that a rising peak needs. So it leaves them alone
+for as long after the eviction as its pull takes.
 """
 
 from collections.abc import Sequence
@@ -14,6 +18,7 @@ from springtide.engine.gang_scheduler.queues import QueueShares
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.scheduler.scoring.image_locality import missing_bytes
 from springtide.model.gang_job import Assignment, Job, MissReason, Waiting, WaitReason
+from springtide.model.workload_record import Home
 
 _REMOVAL_S: Final = 10
 """The time that a kubelet gets to remove a pod after its grace period."""
@@ -24,10 +29,55 @@ def wait_instead_of_pulling(
 ) -> Started:
     """Return the places that a job takes: its assignments, or those it waits for, with the reason."""
     busy = {item.previous_node for item in placed if item.miss is MissReason.NODE_BUSY}
-    if not busy or job.minimum == 1 or job.running or session.config.return_wait_s is not None:
+    if not busy or job.minimum == 1 or job.running:
         return placed, None
     since_s = session.history.return_waits.get(job.key, session.now_s)
     pulled_s = since_s + _pull_s(session, placed)
+    if plan := _after_terminations(session, shares, job, placed, pulled_s):
+        nodes = join_truncated(sorted(busy.intersection(item.node for item in plan)))
+        message = f"pods are terminating on {nodes}, which takes less time than a pull elsewhere"
+    elif home := _displaced_home(session, job, placed):
+        due_s = pulled_s - max(since_s - home.preemption.at_s, 0)
+        if session.now_s >= due_s:
+            return placed, None
+        plan, session.due_s = placed, min(session.due_s, due_s)
+        message = (
+            f"previous node {min(busy)} is busy, and the job waits as long as a pull "
+            f"before it takes the nodes of {home.wanted.job}"
+        )
+    else:
+        return placed, None
+    session.history.return_waits[job.key] = since_s
+    for item in placed:
+        session.release(item.task.pod.uid)
+    for item in plan:
+        session.hold(item)
+    session.nominate(plan)
+    return plan, Waiting(WaitReason.RETURN_WAIT, message)
+
+
+def _displaced_home(session: Session, job: Job, placed: Sequence[Assignment]) -> Home | None:
+    """Return the most recently left home that a gang of no higher priority would move into."""
+    nodes = {item.node for item in placed if item.miss is MissReason.NODE_BUSY}
+    homes = [
+        home
+        for key, home in session.history.evicted.homes.items()
+        if key != job.key
+        and home.wanted.minimum > 1
+        and home.wanted.priority >= job.priority
+        and not nodes.isdisjoint(home.nodes.values())
+    ]
+    may_wait = homes and session.config.return_wait_s != 0
+    return max(homes, key=lambda home: home.preemption.at_s) if may_wait else None
+
+
+def _after_terminations(
+    session: Session, shares: QueueShares, job: Job, placed: Sequence[Assignment], pulled_s: float
+) -> tuple[Assignment, ...]:
+    """Return the places that terminating pods leave, if the gang runs there before `pulled_s`."""
+    if session.config.return_wait_s is not None:
+        return ()
+    busy = {item.previous_node for item in placed if item.miss is MissReason.NODE_BUSY}
     gone_s = {
         task.pod.uid: at_s
         for other in (session.jobs.values() if pulled_s > session.now_s else ())
@@ -36,22 +86,14 @@ def wait_instead_of_pulling(
         and session.now_s < (at_s := parse_timestamp(task.pod.deleted) + _REMOVAL_S) < pulled_s
     }
     if not gone_s:
-        return placed, None
+        return ()
     with session.trial():
         for uid in (*gone_s, *(item.task.pod.uid for item in placed)):
             session.release(uid)
         plan, _ = start_job(session, shares, job, explain=False)
     if len(plan) < len(placed) or max(gone_s.values()) + _pull_s(session, plan) >= pulled_s:
-        return placed, None
-    session.history.return_waits[job.key] = since_s
-    for item in placed:
-        session.release(item.task.pod.uid)
-    for item in plan:
-        session.hold(item)
-    session.nominate(plan)
-    nodes = join_truncated(sorted(busy.intersection(item.node for item in plan)))
-    message = f"pods are terminating on {nodes}, which takes less time than a pull elsewhere"
-    return plan, Waiting(WaitReason.RETURN_WAIT, message)
+        return ()
+    return plan
 
 
 def _pull_s(session: Session, placed: Sequence[Assignment]) -> float:

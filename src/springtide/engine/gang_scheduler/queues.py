@@ -4,7 +4,8 @@ Fair shares are computed per accelerator resource, and on CPU for jobs without a
 may borrow beyond its fair share up to its limit.
 """
 
-from collections import Counter, defaultdict
+import heapq
+from collections import Counter, defaultdict, deque
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Final
 
@@ -13,7 +14,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from springtide.base.resource_names import CPU
-from springtide.engine.gang_scheduler.allocate import required_first
+from springtide.engine.gang_scheduler.allocate import missing_pods, required_first
 from springtide.engine.gang_scheduler.queue_tree import Demand, QueueTree
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.scheduler.framework.requests import is_counted, pod_requests
@@ -133,6 +134,29 @@ class QueueShares:
         for resource in self._resources.intersection(amounts):
             for account in self._paths.get(job.queue, ()):
                 account.used[resource] += sign * amounts[resource]
+
+    def usage(self) -> list[dict[str, int]]:
+        """Return a copy of what the queues use, for `restore`."""
+        return [dict(account.used) for account in self.accounts]
+
+    def restore(self, usage: Sequence[dict[str, int]]) -> None:
+        for account, used in zip(self.accounts, usage, strict=True):
+            account.used = dict(used)
+
+    def in_order(self, jobs: Iterable[Job]) -> Iterator[Job]:
+        """Yield the next job of the neediest queue, given what was charged for earlier jobs."""
+        queues: dict[str, deque[Job]] = defaultdict(deque)
+        for job in jobs:
+            if job.running and missing_pods(job, ()):
+                yield job  # A partial gang holds devices that it cannot use yet.
+            else:
+                queues[job.queue].append(job)
+        heap = sorted((self.order(queue[0]), name) for name, queue in queues.items())
+        while heap:
+            _, name = heapq.heappop(heap)
+            yield queues[name].popleft()
+            if queues[name]:
+                heapq.heappush(heap, (self.order(queues[name][0]), name))
 
     def promise(self, job: Job, sign: int = 1) -> None:
         """Count what a waiting job needs to start against the limits, but not as usage."""

@@ -9,12 +9,12 @@ until then it yields only to a job that puts its evictions to use.
 
 from collections import defaultdict
 from collections.abc import Collection, Sequence
-from typing import NamedTuple
+from copy import copy
+from typing import NamedTuple, Self
 
 from msgspec.structs import replace
 
 from springtide.engine.gang_scheduler.allocate import allocate_job, missing_pods
-from springtide.engine.gang_scheduler.history import Preemption
 from springtide.engine.gang_scheduler.services import is_replica
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.victims import Victim, tasks_of
@@ -43,6 +43,13 @@ class Reservations:
         self._broken: set[str] = set()
         self._evicted_for: dict[str, set[_Evicted]] = {}
 
+    def copy(self) -> Self:
+        """Return reservations on which `reserve` can be tried."""
+        other = copy(self)
+        other.plans = dict(self.plans)
+        other._evicted_for = {key: set(items) for key, items in self._evicted_for.items()}  # noqa: SLF001
+        return other
+
     def observe(self, session: Session) -> None:
         """Begin a cycle: find the leaving pods, and repeat evictions that had no effect yet."""
         now_s, timeout_s = session.now_s, session.config.reservation_s
@@ -69,8 +76,8 @@ class Reservations:
         self.since_s.setdefault(uid, session.now_s)
         session.evictions.append(eviction)
         job = session.jobs[eviction.job]
-        if job.owner:
-            session.history.preempted[job.owner] = Preemption(session.now_s, eviction.preemptor)
+        preemptor = session.jobs.get(eviction.preemptor) or Job(key=eviction.preemptor)
+        session.history.evicted.note(job, preemptor, session.now_s)
         if job.pending:
             session.waiting[eviction.job] = Waiting(WaitReason.RESTARTING, eviction.message)
 

@@ -7,6 +7,7 @@ them together. Nodes are ledger rows, and none may be added while the session is
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import cached_property, partial
+from math import inf
 from typing import Protocol
 
 import numpy as np
@@ -14,7 +15,7 @@ import numpy as np
 from springtide.engine.gang_planning.domain_index import DomainIndex
 from springtide.engine.gang_scheduler.candidates import CandidateCache, Candidates
 from springtide.engine.gang_scheduler.columns import NO_FIT
-from springtide.engine.gang_scheduler.contention import RowContention
+from springtide.engine.gang_scheduler.contention import HomeRows, RowContention
 from springtide.engine.gang_scheduler.history import History
 from springtide.engine.gang_scheduler.node_groups import with_node_groups
 from springtide.engine.gang_scheduler.policy import ChipRule, Preference
@@ -90,7 +91,7 @@ class Session:
         self.input = gang_input
         self.config = gang_input.config
         jobs = with_node_groups(gang_input, tables.ledger.nodes)
-        self.jobs = {job.key: job for job in history.exclude_held(jobs)}
+        self.jobs = {job.key: job for job in history.evicted.apply(jobs)}
         self.ledger = ledger = tables.ledger
         self.tables = tables
         self.classifier = classifier
@@ -102,6 +103,7 @@ class Session:
         self.evictions: list[Eviction] = []
         self.waiting: dict[str, Waiting] = {}
         self.nominations: dict[str, str] = {}
+        self.due_s = inf
         self._grants: list[dict[str, ChipGrant]] = [{} for _ in ledger.names]
         for uid, grant in gang_input.grants.items():
             if (holding := ledger.holdings.get(uid)) is not None:
@@ -208,7 +210,22 @@ class Session:
         for node, started_s in self.history.cache.absent(self.jobs.values()):
             if (row := self.ledger.rows.get(node)) is not None:
                 absent_s[row] = max(absent_s.get(row, 0), self.now_s - started_s)
-        return RowContention(self.jobs.values(), self.preference, absent_s, self.by_name)
+        return RowContention(
+            self.jobs.values(), self.preference, self._home_rows(), absent_s, self.by_name
+        )
+
+    def _home_rows(self) -> list[HomeRows]:
+        """Return the homes of the evicted workloads, and of the other jobs that wait."""
+        homes, rows = {}, self.ledger.rows
+        for job in self.jobs.values():
+            if job.pending and (preference := self.preference(job)).rows:
+                ranks = (task.rank for task in job.pending if task.rank in preference.rows)
+                nodes = {preference.previous[rank]: preference.rows[rank] for rank in ranks}
+                homes[job.key] = HomeRows(job.key, job.minimum > 1, nodes)
+        for key, home in self.history.evicted.homes.items():
+            nodes = {name: rows[name] for name in home.nodes.values() if name in rows}
+            homes[key] = HomeRows(key, home.wanted.minimum > 1, nodes)
+        return list(homes.values())
 
     def allocate(self, job: Job, task: Task, row: int, *, block: int = -1) -> Assignment | None:
         """Assign a task to a row and choose its devices. Return None if it does not fit."""

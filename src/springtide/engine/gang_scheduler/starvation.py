@@ -75,7 +75,11 @@ class Starvation:
         """Take over an earlier leader's holds. `update` chooses their nodes again."""
         for job in jobs:
             nodes = session.inherited_nodes(job, UNSCHEDULABLE)
-            if nodes and job.key not in session.history.holding and _timeout_s(session, job):
+            if (
+                nodes
+                and job.key not in session.history.evicted.holding
+                and _timeout_s(session, job)
+            ):
                 self.holds[job.key] = Hold(job, nodes, not shares.order(job)[0])
                 self._blocked_s[job.key] = session.now_s - _timeout_s(session, job)
 
@@ -94,7 +98,9 @@ class Starvation:
                 if node in rows and free[rows[node]] > 0:
                     session.nominations.setdefault(uid, node)
 
-    def against(self, shares: QueueShares, job: Job) -> tuple[list[Hold], list[Hold]]:
+    def against(
+        self, session: Session, shares: QueueShares, job: Job
+    ) -> tuple[list[Hold], list[Hold]]:
         """Return the holds that bind a job, and those that it only avoids if it can."""
         binding: list[Hold] = []
         advisory: list[Hold] = []
@@ -104,7 +110,8 @@ class Starvation:
             if key == job.key:
                 break
             if hold.job.queue != job.queue or hold.job.sort_key < job.sort_key:
-                (binding if _binds(shares, hold, job) else advisory).append(hold)
+                rest = _without_home(session, hold, job)
+                (binding if _binds(shares, hold, job) else advisory).append(rest)
         return binding, advisory
 
     def update(self, session: Session, shares: QueueShares, waiting: Sequence[Job]) -> None:
@@ -119,7 +126,7 @@ class Starvation:
         before, checked_s, checks = self.holds, self._checked_s, 0
         self.holds, self._checked_s = {}, {}
         for job in self._starved(session, blocked):
-            binding, _ = self.against(shares, job)
+            binding, _ = self.against(session, shares, job)
             if any(_is_ahead(session, hold, job) for hold in binding):
                 continue
             hold, at_s = before.get(job.key), checked_s.get(job.key)
@@ -160,6 +167,12 @@ def barred(job: Job, holds: Sequence[Hold]) -> Job:
     """Return the job without the use of the held nodes."""
     held = [hold.exclusion for hold in holds if hold.nodes]
     return replace(job, excluded=(*job.excluded, *held)) if held else job
+
+
+def _without_home(session: Session, hold: Hold, job: Job) -> Hold:
+    """No hold bars an evicted gang from its own nodes."""
+    home = session.history.evicted.homes.get(job.key) if job.minimum > 1 else None
+    return replace(hold, nodes=hold.nodes.difference(home.nodes.values())) if home else hold
 
 
 def _timeout_s(session: Session, job: Job) -> float:

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from springtide.engine.gang_scheduler.lost_work import lost_work
 from springtide.engine.gang_scheduler.min_resources import kept
 from springtide.engine.gang_scheduler.policy import InvalidJobError
 from springtide.engine.gang_scheduler.queues import requested
@@ -26,7 +27,12 @@ class EvictionCost(NamedTuple):
     is_running: bool
     priority: int
     stops_job: bool
-    accelerators: int
+    work: int
+
+    @property
+    def tier(self) -> tuple[bool, int, bool]:
+        """Return the fields that no saving of work outweighs."""
+        return self.is_running, self.priority, self.stops_job
 
 
 class Victim(msgspec.Struct, frozen=True, kw_only=True, eq=False):
@@ -52,7 +58,7 @@ def collect_victims(session: Session, excluded: Container[str]) -> list[Victim]:
             for task in tasks:
                 rows[session.ledger.holdings[task.pod.uid].row].append(task)
             is_running = any(task.pod.node_name for task in tasks)
-            cost = EvictionCost(is_running, job.priority, stops_job, sum(t.count for t in tasks))
+            cost = EvictionCost(is_running, job.priority, stops_job, lost_work(session, job, tasks))
             victims.append(Victim(job=job, tasks=tasks, rows=rows, cost=cost))
         if job.group and job.group.min_resources and job.running:
             victims += _placeholders(session, job, excluded)
@@ -89,7 +95,7 @@ def tasks_of(victims: Iterable[Victim]) -> dict[str, tuple[Job, Task]]:
 def _bundle_cost(bundle: Sequence[Victim]) -> tuple[int, ...]:
     costs = [victim.cost for victim in bundle]
     stopped = sum(cost.stops_job for cost in costs)
-    return *costs[-1][:3], sum(cost.accelerators for cost in costs), stopped
+    return *costs[-1].tier, sum(cost.work for cost in costs), stopped
 
 
 def _eviction_sets(session: Session, job: Job) -> Iterator[tuple[Sequence[Task], bool]]:
@@ -119,10 +125,8 @@ def _placeholders(session: Session, job: Job, excluded: Container[str]) -> Itera
         return
     if rows := dict.fromkeys([holding.row for holding in kept(session, job)], ()):
         # A job cannot work without the pods that it still lacks, so this costs as much as its end.
-        size = sum(task.count for task in job.tasks)
-        cost = EvictionCost(
-            is_running=True, priority=job.priority, stops_job=True, accelerators=size
-        )
+        work = lost_work(session, job, job.tasks)
+        cost = EvictionCost(is_running=True, priority=job.priority, stops_job=True, work=work)
         yield Victim(job=job, tasks=(), rows=rows, cost=cost)
 
 

@@ -80,7 +80,8 @@ class ScaleDownInput(msgspec.Struct, frozen=True, kw_only=True):
     `catalog_gpu` returns the GPU model of an instance type and its memory in MiB.
     Unless a spread constraint `may_honor_taints`, drained nodes need not be tainted, which is faster.
     A node in `node_options` follows those instead of the caller's. `lifted` rules keep no node.
-    The `virtual` pods hold room for requests, buffers and waiting gangs.
+    The `virtual` pods hold room for requests, buffers and waiting gangs. `homes` has the evicted
+    workload for which each of some `kept` nodes is held, whether or not it has pods.
     Removing a `prepaid` node saves nothing. `node_prices` override the prices of their groups.
     """
 
@@ -107,6 +108,7 @@ class ScaleDownInput(msgspec.Struct, frozen=True, kw_only=True):
     node_options: Mapping[str, ScaleDownOptions] = {}
     lifted: frozenset[Rule] = frozenset()
     virtual: Sequence[Pod] = ()
+    homes: Mapping[str, str] = {}
     prepaid: Collection[str] = ()
     node_prices: Mapping[str, float | None] = {}
 

@@ -119,7 +119,7 @@ class ScaleDownPlanner:
     def _name_holders(self, cluster: ScaleDownInput, now_s: float) -> None:
         """A node that only virtual pods fill is idle too."""
         ledger = cluster.tables.ledger
-        held = held_nodes(self.unremovable, cluster.virtual, ledger)
+        held = held_nodes(self.unremovable, cluster.virtual, cluster)
         self.unremovable |= held
         if busy := sorted(held.keys() - self._idle):
             overlay, absent = Overlay(ledger), (*cluster.virtual, *cluster.expendable)

@@ -1,9 +1,9 @@
 """The policy for jobs without constraints between nodes.
 
 Every rank that can return to its previous node does so first, whatever the scores. The others
-take the best remaining node: not where the job had a fault, then with the image, then not the
-previous node of another rank, then by score. A ReplicaSet's pods have no rank of their own, so each
-takes one whose node is available.
+take the best remaining node: not where the job had a fault, then not in the home of a waiting gang,
+then with the image, then not the previous node of another rank, then by score. A ReplicaSet's pods
+have no rank of their own, so each takes one whose node is available, and avoids homes too.
 """
 
 from collections import defaultdict
@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from springtide.engine.gang_scheduler.allocate import allocate_best, required_first
 from springtide.engine.gang_scheduler.columns import NO_FIT, SCORE_LIMIT
+from springtide.engine.gang_scheduler.contention import HOME_LEVELS
 from springtide.engine.gang_scheduler.policy import ChipRule, Preference
 from springtide.engine.gang_scheduler.services import is_replica
 from springtide.engine.gang_scheduler.session import Session
@@ -26,7 +27,8 @@ from springtide.wire.ascend.keys import RANK_ANNOTATION
 
 _PEER_PENALTY: Final = 4 * SCORE_LIMIT
 _IMAGE_BONUS: Final = 2 * _PEER_PENALTY
-_FAULT_PENALTY: Final = 2 * _IMAGE_BONUS
+_HOME_PENALTY: Final = 2 * _IMAGE_BONUS
+_FAULT_PENALTY: Final = 2 * HOME_LEVELS * _HOME_PENALTY
 _IMAGE_LOCALITY: Final = 1.0
 """Without the preference, an image counts as the full score of kube-scheduler's plugin does."""
 
@@ -67,7 +69,10 @@ class OrdinaryPolicy(msgspec.Struct, frozen=True):
                     bias[list(preference.avoid)] = -_FAULT_PENALTY
                 if images and np.count_nonzero(warm := session.has_image(task)):
                     bias[warm] += _IMAGE_BONUS if prefer_previous else _IMAGE_LOCALITY
-            self.choose(session, job, task, session.scores(job, task) + biases[images])
+            scores = session.scores(job, task) + biases[images]
+            if (costs := _home_costs(session, job)) is not None:
+                scores -= _HOME_PENALTY * costs
+            self.choose(session, job, task, scores)
         return ""
 
     def _return_replicas(
@@ -87,7 +92,10 @@ class OrdinaryPolicy(msgspec.Struct, frozen=True):
         is_vacant[list(vacant)] = True
         order, displaced = session.contention.order(job), []
         for task in tasks:
-            scores = np.where(is_vacant, session.scores(job, task), NO_FIT)
+            scores = session.scores(job, task)
+            if (costs := _home_costs(session, job)) is not None:
+                scores[costs > costs[scores > NO_FIT].min(initial=HOME_LEVELS)] = NO_FIT
+            scores[~is_vacant] = NO_FIT
             row = order.item(scores.take(order).argmax())
             if scores[row] > NO_FIT and session.allocate(
                 job, replace(task, rank=vacant[row][-1]), row
@@ -113,6 +121,14 @@ class OrdinaryPolicy(msgspec.Struct, frozen=True):
     def choose(self, session: Session, job: Job, task: Task, scores: Float64) -> None:
         """Assign a task to the row with the highest score, if any fits."""
         allocate_best(session, job, task, scores)
+
+
+def _home_costs(session: Session, job: Job) -> Float64 | None:
+    """Return the cost of using the homes of other gangs. A node that is in use anyway is cheaper."""
+    if (costs := session.contention.home_costs(job)) is not None:
+        resources = session.ledger.resources
+        costs[resources.used[resources.index(job.resource)][: len(costs)] > 0] = 0
+    return costs
 
 
 def _takes_any_rank(task: Task) -> bool:

@@ -11,16 +11,18 @@ from msgspec.structs import replace
 
 from springtide.base.annotations import NODE
 from springtide.base.generations import GenerationCache
+from springtide.base.timestamps import parse_timestamp
 from springtide.engine.devices.rejections import NEEDS_HAMI
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.scheduler.framework.requests import SPEC_CACHE_ENTRIES, pod_requests
 from springtide.model.accelerators import accelerator_family
 from springtide.model.gang import PodGroup
-from springtide.model.gang_job import DEFAULT_QUEUE, NO_RANK, Job, Task
+from springtide.model.gang_job import CHECKPOINT_ANNOTATION, DEFAULT_QUEUE, NO_RANK, Job, Task
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.topology import HyperNode
 from springtide.model.workload import HASH_LABEL
 from springtide.state.gangs.definition import SUCCEEDED, GangDefinition, define_gangs, is_member
+from springtide.state.pod_owners import workload_name
 from springtide.wire.ascend.jobs import read_ranks, read_recovery
 from springtide.wire.ascend.keys import MINIMUM_ANNOTATION, RANK_ANNOTATION
 from springtide.wire.ascend.values import parse_integer
@@ -56,7 +58,7 @@ def queue_of(pod: Pod, group: PodGroup | None) -> str:
 
 def collect_jobs(
     pods: Sequence[Pod],
-    groups: Iterable[PodGroup],
+    groups: Sequence[PodGroup],
     *,
     priorities: Mapping[str, int],
     schedulable: Container[str],
@@ -91,6 +93,8 @@ def collect_jobs(
     ]
     # Several pod groups of one owner each count their ranks from 0.
     owners = Counter(job.owner for job in jobs if job.group and HASH_LABEL not in job.labels)
+    # A group without pods counts too, or an eviction would change the owner of its sibling.
+    owners |= Counter(group.owner.uid for group in groups if group.owner)
     jobs = [
         replace(job, owner=f"{job.owner}/{job.key}") if owners[job.owner] > 1 else job
         for job in jobs
@@ -142,6 +146,8 @@ def _build_job(key: str, members: _Members) -> Job:
         is_distributed=gang is not None and len(workers) > 1,
         topology=gang.topology if gang else None,
         error=members.error,
+        workload=workload_name(first),
+        checkpoints_s=_checkpoints_s(live, group),
     )
     if gang and gang.error:
         # No pod of such a gang may be preempted as a surplus.
@@ -166,6 +172,12 @@ def _tasks(pods: Sequence[Pod]) -> list[Task]:
         for pod in pods
     ]
     return sorted(tasks, key=lambda task: (task.rank, task.pod.name))
+
+
+def _checkpoints_s(tasks: Iterable[Task], group: PodGroup | None) -> tuple[float, ...]:
+    marks = [task.pod.annotations for task in tasks] + ([group.annotations] if group else [])
+    texts = {item[CHECKPOINT_ANNOTATION] for item in marks if CHECKPOINT_ANNOTATION in item}
+    return tuple(sorted(map(parse_timestamp, texts), reverse=True)) if texts else ()
 
 
 def _owner(key: str, pod: Pod, gang: GangDefinition | None) -> str:

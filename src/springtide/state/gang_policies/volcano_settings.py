@@ -6,7 +6,7 @@ from typing import Final
 
 from springtide.engine.gang_scheduler.min_run_time import COOLDOWN, cooldown_of, duration_s
 from springtide.engine.gang_scheduler.starvation import WAITING_TIME
-from springtide.model.gang_job import Job
+from springtide.model.gang_job import CHECKPOINT_ANNOTATION, Job
 from springtide.model.problem import InputProblem
 from springtide.model.queue import Queue
 
@@ -56,6 +56,9 @@ def _job_settings(job: Job) -> Iterator[tuple[str, str]]:
         for key in sorted(_REMEDIES.keys() & marks.keys()):
             if marks[key] not in {"", "none", "false"}:
                 yield key, f"{_IGNORED}; {_REMEDIES[key]}."
+    if 0 in job.checkpoints_s:
+        remedy = "use one such as 2026-01-31T12:00:00Z"
+        yield CHECKPOINT_ANNOTATION, f"the value is not a time, so it is ignored; {remedy}."
     for key, text, effect in (
         (COOLDOWN, cooldown_of(job, job.tasks[0].pod), "the job is never preempted"),
         (WAITING_TIME, job.annotations.get(WAITING_TIME), "the job reserves no nodes"),

@@ -11,6 +11,7 @@ from springtide.model.event import InputEvent
 from springtide.model.kueue import Workload
 from springtide.model.pod import Pod
 from springtide.model.timeline import Fact, Mark, Stage, Timeline
+from springtide.state.gang_evictions import evictions_by_workload
 from springtide.state.pod_owners import PodOwners, workload_name
 from springtide.state.timeline.containers import container_facts
 from springtide.state.timeline.events import (
@@ -58,6 +59,7 @@ class Timelines:
         self._events = events
         self._ownership = cache(self._ownership_in)
         self._children = cache(self._children_in)
+        self._evictions = cache(lambda: evictions_by_workload(decoded))
         self._by_owner = cache(self._owned_in)
 
     @property
@@ -85,6 +87,10 @@ class Timelines:
             actor = KUEUE if "kueue" in event.component else actors[label]
             facts.append(_reported(event, label, Stage.CREATE, actor))
         return Timeline(facts, self.now_s)
+
+    def is_evicted(self, entry: WorkloadEntry) -> bool:
+        """Return whether the gang scheduler has evicted a workload, and expects its pods back."""
+        return self._owners.outermost(entry).key.label in self._evictions()
 
     def pods(self, entry: WorkloadEntry) -> Sequence[Pod]:
         """Return the stored pods of a workload at any depth, with those that have ended."""

@@ -217,7 +217,12 @@ class WorkloadSteps:
     def _pause(self, entry: WorkloadEntry, awaited: Sequence[Pod]) -> Delay | None:
         workload = entry.workload
         if isinstance(workload, schema.Job):
-            return self._own_pods.backing_off(self._timelines.pods(entry))
+            pods = self._timelines.pods(entry)
+            # Evicted pods are deleted, but the controller still backs off for them.
+            if all(pod.is_finished for pod in pods) and self._timelines.is_evicted(entry):
+                text = "waits up to 10 minutes before it replaces its evicted pods"
+                return Delay(kind=DelayKind.OWN_POD, key="Backoff", text=text)
+            return self._own_pods.backing_off(pods)
         if isinstance(workload, schema.StatefulSet):
             return self._own_pods.becoming_available(awaited, min_ready_s(entry))
         return None

@@ -4,13 +4,19 @@ Secrets are never read. ConfigMaps are limited to those of HAMi's and Volcano's 
 Kueue's configuration, MindCluster's health reports and Cluster Autoscaler's status.
 """
 
+from collections.abc import Iterator
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
 from springtide.base import kueue_keys
-from springtide.model.gang import GANG_CONFIG_MAP
+from springtide.model.gang import (
+    GANG_CONFIG_MAP,
+    GANG_STATUS_CONFIG_MAP,
+    VOLCANO_NAMESPACE,
+    VOLCANO_STATUS_CONFIG_MAP,
+)
 from springtide.wire.k8s.kinds import API_KINDS, ApiKind
 from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAPS
 
@@ -65,7 +71,8 @@ def resources_of(kind: ApiKind) -> tuple[ApiResource, ...]:
     if kind.name != "ConfigMap":
         return (resource,)
     labels = (HAMI_SELECTOR, *MINDCLUSTER_SELECTORS)
-    names = (*STATUS_CONFIG_MAPS, VOLCANO_CONFIG_MAP, GANG_CONFIG_MAP, kueue_keys.CONFIG_MAP)
+    statuses = *STATUS_CONFIG_MAPS, GANG_STATUS_CONFIG_MAP, VOLCANO_STATUS_CONFIG_MAP
+    names = (*statuses, VOLCANO_CONFIG_MAP, GANG_CONFIG_MAP, kueue_keys.CONFIG_MAP)
     return (
         *(replace(resource, selector=label) for label in labels),
         *(replace(resource, field_selector=f"metadata.name={name}") for name in names),
@@ -104,6 +111,17 @@ TEMPLATE_RESOURCES: Final = (_BY_KIND["PodTemplate"], _BY_KIND["LimitRange"])
 EVENTS: Final = ApiResource(kind="Event", plural="events")
 """Never listed in full: a report asks for those of pods that have not started."""
 FILE_ONLY_KINDS: Final = frozenset(kind.key for kind in API_KINDS if kind.listing == "never")
+
+
+def gang_resources(namespace: str) -> Iterator[ApiResource]:
+    """Yield the gang scheduler's settings and status, in namespaces where no tenant can write them."""
+    for name, trusted in (
+        (GANG_CONFIG_MAP, namespace),
+        (GANG_STATUS_CONFIG_MAP, namespace),
+        (VOLCANO_STATUS_CONFIG_MAP, VOLCANO_NAMESPACE),
+    ):
+        selector = f"metadata.name={name},metadata.namespace={trusted}"
+        yield replace(GANG_SETTINGS, field_selector=selector)
 
 
 def own_resources(namespace: str) -> list[ApiResource]:

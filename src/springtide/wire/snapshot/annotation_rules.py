@@ -11,7 +11,9 @@ import msgspec
 
 from springtide.base.annotations import AVOIDED_CARDS
 from springtide.base.kueue_keys import SLICE_LAYERS
+from springtide.base.timestamps import parse_timestamp
 from springtide.model.capacity_request import CONSUME_ANNOTATIONS
+from springtide.model.gang_job import CHECKPOINT_ANNOTATION
 from springtide.wire.ascend.keys import BASE_DEVICES_ANNOTATION, ORDER_ANNOTATION
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.gang_links import GANG_MARK
@@ -88,6 +90,10 @@ def _rule(key: str) -> Rewrite | None:
 
 def _name(text: str, pseudonyms: Pseudonyms) -> str:
     return pseudonyms.text(text)
+
+
+def _time(text: str, _: Pseudonyms) -> str:
+    return text if parse_timestamp(text) else MALFORMED
 
 
 def _hook(text: str, pseudonyms: Pseudonyms) -> str:
@@ -226,6 +232,7 @@ _RULES: Final[tuple[tuple[re.Pattern[str], Rewrite], ...]] = tuple(
         (r"springtide\.io/drain-backoff", _json),
         (re.escape(AVOIDED_CARDS), _avoided_cards),
         (re.escape(GANG_MARK), _gang_mark),
+        (re.escape(CHECKPOINT_ANNOTATION), _time),
         (r"springtide\.io/.*", _name),
         (r".+/(safe-to-evict-local-volumes|do-not-disrupt|pod-scale-up-delay)", _tokens),
         (r"cluster-autoscaler\.kubernetes\.io/.*", _name),

@@ -15,6 +15,7 @@ from springtide.wire import kubescheduler, priorities, snapshot_marker
 from springtide.wire.ascend.keys import is_gang_config_map
 from springtide.wire.configurations import embedded_configs, is_device_config
 from springtide.wire.custom_resources import GROUP, KINDS
+from springtide.wire.gang_records import is_gang_status
 from springtide.wire.k8s import pool_kinds
 from springtide.wire.k8s.api_resources import RESOURCES
 from springtide.wire.k8s.input_events import KILLING, UNHEALTHY, read_event
@@ -139,7 +140,8 @@ def _select(value: object) -> Object | None:
 
 
 def _configuration(config_map: Object) -> Object | None:
-    if pool_kinds.is_autoscaler_status(config_map) or is_gang_config_map(config_map):
+    is_status = pool_kinds.is_autoscaler_status(config_map) or is_gang_status(config_map)
+    if is_status or is_gang_config_map(config_map):
         return config_map
     data = dict(embedded_configs(config_map))
     if (text := priorities.text_of(config_map)) is not None:

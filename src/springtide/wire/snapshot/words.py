@@ -7,6 +7,7 @@ from typing import Final
 
 from springtide.base.annotations import AVOIDED_CARDS
 from springtide.model.accelerators import DRIVER_RESOURCES
+from springtide.model.gang_job import CHECKPOINT_ANNOTATION
 from springtide.model.mig_config import MIG_STATE
 from springtide.model.node_labels import GKE_RESERVATION
 from springtide.model.prices import CAPACITY_LABELS
@@ -149,7 +150,10 @@ def is_key_known(key: str) -> bool:
     """Return whether a label key, resource name or domain consists only of public words."""
     if key in workloads.KEYS or key in npu_words.KEYS or key in CAPACITY_LABELS:
         return True
-    if key in {AVOIDED_CARDS, GKE_RESERVATION, MIG_STATE} or key in HOOK_KEYS:
+    if (
+        key in {AVOIDED_CARDS, CHECKPOINT_ANNOTATION, GKE_RESERVATION, MIG_STATE}
+        or key in HOOK_KEYS
+    ):
         return True
     parts = PART.findall(key.lower())
     return all(part in _KEY_PARTS or _MODEL_NUMBER.fullmatch(part) for part in parts) and (

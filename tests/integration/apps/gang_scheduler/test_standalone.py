@@ -236,5 +236,5 @@ async def test_a_new_leader_keeps_a_reservation_whose_victim_is_terminating():
         live.remove("low-0")
         await sleep(2)
 
-    assert live.placement() == {"high-0": "a", "high-1": "b", "small-0": None}
+    assert live.placement() == {"high-0": "b", "high-1": "a", "small-0": None}
     assert not context.metrics.evictions

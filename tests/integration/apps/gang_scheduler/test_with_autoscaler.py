@@ -39,7 +39,7 @@ async def test_a_return_hold_keeps_its_nodes_and_buys_none(max_size):
         assert cluster.nominations("train") == HOME
         assert cluster.condition("train") == (
             "WaitingForPreviousNode",
-            "evicted for default/chat; previous node a-1 is busy, and return-hold has not expired",
+            "evicted for PodGroup/default/chat; previous node a-1 is busy, and return-hold has not expired",
         )
         assert "HeldForWaitingPod" in str(cluster.scaled.store.list_objects(("", "configmaps")))
         deleted = {"metadata": {"deletionTimestamp": "2030-01-01T00:00:00Z"}}
@@ -283,3 +283,59 @@ async def test_a_slow_eviction_does_not_use_up_the_hold():
         await cluster.run(15)
 
     assert cluster.nominations("train") == HOME
+
+
+def end_job(cluster, how):
+    jobs = ("batch", "jobs")
+    failed = {"status": {"conditions": [{"type": "Failed", "status": "True"}]}}
+    if how == "deleted":
+        cluster.live.store.delete(jobs, "default", "w", {})
+    else:
+        patch = failed if how == "failed" else {"spec": {"suspend": True}}
+        cluster.live.store.merge(jobs, "default", "w", patch)
+
+
+async def evict_job_that_backs_off(cluster):
+    """Leave the Job `w` evicted and without pods, after a peak that has passed."""
+    add_workload(cluster, "Job", 3, 8)
+    pods, cluster.objects.pods = cluster.objects.pods, {}
+    await cluster.run(5)
+    for pod in pods.values():
+        uid = cluster.live.get("w", "Job")["metadata"]["uid"]
+        pod["metadata"]["ownerReferences"][0]["uid"] = uid
+    cluster.objects.pods = pods
+    await cluster.run(5)
+    assert cluster.nodes("w") == HOME
+    cluster.objects.pods, cluster.objects.others = {}, {}
+    cluster.submit("chat", 1, 1, priority=9)
+    await cluster.run(10)
+    cluster.end("chat")
+    assert not cluster.pods("w")
+
+
+@pytest.mark.parametrize("how", ["deleted", "failed", "suspended"])
+async def test_a_home_stays_while_its_job_has_no_pods_and_goes_when_the_job_ends(how):
+    cluster = await cluster_of(a=stock_pool(3, 3))
+    async with cluster.scheduler(return_hold_s=3600):
+        await evict_job_that_backs_off(cluster)
+        await cluster.run(SETTLE_S)
+        assert cluster.scaled.targets == {"a": 3}
+        statuses = str(cluster.scaled.store.list_objects(("", "configmaps")))
+        assert "the evicted Job/default/w" in statuses
+        assert "not been created again yet, and return-hold keeps a-1, a-2" in statuses
+        end_job(cluster, how)
+        await cluster.run(2 * SETTLE_S)
+
+    assert cluster.scaled.targets == {"a": 0}
+
+
+async def test_the_homes_of_a_scheduler_that_is_gone_expire():
+    cluster = await cluster_of(a=stock_pool(3, 3))
+    async with cluster.scheduler(return_hold_s=86400):
+        await evict_job_that_backs_off(cluster)
+    await cluster.run(500)
+    assert cluster.scaled.targets == {"a": 3}
+
+    await cluster.run(700 + SETTLE_S)
+
+    assert cluster.scaled.targets == {"a": 0}

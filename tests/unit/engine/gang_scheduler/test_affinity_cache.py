@@ -78,9 +78,9 @@ def test_only_a_binding_overwrites_an_entry(cluster):
 
 @pytest.mark.exhaustive
 @pytest.mark.parametrize(
-    ("is_pending", "hours", "size"), [(False, 23, 2), (False, 25, 0), (True, 30, 2)]
+    ("is_pending", "hours", "size"), [(False, 71, 2), (False, 73, 0), (True, 90, 2)]
 )
-def test_owners_expire_a_day_after_they_disappear(cluster, is_pending, hours, size):
+def test_owners_expire_three_days_after_they_disappear(cluster, is_pending, hours, size):
     cluster.delete_pods("train")
     if is_pending:
         cluster.add_job("train", 9)

@@ -9,7 +9,8 @@ from springtide.engine.gang_scheduler.fair_share import FairShare
 from springtide.engine.gang_scheduler.lookahead import Lookahead
 from springtide.model.gang_job import WaitReason
 from springtide.policies.gang.registry import policy_for
-from springtide.wire.gang_state import CacheEntry, encode_cache
+from springtide.state.gang_policies.stored_records import stored_entries
+from springtide.wire.gang_records import CacheEntry, encode_cache
 from tests.support.harness.gang_cluster import GangCluster
 from tests.support.harness.topology_cluster import TopologyCluster, super_pods
 
@@ -52,8 +53,8 @@ def test_a_job_with_a_new_uid_returns_if_it_has_the_same_name(name, nodes):
     cluster.add_job("train", 2, owner="first")
     cluster.cycle()
     cluster.delete_pods("train")
-    cache, cluster.scheduler = cluster.scheduler.cache, GangScheduler(policy_for)
-    stored = encode_cache(cache.committed, cache.last_seen_s, cache.names, {})
+    history, cluster.scheduler = cluster.scheduler.history, GangScheduler(policy_for)
+    stored = encode_cache(stored_entries(history, {}))
     for entry in msgspec.json.decode(stored, type=list[CacheEntry]):
         cluster.scheduler.cache.restore(entry.owner, entry.nodes, last_seen_s=0, name=entry.name)
     cluster.add_node("a")

@@ -1,6 +1,6 @@
 """Words what the gang scheduler does next with a pod, and what it has done to the pod's job."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -32,12 +32,13 @@ def describe_wait(message: str) -> str:
     return f'{GANG_SCHEDULER} says "{message.rstrip(".")}"'
 
 
-def describe_eviction(pods: Iterable[Pod], forecast: GangForecast) -> str:
+def describe_eviction(pods: Sequence[Pod], forecast: GangForecast) -> str:
     """Return a sentence on who took the place of these pods, or ''."""
-    for pod in pods:
-        if preemptor := forecast.evicted_for.get(pod.uid):
-            return f"It was evicted for {preemptor}."
-    return ""
+    eviction = forecast.eviction_of(pods)
+    marks = (forecast.evicted_for.get(pod.uid) for pod in pods)
+    name = eviction.evicted_for if eviction else next(filter(None, marks), "")
+    has_kind = name.count("/") > 1
+    return name and f"It was evicted for {name.replace('/', ' ', 1) if has_kind else name}."
 
 
 def with_forecast(

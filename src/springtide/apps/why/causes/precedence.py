@@ -102,6 +102,7 @@ class JobCauses:
             self._promised,
             self._pod_not_evaluated,
             self._pod_denied,
+            self._returns_home,
             # 4. The plan has a place for each pod, which may not be enough. For its own pods, the
             # gang scheduler's cycle overrules the plan.
             self._kueue_finds_no_room,
@@ -252,6 +253,13 @@ class JobCauses:
         if self._victims:
             return FoundCause(Preemption(victims=self._victims))
         return FoundCause(NodesHeld(text=describe_wait(waiting[0].wait)))
+
+    def _returns_home(self) -> FoundCause | None:
+        """No pod tells of this wait behind Volcano, or before the job's controller creates one."""
+        eviction = self._evaluation.gang_forecast.eviction_of(self.pending)
+        if eviction and eviction.wait:
+            return FoundCause(NodesHeld(text=f'the gang scheduler says "{eviction.wait}"'))
+        return None
 
     def _gang_cycle(self) -> FoundCause | None:
         if not self.forecasts or any(map(self._evaluation.blocker, self.pending)):

@@ -1,0 +1,202 @@
+"""Looks for victims that serve the same demand as a joint plan's, and lose less work.
+
+This is a covering knapsack. Counts of devices propose sets of victims, the cheapest first, and the
+planner judges each. So a count that is wrong can only cost a saving. The search is bounded.
+"""
+
+import heapq
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from functools import partial
+from itertools import accumulate, islice
+from math import ceil, inf
+from typing import Final, NamedTuple
+
+import numpy as np
+from msgspec.structs import replace
+
+from springtide.base.resource_names import CPU
+from springtide.engine.gang_scheduler.candidates import Candidates
+from springtide.engine.gang_scheduler.joint_plan import EvictionPlanner, JointPlan
+from springtide.engine.gang_scheduler.queues import (
+    ROUNDING,
+    free_by_row,
+    requested,
+    share_resource,
+)
+from springtide.engine.gang_scheduler.session import Session
+from springtide.engine.gang_scheduler.victims import Victim
+from springtide.model.columns import Bool
+from springtide.model.gang_job import Job
+
+PLANS_MAX: Final = 32
+PODS_MAX: Final = 2048
+"""The limits on the plans that are tried in a cycle, and on the pods that they place or release."""
+_BRANCHES_MAX: Final = 4096
+_NEEDS_MAX: Final = 16
+_SAVING_MIN: Final = 0.01
+
+
+def cheapest_plan(
+    planner: EvictionPlanner, plan: JointPlan, victims: Sequence[Victim]
+) -> JointPlan:
+    """Return the cheapest plan found. `victims` are all that are possible, in order of cost."""
+    pods = sum(len(step.plan.assignments) + len(step.released) for step in plan.steps)
+    if pods > PODS_MAX or not any(step.evicts for step in plan.steps):
+        return plan
+    possible = plan.victims | plan.passed_over
+    search = _Search(planner, plan, [victim for victim in victims if victim in possible])
+    plans_max = min(PLANS_MAX, PODS_MAX // pods)
+    search.exchange(plans_max)
+    if len(search.best.steps) > 1:
+        search.spare(plans_max)
+    search.best.passed_over = possible - search.best.victims
+    return search.best
+
+
+class _Need(NamedTuple):
+    """The `usable` rows must have room for `lacking` more pods that each request `size`.
+
+    `rest` is what is free on each row, and too little for such a pod.
+    """
+
+    resource: str
+    size: int
+    usable: Bool
+    rest: Sequence[int]
+    lacking: int
+
+    def after(self, victims: Iterable[Victim], sign: int = 1) -> "_Need":
+        """Return the need once these victims have left or, with a `sign` of -1, are back."""
+        rest, lacking = list(self.rest), self.lacking
+        for victim in victims:
+            for row, amount in self._freed(victim):
+                places, rest[row] = divmod(rest[row] + sign * amount, self.size)
+                lacking -= places
+        return self._replace(rest=rest, lacking=lacking)
+
+    def share(self, victim: Victim) -> float:
+        """Return the most that a victim can contribute, in pods."""
+        return sum(
+            min(amount / (self.size - self.rest[row]), ceil(amount / self.size))
+            for row, amount in self._freed(victim)
+        )
+
+    def _freed(self, victim: Victim) -> Iterator[tuple[int, int]]:
+        for row, tasks in victim.rows.items():
+            if self.usable[row]:
+                yield row, requested(tasks, self.resource)
+
+
+class _Search:
+    def __init__(self, planner: EvictionPlanner, plan: JointPlan, victims: list[Victim]) -> None:
+        self.best = plan
+        self._victims = victims
+        self._claims = Counter({step.job.key: step.claimed for step in plan.steps})
+        self._planner = replace(planner, jobs=sorted(planner.jobs, key=self._order))
+        self._needs = list(islice(_needs(planner.session, plan), _NEEDS_MAX))
+
+    def exchange(self, plans_max: int) -> None:
+        """Choose the victims of each tier again, the dearest tier first."""
+        tier = self.best.cost[0][0]
+        while self._needs:
+            chosen, work = self.best.victims, dict(self.best.cost)[tier]
+            given = {v for v in chosen if v.cost.tier > tier}
+            given.update(v for v in self._victims if v.cost.tier < tier)
+            needs = [need.after(given) for need in self._needs]
+            choices = [victim for victim in self._victims if victim.cost.tier == tier]
+            covers = _covers(needs, choices, work * (1 - _SAVING_MIN))
+            for cover in islice(filter(partial(_is_enough, needs), covers), plans_max):
+                plans_max -= 1
+                if self._try(given.union(cover)):
+                    break
+            lower = [other for other, _ in self.best.cost if other < tier]
+            if not lower:
+                return
+            tier = lower[0]
+
+    def spare(self, plans_max: int) -> None:
+        """Drop the victims that a later job's victims have made needless, the dearest first."""
+        chosen = self.best.victims
+        needs = [need.after(chosen) for need in self._needs]
+        for victim in reversed(self._victims):
+            if victim not in chosen or any(n.after([victim], -1).lacking > 0 for n in needs):
+                continue
+            if self._try(chosen - {victim}):
+                chosen = self.best.victims
+                needs = [need.after(chosen) for need in self._needs]
+            if not (plans_max := plans_max - 1):
+                return
+
+    def _order(self, job: Job) -> tuple[int, int]:
+        """Every claim must be served, so the largest pods can go first, and small ones fill in."""
+        return -job.priority, -job.pending[-1].count if self._claims[job.key] else 1
+
+    def _try(self, victims: set[Victim]) -> bool:
+        plan = self._planner.plan([victim for victim in self._victims if victim in victims])
+        served = Counter({step.job.key: step.served for step in plan.steps})
+        if is_better := served >= self._claims and plan.cost < self.best.cost:
+            self.best = plan
+        return is_better
+
+
+def _needs(session: Session, plan: JointPlan) -> Iterator[_Need]:
+    """Yield what the claimed pods need: of each size, on all their nodes and in each pool."""
+    pods = Counter[tuple[str, int, Candidates]]()
+    for step in plan.steps:
+        resource = share_resource(step.job)
+        for item in step.plan.assignments[: step.claimed]:
+            if size := requested((item.task,), resource):
+                pods[resource, size, session.evaluate(step.job, item.task)] += 1
+    for resource in dict.fromkeys(name for name, _, _ in pods):
+        free = free_by_row(session, resource, is_accelerator=resource != CPU)
+        own = [(size, k.usable(), n) for (name, size, k), n in pods.items() if name == resource]
+        masks = [usable for _, usable, _ in own]
+        for pool in {m.tobytes(): m for m in (np.logical_or.reduce(masks), *masks)}.values():
+            inside = [(size, n) for size, usable, n in own if not (usable & ~pool).any()]
+            for size in sorted({size for size, _ in inside}):
+                wanted = sum(other // size * count for other, count in inside)
+                lacking = wanted - int((free // size) @ pool)
+                yield _Need(resource, size, pool, (free % size).tolist(), lacking)
+
+
+def _is_enough(needs: Iterable[_Need], victims: Collection[Victim]) -> bool:
+    return all(need.after(victims).lacking <= 0 for need in needs)
+
+
+def _covers(
+    needs: Sequence[_Need], victims: Sequence[Victim], work_max: float
+) -> Iterator[tuple[Victim, ...]]:
+    """Yield the sets of victims that may free enough and lose less than `work_max`, cheapest first."""
+    need = max(needs, key=lambda need: need.lacking * need.size)
+    useful = (victim for victim in victims if any(other.share(victim) for other in needs))
+    items = [(max(v.cost.work, 1), need.share(v) or ROUNDING, v) for v in useful]
+    items.sort(key=lambda item: item[0] / item[1])
+    works = list(accumulate((work for work, _, _ in items), initial=0))
+    shares = list(accumulate((share for _, share, _ in items), initial=0.0))
+
+    def least_work(first: int, lacking: float) -> float:
+        """Return the cost of the rest if victims could be evicted in part."""
+        if lacking <= ROUNDING:
+            return 0
+        target = shares[first] + lacking
+        if (end := bisect_left(shares, target - ROUNDING, lo=first + 1)) > len(items):
+            return inf
+        work, share, _ = items[end - 1]
+        return works[end] - works[first] - (shares[end] - target) * work / share
+
+    # A branch has decided on the items before `first`. Among equals, the deepest goes on.
+    heap: list[tuple[float, int, tuple[int, ...], int, float]] = [(0, 0, (), 0, need.lacking)]
+    for _ in range(_BRANCHES_MAX):
+        if not heap:
+            return
+        _, depth, taken, work, lacking = heapq.heappop(heap)
+        first = -depth
+        if lacking <= ROUNDING and (not first or first - 1 in taken):
+            yield tuple(items[index][2] for index in taken)
+        if first < len(items):
+            more = (*taken, first), work + items[first][0], lacking - items[first][1]
+            for branch in (more, (taken, work, lacking)):
+                if (bound := branch[1] + least_work(first + 1, branch[2])) < work_max:
+                    heapq.heappush(heap, (round(bound), depth - 1, *branch))

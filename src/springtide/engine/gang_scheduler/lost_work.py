@@ -1,0 +1,29 @@
+"""What an eviction costs among victims of one priority: the accelerator time that is lost."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from springtide.base.timestamps import parse_timestamp
+from springtide.engine.gang_scheduler.services import is_service
+from springtide.engine.gang_scheduler.session import Session
+from springtide.model.gang_job import Job, Task
+
+RESTART_S: Final = 1800
+"""What a restart costs even a pod that has just begun. It lets size decide between young jobs."""
+STREAK_FREE: Final = 3
+"""After so many evictions in a row, each further one doubles a job's cost."""
+_DOUBLINGS_MAX: Final = 32
+
+
+def lost_work(session: Session, job: Job, tasks: Sequence[Task]) -> int:
+    """Return devices times the seconds since the start or the checkpoint, and for the restart."""
+    work, saved_s = 0, job.checkpoints_s[0] if job.checkpoints_s else 0
+    for task in tasks:
+        pod, unsaved_s = task.pod, 0.0
+        if pod.started and not is_service(pod) and (started_s := parse_timestamp(pod.started)):
+            unsaved_s = max(session.now_s - max(started_s, saved_s), 0)
+        work += task.count * (RESTART_S + int(unsaved_s))
+    # The last victim is the youngest job, so by its loss alone it would be the victim every time.
+    if (record := session.history.cache.records.get(job.owner)) and record.streak > STREAK_FREE:
+        work <<= min(record.streak - STREAK_FREE, _DOUBLINGS_MAX)
+    return work

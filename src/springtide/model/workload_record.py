@@ -1,0 +1,79 @@
+"""What the gang scheduler knows of a workload, whether or not the workload has pods."""
+
+from typing import Self
+
+import msgspec
+
+from springtide.model.gang_job import DEFAULT_QUEUE, Job
+
+
+class Wanted(msgspec.Struct, frozen=True, kw_only=True):
+    """What a workload asks for: accelerators for these `ranks`, in a job that needs `minimum` pods."""
+
+    job: str = ""
+    workload: str = ""
+    queue: str = DEFAULT_QUEUE
+    priority: int = 0
+    minimum: int = 0
+    ranks: tuple[int, ...] = ()
+
+    @classmethod
+    def of(cls, job: Job) -> Self:
+        return cls(
+            job=job.key,
+            workload=job.workload,
+            queue=job.queue,
+            priority=job.priority,
+            minimum=job.minimum,
+            ranks=tuple([task.rank for task in job.tasks if task.count]),
+        )
+
+
+class Preemption(msgspec.Struct):
+    """When a job was evicted, and for which other job and workload.
+
+    An earlier leader did it if it `is_inherited`. The job `is_stopped` once none of its pods runs.
+    It `was_chosen` if a like job could have been the victim.
+    """
+
+    at_s: float
+    preemptor: str
+    workload: str = ""
+    is_inherited: bool = False
+    is_stopped: bool = False
+    was_chosen: bool = False
+
+    @property
+    def cause(self) -> str:
+        return self.workload or self.preemptor
+
+
+class WorkloadRecord(msgspec.Struct, kw_only=True):
+    """`home` has the node on which each rank last ran, and `pending_s` when each last waited.
+
+    `name` is the owner's namespace, kind and name. `preemption` is set until an evicted workload
+    runs again or ends, and `active_s` is when it last had a pod that was not finished.
+    `created` is the age of its job at its first eviction.
+    `streak` counts how often it was chosen since another job was the victim in its place. That job
+    is the `substitute` until it restarts, since a peak may yet evict both.
+    """
+
+    seen_s: float
+    name: str | None = None
+    home: dict[int, str] = {}
+    pending_s: dict[int, float] = {}
+    wanted: Wanted = Wanted()
+    preemption: Preemption | None = None
+    active_s: float = 0
+    created: str = ""
+    streak: int = 0
+    substitute: str = ""
+
+
+class Home(msgspec.Struct, frozen=True, kw_only=True):
+    """The nodes to which an evicted workload returns, by rank. It `is_held` within `return-hold`."""
+
+    wanted: Wanted
+    preemption: Preemption
+    nodes: dict[int, str]
+    is_held: bool

@@ -1,0 +1,119 @@
+"""The stored form of the gang scheduler's records of workloads.
+
+All are kept for the next leader. Those of evicted workloads are also published beside the status,
+because a workload without pods has nowhere else to tell the reports and the autoscaler of its home.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Final, Literal
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.model.gang import GANG_STATUS_CONFIG_MAP, VOLCANO_STATUS_CONFIG_MAP
+from springtide.wire.errors import MalformedObjectError
+
+EVICTED_KEY: Final = "evicted"
+CACHE_BYTES_MAX: Final = 900_000
+EVICTED_BYTES_MAX: Final = 400_000
+"""A ConfigMap holds at most 1 MiB, and the status needs some of that."""
+_ROUNDING_S: Final = 600
+"""Times are rounded up, so that a quiet cluster rarely causes a write."""
+
+
+class StoredEviction(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """What an evicted `workload` wants, and the workload that it was evicted for.
+
+    Its nodes in `held` are kept for it. `wait` says which of them it waits for, if any.
+    """
+
+    version: Literal[1] = 1
+    workload: str
+    evicted_for: str
+    job: str
+    queue: str
+    priority: int
+    minimum: int
+    ranks: tuple[int, ...]
+    is_stopped: bool
+    active: float
+    created: str
+    held: tuple[str, ...] = ()
+    wait: str = ""
+
+
+class CacheEntry(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The nodes of one owner by rank, the Unix time at which it was last seen, and its name.
+
+    An owner that has not run since it was `evicted`, at that Unix time, has the key of its `preemptor`.
+    `streak` counts its evictions in a row.
+    """
+
+    owner: str
+    seen: float
+    nodes: dict[int, str]
+    name: str = ""
+    evicted: float = 0
+    preemptor: str = ""
+    eviction: StoredEviction | None = None
+    streak: int = 0
+
+
+class PublishedRecords(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Void from the Unix time `expires`, so that a scheduler that is gone holds no node.
+
+    `namespace` is that of the ConfigMap from which they were read.
+    """
+
+    version: Literal[1]
+    scheduler: str
+    expires: float
+    entries: tuple[CacheEntry, ...]
+    namespace: str = ""
+
+
+def rounded(unix_s: float) -> float:
+    return -(-unix_s // _ROUNDING_S) * _ROUNDING_S
+
+
+def encode_cache(entries: Iterable[CacheEntry]) -> str:
+    """Return the entries that fit into a ConfigMap."""
+    useful = (entry for entry in entries if entry.nodes or entry.eviction)
+    return msgspec.json.encode(tuple(_fitting(useful, CACHE_BYTES_MAX))).decode()
+
+
+def encode_published(entries: Iterable[CacheEntry], scheduler: str, now_s: float) -> str:
+    """Return the entries of the workloads that are evicted, or were the last time."""
+    victims = tuple(_fitting((e for e in entries if e.eviction or e.streak), EVICTED_BYTES_MAX))
+    expires = rounded(now_s) + _ROUNDING_S if victims else 0
+    return msgspec.json.encode(PublishedRecords(1, scheduler, expires, victims)).decode()
+
+
+def is_gang_status(config_map: Mapping[str, Any]) -> bool:
+    metadata = config_map.get("metadata")
+    names = GANG_STATUS_CONFIG_MAP, VOLCANO_STATUS_CONFIG_MAP
+    return isinstance(metadata, dict) and metadata.get("name") in names
+
+
+def decode_published(config_map: Mapping[str, Any]) -> tuple[PublishedRecords, ...]:
+    """Return the records in a status, if it has any. Raises `MalformedObjectError`."""
+    data = config_map.get("data")
+    if not isinstance(data, dict) or EVICTED_KEY not in data:
+        return ()
+    try:
+        records = msgspec.json.decode(str(data[EVICTED_KEY]), type=PublishedRecords)
+    except (msgspec.DecodeError, RecursionError, UnicodeError) as error:
+        reason = (
+            f"the gang scheduler's evictions cannot be read ({error}); "
+            "use the same release as the scheduler."
+        )
+        raise MalformedObjectError(f"data.{EVICTED_KEY}", reason) from error
+    return (replace(records, namespace=str(config_map["metadata"].get("namespace"))),)
+
+
+def _fitting(entries: Iterable[CacheEntry], bytes_max: int) -> Iterator[CacheEntry]:
+    """Prefer evicted owners, and then the most recently seen."""
+    for entry in sorted(entries, key=lambda item: (not item.eviction, -item.seen, item.owner)):
+        if (size := len(msgspec.json.encode(entry)) + 1) <= bytes_max:
+            bytes_max -= size
+            yield entry
