@@ -188,7 +188,7 @@ def _place(session: Session, gang: Job, leaving: dict[int, list[str]]) -> Sequen
 
 
 def _deletion_costs(session: Session, wanted: Sequence[set[str]]) -> dict[str, int]:
-    """Clear the gang with the fewest replicas in its way first, and the emptiest nodes first.
+    """Clear first the gang with the fewest replicas in its way per node, and its emptiest nodes.
 
     Costs run from -999 to -1, above that of a replica that the replicas adapter has drained. They
     depend on little but a pod's own node, so that few change at a time.
@@ -200,8 +200,11 @@ def _deletion_costs(session: Session, wanted: Sequence[set[str]]) -> dict[str, i
         if not any(has_own_cost(pod.annotations) for pod in pods):
             for pod in pods:
                 replicas[pod.node_name].append(pod.uid)
-    groups = [nodes & replicas.keys() for nodes in wanted]
-    groups.sort(key=lambda nodes: sum(len(replicas[node]) for node in nodes))
+    def replicas_per_node(nodes: set[str]) -> tuple[float, int]:
+        count = sum(len(replicas.get(node, ())) for node in nodes)
+        return count / max(len(nodes), 1), count
+
+    groups = [nodes & replicas.keys() for nodes in sorted(wanted, key=replicas_per_node)]
     costs: dict[str, int] = {}
     for tier, nodes in [*enumerate(groups), (GANGS_MAX, replicas)]:
         for node in nodes:

@@ -194,3 +194,15 @@ def test_the_nodes_of_ranks_that_have_succeeded_are_not_held():
     cluster.peak(3)
 
     assert cluster.scheduler.history.evicted.homes["default/train"].nodes == {2: "n2", 3: "n3"}
+
+
+def test_a_scale_in_first_clears_the_home_that_frees_the_most_nodes_for_each_replica():
+    cluster = PeakCluster(10, steers_scale_in=True)
+    cluster.train("small", [0, 1])
+    cluster.train("large", range(2, 10))
+    assert [cluster.peak(2), cluster.peak(5)] == [["small"], ["large"]]
+    cluster.cycle()
+
+    uids = [cluster.pods[f"chat-{index}"]["metadata"]["uid"] for index in range(5)]
+    costs = [cluster.lookahead.deletion_costs[uid] for uid in uids]
+    assert max(costs[2:]) < min(costs[:2])
