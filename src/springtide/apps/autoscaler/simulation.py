@@ -607,7 +607,7 @@ class Simulator:
         free = {pod.uid for pod, _ in placed if not (pod.scheduled_reason or pod.gang_links)}
         planned = (pair for pair in result.on_existing if pair[0].uid not in free)
         nominees = state.snapshot.nominees()
-        homes = held_homes(self._cache.objects, self._context.wall_clock.unix_s())
+        homes = held_homes(self._cache.objects, loop.now_s)
         return ScaleDownInput(
             tables=state.tables,
             classifier=state.classifier,

@@ -22,7 +22,7 @@ from springtide.model.pod import Pod
 
 INTERVAL_S: Final = 10.0
 PATCHES_MAX: Final = 100
-"""At most so many pods are patched in each interval."""
+"""On average, at most so many pods are patched in each interval."""
 
 
 class _Metadata(msgspec.Struct, rename="camel"):
@@ -59,4 +59,5 @@ async def write_costs(context: GangContext, costs: Sequence[tuple[Pod, int | Non
             if patch := cost_patch(stored.metadata.annotations, cost):
                 target = replace(ref_of(pod), version=stored.metadata.resource_version)
                 await context.cluster.patch(target, MetadataPatch(patch))
-    await asyncio.sleep(INTERVAL_S)
+    # A new replica is the last to go until it has its cost, so a few patches must not delay that.
+    await asyncio.sleep(INTERVAL_S * min(len(costs) / PATCHES_MAX, 1))

@@ -61,9 +61,10 @@ class Lookahead:
             return
         gangs = _waiting_gangs(session)
         plans = _expected_placements(session, gangs) if gangs else []
-        wanted = [*({item.node for item in plan} for plan in plans), *_homes_without_pods(session)]
+        wanted = {plan[0].job: {item.node for item in plan} for plan in plans}
+        wanted |= _homes_without_pods(session)
         if config.steers_scale_in and wanted:
-            self.deletion_costs = _deletion_costs(session, wanted[:GANGS_MAX])
+            self.deletion_costs = _deletion_costs(session, wanted)
         if config.pre_pulls_max:
             self._choose_pulls(session, likely_nodes(session, gangs, plans))
 
@@ -133,12 +134,12 @@ def _waiting_gangs(session: Session) -> list[Job]:
     return ([job for job in jobs if job.minimum > 1] or jobs)[:GANGS_MAX]
 
 
-def _homes_without_pods(session: Session) -> Iterator[set[str]]:
+def _homes_without_pods(session: Session) -> Iterator[tuple[str, set[str]]]:
     """Yield the nodes of the evicted gangs whose controllers have yet to create their pods."""
     for key, home in session.history.evicted.homes.items():
         job = session.jobs.get(key)
         if home.wanted.minimum > max(len(job.pending) if job else 0, 1):
-            yield set(home.nodes.values())
+            yield key, set(home.nodes.values())
 
 
 def _expected_placements(session: Session, gangs: Sequence[Job]) -> list[Sequence[Assignment]]:
@@ -187,9 +188,10 @@ def _place(session: Session, gang: Job, leaving: dict[int, list[str]]) -> Sequen
     return plan
 
 
-def _deletion_costs(session: Session, wanted: Sequence[set[str]]) -> dict[str, int]:
+def _deletion_costs(session: Session, wanted: Mapping[str, set[str]]) -> dict[str, int]:
     """Clear first the gang with the fewest replicas in its way per node, and its emptiest nodes.
 
+    Held homes go before all others, because their free nodes idle meanwhile.
     Costs run from -999 to -1, above that of a replica that the replicas adapter has drained. They
     depend on little but a pod's own node, so that few change at a time.
     """
@@ -200,11 +202,12 @@ def _deletion_costs(session: Session, wanted: Sequence[set[str]]) -> dict[str, i
         if not any(has_own_cost(pod.annotations) for pod in pods):
             for pod in pods:
                 replicas[pod.node_name].append(pod.uid)
-    def replicas_per_node(nodes: set[str]) -> tuple[float, int]:
-        count = sum(len(replicas.get(node, ())) for node in nodes)
-        return count / max(len(nodes), 1), count
 
-    groups = [nodes & replicas.keys() for nodes in sorted(wanted, key=replicas_per_node)]
+    def order(key: str) -> tuple[bool, float, int]:
+        count = sum(len(replicas.get(node, ())) for node in wanted[key])
+        return key not in session.history.evicted.holding, count / max(len(wanted[key]), 1), count
+
+    groups = [wanted[key] & replicas.keys() for key in sorted(wanted, key=order)[:GANGS_MAX]]
     costs: dict[str, int] = {}
     for tier, nodes in [*enumerate(groups), (GANGS_MAX, replicas)]:
         for node in nodes:

@@ -57,6 +57,7 @@ class GangInputBuilder:
 
     def __init__(self) -> None:
         self._jobs = GenerationCache[Job]()
+        self._shared_owners: set[str] = set()
         self._nodes = GenerationCache[_NodeEntry]()
 
     def build(
@@ -106,6 +107,7 @@ class GangInputBuilder:
             schedulable={pod.uid for pod in state.snapshot.pending},
             classifier=state.classifier,
             cache=self._jobs,
+            shared_owners=self._shared_owners,
             hyper_nodes=decoded.hyper_nodes,
         )
         return GangInput(

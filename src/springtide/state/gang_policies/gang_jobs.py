@@ -64,9 +64,13 @@ def collect_jobs(
     schedulable: Container[str],
     classifier: PodClassifier,
     cache: GenerationCache[Job],
+    shared_owners: set[str],
     hyper_nodes: tuple[HyperNode, ...] = (),
 ) -> tuple[Job, ...]:
-    """Return the jobs, oldest first. `schedulable` has the uids of pods that wait for a node."""
+    """Return the jobs, oldest first. `schedulable` has the uids of pods that wait for a node.
+
+    `cache` and `shared_owners` are updated, and kept from cycle to cycle.
+    """
     by_name: dict[tuple[str, str], _Members] = {}
     for gang in define_gangs(pods, groups, allows_missing_groups=False, hyper_nodes=hyper_nodes):
         api, namespace, name = gang.key
@@ -93,10 +97,13 @@ def collect_jobs(
     ]
     # Several pod groups of one owner each count their ranks from 0.
     owners = Counter(job.owner for job in jobs if job.group and HASH_LABEL not in job.labels)
-    # A group without pods counts too, or an eviction would change the owner of its sibling.
-    owners |= Counter(group.owner.uid for group in groups if group.owner)
+    # That stays so while a group has no pods, or an eviction would change the owner of its sibling.
+    if shared_owners:
+        stored = Counter(group.owner.uid for group in groups if group.owner)
+        shared_owners &= {owner for owner, count in stored.items() if count > 1}
+    shared_owners.update(owner for owner, count in owners.items() if count > 1)
     jobs = [
-        replace(job, owner=f"{job.owner}/{job.key}") if owners[job.owner] > 1 else job
+        replace(job, owner=f"{job.owner}/{job.key}") if job.owner in shared_owners else job
         for job in jobs
     ]
     return tuple(sorted(jobs, key=lambda job: (job.created, job.key)))

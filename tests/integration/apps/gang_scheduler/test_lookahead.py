@@ -205,3 +205,13 @@ async def test_starts_are_counted_by_workload_and_image():
         ]
 
     assert samples == [1, 0, 0, 1]
+
+
+async def test_a_new_replica_gets_its_cost_before_the_next_scale_in():
+    live, objects = blocked_gang(), GangCluster("e", resource="nvidia.com/gpu")
+    objects.add_replica("chat", "e", spec={"nodeName": "e", "priority": 9})
+    async with live.running(config=STEERS):
+        live.create(objects)
+        await sleep(2)
+
+    assert COST_ANNOTATION in live.get("chat-e")["metadata"]["annotations"]

@@ -8,6 +8,7 @@ import pytest
 from springtide.apps.why.run import WhyRequest
 from springtide.apps.why.run import run as why
 from springtide.edge.cluster import ClusterTimeoutError
+from springtide.model.gang_job import GangConfig
 from springtide.model.npu import ASCEND_910
 from springtide.wire.documents import decode
 from springtide.wire.k8s.gang_links import GANG_ANNOTATION, GANG_SIZE_ANNOTATION
@@ -238,3 +239,22 @@ async def test_a_new_leader_keeps_a_reservation_whose_victim_is_terminating():
 
     assert live.placement() == {"high-0": "b", "high-1": "a", "small-0": None}
     assert not context.metrics.evictions
+
+
+@pytest.mark.virtual_time
+async def test_two_groups_of_one_owner_each_keep_their_home():
+    live = LiveGangs(GangCluster(*"abcd"))
+    for name in ("one", "two"):
+        live.submit(name, 2, owner="both")
+    async with live.running(config=GangConfig(return_hold_s=3600)):
+        homes = live.placement()
+        for name in ("chat", "code"):
+            live.submit(name, 2, spec={"priority": 9})
+            await sleep(2)
+        for name in live.placement():
+            live.remove(name)
+        for name in ("one", "two"):
+            live.submit(name, 2, owner="both")
+            await sleep(2)
+
+    assert live.placement() == homes

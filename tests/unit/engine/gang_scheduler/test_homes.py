@@ -170,20 +170,6 @@ def test_a_hold_passes_to_the_new_owner_of_the_same_gang():
     assert not cluster.scheduler.history.evicted.homes
 
 
-def test_two_groups_of_one_owner_each_keep_their_home():
-    cluster = PeakCluster(4, return_hold_s=HOUR_S)
-    cluster.train("a", [0, 1], owner="both")
-    cluster.train("b", [2, 3], owner="both", hours=3)
-    assert [cluster.peak(1), cluster.peak(3)] == [["a"], ["b"]]
-    cluster.delete_pods("chat")
-
-    for name in "ab":
-        cluster.add_job(name, 2, owner="both")
-        cluster.cycle()
-
-    assert cluster.nodes_of("a") + cluster.nodes_of("b") == ["n0", "n1", "n2", "n3"]
-
-
 def test_the_nodes_of_ranks_that_have_succeeded_are_not_held():
     cluster = PeakCluster(4, return_hold_s=HOUR_S)
     cluster.train("train", range(4))
@@ -206,3 +192,17 @@ def test_a_scale_in_first_clears_the_home_that_frees_the_most_nodes_for_each_rep
     uids = [cluster.pods[f"chat-{index}"]["metadata"]["uid"] for index in range(5)]
     costs = [cluster.lookahead.deletion_costs[uid] for uid in uids]
     assert max(costs[2:]) < min(costs[:2])
+
+
+def test_a_scale_in_clears_a_held_home_before_room_for_a_new_job():
+    cluster = PeakCluster(4, steers_scale_in=True, return_hold_s=HOUR_S)
+    cluster.train("train", [0, 1])
+    cluster.peak(2)
+    cluster.peak(4)
+    del cluster.pods["chat-0"]
+    cluster.add_job("new", 2)
+    cluster.cycle()
+
+    uids = [cluster.pods[f"chat-{index}"]["metadata"]["uid"] for index in (1, 2, 3)]
+    other, *at_home = (cluster.lookahead.deletion_costs[uid] for uid in uids)
+    assert max(at_home) < other

@@ -32,6 +32,8 @@ def test_config_maps_are_chosen_by_their_label_or_name() -> None:
         "mx-consumer-volcano=true",
         "metadata.name=springtide-autoscaler-status",
         "metadata.name=cluster-autoscaler-status",
+        "metadata.name=springtide-gang-status",
+        "metadata.name=volcano-status",
         "metadata.name=volcano-scheduler-configmap",
         "metadata.name=springtide-gang",
         "metadata.name=kueue-manager-config",
