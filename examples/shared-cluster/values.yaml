@@ -23,8 +23,6 @@ autoscaler:
   cloudProvider: clusterapi
   flags:
     node-group-auto-discovery: "clusterapi:namespace=prod,clusterName=gpu"
-    # Only a pending pod can reserve a node, and a Job takes up to 10 minutes to recreate evicted pods.
-    scale-down-unneeded-time: 15m
 
 # Scales inference to the count that its sidecars ask for.
 replicasExecutor:
