@@ -1,4 +1,4 @@
-"""The node on which each rank of a workload last ran.
+"""The records of workloads, with the node on which each rank last ran.
 
 Only a bound pod commits an entry. An allocation is tentative until then, so neither a gang that
 does not fit nor a failed bind can erase the node that has the image. Entries outlive their pods.

@@ -1,4 +1,4 @@
-"""How much other ranks want each node back. This only breaks ties between equal choices.
+"""How much other ranks want each node back. Except for `home_costs`, this only breaks ties.
 
 A job avoids the nodes that a pending pod wants back, then those of ranks that were scaled in. A new
 job also avoids those that a waiting gang needs in place of lost ones. A service that scales out
@@ -75,7 +75,7 @@ class RowContention:
         return costs
 
     def home_costs(self, job: Job) -> Float64 | None:
-        """Return whole numbers by row: 0, or more in the home of another gang that is nearer to starting."""
+        """Return levels by row: 0 outside other gangs' homes, and most where a gang nearly fits."""
         if not self._homes:
             return None
         costs = self._home_levels.copy()

@@ -55,7 +55,8 @@ class FairShare:
     """An action that keeps reservations between cycles. `accounts` are those of the last one.
 
     `evicts_for` returns the kinds of eviction that a job may cause. Pending pods that hold capacity
-    when the action begins are being bound, and are left alone.
+    when the action begins are being bound, and are left alone. A report runs a single cycle, so it
+    turns off `waits_for_pods`.
     """
 
     def __init__(

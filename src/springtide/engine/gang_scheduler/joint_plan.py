@@ -13,7 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.engine.gang_scheduler.preemption import PreemptionPlan, VictimSearch, required_count
-from springtide.engine.gang_scheduler.queues import QueueShares
+from springtide.engine.gang_scheduler.queues import QueueShares, share_resource
 from springtide.engine.gang_scheduler.reclaim import ReclaimRules
 from springtide.engine.gang_scheduler.reservations import Reservations, unplaced
 from springtide.engine.gang_scheduler.session import Session
@@ -175,12 +175,22 @@ class _Pass:
 
     def _plan(self, job: Job) -> PreemptionPlan:
         is_freeing = self._reservations.leaving or self._displaced
-        best = self._search.attempt(job) if is_freeing else PreemptionPlan()
+        may_fit = is_freeing and not self._has_no_device(job)
+        best = self._search.attempt(job) if may_fit else PreemptionPlan()
         job, reasons = self._evicting(job)
         for reason in reasons:
             if len(best.assignments) < len(job.pending):
                 best = max(best, self._search.plan(job, reason), key=lambda p: len(p.assignments))
         return best
+
+    def _has_no_device(self, job: Job) -> bool:
+        """Return whether all devices are taken, as between the steps of a large peak."""
+        if (job.group and job.group.min_resources) or not all(t.count for t in job.pending):
+            return False
+        resources = self._session.ledger.resources
+        index = resources.index(share_resource(job))
+        total = resources.allocatable[index]
+        return bool(total.any() and (resources.used[index] >= total).all())
 
     def _apply(self, job: Job, plan: PreemptionPlan) -> Step:
         claimed = plan.claimed

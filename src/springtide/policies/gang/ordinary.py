@@ -58,6 +58,7 @@ class OrdinaryPolicy(msgspec.Struct, frozen=True):
         ]
         if replicas:
             displaced += self._return_replicas(session, job, replicas, preference)
+        homes = session.contention.home_costs(job) if displaced else None
         biases: dict[tuple[str, ...], Float64] = {}
         for task in displaced:
             images = task.pod.preferences.images
@@ -70,8 +71,8 @@ class OrdinaryPolicy(msgspec.Struct, frozen=True):
                 if images and np.count_nonzero(warm := session.has_image(task)):
                     bias[warm] += _IMAGE_BONUS if prefer_previous else _IMAGE_LOCALITY
             scores = session.scores(job, task) + biases[images]
-            if (costs := _home_costs(session, job)) is not None:
-                scores -= _HOME_PENALTY * costs
+            if homes is not None:
+                scores -= _HOME_PENALTY * _where_unused(session, job, homes)
             self.choose(session, job, task, scores)
         return ""
 
@@ -90,10 +91,12 @@ class OrdinaryPolicy(msgspec.Struct, frozen=True):
                 vacant[row].append(rank)
         is_vacant = np.zeros(session.ledger.count, np.bool_)
         is_vacant[list(vacant)] = True
+        homes = session.contention.home_costs(job)
         order, displaced = session.contention.order(job), []
         for task in tasks:
             scores = session.scores(job, task)
-            if (costs := _home_costs(session, job)) is not None:
+            if homes is not None:
+                costs = _where_unused(session, job, homes)
                 scores[costs > costs[scores > NO_FIT].min(initial=HOME_LEVELS)] = NO_FIT
             scores[~is_vacant] = NO_FIT
             row = order.item(scores.take(order).argmax())
@@ -123,12 +126,10 @@ class OrdinaryPolicy(msgspec.Struct, frozen=True):
         allocate_best(session, job, task, scores)
 
 
-def _home_costs(session: Session, job: Job) -> Float64 | None:
-    """Return the cost of using the homes of other gangs. A node that is in use anyway is cheaper."""
-    if (costs := session.contention.home_costs(job)) is not None:
-        resources = session.ledger.resources
-        costs[resources.used[resources.index(job.resource)][: len(costs)] > 0] = 0
-    return costs
+def _where_unused(session: Session, job: Job, costs: Float64) -> Float64:
+    """Return the costs of homes. A node that is in use anyway delays no gang further."""
+    resources = session.ledger.resources
+    return np.where(resources.used[resources.index(job.resource)][: len(costs)] > 0, 0, costs)
 
 
 def _takes_any_rank(task: Task) -> bool:
