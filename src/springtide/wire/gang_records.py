@@ -14,6 +14,7 @@ from springtide.model.gang import GANG_STATUS_CONFIG_MAP, VOLCANO_STATUS_CONFIG_
 from springtide.wire.errors import MalformedObjectError
 
 EVICTED_KEY: Final = "evicted"
+EVICTED_FIELD: Final = f"data.{EVICTED_KEY}"
 CACHE_BYTES_MAX: Final = 900_000
 EVICTED_BYTES_MAX: Final = 400_000
 """A ConfigMap holds at most 1 MiB, and the status needs some of that."""
@@ -107,7 +108,7 @@ def decode_published(config_map: Mapping[str, Any]) -> tuple[PublishedRecords, .
             f"the gang scheduler's evictions cannot be read ({error}); "
             "use the same release as the scheduler."
         )
-        raise MalformedObjectError(f"data.{EVICTED_KEY}", reason) from error
+        raise MalformedObjectError(EVICTED_FIELD, reason) from error
     return (replace(records, namespace=str(config_map["metadata"].get("namespace"))),)
 
 

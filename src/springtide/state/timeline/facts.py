@@ -29,6 +29,7 @@ from springtide.state.timeline.names import (
     scheduler_name,
 )
 from springtide.wire.documents import DecodedInput
+from springtide.wire.gang_records import EVICTED_FIELD
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.ownership import Ownership, implied_owners
 from springtide.wire.k8s.custom_objects import conditions_of
@@ -88,9 +89,11 @@ class Timelines:
             facts.append(_reported(event, label, Stage.CREATE, actor))
         return Timeline(facts, self.now_s)
 
-    def is_evicted(self, entry: WorkloadEntry) -> bool:
-        """Return whether the gang scheduler has evicted a workload, and expects its pods back."""
-        return self._owners.outermost(entry).key.label in self._evictions()
+    def is_evicted(self, entry: WorkloadEntry) -> bool | None:
+        """Return whether the gang scheduler has evicted a workload, or None if that is unreadable."""
+        if self._owners.outermost(entry).key.label in self._evictions():
+            return True
+        return None if any(p.field == EVICTED_FIELD for p in self._decoded.problems) else False
 
     def pods(self, entry: WorkloadEntry) -> Sequence[Pod]:
         """Return the stored pods of a workload at any depth, with those that have ended."""

@@ -219,8 +219,11 @@ class WorkloadSteps:
         if isinstance(workload, schema.Job):
             pods = self._timelines.pods(entry)
             # Evicted pods are deleted, but the controller still backs off for them.
-            if all(pod.is_finished for pod in pods) and self._timelines.is_evicted(entry):
+            is_evicted = all(pod.is_finished for pod in pods) and self._timelines.is_evicted(entry)
+            if is_evicted is not False:
                 text = "waits up to 10 minutes before it replaces its evicted pods"
+                if is_evicted is None:
+                    text = "may be backing off: the gang scheduler's evictions cannot be read"
                 return Delay(kind=DelayKind.OWN_POD, key="Backoff", text=text)
             return self._own_pods.backing_off(pods)
         if isinstance(workload, schema.StatefulSet):

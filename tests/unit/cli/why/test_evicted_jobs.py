@@ -99,6 +99,7 @@ def test_a_record_of_a_later_version_is_reported_and_not_used(say):
 
     assert "use the same release as the scheduler" in answer
     assert "evicted for" not in answer
+    assert "is stuck" not in answer
 
 
 @pytest.mark.parametrize("fields", [{"isStopped": False}, {"job": "default/train.other"}])

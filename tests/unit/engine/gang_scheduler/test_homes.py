@@ -206,3 +206,15 @@ def test_a_scale_in_clears_a_held_home_before_room_for_a_new_job():
     uids = [cluster.pods[f"chat-{index}"]["metadata"]["uid"] for index in (1, 2, 3)]
     other, *at_home = (cluster.lookahead.deletion_costs[uid] for uid in uids)
     assert max(at_home) < other
+
+
+def test_a_hold_that_release_0_5_stored_applies_once_the_job_has_pods():
+    cluster = evicted_gang(return_hold_s=HOUR_S)
+    cluster.restart_scheduler()
+    entry = {"owner": "train", "seen": cluster.now_s, "nodes": {0: "n0", 1: "n1", 2: "n2"}}
+    entry |= {"evicted": cluster.now_s, "preemptor": "default/chat"}
+    restore_entries(cluster.scheduler.history, [msgspec.convert(entry, CacheEntry)])
+    cluster.add_job("train", 3)
+    cluster.add_job("new", 2)
+
+    assert "the evicted job default/train" in cluster.cycle().waiting["default/new"].message
