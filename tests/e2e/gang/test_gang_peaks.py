@@ -119,3 +119,12 @@ def test_a_home_is_kept_during_a_back_off_and_across_a_crash(cluster):
 
     assert cluster.nodes_of("newcomer") == [None, None]
     assert "It was evicted for Deployment default/chat." in at_peak
+
+
+def test_doctor_warns_of_a_surge_pod_until_the_deployment_has_none(cluster):
+    assert "maxSurge: 0" in cluster.report("doctor")
+
+    strategy = {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}
+    cluster.patch(f"{DEPLOYMENTS}/chat", {"spec": {"strategy": strategy}})
+
+    assert "maxSurge" not in cluster.report("doctor")
