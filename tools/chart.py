@@ -136,6 +136,7 @@ def values_schema():
             },
         },
         **dict.fromkeys(("namespaceSelector", "objectSelector"), selector),
+        "extender.failurePolicy": {"enum": ["", "Ignore", "Fail"]},
         "failurePolicy": {"enum": ["Ignore", "Fail"]},
         "pullPolicy": {"enum": ["Always", "IfNotPresent", "Never"]},
         "replicas": {"type": "integer", "minimum": 0},

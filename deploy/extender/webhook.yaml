@@ -4,7 +4,10 @@ kind: MutatingWebhookConfiguration
 metadata:
   name: springtide-extender
 webhooks:
+  # A device pod that misses the webhook never starts, so it is refused and its controller retries.
+  # This entry is first because the next one's conditions see the changed pod, which is still a device pod.
   - name: vgpu.hami.io
+    failurePolicy: Fail
     admissionReviewVersions: [v1, v1beta1]
     clientConfig:
       caBundle: ""
@@ -13,7 +16,39 @@ webhooks:
         namespace: "kube-system"
         port: 443
         path: /webhook
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchExpressions:
+        - {key: hami.io/webhook, operator: NotIn, values: [ignore]}
+    objectSelector:
+      matchExpressions:
+        - {key: hami.io/webhook, operator: NotIn, values: [ignore]}
+    reinvocationPolicy: Never
+    rules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        operations: [CREATE]
+        resources: [pods]
+        scope: Namespaced
+    sideEffects: None
+    timeoutSeconds: 10
+    matchConditions:
+      - name: device-pod
+        expression: >-
+          object.spec.schedulerName in ["hami-scheduler", "default-scheduler"] &&
+          [object.spec.?containers.orValue([]), object.spec.?initContainers.orValue([])].exists(containers,
+          containers.exists(c, c.?resources.?limits.orValue({}).exists(name, c.resources.limits[name] != '0' &&
+          name in ["nvidia.com/gpucores", "nvidia.com/gpu", "nvidia.com/gpumem", "nvidia.com/gpumem-percentage"])))
+  - name: other-pods.vgpu.hami.io
     failurePolicy: Ignore
+    admissionReviewVersions: [v1, v1beta1]
+    clientConfig:
+      caBundle: ""
+      service:
+        name: springtide-extender
+        namespace: "kube-system"
+        port: 443
+        path: /webhook
     matchPolicy: Equivalent
     namespaceSelector:
       matchExpressions:
@@ -28,6 +63,8 @@ webhooks:
         operations: [CREATE, UPDATE]
         resources: [pods]
         scope: Namespaced
+    sideEffects: None
+    timeoutSeconds: 10
     # Updates by schedulers and device plugins, which may patch nodes, never wait for the webhook.
     matchConditions:
       - name: new-pod-or-changed-allocation
@@ -37,5 +74,10 @@ webhooks:
           key.startsWith('hami.io/') &&
           object.metadata.?annotations[?key] != oldObject.metadata.?annotations[?key])) &&
           !authorizer.group('').resource('nodes').check('patch').allowed()
-    sideEffects: None
-    timeoutSeconds: 10
+      - name: no-new-device-pod
+        expression: >-
+          request.operation != 'CREATE' || !(
+          object.spec.schedulerName in ["hami-scheduler", "default-scheduler"] &&
+          [object.spec.?containers.orValue([]), object.spec.?initContainers.orValue([])].exists(containers,
+          containers.exists(c, c.?resources.?limits.orValue({}).exists(name, c.resources.limits[name] != '0' &&
+          name in ["nvidia.com/gpucores", "nvidia.com/gpu", "nvidia.com/gpumem", "nvidia.com/gpumem-percentage"]))))

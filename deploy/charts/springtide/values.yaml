@@ -57,9 +57,9 @@ common:
 # A kube-scheduler with the extender and the admission webhook. Turn it off if HAMi's chart runs them.
 extender:
   enabled: true
-  # Of the webhook. With Fail, no pod can be created while the extender is down, except in kube-system and
-  # those of this chart.
-  failurePolicy: Ignore
+  # Which new pods are refused while the webhook is down. Default: those that ask this scheduler for a device.
+  # Fail: all, except in kube-system and those of this chart. Ignore: none, and device pods may then never start.
+  failurePolicy: ""
   # Limit the pods that the webhook sees, for example to try it in one namespace.
   namespaceSelector: {}
   objectSelector: {}

@@ -42,14 +42,14 @@ def registered_webhook(
     """Register the webhook for a local port."""
     (document,) = yaml.load_documents(MANIFEST.read_bytes(), str(MANIFEST))
     body: Any = json.loads(json.dumps(document.value))
-    (hook,) = body["webhooks"]
-    path = hook["clientConfig"]["service"]["path"]
     bundle = (authority or plane.authority).cert_pem.bytes()
-    hook["failurePolicy"] = policy
-    hook["clientConfig"] = {
-        "url": f"https://127.0.0.1:{port}{path}",
-        "caBundle": base64.b64encode(bundle).decode(),
-    }
+    for hook in body["webhooks"]:
+        path = hook["clientConfig"]["service"]["path"]
+        hook["failurePolicy"] = policy
+        hook["clientConfig"] = {
+            "url": f"https://127.0.0.1:{port}{path}",
+            "caBundle": base64.b64encode(bundle).decode(),
+        }
     plane.create(HOOKS, body)
     try:
         yield

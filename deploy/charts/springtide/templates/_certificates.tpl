@@ -20,11 +20,45 @@ Secret and the caBundle in another file agree.
 {{- end }}
 {{- end }}
 
+{{/*
+The Secret's CA, encoded. Pods serve their old certificate until the kubelet brings them a new Secret, so while
+that is younger than ten minutes, the last two CAs that the API server trusts are kept. A later upgrade drops them.
+*/}}
+{{- define "springtide.selfSignedBundle" -}}
+{{- $bundle := get (include "springtide.selfSigned" . | fromYaml) "ca.crt" | b64dec }}
+{{- with last . }}
+  {{- $created := dig "metadata" "creationTimestamp" "" (lookup "v1" "Secret" .namespace (print .name "-tls")) }}
+  {{- $settled := dateInZone "2006-01-02T15:04:05Z" (now | dateModify "-10m") "UTC" }}
+  {{- if or (not $created) (gt $created $settled) }}
+    {{- $previous := list }}
+    {{- range regexFindAll "-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----" (include "springtide.trustedCAs" .) -1 | uniq }}
+      {{- if and (not (contains . $bundle)) (lt (len $previous) 2) }}{{ $previous = append $previous . }}{{ end }}
+    {{- end }}
+    {{- range $previous }}{{ $bundle = printf "%s\n%s\n" (trim $bundle) . }}{{ end }}
+  {{- end }}
+{{- end }}
+{{- b64enc $bundle }}
+{{- end }}
+
+{{/* The installed bundles of a component, as PEM. Takes only the component. */}}
+{{- define "springtide.trustedCAs" -}}
+{{- $clients := list }}
+{{- if eq .container "adapter" }}
+  {{- range (lookup "apiregistration.k8s.io/v1" "APIService" "" "").items }}{{ $clients = append $clients .spec }}{{ end }}
+{{- else }}
+  {{- $kind := eq .container "guard" | ternary "ValidatingWebhookConfiguration" "MutatingWebhookConfiguration" }}
+  {{- range (lookup "admissionregistration.k8s.io/v1" $kind "" .name).webhooks }}{{ $clients = append $clients .clientConfig }}{{ end }}
+{{- end }}
+{{- range $clients }}
+  {{- if eq (toString (.service).name) $.name }}{{ .caBundle | default "" | b64dec }}{{ end }}
+{{- end }}
+{{- end }}
+
 {{/* How the API server reaches a component. It ends inside `service`, so that a webhook can append its path. */}}
 {{- define "springtide.clientConfig" -}}
 {{- $certificates := (first .).Values.certificates }}
 {{- if eq $certificates.mode "selfSigned" -}}
-caBundle: {{ get (include "springtide.selfSigned" . | fromYaml) "ca.crt" }}
+caBundle: {{ include "springtide.selfSignedBundle" . }}
 {{ else if eq $certificates.mode "existing" -}}
 caBundle: {{ required "certificates.caBundle is required with certificates.mode=existing: pass the CA with --set-file" $certificates.caBundle | b64enc | quote }}
 {{ end -}}
