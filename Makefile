@@ -8,6 +8,7 @@ JOBS ?= auto
 E2E_JOBS ?= 2
 MATRIX ?= 1.30 1.34
 IMAGE ?= springtide
+PLATFORM ?= linux/amd64
 BUILDER ?= $(shell command -v docker || command -v podman || command -v buildah)
 CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/springtide
 
@@ -129,10 +130,14 @@ dist: kubectl ## Build the sdist, the wheel and the chart into dist
 	$(BIN)/python -m tools.chart --package dist
 
 .PHONY: image
-image: ## Build the container image (IMAGE=name:tag; BASE=image replaces the base)
-	$(or $(BUILDER),$(error Install docker, podman or buildah)) build --tag $(IMAGE) \
+image: ## Build the container image (IMAGE=name:tag; PLATFORM=linux/arm64 replaces linux/amd64; BASE=image replaces the base)
+	$(or $(BUILDER),$(error Install docker, podman or buildah)) build --platform $(PLATFORM) --tag $(IMAGE) \
 		--build-arg SPRINGTIDE_COMMIT=$$(git describe --always --dirty --exclude='*' 2>/dev/null) \
 		$(if $(BASE),--build-arg BASE=$(BASE)) $(ARGS) .
+
+.PHONY: test-image
+test-image: setup ## Build the image for the tests into build/image.tar, without a registry (needs root, buildah and debootstrap)
+	@$(BIN)/python -m tools.image
 
 .PHONY: pages
 pages: setup ## Regenerate the navigation and the CLI, configuration and metrics references

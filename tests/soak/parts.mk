@@ -8,11 +8,14 @@ SCALE_DOWN := tests/e2e/serving/test_scale_down.py
 REAL_SERVERS := tests/e2e/serving/test_real_servers.py
 VLLM := tests/e2e/serving/test_vllm.py
 
-.PHONY: $(addprefix soak-,install upgrade memory properties simulations autoscaler tide races \
+.PHONY: $(addprefix soak-,install image upgrade memory properties simulations autoscaler tide races \
 	strays kubelet llama vllm replicas scale-down kueue topology lives verify)
 
-soak-install: controlplane kubectl kubelet
-	$(SOAK) tests/e2e/chart tests/e2e/kubelet/test_image.py
+soak-install: controlplane kubectl
+	$(SOAK) tests/e2e/chart
+
+soak-image: controlplane kubectl kubelet test-image
+	$(SOAK) tests/e2e/kubelet/test_image*.py
 
 soak-upgrade: controlplane kubectl kubelet haproxy
 	$(SOAK) tests/soak $(REAL_SERVERS) -k "mixed_replicas or upgrade"
