@@ -9,9 +9,11 @@ import urllib.error
 
 import pytest
 
-from tests.e2e.support.helm_cluster import CORE, helm_cluster
-from tests.e2e.support.objects import PODS, a_pod
+from tests.e2e.support.helm_cluster import CORE, doctor, helm_cluster
+from tests.e2e.support.node_fleet import running_fleet
+from tests.e2e.support.objects import PODS, a_pod, phases
 from tests.e2e.support.replicas.autoscaling import APISERVICES
+from tests.support.fakes.kubernetes.live_fleet import gpu_node
 from tests.support.harness.polling import eventually
 from tools.chart import CHART
 from tools.kubectl import find_kubectl
@@ -218,3 +220,29 @@ def test_a_renewal_keeps_the_last_two_authorities_until_a_later_upgrade(cluster,
     template.write_text(template.read_text().replace("(now |", '(now | dateModify "10m" |'))
     apply(cluster, values, chart=later)
     assert_trusts_newest(1)
+
+
+def test_a_refused_deployment_is_explained_and_starts_after_the_outage(planes):
+    labels = {"app": "chat"}
+    template = {"metadata": {"labels": labels}, "spec": pod(SHARE)["spec"]}
+    spec = {"selector": {"matchLabels": labels}, "template": template}
+    deployments = "/apis/apps/v1/namespaces/default/deployments"
+    with (
+        helm_cluster(planes, has_controllers=True) as cluster,
+        running_fleet(cluster.plane, [gpu_node("hami")]),
+    ):
+        apply(cluster, "--set=extender.replicas=1")
+        eventually(lambda: is_refused(cluster, pod(SHARE)), bool)
+        cluster.plane.create(deployments, {"metadata": {"name": "chat"}, "spec": spec})
+
+        def checks_that_name_the_webhook():
+            return [item["check"] for item in doctor(cluster.plane) if "vgpu.hami.io" in str(item)]
+
+        eventually(checks_that_name_the_webhook, lambda names: names == ["pending-pods", "webhook"])
+        (server,) = cluster.get(f"{CORE}/pods")["items"]
+        cluster.run_pod(server, prefix="chart-")
+
+        eventually(
+            lambda: phases(cluster.plane), lambda pods: "Running" in pods.values(), timeout_s=120
+        )
+        assert checks_that_name_the_webhook() == []
