@@ -7,6 +7,7 @@ import subprocess
 import pytest
 import yaml
 
+from tests.e2e.support.helm_cluster import helm
 from tools.chart import CHART, DEPLOY
 from tools.pages import metrics
 
@@ -17,6 +18,15 @@ ALERTS = [rule for group in yaml.safe_load(RULES.read_text())["groups"] for rule
 PANELS = json.loads((CHART / "files/dashboard.json").read_text())["panels"]
 QUERIES = [target["expr"] for panel in PANELS for target in panel["targets"]]
 JOB = 'job="springtide-autoscaler"'
+COMPONENTS = (
+    "extender",
+    "simulation",
+    "autoscaler",
+    "gang",
+    "replicas-adapter",
+    "replicas-guard",
+    "replicas-executor-chat",
+)
 # The series that triggers each alert, with its healthy and its failing values.
 CASES = {
     "Down": (f"up{{{JOB}}}", "1", "0"),
@@ -32,6 +42,8 @@ CASES = {
     "NodePoolFailing": ('springtide_autoscaler_problems{scope="NodePool"}', "0", "1"),
     "CapacityBufferRejected": ('springtide_autoscaler_problems{scope="CapacityBuffer"}', "0", "1"),
     "GangNoLeader": ("springtide_gang_leader", "1", "0"),
+    "GangErrors": ('springtide_gang_errors_total{operation="bind"}', "0 3 9 9", "0+1"),
+    "DevicePodsPending": ('springtide_extender_device_pod_wait_seconds{namespace="ml"}', "0+60x17 120", "0+60"),
 }  # fmt: skip
 HEALTHY = {
     "springtide_extender_ready": "1",
@@ -68,6 +80,107 @@ def test_an_alert_fires_alone_after_a_delay_and_has_a_runbook(alert, tmp_path):
     assert f"`{alert}`" in (DEPLOY.parent / "docs/guides/monitoring.md").read_text()
 
 
+def rendered_rules(folder, *arguments):
+    values = f"--values={CHART}/ci/all-values.yaml,{CHART}/ci/executor-values.yaml"
+    text = helm(
+        "template", CHART, values, "--show-only=templates/monitoring.yaml", *arguments
+    ).stdout
+    (rules,) = (item for item in yaml.safe_load_all(text) if item["kind"] == "PrometheusRule")
+    path = folder / "rendered.json"
+    path.write_text(json.dumps(rules["spec"]))
+    return path
+
+
+def assert_samples(rules, series, query, expected, folder):
+    samples = [{"labels": labels, "value": value} for labels, value in expected.items()]
+    test = {
+        "interval": "1m",
+        "input_series": [{"series": name, "values": values} for name, values in series.items()],
+        "promql_expr_test": [{"expr": query, "eval_time": "30m", "exp_samples": samples}],
+    }
+    assert promtool("test", {"rule_files": [str(rules)], "tests": [test]}, folder) == 0
+
+
+def assert_ever_fired(rules, series, alerts, folder):
+    query = 'count by (alertname, job) (max_over_time(ALERTS{alertstate="firing"}[1h]))'
+    assert_samples(rules, series, query, dict.fromkeys(alerts, 1), folder)
+
+
+def installation(*, without=None):
+    """Return the series of a healthy installation, except those of one component."""
+    series = HEALTHY | {up(component): "1" for component in COMPONENTS}
+    return {
+        name: f"{values}x30"
+        for name, values in series.items()
+        if not without or without not in name
+    }
+
+
+def up(component):
+    return f'up{{job="springtide-{component}"}}'
+
+
+def down(component):
+    return f'{{alertname="SpringtideDown", job="springtide-{component}"}}'
+
+
+@pytest.mark.parametrize("component", COMPONENTS)
+def test_an_absent_component_raises_one_alert(component, tmp_path):
+    rendered, others = rendered_rules(tmp_path), installation(without=component)
+
+    assert_ever_fired(rendered, others, [down(component)], tmp_path)
+    for rules in (rendered, RULES):
+        for values in ("1 stale", "0x30"):
+            assert_ever_fired(rules, others | {up(component): values}, [down(component)], tmp_path)
+
+
+def test_a_restart_and_the_loss_of_one_replica_raise_no_alert(tmp_path):
+    series = installation() | {
+        up("replicas-executor-chat"): "1x5 stale _ 0 1x22",
+        'up{job="springtide-gang", instance="b"}': "0x30",
+    }
+
+    for rules in (rendered_rules(tmp_path), RULES):
+        assert_ever_fired(rules, series, [], tmp_path)
+
+
+@pytest.mark.parametrize("value", ["replicas=0", "enabled=false"])
+def test_a_component_that_is_turned_off_raises_no_alert(value, tmp_path):
+    series = installation(without="gang") | {up("gang"): "1x5 stale"}
+
+    assert_ever_fired(rendered_rules(tmp_path, f"--set=gang.{value}"), series, [], tmp_path)
+
+
+def test_a_crash_loop_that_is_sometimes_scraped_has_no_leader(tmp_path):
+    series = installation(without="gang") | {up("gang"): " ".join(["0 0 0 1"] * 8)}
+
+    assert_ever_fired(RULES, series, ['{alertname="SpringtideGangNoLeader"}'], tmp_path)
+
+
+@pytest.mark.parametrize("servers", [["autoscaler"], ["autoscaler", "extender"]])
+def test_a_pending_pod_raises_one_alert_beside_hamis_chart(servers, tmp_path):
+    series = installation(without="extender")
+    for server in servers:
+        labels = f'namespace="ml", instance="{server}"'
+        series[f"springtide_{server}_device_pod_wait_seconds{{{labels}}}"] = "0+60x30"
+    rules = rendered_rules(tmp_path, "--set=extender.enabled=false")
+
+    assert_ever_fired(rules, series, ['{alertname="SpringtideDevicePodsPending"}'], tmp_path)
+
+
+def test_the_dashboard_counts_ready_replicas_that_are_no_target_as_draining(tmp_path):
+    (panel,) = (panel for panel in PANELS if panel["title"] == "Draining replicas")
+    series = {}
+    for index, (ready, target) in enumerate([(1, 1), (1, 0), (0, 1), (0, 0)]):
+        labels = f'{{hpa_target_name="chat", instance="chat-{index}"}}'
+        series[f"hpa_scaling_ready{labels}"] = f"{ready}x30"
+        series[f"hpa_scaling_target{labels}"] = f"{target}x30"
+
+    assert_samples(
+        RULES, series, panel["targets"][0]["expr"], {'{hpa_target_name="chat"}': 1}, tmp_path
+    )
+
+
 def test_the_dashboard_queries_parse(tmp_path):
     rules = [
         {"record": f"query_{index}", "expr": query.replace("$__rate_interval", "5m")}
@@ -82,9 +195,11 @@ def test_queries_use_only_exported_metrics_and_labels():
     exported = dict(re.findall(r"^\| `(\w+)`([^|]*)\|", reference, re.MULTILINE))
 
     for query in (*QUERIES, *(rule["expr"] for rule in ALERTS)):
-        names = re.findall(r"\b((?:springtide|hami|cluster)_\w+?)(?:_bucket)?\b", query)
+        names = re.findall(
+            r"\b((?:springtide|hami|cluster|hpa(?!_target_name))_\w+?)(?:_bucket)?\b", query
+        )
         labels = {*re.findall(r"by \((\w+)\)", query), *re.findall(r'(\w+)=~?"', query)}
         assert set(names) <= exported.keys()
         # The reference does not list the labels of HAMi's metrics.
-        for label in labels - {"job", "le", "device_type"}:
+        for label in labels - {"job", "le", "device_type", "alertname", "alertstate"}:
             assert f"`{label}`" in exported[names[0]]

@@ -1,13 +1,26 @@
 # Prometheus rules. Each alert has an entry in docs/guides/monitoring.md.
+# The alerts that yield to SpringtideDown wait longer than it does, so that one outage pages once.
 groups:
   - name: springtide
     rules:
       - alert: SpringtideDown
-        expr: max by (job) (up{job=~"springtide-.+"}) == 0
+        # A job without running pods has no series. The chart names its jobs instead of looking back.
+        expr: >-
+          max by (job) (max_over_time(up{job=~"springtide-.+"}[1d]))
+          unless on (job) up{job=~"springtide-.+"} == 1
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: No replica of {{ $labels.job }} can be scraped.
+      - alert: SpringtideDevicePodsPending
+        # An autoscaler gives a new node 15 minutes.
+        expr: >-
+          max by (namespace) (springtide_extender_device_pod_wait_seconds > 900
+          or springtide_autoscaler_device_pod_wait_seconds > 900)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A device pod in {{ $labels.namespace }} has waited {{ $value | humanizeDuration }} for a node.
       - alert: SpringtideDeviceOvercommitted
         expr: max by (node, device_uuid) (hami_node_gpu_memory_allocated_ratio) > 1
         for: 5m
@@ -31,8 +44,10 @@ groups:
   - name: springtide-extender
     rules:
       - alert: SpringtideExtenderNoLeader
-        expr: absent(springtide_extender_leading * springtide_extender_ready == 1)
-        for: 5m
+        expr: >-
+          absent(springtide_extender_leading * springtide_extender_ready == 1)
+          unless on () ALERTS{alertname="SpringtideDown", alertstate="firing", job="springtide-extender"}
+        for: 7m
         labels: {severity: critical}
         annotations:
           summary: The extender has no ready leader, so device pods are not scheduled.
@@ -51,6 +66,7 @@ groups:
       - alert: SpringtideAutoscalerStalled
         expr: >-
           absent(changes(cluster_autoscaler_last_activity{job="springtide-autoscaler", activity="autoscaling"}[5m]) > 0)
+          unless on () ALERTS{alertname="SpringtideDown", alertstate="firing", job="springtide-autoscaler"}
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -88,8 +104,16 @@ groups:
   - name: springtide-gang
     rules:
       - alert: SpringtideGangNoLeader
-        expr: absent(springtide_gang_leader == 1)
-        for: 5m
+        expr: >-
+          absent(springtide_gang_leader == 1)
+          unless on () ALERTS{alertname="SpringtideDown", alertstate="firing", job="springtide-gang"}
+        for: 7m
         labels: {severity: critical}
         annotations:
           summary: The gang scheduler has no leader, so gangs are not scheduled.
+      - alert: SpringtideGangErrors
+        expr: sum by (operation) (rate(springtide_gang_errors_total[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The gang scheduler's operation {{ $labels.operation }} keeps failing.

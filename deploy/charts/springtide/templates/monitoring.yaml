@@ -29,6 +29,15 @@ spec:
     - {port: metrics, honorLabels: true}
 {{- end }}
 {{- if .Values.monitoring.alerts }}
+{{- $groups := list "springtide" }}
+{{- $down := list `max by (job) (up{job=~"springtide-.+"}) == 0` }}
+{{- range $components }}
+  {{- /* Kubernetes takes a missing count for one. */}}
+  {{- if ne (toString .replicas) "0" }}
+    {{- $groups = append $groups .name }}
+    {{- $down = append $down (printf "absent(up{job=%q})" .name) }}
+  {{- end }}
+{{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
@@ -36,7 +45,10 @@ metadata: {{ toJson $metadata }}
 spec:
   groups:
     {{- range (.Files.Get "files/alerts.yaml" | fromYaml).groups }}
-    {{- if or (eq .name "springtide") (hasKey $components (trimPrefix "springtide-" .name)) }}
+    {{- if has .name $groups }}
+    {{- range .rules }}
+      {{- if eq .alert "SpringtideDown" }}{{ $_ := set . "expr" (join " or " $down) }}{{ end }}
+    {{- end }}
     {{- list . | toYaml | nindent 4 }}
     {{- end }}
     {{- end }}

@@ -21,6 +21,7 @@ from springtide.apps.autoscaler.gang_release import GangRelease
 from springtide.apps.autoscaler.group_publisher import GroupPublisher
 from springtide.apps.autoscaler.limit_check import LimitCheck
 from springtide.apps.autoscaler.marks import write_marks
+from springtide.apps.autoscaler.metrics import set_all
 from springtide.apps.autoscaler.nodes import NodeTracker
 from springtide.apps.autoscaler.other_autoscaler import OtherAutoscalerGuard
 from springtide.apps.autoscaler.pending_pods import needs_node
@@ -54,6 +55,9 @@ from springtide.model.pod import Pod
 from springtide.model.provider import ErrorClass, ProviderGroup
 from springtide.model.rejection import Rejection
 from springtide.state.booking_labels import selected_label
+from springtide.state.devices.models import HAMI_SCHEDULER
+from springtide.state.devices.waits import DevicePodWaits
+from springtide.state.extenders.classification import classify_extenders
 from springtide.wire.autoscaler_status import Problem, Scope
 from springtide.wire.k8s.api_resources import CAPACITY_BUFFERS, PROVISIONING_REQUESTS, ApiResource
 from springtide.wire.k8s.pool_kinds import COMPANION_STATUS_CONFIG_MAP, STATUS_CONFIG_MAP
@@ -133,6 +137,7 @@ class AutoscalerController:
             actuator=self._actuator,
             wake=self._wake.set,
         )
+        self._waits = DevicePodWaits()
         self._would_add: dict[str, int] = {}
         self._companion_groups = None
         if isinstance(provider, KarpenterProvider | PlaceholderProvider):
@@ -162,6 +167,8 @@ class AutoscalerController:
         finally:
             self._actuator.cancel(self._actuator.drains, "the autoscaler is stopping")
             events.cancel()
+            # A follower would export the last waits for ever.
+            self._context.metrics.pod_waits.clear()
 
     async def _await_pause(self, earliest_s: float) -> None:
         with suppress(TimeoutError):
@@ -228,6 +235,7 @@ class AutoscalerController:
         if context.informers.is_stale:
             message = f"The cache is out of date: {context.informers.stale_reason}"
             return _pause(ErrorClass.UNAVAILABLE, message)
+        self._report_waits()
         await self._volcano_jobs.sync(self._now_s())
 
         # 2. Restore before observing: a failure that is still visible extends the previous
@@ -294,6 +302,17 @@ class AutoscalerController:
         self._active_s = self._now_s()
         context.metrics.last_activity.labels("autoscaling").set(self._active_s)
         return None
+
+    def _report_waits(self) -> None:
+        cache = self._cache
+        profiles = classify_extenders(cache.objects.scheduler, cache.families).schedulers
+        longest_s = self._waits.observe(
+            cache.unbound.values(),
+            cache.families.values(),
+            {HAMI_SCHEDULER, *profiles},
+            self._context.clock.monotonic_s(),
+        )
+        set_all(self._context.metrics.pod_waits, longest_s)
 
     async def _steer_cards(self, simulation: Simulation) -> None:
         await self._cards.reconcile(simulation.avoided)

@@ -4,6 +4,8 @@ from collections.abc import Mapping
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 
+from springtide.state.devices.waits import WAIT_HELP
+
 
 class AutoscalerMetrics:
     """The metrics of one process."""
@@ -48,6 +50,9 @@ class AutoscalerMetrics:
             registry=registry,
         )
         self.is_leader = gauge("leader", "1 while this process is the leader.", prefix="springtide")
+        self.pod_waits = gauge(
+            "device_pod_wait_seconds", WAIT_HELP, "namespace", prefix="springtide"
+        )
         self.problems = gauge(
             "problems",
             "1 for each error that lasts, by what it affects and by its class.",

@@ -13,6 +13,7 @@ from springtide.apps.extender.driver import SchedulerDriver
 from springtide.apps.extender.informers import ExtenderInformers
 from springtide.apps.extender.metrics import PREFIX
 from springtide.base.clock import Clock
+from springtide.state.devices.waits import WAIT_HELP, DevicePodWaits
 
 _BUILD: Final = "springtide_build"
 
@@ -29,6 +30,7 @@ class ExtenderStatusCollector(Collector):
         self._writer = writer
         self._informers = informers
         self._clock = clock
+        self._waits = DevicePodWaits()
 
     def collect(self) -> Iterator[Metric]:
         driver, writer = self._driver, self._writer
@@ -43,6 +45,7 @@ class ExtenderStatusCollector(Collector):
             writer.dropped,
         )
         yield from self._reservations()
+        yield self._pod_waits()
         yield self._ages()
         yield self._skipped()
         build = GaugeMetricFamily(f"{_BUILD}_info", "Build information.", labels=["version"])
@@ -69,6 +72,21 @@ class ExtenderStatusCollector(Collector):
             "nominations", "Preemptors waiting for devices.", len(scheduler.nominations.by_uid)
         )
         yield _counter("evictions", "Pods evicted to free devices.", scheduler.preemption.evicted)
+
+    def _pod_waits(self) -> Metric:
+        scheduler = self._driver.scheduler
+        longest_s = self._waits.observe(
+            self._informers.pods.values(),
+            scheduler.families.values(),
+            {scheduler.settings.scheduler_name},
+            self._clock.monotonic_s(),
+        )
+        waits = GaugeMetricFamily(
+            f"{PREFIX}_device_pod_wait_seconds", WAIT_HELP, labels=["namespace"]
+        )
+        for namespace, wait_s in longest_s.items():
+            waits.add_metric([namespace], wait_s)
+        return waits
 
     def _ages(self) -> Metric:
         now_s = self._clock.monotonic_s()

@@ -223,6 +223,7 @@ async def test_metrics_report_devices_and_decisions() -> None:
             ),
             'springtide_extender_filters_total{verdict="placed"} 1.0',
             'springtide_extender_refusals_total{reason="CardInsufficientMemory"} 1.0',
+            'springtide_extender_device_pod_wait_seconds{namespace="team"} 0.0',
             "springtide_extender_leading 1.0",
             "springtide_extender_reservations_held 1.0",
             "springtide_extender_reservations_leaked 0.0",
