@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
+from urllib.error import HTTPError
 
 import msgspec
 
@@ -16,11 +17,15 @@ from tests.e2e.support.helm_cluster import egress_proxy, helm
 from tests.e2e.support.kubelet.configuration import IMAGE, image_archive
 from tests.e2e.support.kubelet.gpu_node import GpuNode, real_gpu_node
 from tests.e2e.support.kubelet.node import KUBELET_USER, node_programs
+from tests.e2e.support.kubelet.outcomes import without_own_devices
 from tests.e2e.support.node_fleet import BackgroundLoop
+from tests.e2e.support.objects import PODS, a_pod
 from tests.support.harness.polling import eventually
 from tools import image
 
 ROLLOUT_S: Final = 400.0
+SHARE: Final = {"nvidia.com/gpumem": "3000"}
+"""A pod with these limits is served only if the webhook adds its device count and scheduler."""
 
 
 class Build(msgspec.Struct, frozen=True, kw_only=True):
@@ -79,6 +84,26 @@ class ImageCluster:
             return [one["metadata"]["name"] for one in self.deployments() if not is_rolled_out(one)]
 
         eventually(unfinished, lambda names: not names, timeout_s=ROLLOUT_S)
+
+    def restarts(self) -> int:
+        statuses = (pod["status"].get("containerStatuses", ()) for pod in self.pods())
+        return sum(container["restartCount"] for status in statuses for container in status)
+
+    def is_webhook_serving(self) -> bool:
+        try:
+            pod = self.plane.create(f"{PODS}?dryRun=All", a_pod("probe", limits=(SHARE,)))
+        except HTTPError as error:
+            error.close()
+            return False
+        return pod["spec"]["schedulerName"] == "hami-scheduler"
+
+    def run_shared_pod(self, name: str) -> None:
+        """Create a pod, and assert that its container gets its share of a card."""
+        eventually(self.is_webhook_serving, bool)
+        pod = self.plane.create(PODS, a_pod(name, limits=(SHARE,)))
+
+        assert without_own_devices(self.node, name) == {}
+        assert [share.memory_mib for share in self.node.received(pod, "c0")] == [3000]
 
     def print_logs(self) -> None:
         for log in sorted(self.node.sandbox.path("/var/log/pods").glob("*springtide*/*/*.log")):
