@@ -127,13 +127,16 @@ chart: kubectl ## Regenerate the chart's schema and data files, and the plain ma
 .PHONY: dist
 dist: kubectl ## Build the sdist, the wheel and the chart into dist
 	$(BIN)/hatchling build --clean
-	$(BIN)/python -m tools.chart --package dist
+	$(BIN)/python -m tools.package_chart dist
+
+BUILD_OPTIONS = --build-arg SPRINGTIDE_COMMIT=$$(git describe --always --dirty --exclude='*' 2>/dev/null) \
+	$(if $(BASE),--build-arg BASE=$(BASE)) $(ARGS)
 
 .PHONY: image
 image: ## Build the container image (IMAGE=name:tag; PLATFORM=linux/arm64 replaces linux/amd64; BASE=image replaces the base)
-	$(or $(BUILDER),$(error Install docker, podman or buildah)) build --platform $(PLATFORM) --tag $(IMAGE) \
-		--build-arg SPRINGTIDE_COMMIT=$$(git describe --always --dirty --exclude='*' 2>/dev/null) \
-		$(if $(BASE),--build-arg BASE=$(BASE)) $(ARGS) .
+	$(or $(BUILDER),$(error Install docker, podman or buildah)) build --platform $(PLATFORM) --tag $(IMAGE) $(BUILD_OPTIONS) .
+
+include tools/publish.mk
 
 .PHONY: test-image
 test-image: setup ## Build the image for the tests into build/image.tar, without a registry (needs root, buildah and debootstrap)

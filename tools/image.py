@@ -73,8 +73,10 @@ def make_variables() -> list[str]:
     architecture = read("dpkg", "--print-architecture")
     return [
         f"BUILDER={shlex.join(BUILDAH)}",
+        f"BUILDAH={shlex.join(BUILDAH)}",
         f"BASE={BASE}",
         f"PLATFORM=linux/{architecture}",
+        f"PLATFORMS=linux/{architecture}",
         f"ARGS={shlex.join(options)}",
     ]
 

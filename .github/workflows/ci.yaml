@@ -57,12 +57,36 @@ jobs:
         with:
           python-version: "3.13"
       - run: make dist image IMAGE=springtide:ci
-      - name: Check that a tag names the version
-        if: github.ref_type == 'tag'
-        run: test "springtide ${GITHUB_REF_NAME#v}" = "$(.venv/bin/springtide --version)"
       - run: docker run --rm springtide:ci demo
       - run: docker save springtide:ci | gzip > dist/springtide-image.tar.gz
       - uses: actions/upload-artifact@v4
         with:
           name: dist
           path: dist
+
+  publish:
+    needs: [build, newest-python]
+    if: github.ref_type == 'tag'
+    runs-on: ubuntu-24.04
+    # The arm64 image is built under emulation.
+    timeout-minutes: 60
+    permissions:
+      contents: write # for the release
+      packages: write
+    env:
+      REGISTRY: ghcr.io/${{ github.repository_owner }}
+      TAG: ${{ github.ref_name }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"
+      # The tools are installed before a step gets the token.
+      - run: make check-tag emulator kubectl
+      - run: make login publish
+        env:
+          REGISTRY_USER: ${{ github.actor }}
+          REGISTRY_PASSWORD: ${{ github.token }}
+          GH_TOKEN: ${{ github.token }}

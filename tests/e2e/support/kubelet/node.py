@@ -99,7 +99,7 @@ def real_node(
         box.run("busybox", "ip", "link", "set", "lo", "up")
         for address in (NODE_IP, API_SERVICE_IP):
             box.run("busybox", "ip", "address", "add", f"{address}/32", "dev", "lo")
-        with _api_relay(box, plane.layout.ports.api):
+        with relay_to_host(box, (API_SERVICE_IP, 443), plane.layout.ports.api):
             node = RealNode(plane=plane, sandbox=box)
             box.start("containerd", "containerd")
             box.wait_until("containerd", box.path(configuration.RUNTIME_SOCKET).exists)
@@ -109,14 +109,16 @@ def real_node(
 
 
 @contextmanager
-def _api_relay(box: Sandbox, port: int) -> Iterator[None]:
+def relay_to_host(box: Sandbox, address: tuple[str, int], port: int) -> Iterator[None]:
+    """Let an address in the node lead to a port on the host's loopback."""
+
     async def forward(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with suppress(OSError, asyncio.CancelledError):
             await relay(reader, writer, port)
         writer.transport.abort()
 
     with ThreadPoolExecutor(1, initializer=box.join_network) as thread:
-        listener = thread.submit(socket.create_server, (API_SERVICE_IP, 443)).result()
+        listener = thread.submit(socket.create_server, address).result()
     with closing(listener), BackgroundLoop() as background:
         server = background.run(asyncio.start_server(forward, sock=listener))
         try:
