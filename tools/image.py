@@ -55,7 +55,11 @@ def build(source: Path = ROOT, tag: str = TAG) -> Path:
     # Other checkouts use the same store and the same name.
     with build_lock(CACHE):
         create_base()
-        run("make", "-C", source, "image", f"IMAGE={name}", *make_variables())
+        make = ("make", "-C", source, "image")
+        # Each build leaves 300 MB. A name keeps the first stage, with the dependencies, from pruning.
+        run(*make, f"IMAGE={name}-build", *make_variables("--target=build"))
+        run(*make, f"IMAGE={name}", *make_variables())
+        run(*BUILDAH, "rmi", "--prune")
         with tempfile.TemporaryDirectory(dir=archive.parent) as scratch:
             part = Path(scratch, archive.name)
             run(*BUILDAH, "push", "--quiet", name, f"docker-archive:{part}:{name}")
@@ -63,9 +67,9 @@ def build(source: Path = ROOT, tag: str = TAG) -> Path:
     return archive
 
 
-def make_variables() -> list[str]:
+def make_variables(*more_options: str) -> list[str]:
     """Return the variables with which make builds on our base, for this machine."""
-    options = ["--layers", "--pull-never", "--isolation=chroot"]
+    options = ["--layers", "--pull-never", "--isolation=chroot", *more_options]
     # The package index may have a certificate that only the host trusts.
     options.append(f"--volume={TRUSTED_CAS}:{TRUSTED_CAS}:ro")
     if "PIP_INDEX_URL" in os.environ:
