@@ -1,69 +1,106 @@
-"""Peak memory and idle CPU of the chart's containers: `python -m bench.footprint NODES`. Linux only."""
+"""Peak memory of the chart's containers, from the image: `python -m bench.footprint NODES`.
 
-import os
+They start on a real kubelet, in the cluster of `realistic_cluster` without its custom resources.
+Needs what `make soak-image` needs.
+"""
+
 import re
 import sys
 import tempfile
 import time
-from contextlib import ExitStack
 from pathlib import Path
+from urllib.request import urlopen
 
-from tests.e2e.support.bulk import create_all, create_nodes
-from tests.e2e.support.controlplane import CORE_PROGRAMS, all_programs, control_plane
-from tests.e2e.support.extender_process import shared_gpu_pod
-from tests.e2e.support.helm_cluster import DEPLOYMENTS, helm_cluster
-from tests.e2e.support.objects import PODS
-from tests.support.fakes.prometheus_api import prometheus
-from tools.chart import CHART, DEPLOY
+from msgspec.json import decode, encode
 
-IDLE_S = 30
+from bench import realistic_cluster
+from tests.e2e.support.controlplane import all_programs
+from tests.e2e.support.kubelet.image_cluster import ROLLOUT_S, image_cluster
+from tests.support.harness.polling import eventually
+
+RUN_S = 120
+SEED = 7
+COMPONENTS = ("extender", "simulation", "autoscaler", "gang", "replicasAdapter", "replicasGuard")
+BUILT_IN = ("v1", "apps/v1", "batch/v1", "policy/v1", "storage.k8s.io/v1")
+# The other kinds are stored under their name with an s.
+ETCD_FOLDERS = {"Node": "minions", "Service": "services/specs", "StorageClass": "storageclasses"}
+PUTS_PER_TRANSACTION = 100
 
 
-def measure(cluster, nodes, prometheus_url):
-    create_nodes(cluster.plane, nodes)
-    pods = [bound_pod(f"node-{node:04}", card) for node in range(nodes) for card in range(8)]
-    create_all(cluster.plane, PODS, pods)
-    cluster.helm(
-        *("install", "springtide", CHART, f"--values={CHART}/ci/plain-values.yaml"),
-        "--set=certificates.mode=selfSigned,simulation.clientCASecret=,gang.enabled=true",
-        "--set=autoscaler.enabled=true,autoscaler.cloudProvider=kwok",
-        f"--set-file=autoscaler.groups={DEPLOY.parent}/examples/sandbox/autoscaler.yaml",
-        f"--set=replicasAdapter.config.prometheus.url={prometheus_url}",
-        f"--set=replicasGuard.config.prometheus.url={prometheus_url}",
+def measure(cluster, nodes):
+    build = cluster.load()
+    # The servers must start in the full cluster, so that their first lists count.
+    with cluster.node.paused_kubelet():
+        cluster.helm(
+            *("install", "springtide", *build.arguments),
+            *(f"--set={name}.enabled=true" for name in COMPONENTS),
+            "--set=common.replicas=1,autoscaler.cloudProvider=placeholder",
+        )
+        eventually(lambda: own_pods(cluster), lambda pods: len(pods) == len(COMPONENTS))
+        # They would evict the pods of nodes that send no heartbeats, and place the pending ones.
+        cluster.plane.stop("kube-controller-manager")
+        cluster.plane.stop("kube-scheduler")
+        populate(cluster.plane, nodes)
+    eventually(lambda: all(map(is_ready, own_pods(cluster))), bool, timeout_s=ROLLOUT_S)
+    time.sleep(RUN_S)
+    for pod in own_pods(cluster):
+        for container in pod["status"]["containerStatuses"]:
+            report(cluster.node.sandbox, container)
+
+
+def own_pods(cluster):
+    pods = cluster.pods("app.kubernetes.io/name")
+    return [pod for pod in pods if "nodeName" in pod["spec"]]
+
+
+def is_ready(pod):
+    return any(
+        (one["type"], one["status"]) == ("Ready", "True") for one in pod["status"]["conditions"]
     )
-    cluster.start(*(item["metadata"]["name"] for item in cluster.get(DEPLOYMENTS)["items"]))
-    time.sleep(IDLE_S)
-    processes = cluster.plane.processes
-    ids = {
-        name: processes.process_id(name) for name in processes.names if name not in CORE_PROGRAMS
-    }
-    before_s = {name: cpu_s(pid) for name, pid in ids.items()}
-    time.sleep(IDLE_S)
-    for name, pid in ids.items():
-        peak_kib = int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[1])
-        cores = (cpu_s(pid) - before_s[name]) / IDLE_S
-        print(f"{name:15} {peak_kib >> 10:5} MiB {cores * 1000:5.0f}m CPU")
 
 
-def bound_pod(node, card):
-    pod = shared_gpu_pod(f"{node}-{card}", memory_mib=1000, cores=10)
-    pod["spec"]["nodeName"] = node
-    pod["metadata"]["annotations"] = {
-        "hami.io/vgpu-node": node,
-        "hami.io/vgpu-devices-allocated": f"GPU-{node}-{card},NVIDIA,1000,10:;",
-    }
-    return pod
+def populate(plane, nodes):
+    """Write the objects to etcd, which is quick and keeps their status and their UIDs."""
+    objects = decode(realistic_cluster.dump(nodes, SEED))["items"]
+    puts, namespaces = [], set()
+    for item in objects:
+        if item["apiVersion"] not in BUILT_IN:
+            continue
+        metadata = item["metadata"]
+        folder = ETCD_FOLDERS.get(item["kind"], f"{item['kind'].lower()}s")
+        if namespace := metadata.get("namespace"):
+            namespaces.add(namespace)
+            folder += f"/{namespace}"
+        key = f"/registry/{folder}/{metadata['name']}"
+        puts.append({"requestPut": {"key": key.encode(), "value": encode(item)}})
+    for namespace in namespaces - {"kube-system"}:
+        plane.create("/api/v1/namespaces", {"metadata": {"name": namespace}})
+    for start in range(0, len(puts), PUTS_PER_TRANSACTION):
+        body = encode({"success": puts[start : start + PUTS_PER_TRANSACTION]})
+        urlopen(f"{plane.layout.etcd_url}/v3/kv/txn", body, timeout=30).close()
+    pods = sum(item["kind"] == "Pod" for item in objects)
+    eventually(
+        lambda: plane.request("GET", "/api/v1/pods?limit=1")["metadata"],
+        lambda listed: listed.get("remainingItemCount", 0) >= pods,
+    )
+    print(f"{sum(item['kind'] == 'Node' for item in objects)} nodes, {pods} pods")
 
 
-def cpu_s(pid):
-    fields = Path(f"/proc/{pid}/stat").read_text().split()
-    return (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
+def report(sandbox, container):
+    assert container["restartCount"] == 0, container
+    task = container["containerID"].removeprefix("containerd://")
+    pid = sandbox.path(f"/run/containerd/io.containerd.runtime.v2.task/k8s.io/{task}/init.pid")
+    status = sandbox.path(f"/proc/{pid.read_text()}/status").read_text()
+    mib = {name: int(kib) >> 10 for name, kib in re.findall(r"(\w+):\s*(\d+) kB", status)}
+    print(
+        f"{container['name']:15} peak {mib['VmHWM']:4} MiB; now {mib['VmRSS']:4} MiB, "
+        f"of which {mib['VmRSS'] - mib['RssAnon']} are mapped files"
+    )
 
 
 if __name__ == "__main__":
-    with tempfile.TemporaryDirectory() as folder, prometheus() as metrics, ExitStack() as stack:
-
-        def planes(options):
-            return stack.enter_context(control_plane(all_programs(), Path(folder), options))
-
-        measure(stack.enter_context(helm_cluster(planes)), int(sys.argv[1]), metrics.url)
+    with (
+        tempfile.TemporaryDirectory() as scratch,
+        image_cluster(all_programs(), Path(scratch)) as running,
+    ):
+        measure(running, int(sys.argv[1]))
