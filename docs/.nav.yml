@@ -90,6 +90,7 @@ nav:
       - reference/input.md
       - reference/output.md
       - reference/reasons.md
+      - reference/marks.md
       - reference/metrics.md
       - reference/python-api.md
       - reference/traces.md

@@ -15,6 +15,7 @@ import trustme
 from hypothesis import HealthCheck, settings
 
 from springtide.runtime import virtual_time
+from tests.support.fakes.written_keys import UNLISTED
 from tests.support.sampling import STRIDE, Sample, exhaustive
 
 HERE = Path(__file__).parent
@@ -58,6 +59,13 @@ def _small_trust_store(request, tmp_path_factory):
             trustme.CA().cert_pem.write_to_path(path)
             patch.setenv("SSL_CERT_FILE", str(path))
         yield
+
+
+@pytest.fixture(autouse=True)
+def _servers_write_only_listed_keys():
+    UNLISTED.clear()
+    yield
+    assert not UNLISTED, "Add them to springtide/state/marks.py, so that an uninstall removes them."
 
 
 def pytest_addoption(parser):

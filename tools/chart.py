@@ -71,7 +71,7 @@ def plurals_by_group(resources):
 
 def plain_manifests():
     command = [helm_path(), "template", "springtide", CHART, "--namespace=kube-system"]
-    command += ["--skip-tests"]
+    command += ["--no-hooks"]
     command += [f"--kube-version={KUBERNETES}", f"--values={CHART}/ci/plain-values.yaml"]
     # Q0E= is the placeholder of plain-values.yaml.
     rendered = subprocess.check_output(command, text=True).replace('"Q0E="', '""')
@@ -141,7 +141,7 @@ def values_schema():
         "pullPolicy": {"enum": ["Always", "IfNotPresent", "Never"]},
         "replicas": {"type": "integer", "minimum": 0},
         "resources": closed({"requests": {"type": "object"}, "limits": {"type": "object"}}),
-        **{key: {"type": "object"} for key in ("deviceConfig", "podSecurityContext")},
+        **{key: {"type": "object"} for key in ("deviceConfig", "podSecurityContext", "affinity")},
         **dict.fromkeys(("labels", "podLabels", "podAnnotations", "nodeSelector"), strings),
     }
 

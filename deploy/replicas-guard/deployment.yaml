@@ -50,14 +50,62 @@ spec:
     spec:
       serviceAccountName: "springtide-replicas-guard"
       terminationGracePeriodSeconds: 40
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - preference:
+              matchExpressions:
+              - key: gpu
+                operator: NotIn
+                values:
+                - "on"
+              - key: ascend
+                operator: NotIn
+                values:
+                - "on"
+              - key: accelerator
+                operator: DoesNotExist
+              - key: nvidia.com/gpu.present
+                operator: NotIn
+                values:
+                - "true"
+              - key: nvidia.com/gpu.product
+                operator: DoesNotExist
+              - key: feature.node.kubernetes.io/pci-10de.present
+                operator: DoesNotExist
+              - key: feature.node.kubernetes.io/amd-gpu
+                operator: DoesNotExist
+              - key: intel.feature.node.kubernetes.io/gpu
+                operator: DoesNotExist
+              - key: cloud.google.com/gke-accelerator
+                operator: DoesNotExist
+              - key: cloud.google.com/gke-tpu-accelerator
+                operator: DoesNotExist
+              - key: kubernetes.azure.com/accelerator
+                operator: DoesNotExist
+              - key: k8s.amazonaws.com/accelerator
+                operator: DoesNotExist
+              - key: eks.amazonaws.com/instance-gpu-count
+                operator: DoesNotExist
+              - key: karpenter.k8s.aws/instance-gpu-count
+                operator: DoesNotExist
+              - key: karpenter.k8s.aws/instance-accelerator-count
+                operator: DoesNotExist
+            weight: 100
+      nodeSelector:
+        kubernetes.io/os: linux
       priorityClassName: system-cluster-critical
+      tolerations:
+      - key: CriticalAddonsOnly
+        operator: Exists
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
       topologySpreadConstraints:
-        - maxSkew: 1
+        # This only weighs the score. With 1, a second replica would prefer a GPU node to the first one's node.
+        - maxSkew: 5
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:

@@ -15,7 +15,7 @@ groups:
     maxSize: 2
     profile: l4
     template:
-      labels: {pool: shared}
+      labels: {pool: shared, gpu: "on"}
       capacity: {cpu: "24", memory: 96Gi}
 ---
 apiVersion: springtide.io/v1alpha1

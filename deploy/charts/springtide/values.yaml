@@ -9,7 +9,7 @@ image:
   pullPolicy: IfNotPresent
 
 global:
-  # A mirror. It replaces the registry of Springtide's image and of kube-scheduler's.
+  # A mirror. It replaces the registry of Springtide's image, of kube-scheduler's and of the placeholders'.
   imageRegistry: ""
   # Names of Secrets, added to the imagePullSecrets of every pod.
   imagePullSecrets: []
@@ -30,9 +30,32 @@ common:
   replicas: 2
   priorityClassName: system-cluster-critical
   imagePullSecrets: []
-  nodeSelector: {}
-  tolerations: []
-  affinity: {}
+  nodeSelector: {kubernetes.io/os: linux}
+  # The usual taint of a system pool.
+  tolerations:
+    - {key: CriticalAddonsOnly, operator: Exists}
+  # Prefer nodes without accelerators, so that these pods keep no such node from being removed.
+  affinity:
+    nodeAffinity:
+      preferredDuringSchedulingIgnoredDuringExecution:
+        - weight: 100
+          preference:
+            matchExpressions:
+              - {key: gpu, operator: NotIn, values: ["on"]}
+              - {key: ascend, operator: NotIn, values: ["on"]}
+              - {key: accelerator, operator: DoesNotExist}
+              - {key: nvidia.com/gpu.present, operator: NotIn, values: ["true"]}
+              - {key: nvidia.com/gpu.product, operator: DoesNotExist}
+              - {key: feature.node.kubernetes.io/pci-10de.present, operator: DoesNotExist}
+              - {key: feature.node.kubernetes.io/amd-gpu, operator: DoesNotExist}
+              - {key: intel.feature.node.kubernetes.io/gpu, operator: DoesNotExist}
+              - {key: cloud.google.com/gke-accelerator, operator: DoesNotExist}
+              - {key: cloud.google.com/gke-tpu-accelerator, operator: DoesNotExist}
+              - {key: kubernetes.azure.com/accelerator, operator: DoesNotExist}
+              - {key: k8s.amazonaws.com/accelerator, operator: DoesNotExist}
+              - {key: eks.amazonaws.com/instance-gpu-count, operator: DoesNotExist}
+              - {key: karpenter.k8s.aws/instance-gpu-count, operator: DoesNotExist}
+              - {key: karpenter.k8s.aws/instance-accelerator-count, operator: DoesNotExist}
   podLabels: {}
   podAnnotations: {}
   # On OpenShift, runAsUser is left out so that the project assigns one.
@@ -78,7 +101,7 @@ extender:
       # Default: the cluster's version.
       tag: ""
     resources:
-      requests: {cpu: 100m, memory: 128Mi}
+      requests: {cpu: 100m, memory: 384Mi}
 
 simulation:
   enabled: false

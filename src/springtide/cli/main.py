@@ -29,6 +29,7 @@ _TRACEBACK: Final = "SPRINGTIDE_TRACEBACK"
 _COMMAND_MODULES: Final = {
     "autoscaler": "springtide.cli.autoscaler.command",
     "bench": "springtide.cli.bench.command",
+    "cleanup": "springtide.cli.cleanup.command",
     "completion": "springtide.cli.completion.command",
     "consolidate": "springtide.cli.consolidate.command",
     "demo": "springtide.cli.demo",
@@ -54,7 +55,7 @@ _COMMAND_MODULES: Final = {
     command_sections={
         "Reports": "why usage ui plan headroom consolidate",
         "Components": "autoscaler extender gang replicas",
-        "Setup and troubleshooting": "demo doctor groups profile snapshot",
+        "Setup and troubleshooting": "demo doctor groups profile snapshot cleanup",
         "Policy evaluation": "replay bench",
         "Shell": "completion version",
     },

@@ -80,6 +80,8 @@ class PodSpec(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=Fal
     fields: tuple[str, ...] = ()
     has_request: bool = False
     """A ProvisioningRequest asks for its node. It is set only where a pool needs one."""
+    is_own: bool = False
+    """It is a pod of Springtide's chart."""
 
 
 class Owner(msgspec.Struct, frozen=True, kw_only=True, gc=False):

@@ -50,16 +50,6 @@ class Companion(msgspec.Struct, frozen=True, kw_only=True):
         return message[:_COMPARED_CHARACTERS] in self.refusals
 
 
-class _Template(msgspec.Struct, frozen=True):
-    labels: dict[str, str] = {}
-
-
-class _Group(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    name: str
-    node_names: tuple[str, ...] = ()
-    template: _Template = _Template()
-
-
 def find_companion(decoded: DecodedInput) -> Companion:
     companion = Companion()
     for kind, value, _ in decoded.pool_objects:
@@ -75,7 +65,8 @@ def without_steering(decoded: DecodedInput) -> DecodedInput:
     """Return the input without the types of card that a companion lets pods avoid for a while."""
     now_s = present_s(decoded)
     pods = (
-        without_avoided_cards(pod) if now_s < read_mark(pod)[0] else pod for pod in decoded.pods
+        without_avoided_cards(pod) if now_s < read_mark(pod.annotations)[0] else pod
+        for pod in decoded.pods
     )
     return replace(decoded, pods=tuple(pods))
 
@@ -90,13 +81,12 @@ def _read(data: Mapping[str, Any], now_s: float) -> Companion | None:
         return None
     if status.message or autoscaler_status.is_stale(status, now_s):
         return None
-    groups: list[_Group] = []
+    groups: list[published_groups.GroupOutline] = []
     has_unknown_groups = False
     try:
         published = published_groups.decode_groups(str(data.get(published_groups.KEY, "")))
-        for document in published.objects:
-            groups += msgspec.convert(document.get("groups", []), list[_Group])
-    except (published_groups.PublishedGroupsError, msgspec.ValidationError):
+        groups = published_groups.group_outlines(published)
+    except published_groups.PublishedGroupsError:
         # They are too large to publish, or of another release. Any pool may be among them.
         has_unknown_groups = True
     return Companion(

@@ -21,7 +21,7 @@ from springtide.engine.scaledown import (
     Unremovable,
     UnremovableReason,
 )
-from springtide.engine.scaledown.drainability import DO_NOT_DISRUPT, DrainRules, is_workload
+from springtide.engine.scaledown.drainability import DrainRules, is_workload
 from springtide.engine.scaledown.eligibility import EligibilityChecker
 from springtide.engine.scaledown.inputs import Manager
 from springtide.engine.scaledown.rescheduler import classify_replacements
@@ -34,6 +34,7 @@ from springtide.model.accelerators import accelerator_evidence, accelerator_fami
 from springtide.model.capacity_request import is_spare
 from springtide.model.columns import Bool
 from springtide.model.node_labels import KARPENTER_POOL
+from springtide.model.node_protection import DO_NOT_DISRUPT
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem

@@ -20,7 +20,7 @@ from springtide.model.gang_scale_up import GangScaleUp
 from springtide.model.pool_failure import PoolFailure
 from springtide.model.template_mismatch import ScaleUpChecks, Seconds
 from springtide.wire import yaml
-from springtide.wire.errors import InvalidDocumentError
+from springtide.wire.errors import DocumentError, InvalidDocumentError
 
 KEY: Final = "status"
 CHECKS_VERSION: Final = 1
@@ -28,6 +28,7 @@ PAUSED_KEY: Final = "pausedStatus"
 """Holds the document while another autoscaler writes `KEY` of the same ConfigMap."""
 GANGS_KEY: Final = "gangScaleUps"
 """A document of its own, because it is written before a scale-up and the status after it."""
+PROVIDER_KEY: Final = "provider"
 GANGS_VERSION: Final = 1
 POOLS_VERSION: Final = 1
 WRITER: Final = "springtide"
@@ -236,6 +237,15 @@ def current_status(data: Mapping[str, str], source: str, now_s: float) -> Autosc
     if is_stale(status, now_s) and (KEY in data or not status.time):
         return decode_status(data.get(KEY, ""), source)
     return status
+
+
+def own_status(data: Mapping[str, str], key: str) -> AutoscalerStatus | None:
+    """Return the status under a key of its ConfigMap, if Springtide has written it."""
+    with suppress(DocumentError):
+        if WRITER in (text := str(data.get(key, ""))):
+            status = decode_status(text, "")
+            return status if status.writer == WRITER else None
+    return None
 
 
 def is_stale(status: AutoscalerStatus, now_s: float) -> bool:

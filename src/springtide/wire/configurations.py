@@ -9,13 +9,13 @@ from typing import Final
 import msgspec
 
 from springtide.base import kueue_keys
+from springtide.model.own_pods import is_own
 from springtide.model.scheduler_config import SchedulerConfiguration
 from springtide.wire.origin import Origin
 
 SCHEDULER_GROUP: Final = "kubescheduler.config.k8s.io"
 SCHEDULER_KIND: Final = "KubeSchedulerConfiguration"
 DEVICE_CONFIG_KEY: Final = "device-config.yaml"
-PART_OF_LABEL: Final = "app.kubernetes.io/part-of"
 # A HAMi device configuration has at least one of these sections.
 _DEVICE_SECTIONS: Final = (
     "nvidia", "vnpus", "amd", "awsneuron", "biren", "cambricon", "enflame", "hcu", "hygon",
@@ -41,7 +41,7 @@ def is_own_config_map(config_map: Mapping[str, object]) -> bool:
     """Return whether a ConfigMap is labelled as a part of Springtide."""
     metadata = config_map.get("metadata")
     labels = metadata.get("labels") if isinstance(metadata, dict) else None
-    return isinstance(labels, dict) and labels.get(PART_OF_LABEL) == "springtide"
+    return isinstance(labels, dict) and is_own(labels)
 
 
 def embedded_configs(config_map: Mapping[str, object]) -> Iterator[tuple[str, str]]:

@@ -52,6 +52,27 @@ class _Version(msgspec.Struct):
     version: int
 
 
+class _Template(msgspec.Struct, frozen=True):
+    labels: dict[str, str] = {}
+
+
+class GroupOutline(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """What identifies a published group."""
+
+    name: str
+    node_names: tuple[str, ...] = ()
+    template: _Template = _Template()
+
+
+def group_outlines(published: PublishedGroups) -> list[GroupOutline]:
+    """Raises `PublishedGroupsError`."""
+    try:
+        lists = [document.get("groups", []) for document in published.objects]
+        return [item for each in msgspec.convert(lists, list[list[GroupOutline]]) for item in each]
+    except msgspec.ValidationError as error:
+        raise PublishedGroupsError(f"they are invalid ({error})") from error
+
+
 def encode_groups(published: PublishedGroups, bytes_max: int = STORED_BYTES_MAX) -> str:
     """Return at most `bytes_max` bytes. Equal groups give equal text."""
     data = msgspec.json.encode(published.objects, order="deterministic")

@@ -8,7 +8,7 @@ import signal
 
 import pytest
 
-from springtide.edge.providers.companion import OWNED_LABEL
+from springtide.base.annotations import OWNED_LABEL
 from springtide.model.node_labels import INSTANCE_TYPE, REGION
 from tests.e2e.support.autoscaler.addons import by_name
 from tests.e2e.support.autoscaler.karpenter import CLAIMS, POOLS, create_node_pool, start_karpenter

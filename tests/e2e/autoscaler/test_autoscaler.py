@@ -152,7 +152,7 @@ def externalgrpc(sandbox):
 
 
 def placeholder_provider(sandbox, **settings):
-    group, pods = node_group("l4", EXTERNAL), "/api/v1/namespaces/kube-system/pods"
+    group, pods = node_group("l4", EXTERNAL), "/api/v1/namespaces/springtide-placeholders/pods"
     config = sandbox.write("placeholder.yaml", settings)
     return Provider(
         [

@@ -69,9 +69,15 @@ def test_install_upgrade_rollback_and_uninstall(cluster):
 
     upgrade_and_roll_back(cluster)
     diagnose_broken_installation(cluster)
-    cluster.helm("uninstall", "springtide")
+    cluster.helm_with_cleanup("uninstall", "springtide")
 
-    for path in (DEPLOYMENTS, WEBHOOKS, f"{CORE}/secrets", f"{RBAC}/clusterroles"):
+    for path in (
+        DEPLOYMENTS,
+        WEBHOOKS,
+        f"{CORE}/secrets",
+        f"{CORE}/configmaps",
+        f"{RBAC}/clusterroles",
+    ):
         assert "springtide" not in str(cluster.get(path)["items"])
     assert phases(cluster.plane)["first"] == "Running"
 
@@ -249,7 +255,7 @@ def upgrade_and_roll_back(cluster):
         ("renamed", ("upgrade", "springtide", CHART, "--reuse-values", change)),
         ("hami-scheduler", ("rollback", "springtide")),
     ):
-        cluster.helm(*command)
+        (cluster.helm_with_cleanup if command[0] == "rollback" else cluster.helm)(*command)
         assert state()[0] == certificate
         assert (state()[1] == template) == (command[0] == "rollback")
         assert cluster.stop(EXTENDER)["extender"] == 0

@@ -7,6 +7,7 @@ import pytest
 import yaml
 
 from springtide import __version__
+from springtide.apps.autoscaler.placeholder_config import DEFAULTS_VARIABLE, placeholder_config
 from springtide.replicas.wire.config.executor import read_executor
 from springtide.state.registry import PlacementPolicies, build_families, default_device_config
 from springtide.wire.origin import Origin
@@ -142,7 +143,7 @@ def test_cert_manager_issues_every_secret_and_injects_every_ca():
 def test_a_component_overrides_the_common_settings():
     objects = render("--set=common.nodeSelector.a=x,gang.nodeSelector.b=y,gang.replicas=1")
 
-    assert pod_spec(objects, "extender")["nodeSelector"] == {"a": "x"}
+    assert pod_spec(objects, "extender")["nodeSelector"] == {"a": "x", "kubernetes.io/os": "linux"}
     assert pod_spec(objects, "gang")["nodeSelector"] == {"b": "y"}
     assert ("PodDisruptionBudget", "gang") not in objects
 
@@ -157,7 +158,7 @@ def test_the_gang_scheduler_may_create_pods_only_to_pull_images():
 
 
 def test_a_disabled_component_leaves_no_object_or_alert():
-    objects = render("--set=gang.enabled=false,monitoring.dashboard=false")
+    objects = render("--set=gang.enabled=false,monitoring.dashboard=false", "--no-hooks")
 
     assert "springtide-gang" not in str(objects)
 
@@ -279,3 +280,31 @@ def test_each_executor_may_scale_only_its_workload_and_restarts_alone():
 )  # fmt: skip
 def test_a_conflict_fails_with_its_remedy(arguments, message):
     assert message in helm("template", CHART, ALL, *arguments, check=False).stderr
+
+
+def placeholder_settings(*arguments):
+    objects = render("--set=autoscaler.cloudProvider=placeholder", *arguments)
+    variables = pod_spec(objects, "autoscaler")["containers"][0]["env"]
+    (text,) = (item["value"] for item in variables if item["name"] == DEFAULTS_VARIABLE)
+    return placeholder_config(text, "")
+
+
+def test_placeholders_take_the_mirror_the_pull_secrets_and_the_labels():
+    config = placeholder_settings(
+        "--set=global.imageRegistry=mirror.invalid,global.imagePullSecrets={a}",
+        "--set=autoscaler.imagePullSecrets[0].name=b,common.podLabels.team=ml",
+    )
+
+    assert config.image.startswith("mirror.invalid/pause:")
+    assert (config.image_pull_secrets, config.labels) == (("b", "a"), {"team": "ml"})
+    assert placeholder_settings().image == placeholder_config("", "").image
+    assert placeholder_settings("--api-versions=security.openshift.io/v1").run_as_user is None
+
+
+def test_the_cleanup_runs_where_its_server_does_and_only_if_there_is_one():
+    off = "--set=extender.enabled=false,gang.enabled=false"
+
+    job = render(off, "--set=autoscaler.nodeSelector.pool=ops")["Job", "cleanup"]
+
+    assert job["spec"]["template"]["spec"]["nodeSelector"] == {"pool": "ops"}
+    assert ("Job", "cleanup") not in render(off, "--set=autoscaler.enabled=false")

@@ -15,6 +15,7 @@ import subprocess
 import sys
 import tempfile
 from collections import defaultdict
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
@@ -25,6 +26,7 @@ from tests.e2e.support.extender_process import EXECUTABLE
 from tests.e2e.support.node_fleet import BackgroundLoop
 from tests.e2e.support.service_proxy import relay
 from tests.support.fakes.list_server import kubeconfig
+from tests.support.harness.polling import eventually
 from tests.support.harness.ports import free_port
 from tools.kubectl import helm_path
 
@@ -57,6 +59,22 @@ class HelmCluster:
     def helm(self, *arguments, check=True):
         access = ("--kubeconfig", self.plane.kubeconfig("admin"))
         return helm(*arguments, "-n", self.namespace, *access, check=check)
+
+    def helm_with_cleanup(self, *arguments):
+        """Run a command that starts the cleanup Job, and return its log. There is no Job controller."""
+        jobs = f"/apis/batch/v1/namespaces/{self.namespace}/jobs"
+        with ThreadPoolExecutor(1) as pool:
+            command = pool.submit(self.helm, *arguments, f"--timeout={TIMEOUT_S}s")
+            (job,) = eventually(lambda: self.get(jobs)["items"], bool)
+            template, now = job["spec"]["template"], job["metadata"]["creationTimestamp"]
+            template["metadata"]["name"] = "admitted"
+            self.plane.create(f"{self.core}/pods?dryRun=All", template)
+            log = self._run_command("springtide-cleanup", template["spec"])
+            done = [{"type": kind, "status": "True"} for kind in ("SuccessCriteriaMet", "Complete")]
+            status = {"startTime": now, "completionTime": now, "succeeded": 1, "conditions": done}
+            self.patch(f"{jobs}/springtide-cleanup/status", {"status": status})
+            command.result()
+        return log
 
     def get(self, path):
         return self.plane.request("GET", path)
@@ -110,10 +128,7 @@ class HelmCluster:
                 status = dict.fromkeys(COUNTS, count) | {"observedGeneration": 1}
                 self.patch(f"{self.deployments}/{name}/status", {"status": status})
         if (pod := pods.get("springtide-test")) and pod["status"]["phase"] == "Pending":
-            (container,) = pod["spec"]["containers"]
-            self._run("springtide-test", pod["spec"], container, {"springtide": [EXECUTABLE]})
-            code = self.plane.processes.wait(container["name"], timeout_s=TIMEOUT_S)
-            assert code == 0, self.plane.processes.log(container["name"]).read_text()
+            self._run_command("springtide-test", pod["spec"])
             status = {"status": {"phase": "Succeeded"}}
             self.patch(f"{self.core}/pods/springtide-test/status", status)
 
@@ -144,6 +159,14 @@ class HelmCluster:
             if service["spec"]["clusterIP"] == address and (local := self.backend(service, port)):
                 return "127.0.0.1", local
         return None
+
+    def _run_command(self, pod, spec):
+        (container,) = spec["containers"]
+        self._run(pod, spec, container, {"springtide": [EXECUTABLE]})
+        code = self.plane.processes.wait(container["name"], timeout_s=TIMEOUT_S)
+        log = self.plane.processes.log(container["name"]).read_text()
+        assert code == 0, log
+        return log
 
     def _run(self, pod, spec, container, programs):
         layout = self.plane.layout

@@ -50,6 +50,7 @@ from tests.support.fakes.object_store import (
     ObjectStore,
     matches,
 )
+from tests.support.fakes.written_keys import note_keys, note_own_pod
 
 T = TypeVar("T")
 
@@ -59,6 +60,10 @@ CONFIG_MAP_RESOURCE: Final = ("", "configmaps")
 
 
 class MemoryCluster:
+    """If it is the client of a `server`, a test fails when a key is written that is not listed."""
+
+    server = ""
+
     def __init__(self, store: ObjectStore) -> None:
         self.store = store
 
@@ -88,6 +93,7 @@ class MemoryCluster:
             return kind.decode(_raw(self.store.read(_resource_of(target), namespace, name)))
 
     async def patch(self, target: ObjectRef, change: MetadataPatch) -> str:
+        note_keys(self.server, target, change.annotations, change.labels)
         metadata = {
             "annotations": dict(change.annotations),
             "labels": dict(change.labels),
@@ -108,6 +114,8 @@ class MemoryCluster:
     patch_inline_status = patch_status
 
     async def patch_object(self, target: ObjectRef, patch: Mapping[str, Any]) -> None:
+        metadata = patch.get("metadata", {})
+        note_keys(self.server, target, metadata.get("annotations"), metadata.get("labels"))
         body = {**patch, "metadata": {**patch.get("metadata", {}), **_identity(target)}}
         with _translate_errors(target):
             self.store.merge(_resource_of(target), target.namespace, target.name, body)
@@ -116,6 +124,7 @@ class MemoryCluster:
         await self.patch_object(target, {"metadata": {"finalizers": list(finalizers)}})
 
     async def taint(self, node: ObjectRef, taint: Taint) -> None:
+        note_keys(self.server, node, {taint.key: taint.value})
         others = [
             existing
             for existing in self._taints(node)
@@ -149,6 +158,7 @@ class MemoryCluster:
             self.store.merge(_resource_of(node), "", node.name, patch)
 
     async def bind(self, pod: ObjectRef, node: str, *, annotations=None, labels=None) -> None:
+        note_keys(self.server, pod, annotations, labels)
         with _translate_errors(pod):
             metadata = {**_identity(pod), "annotations": annotations, "labels": labels}
             binding = {"metadata": metadata, "target": {"name": node}}
@@ -170,6 +180,7 @@ class MemoryCluster:
         return replace(target, uid=stored["uid"], version=stored["resourceVersion"])
 
     async def create_pod(self, namespace: str, body: Mapping[str, Any]) -> None:
+        note_own_pod(self.server, body["metadata"])
         with _translate_errors(body["metadata"]["name"]):
             self.store.create(("", "pods"), namespace, dict(body))
 

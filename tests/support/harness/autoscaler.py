@@ -50,6 +50,8 @@ class VirtualWallClock:
 class FlakyCluster(MemoryCluster):
     """Watches can be interrupted. `rejects_evictions` acts like an exhausted budget."""
 
+    server = "autoscaler"
+
     def __init__(self, store):
         super().__init__(store)
         self.evicted, self.rejects_evictions = [], False

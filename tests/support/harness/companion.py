@@ -13,6 +13,7 @@ from springtide.model.node_labels import KARPENTER_INITIALIZED, REGION, ZONE
 from tests.support.builders.pools import GPU, node, yaml_status
 from tests.support.fakes.cloud import timestamp
 from tests.support.fakes.object_store import matches
+from tests.support.fakes.written_keys import note_own_pod
 from tests.support.harness.autoscaler import (
     CARD_MIB,
     NODE_KIND,
@@ -77,8 +78,13 @@ class ListingCluster(FlakyCluster):
             and matches(scope.labels, scope.fields, obj)
         ]
 
+    async def discover(self, resource):
+        return resource if (resource.group, resource.plural) in self.store.objects else None
+
     async def create(self, resource, body, *, namespace=""):
         name = f"{body['metadata']['generateName']}{next(self._numbers)}"
+        if resource.kind == "Pod":
+            note_own_pod(self.server, body["metadata"] | {"name": name})
         named = body | {"metadata": body["metadata"] | {"name": name}}
         self.store.create((resource.group, resource.plural), namespace, named)
         return name

@@ -82,6 +82,8 @@ def pod_object(name: str, **limits: str | int) -> Object:
 class FailingCluster(MemoryCluster):
     """A cluster whose patches can be held or made to fail."""
 
+    server = "extender"
+
     def __init__(self, store: ObjectStore) -> None:
         super().__init__(store)
         self.errors: list[ClusterError] = []

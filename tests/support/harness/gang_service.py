@@ -32,6 +32,8 @@ async def _inline(work):
 class LiveGangs(MemoryCluster):
     """`on_bind` receives a pod's name and a function that binds it."""
 
+    server = "gang"
+
     def __init__(self, objects):
         super().__init__(ObjectStore())
         self.logged = []

@@ -2,8 +2,8 @@
 
 import pytest
 
-from springtide.engine.scaledown.drainability import DO_NOT_DISRUPT, SAFE_TO_EVICT
-from springtide.engine.scaledown.eligibility import DISABLED_ANNOTATION
+from springtide.engine.scaledown.drainability import SAFE_TO_EVICT
+from springtide.model.node_protection import DO_NOT_DISRUPT, SCALE_DOWN_DISABLED
 from tests.support.builders.gpu_clusters import GPU, node_groups, plain_node
 from tests.support.builders.manifests import api_object
 from tests.support.builders.scale_down import budget, report_of, running_pod
@@ -74,7 +74,7 @@ def protected(labels, on_node, on_pod, *objects):
 @pytest.mark.parametrize(
     ("on_node", "on_pod", "reason"),
     [
-        ({DISABLED_ANNOTATION: "true"}, {}, "ScaleDownDisabledAnnotation"),
+        ({SCALE_DOWN_DISABLED: "true"}, {}, "ScaleDownDisabledAnnotation"),
         ({DO_NOT_DISRUPT: "true"}, {}, "DoNotDisruptAnnotation"),
         ({}, {SAFE_TO_EVICT: "false"}, "NotSafeToEvictAnnotation"),
         ({}, {SAFE_TO_EVICT: "on-completion"}, "BlockedByOnCompletionPod"),
@@ -96,7 +96,7 @@ def has_karpenter_note(report):
 @pytest.mark.parametrize(
     ("on_node", "other"),
     [
-        ({DISABLED_ANNOTATION: "true", DO_NOT_DISRUPT: "true"}, web("web-2")),
+        ({SCALE_DOWN_DISABLED: "true", DO_NOT_DISRUPT: "true"}, web("web-2")),
         ({}, annotated(DO_NOT_DISRUPT, "true", name="web-2")),
         ({}, node_pool(consolidationPolicy="WhenEmpty")),
     ],

@@ -2,7 +2,8 @@
 
 import pytest
 
-from springtide.engine.scaledown.drainability import DO_NOT_DISRUPT, SAFE_TO_EVICT
+from springtide.engine.scaledown.drainability import SAFE_TO_EVICT
+from springtide.model.node_protection import DO_NOT_DISRUPT
 from tests.support.builders.gpu_clusters import (
     GPU,
     GPU_MEMORY,

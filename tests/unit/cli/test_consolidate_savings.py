@@ -3,7 +3,7 @@
 import pytest
 
 from springtide.engine.scaledown import consolidation
-from springtide.engine.scaledown.drainability import DO_NOT_DISRUPT
+from springtide.model.node_protection import DO_NOT_DISRUPT
 from tests.support.builders.gpu_clusters import GPU, node_groups, plain_node
 from tests.support.builders.scale_down import budget, invoke, oversized_pool, report_of, running_pod
 

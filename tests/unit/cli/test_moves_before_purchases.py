@@ -5,8 +5,8 @@ import json
 import pytest
 
 from springtide.cli.main import run
-from springtide.engine.scaledown.drainability import DO_NOT_DISRUPT, SAFE_TO_EVICT
-from springtide.engine.scaledown.eligibility import DISABLED_ANNOTATION
+from springtide.engine.scaledown.drainability import SAFE_TO_EVICT
+from springtide.model.node_protection import DO_NOT_DISRUPT, SCALE_DOWN_DISABLED
 from tests.support.builders import dra_manifests, queued_jobs
 from tests.support.builders.gpu_clusters import (
     GPU,
@@ -164,7 +164,7 @@ def test_no_report_moves_a_protected_pod_off_a_karpenter_node(command, safety):
 
 
 @pytest.mark.parametrize("labels", [{}, {"karpenter.sh/nodepool": "a"}])
-@pytest.mark.parametrize("key", [DISABLED_ANNOTATION, DO_NOT_DISRUPT])
+@pytest.mark.parametrize("key", [SCALE_DOWN_DISABLED, DO_NOT_DISRUPT])
 def test_plan_empties_no_protected_node(labels, key):
     objects = fragmented(labels=labels)
     for node in objects[1:4]:

@@ -41,17 +41,18 @@ rules:
   {{- with .extraRules }}{{ toYaml . | nindent 2 }}{{ end }}
 {{- end }}
 
-{{/* A bound Role in the release's namespace. Takes a component and a name suffix; the caller appends the rules. */}}
+{{/* A bound Role in the release's namespace, or in `roleNamespace`. Takes a component and a name suffix; the caller appends the rules. */}}
 {{- define "springtide.role" -}}
 {{- $component := first . }}
+{{- $namespace := $component.roleNamespace | default $component.namespace }}
 {{- $name := print $component.name (last .) -}}
-{{ include "springtide.binding" (list $component (last .) $name $component.namespace) }}
+{{ include "springtide.binding" (list $component (last .) $name $namespace) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}
-  namespace: {{ quote $component.namespace }}
+  namespace: {{ quote $namespace }}
 rules:
 {{- end }}
 

@@ -41,7 +41,8 @@ spec:
       terminationGracePeriodSeconds: 40
       {{- include "springtide.podSettings" (list $root .) | trim | nindent 6 }}
       topologySpreadConstraints:
-        - maxSkew: 1
+        # This only weighs the score. With 1, a second replica would prefer a GPU node to the first one's node.
+        - maxSkew: 5
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
@@ -200,4 +201,30 @@ securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* The labels of a pod that runs one command. Takes its settings. A mesh's sidecar would keep it from ending. */}}
+{{- define "springtide.commandLabels" -}}
+{{- $own := dict "app.kubernetes.io/part-of" "springtide" "hami.io/webhook" "ignore" "sidecar.istio.io/inject" "false" }}
+{{- merge $own (.podLabels | default dict) | toJson }}
+{{- end }}
+
+{{/* The spec of such a pod. Takes the root context, its settings, its account and its arguments. It preempts nothing. */}}
+{{- define "springtide.commandPod" -}}
+{{- $root := first . }}
+{{- $pod := set (omit (index . 1) "priorityClassName") "isOpenShift" ($root.Capabilities.APIVersions.Has "security.openshift.io/v1") -}}
+restartPolicy: Never
+serviceAccountName: {{ index . 2 }}
+{{ include "springtide.podSettings" (list $root $pod) | trim }}
+containers:
+  - name: {{ first (last .) }}
+    image: {{ include "springtide.ownImage" $root | quote }}
+    imagePullPolicy: {{ $root.Values.image.pullPolicy }}
+    args: {{ toJson (last .) }}
+    {{- include "springtide.containerSettings" (dict "resources" (dict "requests" (dict "cpu" "100m" "memory" "256Mi"))) | nindent 4 }}
+    volumeMounts:
+      - {name: tmp, mountPath: /tmp}
+volumes:
+  - name: tmp
+    emptyDir: {medium: Memory, sizeLimit: 16Mi}
 {{- end }}

@@ -38,11 +38,11 @@ class CardChoice:
         self._expired = {key for key in self._expired if avoided.get(key)}
         changes = []
         for key in sorted(self._marked.union(avoided)):
-            expires_s = min(read_mark(pod := pods[key])[0], now_s + AVOID_S_MAX)
+            expires_s = min(read_mark((pod := pods[key]).annotations)[0], now_s + AVOID_S_MAX)
             if expires_s <= now_s:
                 self._expired.add(key)
             types = () if key in self._expired else avoided.get(key, ())
-            wanted = annotations_for(pod, types, expires_s)
+            wanted = annotations_for(pod.annotations, types, expires_s)
             if any(pod.annotations.get(name) != value for name, value in wanted.items()):
                 changes.append((pod, wanted))
             elif pod.node_name:

@@ -14,8 +14,8 @@ from springtide.apps.autoscaler.settings import AutoscalerSettings
 from springtide.apps.autoscaler.stored_templates import TemplateStore
 from springtide.apps.groups.catalog_devices import CatalogDevices
 from springtide.apps.groups.device_plugins import DevicePlugins
+from springtide.base.annotations import OWNED_LABEL
 from springtide.base.taints import DELETION_TAINT, Taint
-from springtide.edge.providers.companion import OWNED_LABEL
 from springtide.engine.autoscaler.readiness import (
     DeviceCheck,
     check_devices,

@@ -23,6 +23,7 @@ import msgspec
 
 from springtide.apps.autoscaler.dry_run import read_only_cluster
 from springtide.apps.autoscaler.listed_groups import listed_groups
+from springtide.apps.autoscaler.placeholder_config import placeholder_config
 from springtide.apps.autoscaler.simulated_plugins import (
     SimulatedDevices,
     SimulatedPlugins,
@@ -49,7 +50,7 @@ from springtide.state.registry import PlacementPolicies
 from springtide.wire import strict
 from springtide.wire.documents import DecodedInput
 from springtide.wire.origin import Origin
-from springtide.wire.providers.config import GrpcConfig, KwokConfig, KwokFaults, PlaceholderConfig
+from springtide.wire.providers.config import GrpcConfig, KwokConfig, KwokFaults
 from springtide.wire.providers.groups import parse_seconds
 
 T = TypeVar("T")
@@ -67,6 +68,7 @@ class ProviderSettings(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[str, ...] = ()
     auto_discovery: tuple[str, ...] = ()
     namespace: str = "kube-system"
+    placeholder_defaults: str = ""
     is_dry_run: bool = False
     is_management_in_cluster: bool = False
     """Without `cloud_config`, Cluster API is in the pod's cluster and not in the one that is scaled."""
@@ -253,11 +255,7 @@ def _configure_karpenter(_settings: ProviderSettings, files: DecodedInput) -> _O
 
 
 def _configure_placeholder(settings: ProviderSettings, files: DecodedInput) -> _Open:
-    config, origin = _read_config(settings, PlaceholderConfig)
-    if not config.image:
-        raise origin.error(("image",), "is empty; name a pause image or remove the field.")
-    if config.priority_class_name and not is_subdomain(config.priority_class_name):
-        raise origin.error(("priorityClassName",), "is invalid; use the name of a PriorityClass.")
+    config = placeholder_config(settings.placeholder_defaults, settings.cloud_config)
     groups, warnings = listed_groups(files, for_karpenter=False)
 
     async def start(session: _Session) -> NodeGroupProvider:

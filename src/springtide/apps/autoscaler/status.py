@@ -23,6 +23,7 @@ from springtide.wire.autoscaler_status import (
     GANGS_KEY,
     KEY,
     PAUSED_KEY,
+    PROVIDER_KEY,
     WRITER,
     AutoscalerStatus,
     KeptNode,
@@ -43,7 +44,6 @@ from springtide.wire.errors import DocumentError
 
 HEARTBEAT_S: Final = 60.0
 """An unchanged status is written this often."""
-PROVIDER_KEY: Final = "provider"
 _MESSAGE_CHARS_MAX: Final = 500
 _PENDING_MAX: Final = 20
 _IDLE_NODES_MAX: Final = 50

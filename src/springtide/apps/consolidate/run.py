@@ -25,11 +25,12 @@ from springtide.engine.scaledown import (
     UnremovableReason,
 )
 from springtide.engine.scaledown.consolidation import Consolidation
-from springtide.engine.scaledown.drainability import DO_NOT_DISRUPT
 from springtide.engine.scaledown.further_savings import FurtherSavings, further_savings
 from springtide.engine.scaledown.removal import RemovalSimulator
 from springtide.engine.scaledown.results import BlockingReason
+from springtide.model.node_protection import DO_NOT_DISRUPT
 from springtide.model.prices import HOURS_PER_MONTH
+from springtide.state.left_marks import REMEDY, left_on_nodes
 from springtide.state.node_holds import NodeHolds
 from springtide.state.node_managers import Overrides
 from springtide.state.registry import PlacementPolicies
@@ -118,7 +119,9 @@ def _report(
         *further.cheaper,
         *(name for cost in costs for name in cost.nodes),
     )
+    left = left_on_nodes(decoded, removals.now_s).items()
     notes = (
+        *(f"{mark.describe(names)} {REMEDY}." for mark, names in left if mark.effect),
         *_notes(decoded, result, holds, has_reused=bool(pending.emptied)),
         *_karpenter_notes(result, holds),
         *search_notes,

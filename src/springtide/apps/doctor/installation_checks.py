@@ -8,6 +8,9 @@ from typing import Final
 
 from springtide.apps.doctor.pod_checks import failure_of
 from springtide.apps.doctor.report import Finding
+from springtide.base.formatting import join_truncated
+from springtide.model.accelerators import evident_resource
+from springtide.model.own_pods import component_of, is_own
 from springtide.model.pod import Pod
 from springtide.wire import volcano
 from springtide.wire.documents import DecodedInput
@@ -70,6 +73,22 @@ def _remedy(failure: str) -> str:
     if "ImagePull" in failure or "ErrImage" in failure:
         return "Push that image, or correct image, global.imageRegistry or common.imagePullSecrets."
     return "Correct that. The events and logs of its pods have more."
+
+
+def placement_notes(decoded: DecodedInput) -> Iterator[str]:
+    """Name our servers on accelerator nodes, if the cluster has other nodes."""
+    own = [pod for pod in decoded.pods if is_own(pod.labels) and component_of(pod.labels)]
+    costly = {node.name for node in decoded.nodes if own and evident_resource(node)}
+    misplaced = [
+        f"{pod.name} on {pod.node_name}"
+        for pod in own
+        if pod.node_name in costly and not pod.is_finished
+    ]
+    if misplaced and len(costly) < len(decoded.nodes):
+        yield (
+            "Springtide's own pods can keep nodes with accelerators from being removed: "
+            f"{join_truncated(misplaced)}. Set common.nodeSelector to other nodes."
+        )
 
 
 def check_volcano(deployments: Sequence[Deployment]) -> Iterator[Finding]:

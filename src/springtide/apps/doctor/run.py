@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from springtide.apps.doctor import installation_checks as checks
 from springtide.apps.doctor.device_checks import check_devices, config_notes, registered_resources
+from springtide.apps.doctor.mark_checks import check_marks
 from springtide.apps.doctor.pending_checks import check_pending
 from springtide.apps.doctor.plugin_checks import check_plugins
 from springtide.apps.doctor.pod_checks import check_plugin_pods
@@ -66,10 +67,12 @@ async def diagnose(
     findings = probes.findings
     findings += checks.check_versions(version, installed)
     findings += checks.check_availability(installed, decoded.pods)
+    notes += checks.placement_notes(decoded)
     findings += checks.check_volcano(deployments)
     findings += checks.check_autoscalers(deployments, outlook)
     if isinstance(cluster, DecodedInput):
         findings += check_status(cluster, installed, now_s)
+        await check_marks(probes, cluster, now_s, notes)
     services = await probes.items(api.API_SERVICES, api.ListPage[api.ApiService])
     if services is not None and listed is not None:
         await check_metrics_apis(probes, services, deployments, now_s, outlook)

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from springtide.apps.doctor.report import Finding
 from springtide.base.formatting import join_truncated, pluralize
-from springtide.model.gang import GANG_SCHEDULER
+from springtide.model.gang import GANG_SCHEDULER, VOLCANO_SCHEDULER
 from springtide.model.gang_job import Eviction, GangInput, Job
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import build_cluster_state
@@ -21,7 +21,6 @@ from springtide.wire.k8s.controllers.ownership import implied_owners
 from springtide.wire.k8s.controllers.rollouts import max_surge, max_unavailable
 from springtide.wire.k8s.installation import Deployment
 
-_VOLCANO: Final = "volcano"
 _REMEDY: Final = (
     "Set maxSurge: 0 and maxUnavailable: 1 in spec.strategy.rollingUpdate. "
     "It then has one replica fewer during an update."
@@ -34,7 +33,7 @@ def check_surges(
     yield from _check_scheduler(GANG_SCHEDULER, decoded, deployments, now_s)
     # Without the sidecar, Volcano chooses victims by rules of its own.
     if any("gang volcano" in deployment.arguments for deployment in deployments):
-        yield from _check_scheduler(_VOLCANO, decoded, deployments, now_s)
+        yield from _check_scheduler(VOLCANO_SCHEDULER, decoded, deployments, now_s)
 
 
 def _check_scheduler(
@@ -52,7 +51,7 @@ def _check_scheduler(
     decoded, _ = split_nominations(replace(decoded, pods=(*decoded.pods, *added), manifests=()))
     state = build_cluster_state(decoded)
     gang_input = build_gang_input(decoded, state, scheduler_name=scheduler)
-    settings = read_settings(decoded.config_maps, is_volcano=scheduler == _VOLCANO)
+    settings = read_settings(decoded.config_maps, is_volcano=scheduler == VOLCANO_SCHEDULER)
     caveat = ", unless a node is added in time" if gang_input.config.eviction_delay_s else ""
     for label, pods in surges.items():
         cycle = next_cycle(_with_one_demand(gang_input, pods[0]), state, settings, now_s=now_s)

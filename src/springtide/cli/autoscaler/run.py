@@ -1,5 +1,6 @@
 """Turns the flags of `springtide autoscaler` into settings, connects, and serves."""
 
+import os
 import re
 import socket
 import sys
@@ -10,6 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerContext
+from springtide.apps.autoscaler.placeholder_config import DEFAULTS_VARIABLE
 from springtide.apps.autoscaler.providers import ProviderSettings, check_provider, open_provider
 from springtide.apps.autoscaler.server import AutoscalerServer
 from springtide.apps.autoscaler.settings import AutoscalerSettings, DrainOptions
@@ -65,6 +67,7 @@ def execute(flags: AutoscalerFlags, warnings: Sequence[str] = ()) -> None:
         name=flags.cloud_provider,
         cloud_config=flags.cloud_config,
         is_management_in_cluster=flags.clusterapi_cloud_config_authoritative,
+        placeholder_defaults=os.environ.get(DEFAULTS_VARIABLE, ""),
         nodes=flags.nodes,
         auto_discovery=flags.node_group_auto_discovery,
         namespace=settings.namespace,

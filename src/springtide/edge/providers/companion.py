@@ -19,11 +19,8 @@ from springtide.edge.cluster import (
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.node_labels import POOL_LABELS
+from springtide.model.node_protection import without_protection
 from springtide.wire.providers.metadata import LiveObject
-
-OWNED_LABEL: Final = "springtide.io/capacity-request"
-"""On the placeholder pods and NodeClaims that we create."""
-GROUP_ANNOTATION: Final = "springtide.io/node-group"
 
 _NODE: Final = TypedResource(NODES, msgspec.json.Decoder(LiveObject).decode)
 
@@ -74,5 +71,5 @@ def _change(annotations: Mapping[str, str], key: str, *, is_needed: bool) -> dic
     if is_needed and key not in annotations:
         return {key: "true", PROTECTED_WITH: key}
     if not is_needed and annotations.get(PROTECTED_WITH) == key:
-        return {key: None, PROTECTED_WITH: None}
+        return without_protection(annotations)
     return {}

@@ -8,7 +8,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from springtide.base import quantity
-from springtide.base.annotations import PROTECTED_WITH
+from springtide.base.annotations import GROUP_ANNOTATION, OWNED_LABEL, PROTECTED_WITH
 from springtide.edge.cluster import (
     ForbiddenError,
     NotFoundError,
@@ -18,17 +18,12 @@ from springtide.edge.cluster import (
 )
 from springtide.edge.kube import KubeCluster
 from springtide.edge.providers.checks import check_decrease, check_delete, check_increase
-from springtide.edge.providers.companion import (
-    GROUP_ANNOTATION,
-    OWNED_LABEL,
-    CompanionGroup,
-    group_name,
-    protect_nodes,
-)
+from springtide.edge.providers.companion import CompanionGroup, group_name, protect_nodes
 from springtide.edge.providers.port import frozen_group
 from springtide.model.node import Node
 from springtide.model.node_group import SizeLimit
 from springtide.model.node_labels import KARPENTER_INITIALIZED, KARPENTER_POOL
+from springtide.model.node_protection import DO_NOT_DISRUPT
 from springtide.model.provider import Instance, InstanceState, ProviderGroup, ScaleUpFailure
 from springtide.model.resources import Amounts
 from springtide.wire.errors import InvalidDocumentError
@@ -38,7 +33,6 @@ from springtide.wire.origin import Origin
 from springtide.wire.pools.karpenter import read_node_pool
 from springtide.wire.providers.karpenter import NodeClaim, claim_object, unlaunched_id, with_pool
 
-DO_NOT_DISRUPT: Final = "karpenter.sh/do-not-disrupt"
 _POOLS: Final = ApiResource(kind="NodePool", plural="nodepools", group="karpenter.sh")
 _CLAIMS: Final = ApiResource(kind="NodeClaim", plural="nodeclaims", group="karpenter.sh")
 _WITHDRAWN: Final = ScaleUpFailure(

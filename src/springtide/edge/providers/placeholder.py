@@ -1,15 +1,18 @@
 """Requests nodes from Cluster Autoscaler, GKE or AKS with pods that need a new node each.
 
-The pods are the only record of a request, so a restart loses nothing.
+The pods are the only record of a request, so a restart loses nothing. Those in the autoscaler's own
+namespace always count, because an upgrade finds them there.
 """
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
+from itertools import product
 from typing import Any, Final
 
 import msgspec
 
+from springtide.base.annotations import ANCHOR_LABEL, FILLER_LABEL, GROUP_ANNOTATION, OWNED_LABEL
 from springtide.base.taints import DELETION_TAINT
 from springtide.edge.cluster import (
     CONFIG_MAPS,
@@ -23,16 +26,8 @@ from springtide.edge.cluster import (
 )
 from springtide.edge.kube import KubeCluster
 from springtide.edge.providers.checks import check_decrease, check_increase
-from springtide.edge.providers.companion import (
-    GROUP_ANNOTATION,
-    OWNED_LABEL,
-    CompanionGroup,
-    group_name,
-    protect_nodes,
-)
+from springtide.edge.providers.companion import CompanionGroup, group_name, protect_nodes
 from springtide.edge.providers.placeholder_pods import (
-    ANCHOR_LABEL,
-    FILLER_LABEL,
     OwnedPod,
     anchor_pod,
     filler_pod,
@@ -41,16 +36,21 @@ from springtide.edge.providers.placeholder_pods import (
 )
 from springtide.edge.providers.port import ProviderError
 from springtide.model.node import Node
+from springtide.model.node_protection import SCALE_DOWN_DISABLED
 from springtide.model.provider import Instance, InstanceState, ProviderGroup, ScaleUpFailure
-from springtide.wire.k8s.api_resources import EVENTS
+from springtide.wire.k8s.api_resources import EVENTS, ApiResource
 from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAP, PoolObject, is_own_status
 from springtide.wire.origin import Origin
 from springtide.wire.pools.spec import Schema
 from springtide.wire.providers.config import PlaceholderConfig
+from springtide.wire.providers.metadata import LiveObject
 
-SCALE_DOWN_DISABLED: Final = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
 SCHEME: Final = "placeholder"
 _STATUS: Final = TypedResource(CONFIG_MAPS, msgspec.json.Decoder(dict[str, Any]).decode)
+_OWNER: Final = TypedResource(
+    ApiResource(kind="ClusterRole", plural="clusterroles", group="rbac.authorization.k8s.io"),
+    msgspec.json.Decoder(LiveObject).decode,
+)
 _REFUSED: Final = "NotTriggerScaleUp"
 
 
@@ -79,6 +79,9 @@ class PlaceholderProvider:
         self.managed = groups
         self._cluster = cluster
         self._namespace = namespace
+        self._home = config.namespace or namespace
+        self._namespaces: list[str] = []
+        """All that have our pods, if some are not at home."""
         self._config = config
         self._warn = warn
         self._nodes: Mapping[str, Node] = {}
@@ -151,23 +154,28 @@ class PlaceholderProvider:
         return groups
 
     async def _owned_pods(self) -> list[OwnedPod]:
-        scope = WatchScope(namespace=self._namespace, labels=OWNED_LABEL)
-        pods = await self._cluster.list_objects(PODS, OwnedPod, scope)
+        pods: list[OwnedPod] = []
+        for namespace in dict.fromkeys((self._home, self._namespace)):
+            scope = WatchScope(namespace=namespace, labels=OWNED_LABEL)
+            pods += await self._cluster.list_objects(PODS, OwnedPod, scope)
+        is_split = any(pod.metadata.namespace != self._home for pod in pods)
+        self._namespaces = [self._home, self._namespace] if is_split else []
         return [pod for pod in pods if not pod.metadata.deletion_timestamp]
 
     async def _decisions(self) -> dict[str, _Event]:
         """Return, by UID, what Cluster Autoscaler has last decided for a pod."""
         events: list[_Event] = []
+        namespaces = self._namespaces or [self._home]
         try:
-            for reason in (_REFUSED, "TriggeredScaleUp"):
-                scope = WatchScope(namespace=self._namespace, fields=f"reason={reason}")
+            for namespace, reason in product(namespaces, (_REFUSED, "TriggeredScaleUp")):
+                scope = WatchScope(namespace=namespace, fields=f"reason={reason}")
                 events += await self._cluster.list_objects(EVENTS, _Event, scope)
         except UnauthorizedError:
             raise
         except ForbiddenError:
             self._warn(
                 "A refused placeholder is noticed only after --max-node-provision-time. "
-                f"Grant list on events in {self._namespace}."
+                f"Grant list on events in {' and '.join(namespaces)}."
             )
             return {}
         events.sort(key=lambda event: event.last_timestamp or "")
@@ -176,9 +184,25 @@ class PlaceholderProvider:
     async def increase_size(self, group: ProviderGroup, count: int) -> None:
         check_increase(group, count)
         companion = self.managed[group.name]
-        body = placeholder_pod(companion, self._nodes_of(companion), self._config)
+        body = placeholder_pod(
+            companion,
+            self._nodes_of(companion),
+            self._config,
+            owner_uid=await self._owner_uid(),
+            rivals=self._namespaces,
+        )
         for _ in range(count):
-            await self._cluster.create(PODS, body, namespace=self._namespace)
+            await self._cluster.create(PODS, body, namespace=self._home)
+
+    async def _owner_uid(self) -> str:
+        """It is read each time, because a pod that names a replaced owner is deleted at once."""
+        if not (name := self._config.owner_cluster_role):
+            return ""
+        try:
+            return (await self._cluster.read(_OWNER, name)).metadata.uid
+        except (ForbiddenError, NotFoundError) as error:
+            self._warn(f"Placeholders get no owner: {error}")
+            return ""
 
     async def decrease_target(self, group: ProviderGroup, count: int) -> None:
         """Always fails, because every placeholder is an instance."""
@@ -205,7 +229,7 @@ class PlaceholderProvider:
         if missing := wanted.keys() - {pod.metadata.labels.get(ANCHOR_LABEL) for pod in pods}:
             for uid in sorted(missing):
                 body = anchor_pod(self._nodes[wanted[uid]], self._config)
-                await self._cluster.create(PODS, body, namespace=self._namespace)
+                await self._cluster.create(PODS, body, namespace=self._home)
             pods = await self._owned_pods()
         unfilled, obsolete = _anchors(pods, wanted)
 
@@ -223,8 +247,10 @@ class PlaceholderProvider:
         # 3. Add the missing fillers only now, so that no copy ever has two.
         for anchor in unfilled.values():
             group = self._rivals[anchor.spec.node_name]
-            body = filler_pod(anchor, group, self._nodes_of(group), self._config)
-            await self._cluster.create(PODS, body, namespace=self._namespace)
+            body = filler_pod(
+                anchor, group, self._nodes_of(group), self._config, rivals=self._namespaces
+            )
+            await self._cluster.create(PODS, body, namespace=self._home)
 
     def _started_hosts(self, anchor: OwnedPod, starting: Collection[str]) -> set[str]:
         nodes = self._nodes_of(self._rivals[anchor.spec.node_name])
@@ -233,7 +259,7 @@ class PlaceholderProvider:
     async def _delete(self, pods: Sequence[OwnedPod]) -> None:
         for pod in pods:
             with suppress(NotFoundError):
-                target = pod_ref(self._namespace, pod.metadata.name, uid=pod.metadata.uid)
+                target = pod_ref(pod.metadata.namespace, pod.metadata.name, uid=pod.metadata.uid)
                 await self._cluster.delete(target, grace_s=0)
 
     def _nodes_of(self, group: CompanionGroup) -> list[Node]:

@@ -14,18 +14,15 @@ from typing import Any, Final
 
 import msgspec
 
+from springtide.base.annotations import ANCHOR_LABEL, FILLER_LABEL, GROUP_ANNOTATION, OWNED_LABEL
 from springtide.base.taints import SHUTDOWN_TAINT
-from springtide.edge.providers.companion import GROUP_ANNOTATION, OWNED_LABEL, CompanionGroup
+from springtide.edge.providers.companion import CompanionGroup
 from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.node_group import NodeGroup
 from springtide.wire.pools.spec import Schema
 from springtide.wire.providers.config import PlaceholderConfig
 from springtide.wire.providers.metadata import LiveObject
 
-ANCHOR_LABEL: Final = "springtide.io/anchor-of"
-"""Has the UID of the node."""
-FILLER_LABEL: Final = "springtide.io/filler-of"
-"""Has the UID of the anchor."""
 _REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
@@ -56,10 +53,23 @@ class OwnedPod(LiveObject, frozen=True):
 
 
 def placeholder_pod(
-    group: CompanionGroup, nodes: Sequence[Node], config: PlaceholderConfig
+    group: CompanionGroup,
+    nodes: Sequence[Node],
+    config: PlaceholderConfig,
+    *,
+    owner_uid: str = "",
+    rivals: Sequence[str] = (),
 ) -> dict[str, Any]:
-    """Return a pod that needs a node besides the group's `nodes`."""
-    pod = _pod("placeholder", config, _on_new_node(group, nodes))
+    """Return a pod that needs a node besides the group's `nodes`.
+
+    `rivals` are the namespaces of all placeholders, if some are not in its own.
+    """
+    pod = _pod("placeholder", config, _on_new_node(group, nodes, rivals))
+    if owner_uid:
+        owner = _owner("ClusterRole", config.owner_cluster_role, owner_uid)
+        pod["metadata"]["ownerReferences"] = [
+            owner | {"apiVersion": "rbac.authorization.k8s.io/v1"}
+        ]
     pod["metadata"]["annotations"][GROUP_ANNOTATION] = group.group.name
     return pod
 
@@ -79,11 +89,16 @@ def anchor_pod(node: Node, config: PlaceholderConfig) -> dict[str, Any]:
 
 
 def filler_pod(
-    anchor: OwnedPod, group: CompanionGroup, nodes: Sequence[Node], config: PlaceholderConfig
+    anchor: OwnedPod,
+    group: CompanionGroup,
+    nodes: Sequence[Node],
+    config: PlaceholderConfig,
+    *,
+    rivals: Sequence[str] = (),
 ) -> dict[str, Any]:
     """Return the filler of an anchor. It is deleted with that, as alone it would buy a node."""
     owner = anchor.metadata
-    placement = _on_new_node(group, nodes)
+    placement = _on_new_node(group, nodes, rivals)
     # All nodes that the filler selects have the same value of each of the group's labels.
     term = _repels(ANCHOR_LABEL, owner.labels[ANCHOR_LABEL], within=min(group.labels))
     placement["affinity"]["podAntiAffinity"][_REQUIRED].append(term)
@@ -106,28 +121,35 @@ def _pod(role: str, config: PlaceholderConfig, placement: dict[str, Any]) -> dic
         "securityContext": {
             "allowPrivilegeEscalation": False,
             "capabilities": {"drop": ["ALL"]},
+            "readOnlyRootFilesystem": True,
             "runAsNonRoot": True,
-            "runAsUser": 65535,
+            "runAsUser": config.run_as_user,
             "seccompProfile": {"type": "RuntimeDefault"},
         },
     }
     return {
         "metadata": {
             "generateName": f"springtide-{role}-",
-            "labels": {OWNED_LABEL: "true"},
+            "labels": {**config.labels, OWNED_LABEL: "true"},
             "annotations": {"cluster-autoscaler.kubernetes.io/safe-to-evict": "true"},
         },
         "spec": {
             "containers": [container],
             "priorityClassName": config.priority_class_name,
+            "imagePullSecrets": [{"name": name} for name in config.image_pull_secrets],
+            "terminationGracePeriodSeconds": 0,
             "automountServiceAccountToken": False,
             **placement,
         },
     }
 
 
-def _on_new_node(group: CompanionGroup, nodes: Sequence[Node]) -> dict[str, Any]:
+def _on_new_node(
+    group: CompanionGroup, nodes: Sequence[Node], rivals: Sequence[str]
+) -> dict[str, Any]:
     term = _repels(OWNED_LABEL, "true", within=HOSTNAME_LABEL)
+    if rivals:
+        term["namespaces"] = list(rivals)
     affinity: dict[str, Any] = {"podAntiAffinity": {_REQUIRED: [term]}}
     # Cluster Autoscaler copies every other label of a running node into its template.
     expressions: list[dict[str, Any]] = [

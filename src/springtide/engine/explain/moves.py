@@ -18,7 +18,7 @@ from springtide.engine.placement.best_fit import by_score
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.result import Placement, holding_of
 from springtide.engine.scaledown.device_memory import DeviceMemory
-from springtide.engine.scaledown.drainability import DO_NOT_DISRUPT, DrainRules
+from springtide.engine.scaledown.drainability import DrainRules
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.removal import destination_rows
 from springtide.engine.scaledown.rescheduler import as_pending
@@ -27,6 +27,7 @@ from springtide.model.accelerators import accelerator_family
 from springtide.model.columns import Bool, Int64, Rows
 from springtide.model.ledger import Holding, Ledger
 from springtide.model.node_group import is_multi_host_tpu
+from springtide.model.node_protection import DO_NOT_DISRUPT
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection

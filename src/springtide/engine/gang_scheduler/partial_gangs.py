@@ -15,7 +15,7 @@ from springtide.model.gang_job import Eviction, EvictionReason, Job, Task, Waiti
 from springtide.model.workload import HASH_LABEL
 
 FIRST_BIND_ANNOTATION: Final = "springtide.io/first-bind-next"
-_BOUND_MINIMUM_ANNOTATION: Final = "springtide.io/bound-with-minimum"
+BOUND_MINIMUM_ANNOTATION: Final = "springtide.io/bound-with-minimum"
 """The mark of earlier releases, which cannot tell an incomplete bind from a lost pod."""
 _COUNT: Final = re.compile("[0-9]{1,9}")
 
@@ -85,7 +85,7 @@ class PartialGangs:
 def _is_below_bound_minimum(job: Job) -> bool:
     """Keep the promise of an earlier release's mark, except to a Deployment's healthy replicas."""
     pods = (task.pod for task in job.running if HASH_LABEL not in task.pod.labels)
-    marks = (pod.annotations.get(_BOUND_MINIMUM_ANNOTATION, "") for pod in pods)
+    marks = (pod.annotations.get(BOUND_MINIMUM_ANNOTATION, "") for pod in pods)
     return any(_COUNT.fullmatch(mark) and int(mark) > len(job.running) for mark in marks)
 
 

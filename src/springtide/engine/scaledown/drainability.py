@@ -22,12 +22,12 @@ from springtide.engine.scheduler.framework.requests import SPEC_CACHE_ENTRIES, r
 from springtide.engine.scheduler.preemption.budgets import EvictionBudgets
 from springtide.model.disruption import DisruptionBudget, ReplacementPolicies, ReplacementPolicy
 from springtide.model.gang import VOLCANO_GENERATED_PREFIX, PodGroup
+from springtide.model.node_protection import DO_NOT_DISRUPT
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.workload import HASH_LABEL
 
 SAFE_TO_EVICT: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict"
 SAFE_VOLUMES: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
-DO_NOT_DISRUPT: Final = "karpenter.sh/do-not-disrupt"
 HANDOVER_TAINT: Final = "status-taint.cluster-autoscaler.kubernetes.io/springtide-drain"
 """For nodes that another autoscaler is to remove. The prefix keeps it out of that one's templates."""
 DRAIN_TAINTS: Final = (

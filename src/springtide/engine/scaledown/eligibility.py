@@ -12,11 +12,7 @@ from springtide.base.annotations import PROTECTED_WITH
 from springtide.base.resource_names import CPU, MEMORY
 from springtide.base.taints import DELETION_TAINT
 from springtide.engine.placement.classes import bound_amounts
-from springtide.engine.scaledown.drainability import (
-    DO_NOT_DISRUPT,
-    is_long_terminating,
-    is_workload,
-)
+from springtide.engine.scaledown.drainability import is_long_terminating, is_workload
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.results import UnremovableReason
 from springtide.engine.scheduler.dra.cards import cards_by_node
@@ -24,11 +20,10 @@ from springtide.engine.templates.builder import is_node_ready
 from springtide.model.accelerators import accelerator_family
 from springtide.model.node import Node
 from springtide.model.node_group import is_multi_host_tpu
-
-DISABLED_ANNOTATION: Final = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
+from springtide.model.node_protection import DO_NOT_DISRUPT, SCALE_DOWN_DISABLED
 
 _PROTECTIONS: Final = (
-    (DISABLED_ANNOTATION, UnremovableReason.DISABLED),
+    (SCALE_DOWN_DISABLED, UnremovableReason.DISABLED),
     (DO_NOT_DISRUPT, UnremovableReason.DO_NOT_DISRUPT),
 )
 _DELETION_S_MAX: Final = 300

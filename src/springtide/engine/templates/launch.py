@@ -22,7 +22,12 @@ from springtide.engine.templates.suitability import (
     may_select,
     required_values,
 )
-from springtide.model.accelerators import accelerator_family, has_accelerators, is_unknown_device
+from springtide.model.accelerators import (
+    accelerator_family,
+    evident_resource,
+    has_accelerators,
+    is_unknown_device,
+)
 from springtide.model.node import HOSTNAME_LABEL
 from springtide.model.node_group import KarpenterPool
 from springtide.model.node_labels import (
@@ -62,6 +67,11 @@ def launch_rejection(
             "the node pool has queued provisioning, and grows only for a ProvisioningRequest",
             "submit the job with one, as Kueue's admission check does",
         )
+    elif spec.is_own and _is_too_costly(template):
+        rejection = _rejection(
+            "Springtide adds no node with accelerators for its own pods",
+            "make room on a node without accelerators",
+        )
     elif pool and is_left_to_karpenter(pool, spec, hami_resources):
         rejection = karpenter_rejection(template, spec, hami_resources)
     if rejection or not group.missing_device_plugin:
@@ -69,6 +79,13 @@ def launch_rejection(
     resource = next(filter(accelerator_family, pod_requests(spec)), "")
     reason = f"a new node would advertise no {resource}, as {group.missing_device_plugin}"
     return _rejection(reason, "run the device plugin on the group's nodes") if resource else None
+
+
+def _is_too_costly(template: NodeTemplate) -> bool:
+    """A discovered group is another autoscaler's, which treats our pods like any others."""
+    node = template.node
+    has_devices = template.inventories or has_accelerators(node) or evident_resource(node)
+    return bool(has_devices) and not (template.group.is_discovered or template.group.node_pool)
 
 
 def karpenter_rejection(

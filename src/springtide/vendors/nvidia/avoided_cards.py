@@ -18,18 +18,20 @@ from springtide.vendors.nvidia.request import AVOID_TYPES
 _MARK: Final = re.compile(r"v1/([0-9]{1,12})/(.+)")
 
 
-def read_mark(pod: Pod) -> tuple[float, list[str]]:
+def read_mark(annotations: Mapping[str, str]) -> tuple[float, list[str]]:
     """Return when the added types expire, and those types."""
-    mark = _MARK.fullmatch(pod.annotations.get(AVOIDED_CARDS, ""))
+    mark = _MARK.fullmatch(annotations.get(AVOIDED_CARDS, ""))
     return (int(mark[1]), mark[2].split(",")) if mark else (inf, [])
 
 
-def annotations_for(pod: Pod, types: Sequence[str], expires_s: float) -> Mapping[str, str | None]:
+def annotations_for(
+    annotations: Mapping[str, str], types: Sequence[str], expires_s: float
+) -> Mapping[str, str | None]:
     """Return the patch that replaces the added types by these."""
-    _, ours = read_mark(pod)
-    if AVOIDED_CARDS in pod.annotations and not ours:
+    _, ours = read_mark(annotations)
+    if AVOIDED_CARDS in annotations and not ours:
         return {}  # Only the release that wrote this mark knows what it has added.
-    text = pod.annotations.get(AVOID_TYPES)
+    text = annotations.get(AVOID_TYPES)
     own = [] if text is None else [name for name in text.split(",") if name not in ours]
     added = [name for name in types if name not in own]
     return {
@@ -42,5 +44,5 @@ def without_avoided_cards(pod: Pod) -> Pod:
     """Return the pod as its owner has written it."""
     if AVOIDED_CARDS not in pod.annotations:
         return pod
-    merged = {**pod.annotations, **annotations_for(pod, (), 0)}
+    merged = {**pod.annotations, **annotations_for(pod.annotations, (), 0)}
     return replace(pod, annotations={k: v for k, v in merged.items() if v is not None})

@@ -4,6 +4,7 @@ from typing import Final, Generic, TypeVar
 
 import msgspec
 
+from springtide.model.own_pods import component_of
 from springtide.wire.k8s.api_resources import ApiResource
 
 T = TypeVar("T")
@@ -34,6 +35,7 @@ class ServerVersion(_Object, frozen=True):
 class _Metadata(_Object, frozen=True):
     name: str = ""
     namespace: str = ""
+    deletion_timestamp: str | None = None
     labels: dict[str, str] = msgspec.field(default_factory=dict)
     annotations: dict[str, str] = msgspec.field(default_factory=dict)
 
@@ -130,13 +132,7 @@ class Deployment(_Object, frozen=True):
 
     @property
     def component(self) -> str:
-        """Return the Springtide component, or ''. HAMi's scheduler counts as the extender."""
-        labels = self.metadata.labels
-        if labels.get("app.kubernetes.io/component") == "hami-scheduler":
-            return "extender"
-        name = labels.get("app.kubernetes.io/name", "").partition("springtide-")[2]
-        # Each workload has an executor of its own.
-        return "replicas-executor" if name.startswith("replicas-executor-") else name
+        return component_of(self.metadata.labels)
 
 
 class ClientConfig(_Object, frozen=True):

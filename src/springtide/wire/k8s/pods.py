@@ -11,7 +11,9 @@ from sys import intern
 from typing import Final
 
 from msgspec import DecodeError, Raw, json
+from msgspec.structs import replace
 
+from springtide.model.own_pods import is_own
 from springtide.model.pod import (
     Container,
     ContainerExit,
@@ -66,6 +68,8 @@ def to_pod(pod: schema.Pod, cache: DecodeCache, *, is_manifest: bool = False) ->
         spec = merge_label_keys(spec, metadata.labels)
     if spec.neighbours.anti_affinity:
         spec = with_exclusive_units(spec)
+    if is_own(metadata.labels):
+        spec = replace(spec, is_own=True)
     scheduled, readiness = _read_conditions(status.conditions)
     unscheduled = scheduled if scheduled.status == "False" else _NO_CONDITION
     ready = intern(readiness.status)

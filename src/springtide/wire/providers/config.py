@@ -37,7 +37,16 @@ class KwokConfig(Strict, frozen=True):
 
 
 class PlaceholderConfig(Strict, frozen=True):
-    """The variable parts of a placeholder pod."""
+    """The variable parts of a placeholder pod. The default `namespace` is the autoscaler's.
+
+    `owner_cluster_role` names the ClusterRole with which the pods are deleted. The autoscaler's
+    Deployment cannot own a pod of another namespace.
+    """
 
     image: str = "registry.k8s.io/pause:3.10"
     priority_class_name: str = ""
+    namespace: str = ""
+    owner_cluster_role: str = ""
+    run_as_user: Annotated[int, msgspec.Meta(ge=1, lt=2**31)] | None = 65535
+    image_pull_secrets: tuple[str, ...] = ()
+    labels: dict[str, str] = msgspec.field(default_factory=dict)

@@ -10,8 +10,8 @@ import signal
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 
+from springtide.base.annotations import GROUP_ANNOTATION, OWNED_LABEL
 from springtide.edge import cluster as api
-from springtide.edge.providers.companion import GROUP_ANNOTATION, OWNED_LABEL
 from springtide.model.node_labels import INSTANCE_TYPE
 from tests.e2e.support.autoscaler import cluster_autoscaler
 from tests.e2e.support.autoscaler.addons import by_name

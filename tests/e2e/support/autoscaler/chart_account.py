@@ -1,22 +1,17 @@
 """A service account with the permissions that the chart gives to the autoscaler."""
 
+import re
+import subprocess
+
 import pytest
 import yaml
 
 from tests.e2e.support.helm_cluster import helm
 from tests.support.fakes.list_server import kubeconfig
 from tools.chart import CHART
-from tools.kubectl import helm_path
+from tools.kubectl import find_kubectl, helm_path
 
 NAMESPACE = "kube-system"
-RBAC = "/apis/rbac.authorization.k8s.io/v1"
-COLLECTIONS = {
-    "ServiceAccount": f"/api/v1/namespaces/{NAMESPACE}/serviceaccounts",
-    "ClusterRole": f"{RBAC}/clusterroles",
-    "ClusterRoleBinding": f"{RBAC}/clusterrolebindings",
-    "Role": f"{RBAC}/namespaces/{NAMESPACE}/roles",
-    "RoleBinding": f"{RBAC}/namespaces/{NAMESPACE}/rolebindings",
-}
 VALUES = {
     "--capacity-buffer-controller-enabled": "flags.capacity-buffer-controller-enabled",
     "--cloud-provider": "cloudProvider",
@@ -33,22 +28,34 @@ def chart_values(flags):
 
 
 def create_account(plane, name, values):
-    """Return the path of the account's kubeconfig."""
+    """Return the path of the account's kubeconfig, and the variables that the chart sets."""
     if not helm_path().exists():
         pytest.skip("There is no helm: run `make kubectl`.")
     rendered = helm(
         *("template", CHART, f"--namespace={NAMESPACE}", "--set=image.repository=example.com/app"),
-        "--show-only=templates/autoscaler/rbac.yaml",
+        "--show-only=templates/autoscaler/*",
         *(f"--set=autoscaler.{value}" for value in ("enabled=true", *values)),
     )
-    for item in yaml.safe_load_all(rendered.stdout):
-        for named in (item["metadata"], item.get("roleRef", {}), *item.get("subjects", ())):
-            named["name"] = name
-        plane.create(COLLECTIONS[item["kind"]], item)
-    request = plane.create(f"{COLLECTIONS['ServiceAccount']}/{name}/token", {"spec": {}})
-    return kubeconfig(
+    # The server's Lease and status keep their names.
+    lines = (
+        line if "leases" in line else re.sub("springtide-autoscaler(?!-status)", name, line)
+        for line in rendered.stdout.splitlines()
+    )
+    objects = list(yaml.safe_load_all("\n".join(lines)))
+    (deployment,) = (item for item in objects if item["kind"] == "Deployment")
+    workload = {"Deployment", "ConfigMap", "PodDisruptionBudget"}
+    subprocess.run(
+        [find_kubectl(), f"--kubeconfig={plane.kubeconfig('admin')}", "apply", "--filename=-"],
+        input=yaml.dump_all(item for item in objects if item["kind"] not in workload).encode(),
+        stdout=subprocess.DEVNULL,
+        check=True,
+    )
+    path = f"/api/v1/namespaces/{NAMESPACE}/serviceaccounts/{name}/token"
+    access = kubeconfig(
         plane.layout.file(f"{name}.json"),
         plane.layout.url,
-        user={"token": request["status"]["token"]},
+        user={"token": plane.create(path, {"spec": {}})["status"]["token"]},
         cluster={"certificate-authority": str(plane.layout.file("ca.pem"))},
     )
+    (container,) = deployment["spec"]["template"]["spec"]["containers"]
+    return access, {item["name"]: item["value"] for item in container["env"] if "value" in item}

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from springtide.apps.autoscaler.simulated_plugins import SimulatedDevices, SimulatedPlugins
+from springtide.base.annotations import OWNED_LABEL
 from springtide.edge import cluster as api
-from springtide.edge.providers.companion import OWNED_LABEL
 from springtide.state.inputs import families_of
 from springtide.state.registry import PlacementPolicies
 from tests.e2e.support.autoscaler.addons import background_client, by_name, start_kwok
@@ -25,7 +25,7 @@ from tests.support.harness.polling import eventually
 from tests.support.harness.ports import free_port
 
 EXAMPLE = Path(__file__).parents[4] / "examples" / "sandbox" / "autoscaler.yaml"
-PLACEHOLDERS = f"/api/v1/namespaces/kube-system/pods?labelSelector={OWNED_LABEL}"
+PLACEHOLDERS = f"/api/v1/namespaces/springtide-placeholders/pods?labelSelector={OWNED_LABEL}"
 WAIT_S = 240
 SHORT_TIMERS = (
     "--scan-interval=500ms",
@@ -50,18 +50,19 @@ class Sandbox:
         if (values := chart_values(flags)) not in self._accounts:
             account = f"autoscaler-{len(self._accounts)}"
             self._accounts[values] = create_account(self.plane, account, values)
+        access, variables = self._accounts[values]
         address = f"127.0.0.1:{free_port()}"
         command = [
             EXECUTABLE,
             "autoscaler",
-            f"--kubeconfig={self._accounts[values]}",
+            f"--kubeconfig={access}",
             f"--address={address}",
             "--leader-elect=false",
             *timers,
             *flags,
         ]
         self._autoscalers.add(name)
-        self.plane.processes.start(name, command)
+        self.plane.processes.start(name, command, environ=variables)
         if wait:
             self.plane.processes.wait_until(
                 lambda: is_ready(address), "ready", name=name, timeout_s=WAIT_S
@@ -107,7 +108,7 @@ class Sandbox:
         self.delete_pods()
         self.plane.request("DELETE", PLACEHOLDERS, {"gracePeriodSeconds": 0})
         self.plane.request("DELETE", f"{NODES}?labelSelector={node_selector}")
-        for namespace in ("default", "kube-system"):
+        for namespace in ("default", "kube-system", "springtide-placeholders"):
             self.plane.request("DELETE", f"/api/v1/namespaces/{namespace}/events")
         status = "/api/v1/namespaces/kube-system/configmaps"
         for name in by_name(self.plane, status):

@@ -13,5 +13,9 @@
     {{- $args = append $args (printf "--%s=%s" $flag (kindIs "string" . | ternary . (toJson .))) }}
   {{- end }}
 {{- end }}
+{{- if eq .cloudProvider "placeholder" }}
+  {{- $defaults := dict "name" "SPRINGTIDE_PLACEHOLDER_DEFAULTS" "value" (include "springtide.placeholderDefaults" (list $ .)) }}
+  {{- $_ := set . "env" (prepend (.env | default list) $defaults) }}
+{{- end }}
 {{ include "springtide.workload" (list $ . $args) }}
 {{- end }}

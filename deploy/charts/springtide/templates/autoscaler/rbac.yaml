@@ -67,6 +67,8 @@
   {{- else if eq .cloudProvider "placeholder" }}
   # For Cluster Autoscaler's groups, limits, backoffs and priorities.
   - {apiGroups: [""], resources: [configmaps], resourceNames: [cluster-autoscaler-status, cluster-autoscaler-priority-expander], verbs: [get]}
+  # This role owns the placeholders.
+  - {apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles], resourceNames: [{{ .name }}], verbs: [get]}
   {{- else if eq .cloudProvider "kwok" }}
   - {apiGroups: [""], resources: [nodes], verbs: [create, delete]}
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
@@ -77,8 +79,8 @@
   - {apiGroups: [""], resources: [configmaps], verbs: [create]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ quote $status }}], verbs: [get, patch]}
   {{- if eq .cloudProvider "placeholder" }}
-  - {apiGroups: [""], resources: [pods], verbs: [create, delete]}
-  # To see that Cluster Autoscaler refuses a placeholder.
+  # For the placeholders that releases up to 0.5.0 have created here.
+  - {apiGroups: [""], resources: [pods], verbs: [delete]}
   - {apiGroups: [""], resources: [events], verbs: [list]}
   {{- end }}
 {{- end }}

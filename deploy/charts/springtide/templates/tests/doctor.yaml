@@ -1,5 +1,5 @@
 {{- $namespace := (.Values.test).namespace | default "default" }}
-{{- $pod := merge (dict "isOpenShift" (.Capabilities.APIVersions.Has "security.openshift.io/v1")) (omit .Values.common "priorityClassName") }}
+{{- $pod := .Values.common }}
 {{- /* The permissions exist only while the test runs. */}}
 {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-weight" "-1" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" | toJson }}
 {{- $subjects := list (dict "kind" "ServiceAccount" "name" "springtide-test" "namespace" .Release.Namespace) | toJson }}
@@ -39,20 +39,7 @@ kind: Pod
 metadata:
   name: springtide-test
   namespace: {{ quote .Release.Namespace }}
-  labels: {{ merge (dict "hami.io/webhook" "ignore") ($pod.podLabels | default dict) | toJson }}
+  labels: {{ include "springtide.commandLabels" $pod }}
   annotations: {{ merge (dict "helm.sh/hook" "test") ($pod.podAnnotations | default dict) | toJson }}
 spec:
-  restartPolicy: Never
-  serviceAccountName: springtide-test
-  {{- include "springtide.podSettings" (list . $pod) | trim | nindent 2 }}
-  containers:
-    - name: doctor
-      image: {{ include "springtide.ownImage" . | quote }}
-      imagePullPolicy: {{ .Values.image.pullPolicy }}
-      args: [doctor, {{ print "--namespace=" $namespace | quote }}]
-      {{- include "springtide.containerSettings" (dict "resources" (dict "requests" (dict "cpu" "100m" "memory" "256Mi"))) | nindent 6 }}
-      volumeMounts:
-        - {name: tmp, mountPath: /tmp}
-  volumes:
-    - name: tmp
-      emptyDir: {medium: Memory, sizeLimit: 16Mi}
+  {{- include "springtide.commandPod" (list . $pod "springtide-test" (list "doctor" (print "--namespace=" $namespace))) | nindent 2 }}

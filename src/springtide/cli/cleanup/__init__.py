@@ -1,0 +1,1 @@
+"""The `springtide cleanup` command."""
