@@ -210,3 +210,20 @@ def test_a_whole_gpu_pod_on_a_pool_without_hami_gets_only_karpenters_claim(clust
 
     eventually(claims, lambda found: len(found) > 1)
     consistently(claims, lambda found: found == [("plain", False), ("t4", True)], for_s=SETTLE_S)
+
+
+def test_karpenter_removes_the_nodes_of_a_killed_companion_after_the_cleanup(cluster):
+    add_pool(cluster, "t4", TYPE_NAME)
+    cluster.start_springtide("--leader-elect=true")
+    cluster.run_pods(4)
+    eventually(lambda: str(cluster.gpu_nodes()), lambda text: "protected-with" in text)
+    cluster.sandbox.kill_autoscaler()
+
+    cluster.springtide("cleanup")
+
+    for path in (CLAIMS, "/api/v1/nodes"):
+        for item in by_name(cluster.plane, path).values():
+            assert "springtide" not in str(
+                [*item["metadata"]["labels"], *item["metadata"].get("annotations", ())]
+            )
+    cluster.scale_to_zero()

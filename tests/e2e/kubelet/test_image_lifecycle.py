@@ -13,7 +13,7 @@ from springtide.model.node_protection import DO_NOT_DISRUPT, SCALE_DOWN_DISABLED
 from tests.e2e.support.helm_cluster import doctor
 from tests.e2e.support.kubelet.configuration import NODE
 from tests.e2e.support.objects import NODES, PODS, a_pod, annotations
-from tests.support.builders.node_groups import device_profile, node_groups
+from tests.support.builders.node_groups import device_profile, node_group, node_groups
 from tests.support.harness.polling import consistently, eventually
 from tools.kubectl import find_kubectl
 
@@ -22,19 +22,16 @@ pytestmark = [pytest.mark.linux, pytest.mark.soak, pytest.mark.timeout(900)]
 RELEASED = "797783e8"
 APART = "springtide-placeholders"
 POOL = {"pool": "gpu"}
-AMOUNTS = {"cpu": "8", "memory": "32Gi", "pods": "110"}
+AMOUNTS = {"cpu": "24", "memory": "96Gi", "pods": "110"}
 SCANS_S = 25
 WAIT_S = 120
 
 
 def companion(cluster):
     """Return its values. A node has one card, which takes one of the pods."""
-    selector = {"matchLabels": POOL}
-    group = {"nodeSelector": selector, "template": {"labels": POOL, "capacity": AMOUNTS}}
-    profile = device_profile("cards", device={"count": 1, "memoryMiB": 16000})
-    profile["spec"]["nodeSelector"] = selector
+    documents = node_groups(node_group("gpu", POOL)), device_profile("gpu")
     path = cluster.plane.layout.file("groups.yaml")
-    path.write_text("\n---\n".join(map(json.dumps, (node_groups(gpu=group), profile))))
+    path.write_text("\n---\n".join(map(json.dumps, documents)))
     return (
         "--set=autoscaler.enabled=true,autoscaler.cloudProvider=placeholder,common.replicas=1",
         f"--set-file=autoscaler.groups={path}",

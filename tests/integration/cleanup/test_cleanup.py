@@ -219,11 +219,11 @@ async def test_a_mismatch_taint_stays_if_it_is_a_users_or_hamis_chart_runs_our_i
 
 async def stopped_with_an_unneeded_node():
     cluster = AutoscaledCluster(gpu=Pool())
-    cluster.start(delay_after_add_s=0)
+    cluster.start()
     cluster.deploy("app", 1)
     await cluster.run(200)
     cluster.deploy("app", 0)
-    await cluster.run(90)
+    await cluster.run(360)
     cluster.process.cancel()
     assert CANDIDATE_TAINT in str(cluster.store.objects[NODE_KIND])
     return Bed(cluster.store)
