@@ -164,7 +164,8 @@ def test_every_key_that_planning_refers_to_is_allowed():
 
     unknown = {key for key in keys if not (is_key_known(key) or is_value(key))}
 
-    assert unknown == {LAST_APPLIED}
+    # Only the list of marks names the second.
+    assert unknown == {LAST_APPLIED, "springtide.io/kwok-group"}
 
 
 def test_a_drain_backoff_survives_anonymizing():

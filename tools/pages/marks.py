@@ -24,8 +24,8 @@ def pages():
         ),
         table(("Server", "On", "Mark", "If it is left, it"), removed),
         (
-            "† Cluster Autoscaler sets the same taint. It is removed only from the nodes that, by its "
-            "status ConfigMap, Springtide was the last to scale itself."
+            "† Cluster Autoscaler sets the same taint. It is removed only if, by its status ConfigMap, "
+            "Springtide itself scaled the node at that time. Otherwise the cleanup prints the command."
         ),
         "## Kept",
         table(("Server", "On", "Keys", "Why"), lasting),

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from enum import StrEnum
+from typing import Final
 
 import msgspec
 
@@ -38,6 +39,10 @@ class GroupProblem(msgspec.Struct, frozen=True):
 
     kind: ErrorClass
     message: str
+
+
+API_CALL_ERROR: Final = "apiCallError"
+"""The code of a scale-up that the API server has refused."""
 
 
 class ScaleUpFailure(msgspec.Struct, frozen=True, kw_only=True, gc=False):

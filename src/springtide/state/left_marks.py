@@ -2,14 +2,16 @@
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
+from functools import cache
 from typing import Final
 
 import msgspec
 
 from springtide.base.formatting import join_truncated, pluralize
-from springtide.model.own_pods import component_of
+from springtide.model.own_pods import NAME_LABEL, component_of, is_own
 from springtide.state.marks import CREATED_PODS, MARKS, Mark, Server
-from springtide.wire import autoscaler_status, published_groups
+from springtide.state.shared_taints import ScaledNodes
+from springtide.wire import autoscaler_status
 from springtide.wire.documents import DecodedInput
 
 REMEDY: Final = "If it was uninstalled, run springtide cleanup"
@@ -34,23 +36,22 @@ class LeftMark(msgspec.Struct, frozen=True):
         )
 
 
-def left_on_nodes(decoded: DecodedInput, now_s: float) -> Mapping[LeftMark, list[str]]:
+def marks_on_nodes(decoded: DecodedInput) -> Mapping[LeftMark, list[str]]:
     """Return the names of the nodes with each mark."""
     marks, found = [mark for mark in MARKS if "Node" in mark.kinds], defaultdict(list)
-    scaled = {name for data in _statuses(decoded) for name in scaled_nodes(data)}
+    scaled = cache(lambda: ScaledNodes.of(_statuses(decoded)))
     for node in decoded.nodes:
         taints = {taint.key: taint.value for taint in node.taints}
         fields = {"annotation": node.annotations, "label": node.labels, "taint": taints}
         for mark in marks:
-            if (node.name in scaled or not mark.is_shared) and (
-                left := _left(mark, "Node", fields[mark.field])
-            ):
+            left = _left(mark, "Node", fields[mark.field])
+            if left and (not mark.is_shared or scaled().has_set(node.name, taints[mark.key])):
                 found[left].append(node.name)
-    return _without_running(found, decoded, now_s)
+    return found
 
 
-def left_on_pods(decoded: DecodedInput, now_s: float) -> Mapping[LeftMark, list[str]]:
-    """Return the keys of the pods with each mark. The caller checks a gang scheduler's status."""
+def marks_on_pods(decoded: DecodedInput) -> Mapping[LeftMark, list[str]]:
+    """Return the keys of the pods with each mark."""
     marks, found = [mark for mark in MARKS if "Pod" in mark.kinds], defaultdict(list)
     for pod in decoded.pods:
         for mark in marks:
@@ -62,23 +63,7 @@ def left_on_pods(decoded: DecodedInput, now_s: float) -> Mapping[LeftMark, list[
                 scheduler = pod.labels[own.label] if own.server is Server.GANG else ""
                 left = LeftMark(own.server, "Pod", "label", own.label, own.effect, scheduler)
                 found[left].append(pod.key)
-    return _without_running(found, decoded, now_s)
-
-
-def scaled_nodes(data: Mapping[str, str]) -> set[str]:
-    """Return the nodes that, by a status ConfigMap, our autoscaler was the last to scale itself.
-
-    Only on those are the taints ours that Cluster Autoscaler sets too.
-    """
-    status = autoscaler_status.own_status(data, autoscaler_status.KEY)
-    if status is None or status.message:
-        return set()
-    try:
-        published = published_groups.decode_groups(str(data.get(published_groups.KEY, "")))
-        groups = published_groups.group_outlines(published)
-    except published_groups.PublishedGroupsError:
-        return set()
-    return set() if published.is_companion else {n for group in groups for n in group.node_names}
+    return found
 
 
 def _left(mark: Mark, kind: str, values: Mapping[str, str], scheduler: str = "") -> LeftMark | None:
@@ -91,13 +76,25 @@ def _left(mark: Mark, kind: str, values: Mapping[str, str], scheduler: str = "")
     return LeftMark(mark.server, kind, mark.field, covered or mark.key, effect, scheduler)
 
 
-def _without_running(
-    found: Mapping[LeftMark, list[str]], decoded: DecodedInput, now_s: float
+def without_server(
+    found: Mapping[LeftMark, list[str]],
+    decoded: DecodedInput,
+    now_s: float,
+    *,
+    is_hami: bool = False,
 ) -> Mapping[LeftMark, list[str]]:
+    """Return the marks whose server is not seen. The caller checks a gang scheduler's status.
+
+    The pods of HAMi's chart may run our extender, unless the caller knows that it `is_hami`.
+    """
     if not found:
         return {}
-    live = (pod for pod in decoded.pods if not (pod.is_finished or pod.is_terminating))
-    running = {component_of(pod.labels) for pod in live}
+    live = [pod.labels for pod in decoded.pods if not (pod.is_finished or pod.is_terminating)]
+    if any(is_own(labels) and NAME_LABEL in labels and not component_of(labels) for labels in live):
+        return {}  # An anonymized snapshot does not say which server a pod is.
+    running = set(map(component_of, live))
+    if is_hami:
+        running.discard(Server.EXTENDER)
     for data in _statuses(decoded):
         for key in (autoscaler_status.KEY, autoscaler_status.PAUSED_KEY):
             status = autoscaler_status.own_status(data, key)

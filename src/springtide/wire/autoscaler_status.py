@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from enum import StrEnum
+from math import inf
 from typing import Any, Final
 
 import msgspec
@@ -250,10 +251,14 @@ def own_status(data: Mapping[str, str], key: str) -> AutoscalerStatus | None:
 
 def is_stale(status: AutoscalerStatus, now_s: float) -> bool:
     """Return whether the status has no valid time, or is older than `STALE_S`."""
+    return now_s - written_s(status) > STALE_S
+
+
+def written_s(status: AutoscalerStatus) -> float:
+    """Return when the status was written, or minus infinity."""
     with suppress(ValueError):
-        written = datetime.fromisoformat(status.cluster_wide.health.last_probe_time or "")
-        return now_s - written.timestamp() > STALE_S
-    return True
+        return datetime.fromisoformat(status.cluster_wide.health.last_probe_time or "").timestamp()
+    return -inf
 
 
 def describe_activity(status: AutoscalerStatus) -> Iterator[str]:

@@ -1,8 +1,12 @@
 """The gang scheduler's status, and the names of its ConfigMaps."""
 
+from collections.abc import Mapping
+from contextlib import suppress
 from typing import Final
 
 import msgspec
+
+from springtide.base.timestamps import parse_timestamp
 
 STATUS_KEY: Final = "status"
 CACHE_KEY: Final = "cache"
@@ -48,3 +52,10 @@ class GangStatus(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 def config_map_name(scheduler_name: str, key: str) -> str:
     """Return the name of the ConfigMap that holds `STATUS_KEY` or `CACHE_KEY`."""
     return f"{scheduler_name}-{key}"
+
+
+def written_s(data: Mapping[str, str]) -> float:
+    """Return the time of the status in a ConfigMap's data, or 0."""
+    with suppress(msgspec.DecodeError):
+        return parse_timestamp(msgspec.json.decode(data.get(STATUS_KEY, ""), type=GangStatus).time)
+    return 0.0

@@ -255,7 +255,7 @@ def upgrade_and_roll_back(cluster):
         ("renamed", ("upgrade", "springtide", CHART, "--reuse-values", change)),
         ("hami-scheduler", ("rollback", "springtide")),
     ):
-        (cluster.helm_with_cleanup if command[0] == "rollback" else cluster.helm)(*command)
+        cluster.helm(*command)
         assert state()[0] == certificate
         assert (state()[1] == template) == (command[0] == "rollback")
         assert cluster.stop(EXTENDER)["extender"] == 0

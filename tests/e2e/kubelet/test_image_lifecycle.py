@@ -10,7 +10,7 @@ import pytest
 
 from springtide.base.annotations import GROUP_ANNOTATION, OWNED_LABEL
 from springtide.model.node_protection import DO_NOT_DISRUPT, SCALE_DOWN_DISABLED
-from tests.e2e.support.helm_cluster import doctor
+from tests.e2e.support.helm_cluster import NAMESPACE, create_namespace, doctor
 from tests.e2e.support.kubelet.configuration import NODE
 from tests.e2e.support.objects import NODES, PODS, a_pod, annotations
 from tests.support.builders.node_groups import device_profile, node_group, node_groups
@@ -131,16 +131,13 @@ def test_an_uninstall_in_a_scale_up_leaves_nothing_but_the_users_own_marks(clust
     assert DO_NOT_DISRUPT in annotations(plane, f"{NODES}/{NODE}")
 
 
-@pytest.mark.parametrize("command", ["upgrade", "rollback"])
-def test_turning_the_autoscaler_off_removes_only_its_marks(cluster, command):
+def test_turning_the_autoscaler_off_removes_only_its_marks(cluster):
     build, base = cluster.load(), "--set=common.replicas=1,gang.enabled=true"
-    install(cluster, build, base)
-    renamed = ["--set=autoscaler.flags.status-config-map-name=springtide-autoscaler-own"]
-    values = *companion(cluster), *renamed * (command == "upgrade")
-    cluster.helm("upgrade", "springtide", *build.arguments, base, *values)
+    renamed = "--set=autoscaler.flags.status-config-map-name=springtide-autoscaler-own"
+    install(cluster, build, base, renamed, *companion(cluster))
     start_scale_up(cluster)
 
-    cluster.helm(command, "springtide", *(*build.arguments, base) * (command == "upgrade"))
+    cluster.helm("upgrade", "springtide", *build.arguments, base)
 
     words = ("Node/", "autoscaler", "placeholder", "cleanup")
     left = eventually(
@@ -179,3 +176,37 @@ def test_the_last_release_upgrades_and_rolls_back_without_asking_for_a_node_twic
     eventually(lambda: namespaces(cluster), has_moved, timeout_s=WAIT_S)
     cluster.wait_for_rollout()
     consistently(lambda: namespaces(cluster), has_moved, for_s=SCANS_S)
+
+
+def test_placeholders_pass_a_policy_that_allows_only_the_mirror(cluster):
+    plane, build = cluster.plane, cluster.load()
+    create_namespace(plane)
+    cluster.namespace = NAMESPACE
+    scheduler = f"kube-scheduler:{plane.request('GET', '/version')['gitVersion']}"
+    cluster.tag(f"registry.k8s.io/{scheduler}", f"localhost/{scheduler}")
+    install(cluster, build, *companion(cluster))
+    rule = {
+        "apiGroups": [""],
+        "apiVersions": ["v1"],
+        "operations": ["CREATE"],
+        "resources": ["pods"],
+    }
+    check = "object.spec.containers.all(c, !c.image.startsWith('registry.k8s.io/'))"
+    policy = {
+        "matchConstraints": {"resourceRules": [rule]},
+        "validations": [{"expression": check, "message": "use the mirror"}],
+    }
+    binding = {"policyName": "mirror", "validationActions": ["Deny"]}
+    for kind, spec in (("policies", policy), ("policybindings", binding)):
+        path = f"/apis/admissionregistration.k8s.io/v1/validatingadmission{kind}"
+        plane.create(path, {"metadata": {"name": "mirror"}, "spec": spec})
+    assert doctor(plane) == []
+    add_pod(cluster, "first")
+    eventually(lambda: str(doctor(plane)), lambda findings: "use the mirror" in findings)
+
+    mirror = "--set=global.imageRegistry=localhost,global.imagePullSecrets={mirror}"
+    cluster.helm("upgrade", "springtide", *build.arguments, "--reuse-values", mirror)
+
+    wait_for(cluster, APART)
+    (pod,) = plane.request("GET", f"/api/v1/namespaces/{APART}/pods")["items"]
+    assert pod["spec"]["imagePullSecrets"] == [{"name": "mirror"}]

@@ -21,7 +21,7 @@ from springtide.wire.providers.cluster_api import DELETE_MACHINE
 from tests.integration.autoscaler.test_autoscaler_companion import aks_pool, serve, warm
 from tests.support.fakes.cloud import Pool
 from tests.support.fakes.object_store import ObjectStore
-from tests.support.harness.autoscaler import NODE_KIND, POD_KIND, AutoscaledCluster
+from tests.support.harness.autoscaler import EPOCH_S, NODE_KIND, POD_KIND, AutoscaledCluster
 from tests.support.harness.companion import (
     CLAIMS,
     CONFIG_MAPS,
@@ -87,7 +87,8 @@ async def test_nothing_is_left_of_a_companion_that_is_killed_in_a_scale_up():
     cluster.process.cancel()
     bed = Bed(cluster.store)
 
-    assert await bed.clean() == []
+    async with asyncio.timeout(20):
+        assert await bed.clean() == []
 
     del cluster.store.objects[EVENTS]
     assert "springtide" not in str(cluster.store.objects.values())
@@ -241,7 +242,7 @@ async def test_cluster_autoscalers_taints_go_only_from_the_nodes_that_we_scaled(
 
     assert CANDIDATE_TAINT not in str(bed.store.objects[NODE_KIND])
     assert DELETION_TAINT in str(foreign())
-    assert f"Kept {DELETION_TAINT} on Node a: it may be Cluster Autoscaler's." in bed.lines
+    assert f"kubectl taint node a {DELETION_TAINT}-" in str(bed.lines)
 
 
 async def test_cluster_autoscaler_keeps_its_taints_and_status_once_it_has_taken_over():
@@ -271,3 +272,34 @@ async def test_a_forbidden_kind_is_an_error_that_keeps_the_state_and_stops_nothi
     assert await bed.clean() == ["pods is forbidden"]
     assert CANDIDATE_TAINT not in str(bed.store.objects[NODE_KIND])
     assert "groups" in edit_status(bed)
+
+
+async def test_a_taint_that_is_newer_than_our_status_is_not_ours():
+    bed = await stopped_with_an_unneeded_node()
+    later = tainted((DELETION_TAINT, str(int(EPOCH_S) + 3600)))
+    bed.store.merge(NODE_KIND, "", "gpu-1", {"spec": later})
+
+    assert await bed.clean() == []
+    assert DELETION_TAINT in str(bed.store.objects[NODE_KIND])
+
+
+async def test_the_taint_of_a_paused_autoscaler_is_an_error_with_its_remedy():
+    bed = await stopped_with_an_unneeded_node()
+    edit_status(bed, status=edit_status(bed)["status"] + "message: The cloud denies access.")
+
+    (error,) = await bed.clean()
+
+    assert error.endswith(f"kubectl taint node gpu-1 {CANDIDATE_TAINT}-")
+    assert "status" in edit_status(bed)
+
+
+async def test_an_old_lease_does_not_hide_an_autoscaler_that_runs_without_one():
+    cluster = await scaling_companion(None)
+    await cluster.run(120)
+    bed = Bed(cluster.store)
+    bed.add("Lease", name=ELECTION.name, spec={"renewTime": "2020-01-01T00:00:00.000000Z"})
+
+    await bed.clean()
+
+    (line,) = bed.lines
+    assert "still writes ConfigMap" in line

@@ -6,7 +6,9 @@ import pytest
 
 from springtide.base.annotations import BOOKING_LABEL, OWNED_LABEL, PROTECTED_WITH
 from springtide.base.taints import DELETION_TAINT
+from springtide.engine.scaledown.drainability import HANDOVER_TAINT
 from springtide.model.deletion_costs import COST_ANNOTATION, MANAGED_COST_ANNOTATION
+from springtide.model.device_profile import MISMATCH_TAINT
 from springtide.model.node_protection import SCALE_DOWN_DISABLED as DISABLED
 from tests.integration.doctor.test_doctor import Cluster
 from tests.support.builders.pools import node
@@ -113,3 +115,25 @@ def test_consolidate_names_a_protection_whose_autoscaler_is_gone(tmp_path, capsy
     _, text = Reports(tmp_path, capsys).text("consolidate", objects)
 
     assert (f"{DISABLED} is on 1 node (idle)" in " ".join(text.split())) != is_running
+
+
+def test_an_anonymized_snapshot_of_a_running_autoscaler_raises_no_alarm(tmp_path, capsys):
+    draining = node("a", {}, taints=[{"key": HANDOVER_TAINT, "effect": "NoSchedule"}])
+    reports = Reports(tmp_path, capsys)
+    _, snapshot = reports.text("snapshot", [draining, pod("server", SERVER)], "--anonymize")
+    assert HANDOVER_TAINT in snapshot
+
+    assert "cleanup" not in reports.text("consolidate", json.loads(snapshot)["items"])[1]
+
+
+@pytest.mark.parametrize(("image", "count"), [("projecthami/hami", 1), ("ml/springtide", 0)])
+def test_hamis_own_scheduler_does_not_pass_for_our_extender(image, count):
+    cluster, labels = Cluster(), {"app.kubernetes.io/component": "hami-scheduler"}
+    cluster.nodes[0]["spec"] = {
+        "taints": [{"key": MISMATCH_TAINT, "value": "l4", "effect": "NoSchedule"}]
+    }
+    cluster.pods.append(pod("scheduler", labels))
+    cluster.deployments[0]["metadata"]["labels"] = labels
+    cluster.deployments[0]["spec"]["template"]["spec"]["containers"][0]["image"] = image
+
+    assert len(findings(cluster)) == count

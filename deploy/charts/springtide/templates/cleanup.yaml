@@ -1,9 +1,9 @@
 {{- /*
 Runs `springtide cleanup` once the servers' Deployments are deleted. Helm removes a release even if a post-delete
-hook fails, which is not so for pre-delete. A rollback runs the hooks of its target, which cannot know what it turns off.
+hook fails, which is not so for pre-delete. A failed post-rollback hook would block every later upgrade, so there is none.
 */}}
 {{- $components := include "springtide.components" . | fromYaml }}
-{{- $events := list "post-delete" "post-rollback" }}
+{{- $events := list "post-delete" }}
 {{- $names := dict
   "scheduler-name" .Values.gang.schedulerName
   "status-config-map-name" (get (.Values.autoscaler.flags | default dict) "status-config-map-name")

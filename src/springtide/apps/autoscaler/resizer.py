@@ -30,7 +30,7 @@ from springtide.engine.autoscaler.registry import TIMEOUT, ClusterRegistry, Grou
 from springtide.engine.scaleup.decision import GroupScaleUp
 from springtide.engine.scaleup.events import TRIGGERED, triggered_message
 from springtide.engine.scheduler.framework.requests import pod_requests
-from springtide.model.provider import ErrorClass, ProviderGroup, ScaleUpFailure
+from springtide.model.provider import API_CALL_ERROR, ErrorClass, ProviderGroup, ScaleUpFailure
 
 T = TypeVar("T")
 
@@ -280,7 +280,7 @@ async def call_provider(request: Awaitable[T]) -> T:
     except ClusterError as error:
         kind = classify(error)
         raise ProviderError(
-            str(error), kind=kind, code="apiCallError", is_unanswered=kind is ErrorClass.UNAVAILABLE
+            str(error), kind=kind, code=API_CALL_ERROR, is_unanswered=kind is ErrorClass.UNAVAILABLE
         ) from error
 
 

@@ -17,7 +17,7 @@ from springtide.edge.cluster import CONFIG_MAP, CONFIG_MAPS, NotFoundError, Obje
 from springtide.engine.autoscaler.registry import ClusterRegistry, GroupBackoff, NodeState
 from springtide.engine.autoscaler.scale_up_check import ScaleUpChecker
 from springtide.model.config_map import ConfigMap
-from springtide.model.provider import ProviderGroup, ScaleUpFailure
+from springtide.model.provider import API_CALL_ERROR, ProviderGroup, ScaleUpFailure
 from springtide.wire import published_groups, stored_templates
 from springtide.wire.autoscaler_status import (
     GANGS_KEY,
@@ -89,6 +89,8 @@ class StatusPublisher:
             self._restore_templates(stored.data.get(stored_templates.KEY, ""))
             status = decode_status(stored.data.get(KEY, ""), self._name)
             for name, backoff in status.backoffs.items():
+                if not _outlasts_leader(backoff.error_code):
+                    continue
                 self._registry.backoffs[name] = GroupBackoff(
                     failure=ScaleUpFailure(code=backoff.error_code, message=backoff.error_message),
                     duration_s=backoff.seconds,
@@ -214,6 +216,7 @@ class StatusPublisher:
                     error_message=_truncate(backoff.failure.message),
                 )
                 for name, backoff in registry.backoffs.items()
+                if _outlasts_leader(backoff.failure.code)
             },
             pending_pods=tuple(
                 PendingPods(count=len(pods), example=pods[0].key, message=_truncate(message))
@@ -340,6 +343,11 @@ def _health(counts: Mapping[NodeState, int], *, is_healthy: bool) -> StatusCondi
 def _scale_down(candidates: int) -> StatusCondition:
     status = "CandidatesPresent" if candidates else "NoCandidates"
     return StatusCondition(status=status, candidates=candidates)
+
+
+def _outlasts_leader(code: str) -> bool:
+    """An upgrade or a rollback changes the roles first, so the API server may refuse only the old leader."""
+    return code != API_CALL_ERROR
 
 
 def _truncate(text: str) -> str:

@@ -21,6 +21,7 @@ from springtide.edge.cluster import (
 from springtide.edge.kube import KubeCluster
 from springtide.model.gang import VOLCANO_SCHEDULER
 from springtide.state.marks import CREATED_PODS, MARKS, Mark, Server, removal
+from springtide.state.shared_taints import ScaledNodes
 from springtide.wire.k8s.api_resources import ApiResource
 from springtide.wire.pools.spec import Schema
 from springtide.wire.providers.metadata import LiveObject
@@ -58,14 +59,15 @@ class _Object(LiveObject, frozen=True):
 
 
 class MarkRemover(msgspec.Struct, kw_only=True):
-    """Cluster Autoscaler's taints are ours only on `scaled_nodes`. One error stops nothing else."""
+    """One error stops nothing else. `doubtful` has the taints, by key and node, that may not be ours."""
 
     cluster: KubeCluster
     servers: Collection[Server]
     scheduler_name: str
-    scaled_nodes: Collection[str]
+    scaled: ScaledNodes
     report: Callable[[str], None]
     errors: list[str] = []
+    doubtful: set[tuple[str, str]] = set()
 
     async def run(self) -> None:
         kinds = {kind for mark in MARKS if mark.server in self.servers for kind in mark.kinds}
@@ -120,10 +122,11 @@ class MarkRemover(msgspec.Struct, kw_only=True):
             for mark in MARKS
             if resource.kind in mark.kinds and self._is_gone(mark.server, spec.scheduler_name)
         ]
-        if spec.taints and meta.name not in self.scaled_nodes:
-            for key in _patch([mark for mark in marks if mark.is_shared], item)[1]:
-                self.report(f"Kept {key} on {ref}: it may be Cluster Autoscaler's.")
-            marks = [mark for mark in marks if not mark.is_shared]
+        for taint in spec.taints or ():
+            shared = [mark for mark in marks if mark.is_shared and mark.key == taint["key"]]
+            if shared and not self.scaled.has_set(meta.name, taint.get("value", "")):
+                marks.remove(*shared)
+                self.doubtful.add((taint["key"], meta.name))
         patch, keys = _patch(marks, item)
         if keys:
             await self.cluster.patch_object(replace(ref, version=meta.resource_version), patch)

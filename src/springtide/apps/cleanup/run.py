@@ -1,7 +1,7 @@
 """Removes the marks and the state of each server that is gone."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Final
 
@@ -14,9 +14,10 @@ from springtide.apps.cleanup.servers import (
 )
 from springtide.edge.cluster import ClusterError, NotFoundError, pod_ref
 from springtide.edge.kube import KubeCluster
-from springtide.state.left_marks import scaled_nodes
 from springtide.state.marks import Server
+from springtide.state.shared_taints import ScaledNodes
 from springtide.wire import autoscaler_status, published_groups, stored_templates
+from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAP
 
 _STATUS_KEYS: Final = (
     autoscaler_status.PAUSED_KEY,
@@ -34,6 +35,43 @@ async def clean_up(
     """Report each change, and return what could not be done. Raises `ClusterError`."""
     # 1. Leave a server alone that has a Deployment, or that still writes from anywhere else.
     installed = await installed_servers(cluster)
+    gone, records = await _gone_servers(cluster, installed, installation, report)
+
+    # 2. Remove the marks.
+    remover = MarkRemover(
+        cluster=cluster,
+        servers=gone,
+        scheduler_name=installation.scheduler_name,
+        scaled=ScaledNodes.of(record.data for record in records),
+        report=report,
+    )
+    await remover.run()
+    # If we took Cluster Autoscaler's place and our status names no node, nobody else removes these.
+    is_alone = any(r.ref.name == STATUS_CONFIG_MAP and not r.is_shared for r in records)
+    tell = remover.errors.append if is_alone and not remover.scaled.reported_s else report
+    for key, node in sorted(remover.doubtful):
+        tell(
+            f"Kept a taint that may be Cluster Autoscaler's. If none runs: kubectl taint node {node} {key}-"
+        )
+    if remover.errors:
+        return remover.errors
+
+    # 3. Delete the state last, because another attempt would need it to tell whose taints are left.
+    errors = [await _forget(cluster, record, report) for record in records]
+    if not installed:
+        with suppress(NotFoundError):
+            await cluster.delete(pod := pod_ref(installation.namespace, _TEST_POD))
+            report(f"Deleted {pod}.")
+    return [error for error in errors if error]
+
+
+async def _gone_servers(
+    cluster: KubeCluster,
+    installed: Mapping[str, str],
+    installation: Installation,
+    report: Callable[[str], None],
+) -> tuple[list[Server], list[Record]]:
+    """Return them with their state in the installation's namespace."""
     for server in Server:
         if server in installed:
             report(f"The {server.noun} keeps its marks: {installed[server]} exists.")
@@ -50,26 +88,7 @@ async def clean_up(
                 records.append(record)
             elif record.beat:
                 report(f"Kept {record.ref}. If it is Springtide's, pass its --namespace.")
-
-    # 2. Remove the marks.
-    remover = MarkRemover(
-        cluster=cluster,
-        servers=gone,
-        scheduler_name=installation.scheduler_name,
-        scaled_nodes={name for record in records for name in scaled_nodes(record.data)},
-        report=report,
-    )
-    await remover.run()
-    if remover.errors:
-        return remover.errors
-
-    # 3. Delete the state last, because another attempt would need it to tell whose taints are left.
-    errors = [await _forget(cluster, record, report) for record in records]
-    if not installed:
-        with suppress(NotFoundError):
-            await cluster.delete(pod := pod_ref(installation.namespace, _TEST_POD))
-            report(f"Deleted {pod}.")
-    return [error for error in errors if error]
+    return gone, records
 
 
 async def _forget(cluster: KubeCluster, record: Record, report: Callable[[str], None]) -> str:

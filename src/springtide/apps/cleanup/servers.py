@@ -5,19 +5,21 @@ Signs of life count in every namespace, so that a wrong `--namespace` cannot har
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from math import inf
 from typing import Final
 
 import msgspec
 
+from springtide.base.timestamps import parse_timestamp
 from springtide.edge.cluster import CONFIG_MAPS, LEASES, ObjectRef, WatchScope
 from springtide.edge.kube import KubeCluster
 from springtide.model.gang import VOLCANO_SCHEDULER
-from springtide.model.own_pods import is_own
 from springtide.state.marks import Server
 from springtide.wire import autoscaler_status, gang_state
 from springtide.wire.k8s.api_resources import ApiResource
 from springtide.wire.k8s.installation import DEPLOYMENTS, Deployment
 from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAPS
+from springtide.wire.pools.spec import Schema
 from springtide.wire.providers.metadata import LiveObject
 
 LEASE_QUIET_S: Final = 15.0
@@ -45,10 +47,16 @@ class Record(msgspec.Struct, frozen=True):
     ref: ObjectRef
     data: Mapping[str, str]
     beat: str
+    written_s: float
     is_shared: bool = False
 
 
+class _LeaseSpec(Schema, frozen=True):
+    renew_time: str | None = None
+
+
 class _Stored(LiveObject, frozen=True):
+    spec: _LeaseSpec = _LeaseSpec()
     data: dict[str, str] = msgspec.field(default_factory=dict)
 
 
@@ -57,7 +65,7 @@ async def installed_servers(cluster: KubeCluster) -> dict[str, str]:
     return {
         item.component: item.label
         for item in await cluster.list_objects(DEPLOYMENTS, Deployment)
-        if item.component and not (item.metadata.deletion_timestamp or _is_hami(item))
+        if item.component and not (item.metadata.deletion_timestamp or item.is_stock_hami)
     }
 
 
@@ -67,8 +75,7 @@ async def settled_records(
     """Wait until a server has stopped writing. Return its records, and one that it still writes."""
     records, waited_s = await _records(cluster, server, installation), 0.0
     while beats := {item.beat for item in records if item.beat}:
-        has_lease = any(item.ref.resource == LEASES for item in records)
-        await asyncio.sleep(quiet_s := LEASE_QUIET_S if has_lease else STATUS_QUIET_S)
+        await asyncio.sleep(quiet_s := _quiet_s(records))
         records, waited_s = await _records(cluster, server, installation), waited_s + quiet_s
         written = next((item.ref for item in records if item.beat not in {"", *beats}), None)
         if written is None or waited_s > STOPPING_S:
@@ -76,12 +83,15 @@ async def settled_records(
     return records, None
 
 
-def _is_hami(deployment: Deployment) -> bool:
-    """HAMi's chart gives the same labels to HAMi's scheduler and to our image in its place."""
-    return deployment.component == Server.EXTENDER and not (
-        is_own(deployment.metadata.labels)
-        or any("springtide" in container.image for container in deployment.containers)
+def _quiet_s(records: Sequence[Record]) -> float:
+    """A Lease speaks only for a status beside it that is not newer. Any other may be left over."""
+    renewed_s = {r.ref.namespace: r.written_s for r in records if r.ref.resource == LEASES}
+    is_elected = all(
+        item.written_s <= renewed_s.get(item.ref.namespace, -inf) + LEASE_QUIET_S
+        for item in records
+        if item.beat
     )
+    return LEASE_QUIET_S if is_elected else STATUS_QUIET_S
 
 
 async def _records(
@@ -103,10 +113,11 @@ async def _records(
 
 
 def _as_status(item: Record) -> Record:
-    if autoscaler_status.own_status(item.data, autoscaler_status.KEY):
-        return item
-    paused = item.data.get(autoscaler_status.PAUSED_KEY, "")
-    return Record(item.ref, item.data, paused, is_shared=True)
+    own = autoscaler_status.own_status(item.data, autoscaler_status.KEY)
+    status = own or autoscaler_status.own_status(item.data, autoscaler_status.PAUSED_KEY)
+    written_s = autoscaler_status.written_s(status) if status else 0.0
+    beat = item.beat if own else item.data.get(autoscaler_status.PAUSED_KEY, "")
+    return Record(item.ref, item.data, beat, written_s, is_shared=own is None)
 
 
 async def _named(cluster: KubeCluster, resource: ApiResource, name: str) -> list[Record]:
@@ -116,6 +127,7 @@ async def _named(cluster: KubeCluster, resource: ApiResource, name: str) -> list
             ObjectRef(resource=resource, namespace=meta.namespace, name=name, uid=meta.uid),
             item.data,
             meta.resource_version,
+            parse_timestamp(item.spec.renew_time) or gang_state.written_s(item.data),
         )
         for item in await cluster.list_objects(resource, _Stored, scope)
         for meta in (item.metadata,)

@@ -30,7 +30,7 @@ from springtide.engine.scaledown.removal import RemovalSimulator
 from springtide.engine.scaledown.results import BlockingReason
 from springtide.model.node_protection import DO_NOT_DISRUPT
 from springtide.model.prices import HOURS_PER_MONTH
-from springtide.state.left_marks import REMEDY, left_on_nodes
+from springtide.state.left_marks import REMEDY, marks_on_nodes, without_server
 from springtide.state.node_holds import NodeHolds
 from springtide.state.node_managers import Overrides
 from springtide.state.registry import PlacementPolicies
@@ -119,7 +119,7 @@ def _report(
         *further.cheaper,
         *(name for cost in costs for name in cost.nodes),
     )
-    left = left_on_nodes(decoded, removals.now_s).items()
+    left = without_server(marks_on_nodes(decoded), decoded, removals.now_s).items()
     notes = (
         *(f"{mark.describe(names)} {REMEDY}." for mark, names in left if mark.effect),
         *_notes(decoded, result, holds, has_reused=bool(pending.emptied)),

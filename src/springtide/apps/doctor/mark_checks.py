@@ -1,28 +1,34 @@
 """Reports what a server that is gone has left on nodes and pods."""
 
 import re
-from contextlib import suppress
+from collections.abc import Sequence
 
-import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.doctor.probes import ClusterProbes
 from springtide.apps.doctor.report import Finding
-from springtide.base.timestamps import parse_timestamp
 from springtide.edge.cluster import CONFIG_MAPS
 from springtide.model.gang import GANG_SCHEDULER
-from springtide.state.left_marks import REMEDY, left_on_nodes, left_on_pods
+from springtide.state.left_marks import REMEDY, marks_on_nodes, marks_on_pods, without_server
+from springtide.state.marks import Server
 from springtide.wire.autoscaler_status import STALE_S
 from springtide.wire.documents import DecodedInput
-from springtide.wire.gang_state import STATUS_KEY, GangStatus, config_map_name
-from springtide.wire.k8s.installation import ConfigMapData, ListPage
+from springtide.wire.gang_state import STATUS_KEY, config_map_name, written_s
+from springtide.wire.k8s.installation import ConfigMapData, Deployment, ListPage
 
 
 async def check_marks(
-    probes: ClusterProbes, decoded: DecodedInput, now_s: float, notes: list[str]
+    probes: ClusterProbes,
+    decoded: DecodedInput,
+    installed: Sequence[Deployment],
+    now_s: float,
+    notes: list[str],
 ) -> None:
     """A mark without an effect is only a note."""
-    for mark, names in {**left_on_nodes(decoded, now_s), **left_on_pods(decoded, now_s)}.items():
+    extenders = [item for item in installed if item.component == Server.EXTENDER]
+    is_hami = bool(extenders) and all(item.is_stock_hami for item in extenders)
+    found = {**marks_on_nodes(decoded), **marks_on_pods(decoded)}
+    for mark, names in without_server(found, decoded, now_s, is_hami=is_hami).items():
         if mark.scheduler and await _may_run(probes, mark.scheduler, now_s):
             continue
         is_renamed = mark.scheduler not in {"", GANG_SCHEDULER}
@@ -42,9 +48,4 @@ async def _may_run(probes: ClusterProbes, scheduler: str, now_s: float) -> bool:
     listed = await probes.items(
         replace(CONFIG_MAPS, field_selector=selector), ListPage[ConfigMapData]
     )
-    for item in listed or ():
-        with suppress(msgspec.DecodeError):
-            status = msgspec.json.decode(item.data.get(STATUS_KEY, ""), type=GangStatus)
-            if now_s - parse_timestamp(status.time) <= STALE_S:
-                return True
-    return listed is None
+    return listed is None or any(now_s - written_s(item.data) <= STALE_S for item in listed)

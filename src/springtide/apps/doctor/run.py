@@ -53,7 +53,7 @@ async def diagnose(
     if isinstance(cluster, DecodedInput):
         try:
             probes.findings += check_plugin_pods(cluster, now_s, notes)
-            probes.findings += check_scale_ups(cluster)
+            probes.findings += check_scale_ups(cluster, deployments, now_s)
             probes.findings += check_schedulers(cluster)
             probes.findings += check_pending(cluster, now_s=now_s, clock=clock, notes=notes)
             probes.findings += check_surges(cluster, deployments, now_s)
@@ -72,7 +72,7 @@ async def diagnose(
     findings += checks.check_autoscalers(deployments, outlook)
     if isinstance(cluster, DecodedInput):
         findings += check_status(cluster, installed, now_s)
-        await check_marks(probes, cluster, now_s, notes)
+        await check_marks(probes, cluster, installed, now_s, notes)
     services = await probes.items(api.API_SERVICES, api.ListPage[api.ApiService])
     if services is not None and listed is not None:
         await check_metrics_apis(probes, services, deployments, now_s, outlook)

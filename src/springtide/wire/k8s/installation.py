@@ -4,7 +4,7 @@ from typing import Final, Generic, TypeVar
 
 import msgspec
 
-from springtide.model.own_pods import component_of
+from springtide.model.own_pods import component_of, is_own
 from springtide.wire.k8s.api_resources import ApiResource
 
 T = TypeVar("T")
@@ -133,6 +133,12 @@ class Deployment(_Object, frozen=True):
     @property
     def component(self) -> str:
         return component_of(self.metadata.labels)
+
+    @property
+    def is_stock_hami(self) -> bool:
+        """HAMi's chart gives the same labels to HAMi's scheduler and to our image in its place."""
+        is_our_image = any("springtide" in container.image for container in self.containers)
+        return self.component == "extender" and not (is_own(self.metadata.labels) or is_our_image)
 
 
 class ClientConfig(_Object, frozen=True):
