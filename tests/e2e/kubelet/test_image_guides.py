@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from springtide import __version__
-from springtide.edge.providers.companion import OWNED_LABEL
+from springtide.base.annotations import OWNED_LABEL
 from tests.e2e.support.autoscaler.addons import install_crds
 from tests.e2e.support.kubelet.image_cluster import ImageCluster
 from tests.e2e.support.objects import PODS, a_pod, phases
