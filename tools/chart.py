@@ -202,10 +202,6 @@ def closed(properties):
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--package", metavar="DIR", help="only package the chart into DIR")
-    if folder := parser.parse_args().package:
-        subprocess.check_call([helm_path(), "package", CHART, "--destination", folder])
-    else:
-        for target, content in generated_files():
-            target.write_text(content, "utf-8")
+    argparse.ArgumentParser(description=__doc__).parse_args()
+    for target, content in generated_files():
+        target.write_text(content, "utf-8")

@@ -2,7 +2,7 @@
 # addresses, certificates and leader election, which the chart sets.
 
 image:
-  # Required, without a tag. No image is published: build one with `make image` and push it.
+  # Without a tag. A published chart names its image. In a checkout, build one with `make image` and push it.
   repository: ""
   # Default: the chart's appVersion. May end in @sha256:...
   tag: ""
@@ -101,7 +101,7 @@ extender:
       # Default: the cluster's version.
       tag: ""
     resources:
-      requests: {cpu: 100m, memory: 384Mi}
+      requests: {cpu: 100m, memory: 512Mi}
 
 simulation:
   enabled: false
