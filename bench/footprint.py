@@ -18,7 +18,7 @@ from tests.e2e.support.controlplane import all_programs
 from tests.e2e.support.kubelet.image_cluster import ROLLOUT_S, image_cluster
 from tests.support.harness.polling import eventually
 
-RUN_S = 120
+RUN_S = 480
 SEED = 7
 COMPONENTS = ("extender", "simulation", "autoscaler", "gang", "replicasAdapter", "replicasGuard")
 BUILT_IN = ("v1", "apps/v1", "batch/v1", "policy/v1", "storage.k8s.io/v1")

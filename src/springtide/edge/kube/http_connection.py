@@ -25,6 +25,11 @@ class OversizedResponseError(InvalidResponseError):
         super().__init__(f"the response is larger than {bytes_max >> 20} MiB")
 
 
+class _LostTransport(asyncio.Transport):
+    def abort(self) -> None:
+        pass
+
+
 class HttpConnection(asyncio.Protocol):
     """Carries one request at a time. The `on_` methods are the parser's callbacks.
 
@@ -138,9 +143,15 @@ class HttpConnection(asyncio.Protocol):
             self._wake()
 
     def eof_received(self) -> None:
-        self.connection_lost(None)
+        self._end(None)
 
     def connection_lost(self, exc: Exception | None) -> None:
+        self._end(exc)
+        # The parser refers back to this object, so only a rare full collection frees it. Its
+        # transport holds 256 KiB for TLS, and a server opens about one connection a second.
+        self.transport = _LostTransport()
+
+    def _end(self, exc: Exception | None) -> None:
         if self.error is not None:
             return
         if exc is None and self.status and self.headers.keys().isdisjoint(_FRAMING_HEADERS):
