@@ -46,10 +46,11 @@ def add_node(cluster, name, cpus, labels=(), taints=()):
 
 @pytest.mark.parametrize("system_nodes", [0, 1, 2])
 def test_our_pods_take_gpu_nodes_only_if_there_is_no_system_node(cluster, system_nodes):
+    # The node controller remembers a name, and would count its grace period from an earlier case.
     for index in range(system_nodes):
-        add_node(cluster, f"system-{index}", 2, taints=["CriticalAddonsOnly"])
+        add_node(cluster, f"system-{system_nodes}{index}", 2, taints=["CriticalAddonsOnly"])
     for index, label in enumerate(("gpu=on", "nvidia.com/gpu.present=true", "accelerator=nvidia")):
-        add_node(cluster, f"gpu-{index}", 96, [label.split("=")])
+        add_node(cluster, f"gpu-{system_nodes}{index}", 96, [label.split("=")])
 
     cluster.helm(*INSTALL, f"--values={DEPLOY.parent}/examples/shared-cluster/values.yaml")
 
@@ -58,7 +59,7 @@ def test_our_pods_take_gpu_nodes_only_if_there_is_no_system_node(cluster, system
         lambda bound: len(bound) == 9,
     )
     places = {(pod["metadata"]["generateName"], pod["spec"]["nodeName"]) for pod in pods}
-    assert {node[:-2] for _, node in places} == {"system" if system_nodes else "gpu"}
+    assert {node[:-3] for _, node in places} == {"system" if system_nodes else "gpu"}
     assert len(places) == (5 if system_nodes == 1 else 9), "replicas share a node needlessly"
 
 
