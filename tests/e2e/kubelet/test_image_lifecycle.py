@@ -120,7 +120,7 @@ def test_an_uninstall_in_a_scale_up_leaves_nothing_but_the_users_own_marks(clust
         plane.create(PODS, a_pod(name, annotations=gang, schedulerName="springtide-gang"))
     start_scale_up(cluster)
     (placeholder,) = placeholders(cluster).values()
-    assert [owner["name"] for owner in placeholder["ownerReferences"]] == ["springtide-autoscaler"]
+    assert [owner["name"] for owner in placeholder["ownerReferences"]] == [APART]
     assert {"Node/gpu-0", "Pod/rank-0", "Pod/springtide-test"} <= set(traces(cluster))
     assert "marks" not in {finding["check"] for finding in doctor(plane)}
 

@@ -10,6 +10,12 @@ metadata:
     app.kubernetes.io/part-of: springtide
     pod-security.kubernetes.io/enforce: restricted
     hami.io/webhook: ignore
+---
+# It only owns the placeholders. After a rollback they go with it at once, while a namespace is emptied seconds later.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $namespace }}
 {{ include "springtide.role" (list (merge (dict "roleNamespace" $namespace) .) "-placeholders") }}
   - {apiGroups: [""], resources: [pods], verbs: [create, delete]}
   # To see that Cluster Autoscaler refuses a placeholder.
@@ -23,7 +29,7 @@ metadata:
 {{- range (include "springtide.podSettings" . | fromYaml).imagePullSecrets }}{{ $secrets = append $secrets .name }}{{ end }}
 {{- $defaults := dict
   "namespace" "springtide-placeholders"
-  "ownerClusterRole" (last .).name
+  "ownerClusterRole" "springtide-placeholders"
   "image" (include "springtide.image" (list (first .) "" "registry.k8s.io/pause" "3.10"))
   "imagePullSecrets" $secrets
   "labels" ((last .).podLabels | default dict)

@@ -67,8 +67,8 @@
   {{- else if eq .cloudProvider "placeholder" }}
   # For Cluster Autoscaler's groups, limits, backoffs and priorities.
   - {apiGroups: [""], resources: [configmaps], resourceNames: [cluster-autoscaler-status, cluster-autoscaler-priority-expander], verbs: [get]}
-  # This role owns the placeholders.
-  - {apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles], resourceNames: [{{ .name }}], verbs: [get]}
+  # The placeholders' owner.
+  - {apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles], resourceNames: [springtide-placeholders], verbs: [get]}
   {{- else if eq .cloudProvider "kwok" }}
   - {apiGroups: [""], resources: [nodes], verbs: [create, delete]}
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
