@@ -18,7 +18,8 @@ NOT_WRITTEN_BY_SERVERS = {
     "daily-replicas", "device-profile", "gang", "gang-min-size", "guard-replicas",
     "last-checkpoint", "partial-gang-timeout", "scheduler", "simulated-pods",
     # These are in manifests, of the chart or of `replicas inject`.
-    "configuration-checksum", "injected-for", "observing", "scale-target",
+    "configuration-checksum", "injected-for", "observing", "proxy-configuration", "proxy-ports",
+    "scale-target",
     # These exist only in memory.
     "created-late", "decoded-job",
 }  # fmt: skip

@@ -20,6 +20,7 @@ runs --server, or else the only one with an autoscaler or a known server.
 
 \b
   helm template chat ./chart | springtide replicas inject -f - --image IMAGE --server vllm | kubectl apply -f -
+  springtide replicas inject -f ollama.yaml --image IMAGE --proxy
   springtide replicas inject deploy/worker -f app.yaml --image IMAGE --metrics-url http://127.0.0.1:9000/metrics --gauge tasks_running --drain-url http://127.0.0.1:9000/drain
   springtide replicas inject -f app.yaml --image IMAGE --server vllm --config replicas.yaml --metrics-api keda --allow-scale-down
 
@@ -41,7 +42,7 @@ _SHARED: Final = f"{_FULL_MODE} --namespace --without --output"
     short_help="Add safe scale-down to existing manifests.",
     cls=SectionedCommand,
     sections={
-        "Application": "--server --metrics-url --gauge --drain-*",
+        "Application": "--server --proxy --metrics-url --gauge --drain-*",
         "Full mode": f"--config {_FULL_MODE}",
         "Output": "--namespace --service-account --no-deletion-cost --patch-file --without --force",
     },
@@ -63,6 +64,12 @@ _SHARED: Final = f"{_FULL_MODE} --namespace --without --output"
     "--server",
     type=SuggestingChoice(SERVERS),
     help="The server in the pods. It gives the gauges, and the URL from its container's port.",
+)
+@click.option(
+    "--proxy",
+    is_flag=True,
+    help="Put HAProxy before the server. It counts HTTP and gRPC requests, so no gauge is needed, "
+    "and moves clients that keep their connections off a draining pod.",
 )
 @click.option(
     "--metrics-url",
@@ -115,9 +122,17 @@ _SHARED: Final = f"{_FULL_MODE} --namespace --without --output"
 @click.option("--force", is_flag=True, help="Print the objects even if a check fails.")
 @click.pass_context
 def inject(context: click.Context, /, **flags: Any) -> None:
+    if flags["proxy"] and (flags["metrics_url"] or flags["gauge"]):
+        raise click.UsageError(
+            "--proxy counts the requests itself; omit --metrics-url and --gauge."
+        )
     if not flags["config"]:
-        if not flags["server"] and not (flags["metrics_url"] and flags["gauge"]):
-            raise click.UsageError("Pass --server, or both --metrics-url and --gauge.")
+        if (
+            not flags["server"]
+            and not flags["proxy"]
+            and not (flags["metrics_url"] and flags["gauge"])
+        ):
+            raise click.UsageError("Pass --proxy, --server, or both --metrics-url and --gauge.")
         for flag in _FULL_MODE.split():
             source = context.get_parameter_source(flag[2:].replace("-", "_"))
             if source is not ParameterSource.DEFAULT:

@@ -39,6 +39,7 @@ def run(flags: Mapping[str, Any]) -> None:
         config=_read_configuration(flags["config"]) if flags["config"] else None,
         options=shared_options(flags),
         writes_cost=not flags["no_deletion_cost"],
+        has_proxy=flags["proxy"],
         patches=tuple(patches),
     )
     manifests, warnings = read_manifests(files.read(flags["paths"], sys.stdin.buffer))

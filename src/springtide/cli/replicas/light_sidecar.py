@@ -15,6 +15,7 @@ from springtide.edge.kube.factory import open_cluster
 from springtide.edge.machine import MachineWallClock
 from springtide.edge.serving import ListenError
 from springtide.replicas.apps.sidecar.light import LightSidecar
+from springtide.replicas.apps.sidecar.proxy_socket import ProxySocket
 from springtide.replicas.member.pod_client import PodClient
 from springtide.replicas.wire.config.durations import parse_ms
 from springtide.replicas.wire.config.member import application_from_flags
@@ -33,6 +34,7 @@ def run(
     namespace: str,
     drain_timeout_s: float | None,
     sets_cost: bool,
+    proxy_socket: str,
 ) -> None:
     async def main(log: Log) -> None:
         stop = shutdown_event()
@@ -56,6 +58,7 @@ def run(
                     calendar=MachineWallClock(),
                     log=log,
                     drain_timeout_s=drain_timeout_s,
+                    proxy=ProxySocket(proxy_socket) if proxy_socket else None,
                 )
                 await serve(sidecar.service(), listeners, stop, log=log)
 

@@ -77,6 +77,12 @@ token.
 @click.command("run", cls=SectionedCommand, help=RUN_HELP, short_help="Run a member as a sidecar.")
 @click.option("--config", metavar="FILE", help="ReplicasConfiguration file, for the full mode.")
 @click.option(
+    "--proxy-socket",
+    default="",
+    metavar="PATH",
+    help="Count and drain with the proxy of `inject --proxy`, which sets this.",
+)
+@click.option(
     "--metrics-url",
     "metrics_urls",
     multiple=True,
@@ -132,6 +138,7 @@ token.
 def run(
     *,
     config: str | None,
+    proxy_socket: str,
     metrics_urls: tuple[str, ...],
     gauges: tuple[str, ...],
     drain_url: str,
@@ -145,8 +152,10 @@ def run(
     pod_ip: str,
     number: int,
 ) -> None:
+    if proxy_socket and (metrics_urls or gauges):
+        raise click.UsageError("--proxy-socket excludes --metrics-url and --gauge; omit them.")
     if config is None:
-        if not metrics_urls:
+        if not metrics_urls and not proxy_socket:
             raise click.UsageError(
                 "Pass --config for the full mode, or --metrics-url and --gauge for the light mode."
             )
@@ -162,6 +171,7 @@ def run(
             namespace=namespace,
             drain_timeout_s=drain_timeout,
             sets_cost=not no_deletion_cost,
+            proxy_socket=proxy_socket,
         )
         return
     if metrics_urls or gauges or drain_url or metrics_bind_address:
@@ -185,7 +195,7 @@ def run(
         pod_ip=pod_ip,
         id=number,
     )
-    sidecar.run(config, environment)
+    sidecar.run(config, environment, proxy_socket)
 
 
 @click.command(

@@ -18,6 +18,8 @@ from springtide.edge.serving import ListenError
 from springtide.replicas import Observers, ReplicaController, store
 from springtide.replicas.apps.sidecar import ApplicationClient, SidecarHandlers, SidecarServer
 from springtide.replicas.apps.sidecar.pod_marker import PodMarker
+from springtide.replicas.apps.sidecar.proxy_counter import ProxyCounter
+from springtide.replicas.apps.sidecar.proxy_socket import ProxySocket
 from springtide.replicas.apps.sidecar.requests import METRIC, RequestCounter
 from springtide.replicas.member.collector import build_registry
 from springtide.replicas.member.configuration import (
@@ -36,13 +38,13 @@ NOT_DRAINED: Final = 1
 """Exit code of a member that stopped before it finished draining."""
 
 
-def run(config: str, environment: PodEnvironment) -> None:
+def run(config: str, environment: PodEnvironment, proxy_socket: str = "") -> None:
     try:
         loaded = read_configuration(config)
     except InvalidDocumentError as error:
         raise CommandError(str(error), USAGE) from error
     try:
-        was_drained = run_server(partial(_run, config, loaded, environment))
+        was_drained = run_server(partial(_run, config, loaded, environment, proxy_socket))
     except (InvalidDocumentError, ListenError, http.HttpConfigError) as error:
         raise CommandError(str(error), USAGE) from error
     except store.StoreDeniedError as error:
@@ -57,7 +59,11 @@ def run(config: str, environment: PodEnvironment) -> None:
 
 
 async def _run(
-    config: str, loaded: MemberConfiguration, environment: PodEnvironment, log: Log
+    config: str,
+    loaded: MemberConfiguration,
+    environment: PodEnvironment,
+    proxy_socket: str,
+    log: Log,
 ) -> bool:
     system = SystemServices(
         clock=MachineClock(), calendar=MachineWallClock(), rng=SeededRng(random_seed()), log=log
@@ -78,7 +84,9 @@ async def _run(
                 tls=tls,
                 server_name=entry.tls.server_name,
             )
-            application = ApplicationClient(entry, await stack.enter_async_context(client), log=log)
+            await stack.enter_async_context(client)
+            proxy = ProxySocket(proxy_socket) if proxy_socket else None
+            application = ApplicationClient(entry, client, log=log, proxy=proxy)
             controller = await stack.enter_async_context(
                 open_controller(
                     document, loaded.settings, environment, machine=system, origin=origin
@@ -86,6 +94,8 @@ async def _run(
             )
             application.register(controller, timeout_s=timeout_s)
             handlers = _handlers(controller, loaded, system, application)
+            if isinstance(application.requests, ProxyCounter):
+                application.requests.is_draining = lambda: handlers.hook.is_draining
             server = SidecarServer(
                 controller, application, handlers, grace_s=loaded.grace_s, log=log
             )

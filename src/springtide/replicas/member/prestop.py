@@ -94,10 +94,20 @@ class PreStopHook:
         self._marking: asyncio.Task[None] | None = None
         self._has_drained_deleted_pod = False
         self._drains_itself = False
+        self._is_deleted = False
+        self._trusted_calls = 0
         self._reversible_calls = 0
         self._last_call_ended_s = 0.0
         self._verdict: asyncio.Task[SidecarPod | None] | None = None
         self.exit_requested = asyncio.Event()
+
+    @property
+    def is_draining(self) -> bool:
+        """Whether the pod is out of its Service, as far as is known. It may return unless deleted."""
+        if self._controller is not None and not self._controller.is_target():
+            return True
+        is_in_doubt = self._verdict is not None and not self._verdict.done()
+        return self._is_deleted or is_in_doubt or self._trusted_calls > 0
 
     async def answer(self, request: HttpRequest, *, is_admin: bool = False) -> HttpResponse:
         """Serve `/hpa/prestop`. The admin listener has authorized its callers."""
@@ -129,6 +139,7 @@ class PreStopHook:
             await self._controller.stop(prestop=True)
         call = asyncio.create_task(self._decide(wait, is_trusted=is_trusted, wants_exit=wants_exit))
         self._calls.add(call)
+        self._trusted_calls += is_trusted
         try:
             return await asyncio.wait_for(call, timeout_s)
         except TimeoutError:
@@ -136,6 +147,7 @@ class PreStopHook:
             return TIMED_OUT
         finally:
             self._calls.discard(call)
+            self._trusted_calls -= is_trusted
             self._mark_if_drained()
 
     async def is_pod_deleted(self) -> bool:
@@ -144,6 +156,7 @@ class PreStopHook:
 
     async def stop_member(self) -> None:
         """Start the final drain of a deleted pod's member."""
+        self._is_deleted = True
         if self._controller is not None:
             self._controller.withdrawal.begin(PROXY_DELAY_S)
             await self._controller.stop(prestop=True)

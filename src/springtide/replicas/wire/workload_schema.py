@@ -4,11 +4,13 @@ Some fields take any value, because a template may have a placeholder there.
 """
 
 import re
-from typing import Any
+from typing import Any, Final
 
 from msgspec import field
 
 from springtide.wire.k8s.schema import ApiStruct, LabelSelector, Metadata
+
+PROXY_CONTAINER: Final = "springtide-proxy"
 
 
 class EnvVar(ApiStruct, frozen=True):
@@ -95,6 +97,11 @@ class WorkloadPodSpec(ApiStruct, frozen=True):
     def sidecar(self) -> WorkloadContainer | None:
         """The container that runs `springtide replicas run`."""
         return next((c for c in self.long_running if "replicas run" in c.command_line), None)
+
+    @property
+    def proxy(self) -> WorkloadContainer | None:
+        """The container that `replicas inject --proxy` adds."""
+        return next((c for c in self.init_containers if c.name == PROXY_CONTAINER), None)
 
     @property
     def applications(self) -> list[WorkloadContainer]:

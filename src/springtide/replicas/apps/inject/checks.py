@@ -34,6 +34,11 @@ def check_injection(
     yield from _check_mesh(chart)
     if setup.options.is_light:
         yield from _check_light_mode(chart, request)
+    if request.has_proxy and (request.names_page or request.names_gauges):
+        reason = (
+            "the proxy counts the requests, so the configuration's page and gauges are not read."
+        )
+        yield lint_warning(setup.origin, LintRule.PROXY, ("application", "requests"), reason)
     for url in setup.application.urls:
         host = urlsplit(url).hostname or ""
         if host not in {"localhost", "::1"} and not host.startswith("127."):
@@ -84,7 +89,7 @@ def _check_light_mode(chart: Chart, request: InjectRequest) -> Iterator[LintFind
         path = ("spec", "template", "metadata", "annotations", MapKey(COST_ANNOTATION))
         reason = "the sidecar leaves this cost alone, so idle pods do not go first; remove it."
         yield chart.warning(LintRule.COST, path, reason)
-    if not (chart.services or request.drain_url or request.server):
+    if not (chart.services or request.drain_url or request.server or request.has_proxy):
         reason = (
             f"no Service in the input selects {chart.name}. If its pods pull their work, they go on "
             "taking more while the hook waits; pass the --drain-url that stops that."

@@ -1,7 +1,7 @@
 """Adds the sidecar's container to a pod template, so that the pod is admitted and scaled as before."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import count
 from typing import Final
 
@@ -14,7 +14,7 @@ from springtide.wire.k8s.controllers.fields import merge, nest
 NAME: Final = "springtide"
 """Of the container and its port. A chart's Service or PodMonitor may select a port named `metrics`."""
 PORT: Final = 9399
-_RESTRICTED: Final[Document] = {
+RESTRICTED: Final[Document] = {
     "allowPrivilegeEscalation": False,
     "capabilities": {"drop": ["ALL"]},
     "readOnlyRootFilesystem": True,
@@ -37,11 +37,15 @@ def taken_ports(pod: WorkloadPodSpec) -> set[int]:
 
 
 def free_port(pod: WorkloadPodSpec) -> int:
+    return next(free_ports(pod, PORT))
+
+
+def free_ports(pod: WorkloadPodSpec, first: int) -> Iterator[int]:
     """A port that is only in a command or a variable may be taken too."""
     others = [container for container in pod.long_running if container is not pod.sidecar]
     text = str([(container.command_line, container.env) for container in others])
     taken = taken_ports(pod) | set(map(int, re.findall(r"\b\d{4}\b", text)))
-    return next(port for port in count(PORT) if port not in taken)
+    return (port for port in count(first) if port not in taken)
 
 
 def port_name(pod: WorkloadPodSpec, number: int) -> str:
@@ -75,4 +79,4 @@ def add_container(
 def _security(pod: WorkloadPodSpec) -> Document:
     """OpenShift rejects a fixed user, so one is set only where the pod's would be root."""
     is_root = pod.security_context.get("runAsUser") == 0
-    return _RESTRICTED | ({"runAsUser": _IMAGE_USER} if is_root else {})
+    return RESTRICTED | ({"runAsUser": _IMAGE_USER} if is_root else {})

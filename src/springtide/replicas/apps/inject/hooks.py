@@ -45,7 +45,7 @@ class HookPlan(msgspec.Struct, kw_only=True):
     notes: list[str] = []
 
 
-def plan_hooks(chart: Chart, wanted_s: int | None) -> HookPlan:
+def plan_hooks(chart: Chart, wanted_s: int | None, *, has_proxy: bool) -> HookPlan:
     """`wanted_s` is the time for a drain, if the user has set one."""
     plan = HookPlan()
     own_drains = {s.container.name: _own_drain_s(s) for s in recognized_servers(chart)[::-1]}
@@ -56,9 +56,12 @@ def plan_hooks(chart: Chart, wanted_s: int | None) -> HookPlan:
         query, rest_s = f"&delay={delay_s}" if delay_s else "", _READING_S
         if delay_s:
             plan.notes.append(f"The hook of {name} waits at least {delay_s} s, as its sleep did.")
-        if own_drains.get(name, 0) >= (wanted_s or OWN_DRAIN_S_MIN):
+        drains_itself = own_drains.get(name, 0) >= (wanted_s or OWN_DRAIN_S_MIN)
+        if drains_itself:
+            rest_s = wanted_s or own_drains[name]
+        if drains_itself and not has_proxy:
             # Only SIGTERM makes it refuse the requests of clients that keep their connections.
-            query, rest_s = f"{query}&until=proxies", wanted_s or own_drains[name]
+            query += "&until=proxies"
             plan.notes.append(
                 f"{name} drains itself for up to {rest_s} s, so its hook waits only for the proxies."
             )

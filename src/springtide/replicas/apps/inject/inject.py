@@ -7,13 +7,14 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from springtide.replicas.apps.inject import container, hooks
+from springtide.replicas.apps.inject import container, hooks, proxy
 from springtide.replicas.apps.inject.accounts import AccountPlan
 from springtide.replicas.apps.inject.checks import check_injection
 from springtide.replicas.apps.inject.choice import choose_workload
 from springtide.replicas.apps.inject.mends import mend
 from springtide.replicas.apps.inject.modes import OBSERVING, SidecarSetup, full_mode, light_mode
 from springtide.replicas.apps.inject.patches import apply_patches
+from springtide.replicas.apps.inject.proxy_ports import ProxyPlan, plan_proxy
 from springtide.replicas.apps.inject.request import INJECTED, InjectRequest
 from springtide.replicas.apps.inject.resources import check_resources
 from springtide.replicas.apps.inject.server_checks import check_servers
@@ -60,20 +61,23 @@ def inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
     _check_template(chart)
     original = next(manifest for manifest in manifests if manifest.origin is chart.target.origin)
     # 1. Mend the application, and derive everything from the result.
-    workload, notes = mend(original.value, chart, request)
+    workload, notes = mend(proxy.restore_ports(original.value, chart, request), chart, request)
     chart = chart.with_workload(workload)
+    proxied = plan_proxy(chart) if request.has_proxy else ProxyPlan()
     account = AccountPlan(chart, request)
     request = replace(request, writes_cost=account.has_role)
     setup = (
         full_mode(chart, request, request.config) if request.config else light_mode(chart, request)
     )
     is_set = request.drain_s or request.configures("controller", "stopGrace")
-    plan = hooks.plan_hooks(chart, setup.options.grace_s_min if is_set else None)
-    # 2. Add the sidecar and its objects, and then the user's changes to them.
-    workload = _add_sidecar(
-        hooks.remove_hooks(workload, chart.pod, plan), chart, setup, request.image
+    plan = hooks.plan_hooks(
+        chart, setup.options.grace_s_min if is_set else None, has_proxy=request.has_proxy
     )
+    # 2. Add the sidecar and its objects, and then the user's changes to them.
+    workload = _add_sidecar(hooks.remove_hooks(workload, chart.pod, plan), chart, setup, request)
     workload, options = _patch(workload, chart, setup, account, plan)
+    if request.has_proxy:
+        workload = proxy.add_proxy(workload, chart, proxied.ports)
     # An account of an earlier run stays, since it may have been given a role or pull secrets.
     added = [
         manifest.value
@@ -87,6 +91,7 @@ def inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
     # 3. Check what will be printed.
     result = chart.with_workload(workload)
     findings = [
+        *proxied.findings,
         *check_servers(chart, request),
         *account.findings(),
         *check_injection(result, setup, request),
@@ -108,14 +113,20 @@ def inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
     return Injection(
         documents=tuple(documents),
         workload=f"{chart.kind.lower()}/{chart.name}",
-        notes=(*_notes(chart, setup), *notes, *plan.notes, *account.notes()),
+        notes=(
+            *proxied.notes,
+            *_notes(chart, setup, request),
+            *notes,
+            *plan.notes,
+            *account.notes(),
+        ),
         findings=tuple(findings),
         warnings=setup.warnings,
     )
 
 
-def _notes(chart: Chart, setup: SidecarSetup) -> Iterator[str]:
-    if requests := setup.application.requests:
+def _notes(chart: Chart, setup: SidecarSetup, request: InjectRequest) -> Iterator[str]:
+    if (requests := setup.application.requests) and not request.has_proxy:
         yield from (f"It reads the load from {page}." for page in requests.urls)
     if setup.options.is_light and chart.kind == "StatefulSet":
         yield "A StatefulSet removes its highest pod, even if others are idle."
@@ -148,15 +159,22 @@ def _lint(result: Chart, setup: SidecarSetup, options: ManifestOptions) -> Itera
             yield finding
 
 
-def _add_sidecar(workload: Document, chart: Chart, setup: SidecarSetup, image: str) -> Document:
+def _add_sidecar(
+    workload: Document, chart: Chart, setup: SidecarSetup, request: InjectRequest
+) -> Document:
     pod, choices = chart.pod, setup.options
     port = container.port_name(pod, choices.metrics_number)
+    arguments, mounts = [*setup.arguments], [*setup.mounts]
+    if request.has_proxy:
+        # It is no field of the configuration, which the old pods of an update read too.
+        arguments.append(f"--proxy-socket={proxy.SOCKET}")
+        mounts.append(proxy.SOCKET_MOUNT)
     sidecar = {
         "name": choices.container,
-        "image": image,
-        "args": ["replicas", "run", *setup.arguments],
+        "image": request.image,
+        "args": ["replicas", "run", *arguments],
         "ports": [{"name": port, "containerPort": choices.metrics_number}],
-        **({"volumeMounts": [*setup.mounts]} if setup.mounts else {}),
+        **({"volumeMounts": mounts} if mounts else {}),
     }
     workload = container.add_container(workload, chart, sidecar, setup.volumes)
     if setup.annotations:

@@ -24,7 +24,7 @@ def mend(workload: Document, chart: Chart, request: InjectRequest) -> tuple[Docu
 
 
 def _turn_metrics_on(chart: Chart, request: InjectRequest) -> Iterator[tuple[str, Document, str]]:
-    if not request.server:
+    if not request.server or request.has_proxy:
         return
     for server in recognized_servers(chart, request.server):
         settings, name = server.known.metrics_on, server.container.name

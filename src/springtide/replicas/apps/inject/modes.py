@@ -12,6 +12,7 @@ from springtide.replicas.apps.inject.container_inputs import is_within
 from springtide.replicas.apps.inject.hooks import has_own_caller
 from springtide.replicas.apps.inject.pages import derive_application
 from springtide.replicas.apps.inject.request import InjectError, InjectRequest
+from springtide.replicas.apps.inject.server_checks import has_sure_page
 from springtide.replicas.apps.manifests.chart import Chart, matcher
 from springtide.replicas.apps.manifests.configuration import ManifestInput, configure, read_input
 from springtide.replicas.apps.manifests.options import Document, ManifestOptions
@@ -66,7 +67,9 @@ def light_mode(chart: Chart, request: InjectRequest) -> SidecarSetup:
             f"{chart.name} has the sidecar in the full mode, whose labels a Service may select: "
             "pass its --config, or remove that sidecar first."
         )
-    requests = derive_application(chart, request)["requests"]
+    requests: Document = {"url": [], "gauges": []}
+    if not request.has_proxy:
+        requests = derive_application(chart, request)["requests"]
     port, drain_s = container.free_port(chart.pod), request.drain_s or DRAIN_S
     arguments = (
         *(f"--metrics-url={url}" for url in requests["url"]),
@@ -95,10 +98,18 @@ def light_mode(chart: Chart, request: InjectRequest) -> SidecarSetup:
 
 
 def full_mode(chart: Chart, request: InjectRequest, written: Manifest) -> SidecarSetup:
+    # The proxy needs no page, but the old pods of an update share this configuration.
+    if request.has_proxy and not has_sure_page(chart, request):
+        request = replace(request, server="")
     value, origin = _complete(chart, request, written), written.origin
     config = read_input(value, origin)
     check_member(config.document, origin)
     options = configure(request.options, config)
+    if request.has_proxy:
+        options = replace(options, is_sidecar=True)
+        if config.document.application.stateful:
+            reason = "the proxy's count is the stateful check; remove this, or omit --proxy."
+            raise origin.error(("application", "stateful"), reason)
     validate_settings(config.settings, options, origin=origin)
     workload = config.settings.workload
     if (workload.kind, workload.name) != (chart.kind, chart.name):
@@ -108,7 +119,7 @@ def full_mode(chart: Chart, request: InjectRequest, written: Manifest) -> Sideca
     if config.grace_s_min > DRAIN_S_MAX:
         raise origin.error(("controller", "stopGrace"), "no hook waits that long; use 24h or less.")
     if not options.is_sidecar:
-        reason = "the sidecar has nothing to ask; set its URLs here, or pass --server."
+        reason = "the sidecar has nothing to ask; set its URLs here, or pass --server or --proxy."
         raise origin.error(("application",), reason)
     if options.metrics_number in {0, *container.taken_ports(chart.pod)}:
         reason = "the hooks need a port that no other container has; remove this field."

@@ -82,7 +82,7 @@ def find_port(server: ServerContainer) -> ServerPort:
     declared = {str(port.container_port) for port in container.ports}
     targeted = {named.get(port, port) for port in _service_targets(server.chart)}
     pod = server.chart.pod
-    if len(pod.long_running) - (pod.sidecar is not None) > 1:
+    if sum(other not in (pod.sidecar, pod.proxy) for other in pod.long_running) > 1:
         # The Service may lead to a proxy, which need not declare its port.
         targeted &= declared
     number = _choose_port(server, probed, {*filter(str.isdecimal, targeted)}, declared)

@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from springtide.replicas.apps.manifests.chart import POD
 from springtide.replicas.apps.manifests.options import Document
+from springtide.replicas.wire.workload_schema import PROXY_CONTAINER
 from springtide.replicas.wire.workloads import Manifest
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.api_fields import manifest_errors
@@ -58,17 +59,22 @@ def _check(patch: Manifest, target: Document, sidecar: str) -> None:
 def _check_containers(patch: Manifest, field: str, target: Document, sidecar: str) -> None:
     entries = Field(patch.value)[f"{_POD}.{field}"].entries()
     present = [name.value for name in Field(target).select(f"{_POD}.{field}.*.name")]
-    if [entry["name"].text() for entry in entries] != [sidecar] or sidecar not in present:
+    names = [entry["name"].text() for entry in entries]
+    allowed = [name for name in (sidecar, PROXY_CONTAINER) if name in present]
+    if not names or len({*names} & {*allowed}) < len(names):
         reason = (
-            f"only the sidecar can be patched; name it {sidecar}, and edit others in the input."
+            f"only the sidecar can be patched; name it {sidecar}, and edit others in the input. "
+            f"With --proxy, so can {PROXY_CONTAINER} in initContainers."
         )
         raise patch.origin.error((*POD, field), reason)
-    entries[0]["resources"].requirements()
-    for name, value in entries[0].mapping().items():
-        is_removed = value is None and name in {"image", "env", "volumeMounts"}
-        if is_removed or name in {"args", "ports", "lifecycle"}:
-            reason = "the sidecar needs this as it is generated; remove it from the patch."
-            raise patch.origin.error((*POD, field, 0, name), reason)
+    for index, entry in enumerate(entries):
+        entry["resources"].requirements()
+        for name, value in entry.mapping().items():
+            is_removed = value is None and name in {"image", "env", "volumeMounts"}
+            starts_proxy = names[index] == PROXY_CONTAINER and name in {"command", "restartPolicy"}
+            if is_removed or starts_proxy or name in {"args", "ports", "lifecycle"}:
+                reason = "the sidecar needs this as it is generated; remove it from the patch."
+                raise patch.origin.error((*POD, field, index, name), reason)
 
 
 def _written(root: Field, path: str) -> object:

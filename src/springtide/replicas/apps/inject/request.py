@@ -29,6 +29,7 @@ class InjectRequest(msgspec.Struct, frozen=True, kw_only=True):
     config: Manifest | None = None
     options: ManifestOptions = ManifestOptions()
     writes_cost: bool = True
+    has_proxy: bool = False
     patches: tuple[Manifest, ...] = ()
 
     @property

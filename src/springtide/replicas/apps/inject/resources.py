@@ -1,6 +1,6 @@
 """Sizes the sidecar so that its pod keeps its class, and passes the LimitRanges of the input."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Final
 
@@ -17,7 +17,7 @@ from springtide.replicas.apps.manifests.finding import (
     lint_warning,
 )
 from springtide.replicas.apps.manifests.options import Document
-from springtide.replicas.wire.workload_schema import WorkloadContainer
+from springtide.replicas.wire.workload_schema import PROXY_CONTAINER, WorkloadContainer
 from springtide.replicas.wire.workloads import Manifest
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
@@ -33,9 +33,10 @@ from springtide.wire.validation import without_nulls
 
 _SIZES: Final = {CPU: ("10m", "250m", "1m"), MEMORY: ("64Mi", "256Mi", "1Ki")}
 """The request, the limit, and the step to which a computed request is rounded up."""
+PROXY_SIZES: Final = {CPU: ("50m", "500m", "1m"), MEMORY: ("32Mi", "256Mi", "1Ki")}
 
 
-def sidecar_resources(chart: Chart) -> Document:
+def sidecar_resources(chart: Chart, sizes: Mapping[str, tuple[str, str, str]] = _SIZES) -> Document:
     """An HPA on CPU or memory fails if any container lacks the request."""
     if chart.pod.resources.requests or chart.pod.resources.limits:
         # The containers share those of the pod, and must not add up to more.
@@ -46,8 +47,8 @@ def sidecar_resources(chart: Chart) -> Document:
     # Otherwise the pod would lose its class, and with it any pinned cores.
     is_guaranteed = pod is not None and all(map(_is_exact, pod.containers + pod.init_containers))
     requests, limits = {}, {}
-    for name in _SIZES:
-        request, limits[name] = _size(name, rules)
+    for name, usual in sizes.items():
+        request, limits[name] = _size(name, usual, rules)
         requests[name] = limits[name] if is_guaranteed else request
     defaults = sorted({name for rule in rules for name, _ in rule.default_limits})
     # A quota on CPU limits rejects a pod in which a container has none.
@@ -66,7 +67,8 @@ def check_resources(before: Chart, after: Chart, sidecar: str) -> Iterator[LintF
             yield lint_warning(manifest.origin, LintRule.RESOURCES, ("spec",), reason)
     ranges = _limit_ranges(before)
     old, new = _admitted(before, ranges, has_sidecar=False), _admitted(after, ranges)
-    for container in (c for c in (new.containers if new else ()) if c.name == sidecar):
+    containers = new.containers + new.init_containers if new else ()
+    for container in (c for c in containers if c.name in {sidecar, PROXY_CONTAINER}):
         for name, limit in container.limits:
             if dict(container.requests)[name].nano > limit.nano:
                 reason = f"the sidecar's {name} request is above the limit of {limit}; set both."
@@ -77,9 +79,9 @@ def check_resources(before: Chart, after: Chart, sidecar: str) -> Iterator[LintF
             yield lint_error(after.target.origin, LintRule.RESOURCES, (*POD, "containers"), reason)
 
 
-def _size(name: str, rules: list[LimitRule]) -> tuple[str, str]:
+def _size(name: str, usual: tuple[str, str, str], rules: list[LimitRule]) -> tuple[str, str]:
     """Return the request and the limit that are nearest to the usual ones."""
-    request, limit, step = (parse(text).nano for text in _SIZES[name])
+    request, limit, step = (parse(text).nano for text in usual)
     minimums = [amount.nano for rule in rules for key, amount in rule.minimum if key == name]
     maximums = [amount.nano for rule in rules for key, amount in rule.maximum if key == name]
     ratios = [amount.milli() for rule in rules for key, amount in rule.ratio_max if key == name]
@@ -116,7 +118,7 @@ def _admitted(chart: Chart, ranges: LimitRanges, *, has_sidecar: bool = True) ->
         return [
             {"name": c.name, "resources": c.resources, "restartPolicy": c.restart_policy}
             for c in containers
-            if has_sidecar or c is not pod.sidecar
+            if has_sidecar or c not in (pod.sidecar, pod.proxy)
         ]
 
     fields = {"containers": sized(pod.containers), "initContainers": sized(pod.init_containers)}

@@ -2,8 +2,10 @@
 
 from collections.abc import Iterator
 
-from springtide.replicas.apps.inject.pages import find_port, probe_actions
-from springtide.replicas.apps.inject.request import InjectRequest
+from msgspec.structs import replace
+
+from springtide.replicas.apps.inject.pages import derive_application, find_port, probe_actions
+from springtide.replicas.apps.inject.request import InjectError, InjectRequest
 from springtide.replicas.apps.inject.server_container import (
     ServerContainer,
     find_servers,
@@ -25,6 +27,8 @@ def check_servers(chart: Chart, request: InjectRequest) -> Iterator[LintFinding]
                 "path in a mirror, or lower --drain-timeout."
             )
             yield chart.warning(LintRule.SIGNAL, server.path, reason)
+        if request.has_proxy:
+            continue
         is_read = not request.names_page or len(servers) == 1
         errors = [*_gauge_errors(server)] if is_read and not request.names_gauges else []
         errors += [] if request.names_page else _page_errors(server, request)
@@ -33,6 +37,15 @@ def check_servers(chart: Chart, request: InjectRequest) -> Iterator[LintFinding]
         if not errors and not request.names_page:
             for reason in _doubts(server, request):
                 yield chart.warning(LintRule.SERVER, server.path, reason)
+
+
+def has_sure_page(chart: Chart, request: InjectRequest) -> bool:
+    """Return whether `--server` would give a page without the proxy, and without any doubt."""
+    try:
+        derive_application(chart, request)
+    except InjectError:
+        return False
+    return not any(check_servers(chart, replace(request, has_proxy=False)))
 
 
 def _gauge_errors(server: ServerContainer) -> Iterator[str]:
@@ -49,7 +62,7 @@ def _page_errors(server: ServerContainer, request: InjectRequest) -> Iterator[st
         elif other := OTHER_PROGRAM.search(program):
             yield (
                 f"this runs {other[1]}, which lacks the gauges of {server.name}; pass its own with "
-                "--metrics-url and --gauge, or use a plain preStop hook."
+                "--metrics-url and --gauge, or count its requests with --proxy."
             )
     causes = [*filter(server.sure_values, server.known.http_off)]
     grpc_ports = {str(action.get("port")) for action in probe_actions(container, "grpc")}
@@ -61,7 +74,7 @@ def _page_errors(server: ServerContainer, request: InjectRequest) -> Iterator[st
     if causes:
         yield (
             f"with {causes[0]}, the port of {server.name} has no metrics page; pass --metrics-url "
-            "if another port has one, or use a plain preStop hook."
+            "if another port has one, or count its requests with --proxy."
         )
 
 

@@ -78,7 +78,7 @@ class ServerContainer:
         variables = read_variables(self.chart, self.container) | {
             name: value if value.isdecimal() else "" for name, value in self._assigned.items()
         }
-        found = [self._values_in(_expand(line, variables), flag) for line in self._written]
+        found = [self._values_in(expand(line, variables), flag) for line in self._written]
         return [values[-1] for values in found] if all(found) else []
 
     def has_any(self, settings: tuple[str, ...]) -> bool:
@@ -96,14 +96,14 @@ class ServerContainer:
 
     @cached_property
     def _lines(self) -> list[str]:
-        return [_expand(line, self._variables) for line in self._written]
+        return [expand(line, self._variables) for line in self._written]
 
     @cached_property
     def _extra(self) -> str:
         """What the variables that could not be expanded may stand for."""
         if "$" not in "".join(self._lines):
             return ""
-        return _expand(" ".join([*self._declared, *self.launch.script_arguments]), self._variables)
+        return expand(" ".join([*self._declared, *self.launch.script_arguments]), self._variables)
 
     @cached_property
     def _declared(self) -> list[str]:
@@ -120,7 +120,7 @@ class ServerContainer:
         assigned: dict[str, str] = {}
         for command in self.launch.commands:
             for found in filter(None, map(ASSIGNMENT.match, _declarations(command))):
-                name, value = found[1], _expand(found[2].strip("\"'"), variables)
+                name, value = found[1], expand(found[2].strip("\"'"), variables)
                 is_unknown = name in assigned or command.is_in_branch
                 variables[name] = assigned[name] = "" if is_unknown else value
         return assigned
@@ -172,7 +172,7 @@ def _flag_values(line: str, flag: str) -> list[str]:
     )
 
 
-def _expand(text: str, variables: dict[str, str]) -> str:
+def expand(text: str, variables: dict[str, str]) -> str:
     def value_of(found: re.Match[str]) -> str:
         value = variables.get(found[1] or found[2] or found[3], found[4])
         return value if value and len(value) <= _EXPANDED_LENGTH_MAX else found[0]

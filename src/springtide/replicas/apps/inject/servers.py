@@ -88,6 +88,18 @@ SERVERS: Final = {
         health_port="NIM_HEALTH_PORT",
     ),
 }
+# These have no usable gauge, so only the proxy knows them.
+OLLAMA: Final = KnownServer(
+    gauges=(),
+    program=r"\bollama[\s\\]+(serve|start)\b",
+    image=r"(^|/)ollama([:@]|$)",
+    port=11434,
+    port_settings=("OLLAMA_HOST",),
+)
+TRITON: Final = KnownServer(
+    gauges=(), program=r"\btritonserver(\s|$)", image=r"(^|/)tritonserver([:@]|$)", port=8000
+)
+TRITON_PORTS: Final = {8000: "--http-port", 8001: "--grpc-port"}
 DEAF_IMAGE: Final = re.compile(
     r"(text-generation-inference|/tgi)(@|:sha-|[:-].*gaudi|(:|-cu\d+\.)2[.-][0-3]\b)"
     r"|pytorch-tgi-inference|" + SERVERS["nim"].image

@@ -88,15 +88,16 @@ class Chart:
 
     @property
     def services(self) -> list[SourcedObject[ServiceManifest]]:
-        """The Services that select the pods, at least once they have a member's labels."""
-        labels = {**self.labels, TARGET_LABEL: "1", READY_LABEL: "1"}
         return [
             service
             for service in self.objects.services
-            if self.is_near(service.value.metadata)
-            and (selector := service.value.spec.selector)
-            and selector.items() <= labels.items()
+            if self.is_near(service.value.metadata) and self.has_labels(service.value.spec.selector)
         ]
+
+    def has_labels(self, selector: Document) -> bool:
+        """Return whether these labels select the pods, at least once they have a member's."""
+        labels = {**self.labels, TARGET_LABEL: "1", READY_LABEL: "1"}
+        return bool(selector) and selector.items() <= labels.items()
 
     @property
     def has_budget(self) -> bool:

@@ -48,6 +48,7 @@ class LintRule(StrEnum):
     RESOURCES = "resources"
     SIGNAL = "signal"
     MESH = "mesh"
+    PROXY = "proxy"
 
 
 class ManifestOutput(StrEnum):

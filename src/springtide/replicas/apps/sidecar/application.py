@@ -30,6 +30,8 @@ from springtide.replicas import (
 )
 from springtide.replicas.apps.sidecar.drain import ApplicationDrain
 from springtide.replicas.apps.sidecar.listener_watch import ListenerWatch
+from springtide.replicas.apps.sidecar.proxy_counter import ProxyCounter
+from springtide.replicas.apps.sidecar.proxy_socket import ProxySocket
 from springtide.replicas.apps.sidecar.requests import (
     RequestCounter,
     UnhealthyServerError,
@@ -56,7 +58,14 @@ _COALESCED: Final = (TargetChanged, ReadyChanged, LeaderChanged, MembersChanged,
 
 @deprecated_aliases(join="register")
 class ApplicationClient:
-    def __init__(self, entry: ApplicationEntry, calling: CallbackClient, *, log: Log) -> None:
+    def __init__(
+        self,
+        entry: ApplicationEntry,
+        calling: CallbackClient,
+        *,
+        log: Log,
+        proxy: ProxySocket | None = None,
+    ) -> None:
         self._entry = entry
         self._client = calling
         self._log = log
@@ -65,7 +74,11 @@ class ApplicationClient:
         self._was_refused = False
         self._is_down = False
         self._wakeup = asyncio.Event()
-        self.requests = None if entry.requests is None else RequestCounter(entry.requests, calling)
+        self.requests: RequestCounter | None = None
+        if proxy is not None:
+            self.requests = ProxyCounter(proxy, entry.requests, calling, log=log)
+        elif entry.requests is not None:
+            self.requests = RequestCounter(entry.requests, calling)
         self._gauges_check = BackgroundCheck(self._has_gauges, meanwhile=False)
         self.drain: ApplicationDrain | None = None
         if entry.drain:

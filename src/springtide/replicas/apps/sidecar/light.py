@@ -20,7 +20,9 @@ from springtide.replicas.apps.sidecar.drain import ApplicationDrain
 from springtide.replicas.apps.sidecar.endpoints import PRESTOP
 from springtide.replicas.apps.sidecar.light_counter import LightCounter
 from springtide.replicas.apps.sidecar.pod_marker import PodMarker
-from springtide.replicas.apps.sidecar.requests import METRIC
+from springtide.replicas.apps.sidecar.proxy_counter import ProxyCounter
+from springtide.replicas.apps.sidecar.proxy_socket import ProxySocket
+from springtide.replicas.apps.sidecar.requests import METRIC, POLL_S
 from springtide.replicas.member.pod_client import PodClient
 from springtide.replicas.member.prestop import PRESTOP_S, TIMED_OUT, PreStopHook
 from springtide.replicas.member.problems import ProblemLog
@@ -48,9 +50,17 @@ class LightSidecar(Collector):
         calendar: WallClock,
         log: Log,
         drain_timeout_s: float | None = None,
+        proxy: ProxySocket | None = None,
     ) -> None:
-        assert entry.requests is not None
-        self._requests = LightCounter(entry.requests, client, log=log)
+        self._requests: LightCounter | ProxyCounter
+        if proxy is None:
+            assert entry.requests is not None
+            self._requests = LightCounter(entry.requests, client, log=log)
+        else:
+            self._requests = ProxyCounter(proxy, None, client, log=log)
+            self._requests.is_draining = lambda: self._hook.is_draining
+        # The proxy's readings are cheap, and its clients start to leave only at one of them.
+        self._poll_s = LOAD_POLL_S if proxy is None else POLL_S
         self._pod = pod
         self._stop = stop
         self._log = log
@@ -65,7 +75,7 @@ class LightSidecar(Collector):
         self._marker = None
         if pod is not None:
             self._marker = PodMarker(pod, self._requests, calendar=calendar, log=log)
-        self._hook = PreStopHook(
+        self._hook: PreStopHook = PreStopHook(
             None,
             self._read_pod,
             log=log,
@@ -110,7 +120,7 @@ class LightSidecar(Collector):
                 started_deleted = self._pod is not None and self._pod.was_terminating_at_start
                 if started_deleted and loop.time() >= started_s + HOOK_WAIT_S:
                     self._stop.set()
-                await asyncio.sleep(LOAD_POLL_S)
+                await asyncio.sleep(self._poll_s)
         finally:
             self._hook.close()
             self._requests.close()
@@ -158,7 +168,7 @@ class LightSidecar(Collector):
             return None
         pod = await self._pod.read_for_hook()
         # Only the status from before the drain counts: a draining server may fail its probe.
-        if not self._drain.is_running:
+        if isinstance(self._requests, LightCounter) and not self._drain.is_running:
             self._requests.is_pod_unready = pod is not None and not pod.are_containers_ready
         return pod
 

@@ -38,11 +38,6 @@ class LightCounter(RequestCounter):
         self._ever_counted: set[str] = set()
         self._counted_since_refusal: set[str] = set()
 
-    @property
-    def keep_arriving(self) -> bool:
-        """Whether new requests have kept arriving during the last drain."""
-        return self._arrivals is not None and self._arrivals.keep_arriving
-
     async def is_idle_now(self) -> bool:
         """Only a drain asks this, and only once the proxies' delay has passed."""
         loop = asyncio.get_running_loop()

@@ -1,9 +1,10 @@
-"""Notices that a server in the same network namespace has restarted, however quickly.
+"""Notices that a server in the same network namespace listens, or has restarted, however quickly.
 
 A new process opens a new listening socket, and Linux lists each socket with its inode. This needs
 nothing from the server or the store, and holds no connection that could block a simple server.
 """
 
+import asyncio
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -11,6 +12,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 SOCKET_TABLES: Final = (Path("/proc/net/tcp"), Path("/proc/net/tcp6"))
+CONNECT_S_MAX: Final = 1.0
 _LISTENING: Final = "0A"
 
 
@@ -24,21 +26,40 @@ class ListenerWatch:
 
     def has_new_socket(self) -> bool:
         """Return whether a socket has begun to listen since the last call."""
-        known = self._inodes
-        self._inodes = set()
-        for table in SOCKET_TABLES:
-            with suppress(OSError):
-                self._inodes.update(self._read(table))
+        known, self._inodes = self._inodes, _listening_inodes(self._port)
         return not self._inodes <= known
 
-    def _read(self, table: Path) -> Iterator[str]:
-        with table.open(encoding="ascii") as rows:
-            rows.readline()
-            for row in rows:
-                fields = row.split()
-                address, state, inode = fields[1], fields[3], fields[9]
-                # Listeners come first, so a server's many connections need not be read.
-                if state != _LISTENING:
-                    return
-                if address.endswith(f":{self._port:04X}"):
-                    yield inode
+
+async def has_listener(port: int) -> bool:
+    """The tables come first, since a server may log each connection that brings no request."""
+    if _listening_inodes(port):
+        return True
+    # A sandbox such as gVisor has other tables.
+    try:
+        async with asyncio.timeout(CONNECT_S_MAX):
+            _, writer = await asyncio.open_connection("127.0.0.1", port)
+    except OSError:
+        return False
+    writer.close()
+    return True
+
+
+def _listening_inodes(port: int) -> set[str]:
+    inodes: set[str] = set()
+    for table in SOCKET_TABLES:
+        with suppress(OSError):
+            inodes.update(_read(table, port))
+    return inodes
+
+
+def _read(table: Path, port: int) -> Iterator[str]:
+    with table.open(encoding="ascii") as rows:
+        rows.readline()
+        for row in rows:
+            fields = row.split()
+            address, state, inode = fields[1], fields[3], fields[9]
+            # Listeners come first, so a server's many connections need not be read.
+            if state != _LISTENING:
+                return
+            if address.endswith(f":{port:04X}"):
+                yield inode

@@ -102,6 +102,11 @@ class RequestCounter:
         """Whether every page has given a count at some time. A refusal that is taken as 0 is none."""
         return all(page.has_counted for page in self._pages)
 
+    @property
+    def keep_arriving(self) -> bool:
+        """Whether new requests have kept arriving during the last drain."""
+        return self._arrivals is not None and self._arrivals.keep_arriving
+
     async def require_gauges(self) -> None:
         """Raise HttpError unless the server exports its gauges, as it does once loaded, or is busy."""
         for reading in await self._read_pages():

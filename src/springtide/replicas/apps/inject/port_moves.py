@@ -1,0 +1,122 @@
+"""Moves a server to another port, so that the proxy can take the number that its clients know."""
+
+import re
+from typing import Final
+
+from springtide.replicas.apps.inject.container_inputs import read_variables
+from springtide.replicas.apps.inject.launch import Launch
+from springtide.replicas.apps.inject.pages import find_port
+from springtide.replicas.apps.inject.server_container import (
+    ServerContainer,
+    expand,
+    recognized_servers,
+)
+from springtide.replicas.apps.inject.servers import OLLAMA, TRITON, TRITON_PORTS, KnownServer
+from springtide.replicas.apps.manifests.chart import Chart
+from springtide.replicas.apps.manifests.options import Document
+from springtide.replicas.wire.workload_schema import WorkloadContainer
+
+_FLAG: Final = r"--?(?:(?:http|grpc|listen|server)[-_.])?port|--bind|--listen"
+"""Not every flag that ends in `port`: it may be an upstream's, or one that is announced to a router."""
+_VARIABLES: Final[tuple[str, ...]] = ("PORT", "HTTP_PORT", "GRPC_PORT", "SERVER_PORT")
+_VALUE: Final = r"""[=\s\0"'\\]+(?:[\w.:\[\]]*:)?)(\d+\b(?!\.)|\$\(\w+\)|\$\w+|\$\{[^}]*\})"""
+
+
+def move_port(chart: Chart, container: WorkloadContainer, old: int, new: int) -> Document:
+    """Return the container's fields that move it, or none if the template does not show how."""
+    for server in recognized_servers(chart):
+        if server.container is container and find_port(server).number == str(old):
+            return _move_known(server, old, new)
+    if fields := _replace_flag(chart, container, _FLAG, old, new):
+        return fields
+    if runs(container, TRITON):
+        flag = TRITON_PORTS.get(old)
+        if flag is None or flag in container.command_line:
+            return {}
+        return Launch(chart, container).with_flag(TRITON, f"{flag}={new}")
+    variables, names = read_variables(chart, container), _VARIABLES
+    if runs(container, OLLAMA):
+        # The image sets it to this host, and it may lack the port.
+        host = variables.get("OLLAMA_HOST", "0.0.0.0")  # noqa: S104
+        if host and not re.search(r":\d+$", host):
+            host = f"{host}:{OLLAMA.port}"
+        variables["OLLAMA_HOST"], names = host, OLLAMA.port_settings
+    changed = {}
+    for name in names:
+        host, colon, port = variables.get(name, "").rpartition(":")
+        if port == str(old):
+            changed[name] = f"{host}{colon}{new}"
+    return _set_variables(changed)
+
+
+def runs(container: WorkloadContainer, server: KnownServer) -> bool:
+    is_image = not container.command and re.search(server.image, container.image)
+    return bool(is_image or re.search(server.program, container.command_line))
+
+
+def point_probes(entry: Document, names: list[str], old: int, new: int) -> None:
+    """Make a container's probes call its server directly. The proxy accepts any connection."""
+    for field in ("readinessProbe", "livenessProbe", "startupProbe"):
+        for action in (entry.get(field) or {}).values():
+            match action:
+                case {"port": port} if port in (old, *names):
+                    action["port"] = new
+                case {"command": [*words]}:
+                    action["command"] = [re.sub(rf"\b{old}\b", str(new), str(w)) for w in words]
+                case _:
+                    pass
+
+
+def _move_known(server: ServerContainer, old: int, new: int) -> Document:
+    container, known = server.container, server.known
+    flags = [name for name in known.port_settings if name.startswith("-")]
+    variables = [name for name in known.port_settings if name not in flags]
+    if find_port(server).doubt or server.values(known.port_override):
+        return {}
+    if fields := _replace_flag(server.chart, container, "|".join(flags), old, new):
+        return fields
+    if not variables:
+        # The last flag counts, also before a configuration file.
+        if not server.commands and not container.command and _starts_server(server):
+            return {"args": [*container.args, f"--port={new}"]}
+        return server.launch.with_flag(known, f"--port={new}")
+    # A script that sets the port itself would override the variable.
+    if server.has_any(tuple(flags)) or any(
+        f"{n}=" in str(server.launch.commands) for n in variables
+    ):
+        return {}
+    return _set_variables(dict.fromkeys(variables, str(new)))
+
+
+def _starts_server(server: ServerContainer) -> bool:
+    """Whether the image's entry point is the server. Arguments would replace any other's command."""
+    container = server.container
+    is_official = "vllm-openai" in container.image
+    return not server.launch.has_shell and (is_official or container.command_line.startswith("--"))
+
+
+def _replace_flag(
+    chart: Chart, container: WorkloadContainer, flag: str, old: int, new: int
+) -> Document:
+    variables = read_variables(chart, container)
+
+    def replacement(found: re.Match[str]) -> str:
+        return f"{found[1]}{new}" if expand(found[2], variables) == str(old) else found[0]
+
+    # A flag and its value may be one word, two words, or a part of a script.
+    before = [str(word) for word in (*container.command, *container.args)]
+    after = re.sub(rf"(?<![\w-])((?:{flag}){_VALUE}", replacement, "\0".join(before)).split("\0")
+    if len(after) != len(before):
+        return {}
+    fields, length = {}, len(container.command)
+    if after[:length] != before[:length]:
+        fields["command"] = after[:length]
+    if after[length:] != before[length:]:
+        fields["args"] = after[length:]
+    return fields
+
+
+def _set_variables(values: dict[str, str]) -> Document:
+    if not values:
+        return {}
+    return {"env": [{"name": name, "value": value} for name, value in values.items()]}

@@ -1,0 +1,82 @@
+"""A client of the master socket of the pod's HAProxy, which reaches all of its workers."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import closing, suppress
+from typing import Final, TypeVar
+
+from springtide.edge.http import HttpError
+from springtide.replicas.wire import haproxy
+from springtide.replicas.wire.haproxy import ProxyWorker
+
+ANSWER_S_MAX: Final = 3.0
+RETRY_S: Final = 0.1
+RETRY_S_MAX: Final = 2.0
+"""The socket fails for a moment during a reload, and a worker may exit while it is asked."""
+
+T = TypeVar("T")
+
+
+class ProxyError(HttpError):
+    """The proxy gave no usable answer. Callers treat that as they do a page that fails."""
+
+
+class ProxySocket:
+    def __init__(self, path: str) -> None:
+        self.path = path
+
+    async def workers(self) -> list[ProxyWorker]:
+        """The current worker is the first. The others finish requests from before a reload."""
+
+        async def read() -> list[ProxyWorker]:
+            workers = []
+            for pid in haproxy.read_pids(await self._send(haproxy.SHOW_WORKERS)):
+                answer = await self._send(f"@!{pid} {haproxy.SHOW_STATS}")
+                workers.append(haproxy.read_worker(pid, answer))
+            return workers
+
+        return await self._retry(read)
+
+    async def server_ports(self) -> list[int]:
+        async def read() -> list[int]:
+            return haproxy.read_server_ports(await self._send(f"@1 {haproxy.SHOW_PORTS}"))
+
+        return await self._retry(read)
+
+    async def set_closing(self, *, is_closing: bool) -> None:
+        """Set whether each HTTP/1 response ends its connection. A reload turns that off."""
+
+        async def write() -> None:
+            answer = await self._send(f"@1 {haproxy.closing_command(is_closing=is_closing)}")
+            if answer.strip():
+                raise ValueError(f"it answers {answer.strip()!r}")
+
+        await self._retry(write)
+
+    async def reload(self) -> None:
+        """Start a new worker. The old one sends GOAWAY, and closes each connection that is idle."""
+        # HAProxy before 2.7 gives no answer, so only the list of workers tells the result.
+        with suppress(OSError):
+            await self._send("reload")
+
+    async def _retry(self, call: Callable[[], Awaitable[T]]) -> T:
+        loop = asyncio.get_running_loop()
+        deadline_s = loop.time() + RETRY_S_MAX
+        while True:
+            try:
+                return await call()
+            except (OSError, ValueError) as error:
+                if loop.time() >= deadline_s:
+                    reason = str(error) or f"no answer within {ANSWER_S_MAX:g} s"
+                    raise ProxyError(
+                        f"the proxy at {self.path} fails ({reason}); see its container's log"
+                    ) from error
+            await asyncio.sleep(RETRY_S)
+
+    async def _send(self, command: str) -> str:
+        async with asyncio.timeout(ANSWER_S_MAX):
+            reader, writer = await asyncio.open_unix_connection(self.path)
+            with closing(writer):
+                writer.write(f"{command}\n".encode())
+                writer.write_eof()
+                return (await reader.read()).decode(errors="replace")

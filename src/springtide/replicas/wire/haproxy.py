@@ -1,0 +1,165 @@
+"""The configuration of the pod's HAProxy, and the answers of its master socket.
+
+The names of the sections and variables are a contract between `inject` and the sidecar. The
+frontend's name has its version.
+"""
+
+import csv
+import re
+from collections.abc import Mapping
+from typing import Final
+
+import msgspec
+
+SHOW_WORKERS: Final = "show proc"
+SHOW_STATS: Final = "show stat -1 3 -1"
+"""Frontends and backends, without servers."""
+SHOW_PORTS: Final = "get var proc.server_ports"
+_FRONTEND: Final = "springtide-v1"
+_COUNTED: Final = ("kept", "closed", "http2")
+
+_CONFIGURATION: Final = """\
+global
+  nbthread 1
+  # Some runtimes allow a billion files, and HAProxy sizes its tables by that.
+  fd-hard-limit 65536
+  # A server on the same port must fail, not share the requests.
+  noreuseport
+  # A request's headers must fit in one buffer.
+  tune.bufsize 73728
+  tune.http.maxhdr 1000
+  # By default, a gRPC client would queue its 101st call.
+  .if version_atleast(2.8)
+    tune.h2.fe.max-concurrent-streams 10000
+  .else
+    tune.h2.max-concurrent-streams 10000
+  .endif
+  set-var proc.server_ports str({server_ports})
+
+defaults
+  mode http
+  retries 0
+  option http-no-delay
+  option abortonclose
+  option clitcpka
+  # The longest that HAProxy takes.
+  timeout connect 24d
+  timeout client 24d
+  timeout server 24d
+  # Longer than load balancers keep an idle connection, so that they close first.
+  timeout http-keep-alive 2h
+
+frontend {frontend}
+{listeners}
+  option forwardfor
+  # The sidecar sets this table's only entry while the pod drains.
+  stick-table type integer size 1 store gpt0
+  acl closing int(1),table_gpt0({frontend}) -m int eq 1
+  acl http2 fc_http_major 2
+  acl checker req.fhdr(user-agent) -m beg kube-probe/ Prometheus/ springtide/ GoogleHC/ ELB-HealthChecker/ Envoy/HC
+  acl checker req.fhdr(x-prometheus-scrape-timeout-seconds) -m found
+  acl checker path /metrics /metrics/ /v1/metrics /health /healthz /livez /readyz /ping
+  acl checker path_beg /v1/health/ /v2/health/
+  acl grpc_check path_beg /grpc.health.v1.Health/
+  acl grpc_check path /inference.GRPCInferenceService/ServerLive /inference.GRPCInferenceService/ServerReady
+  use_backend http2-checks if http2 grpc_check || http2 METH_GET checker
+  use_backend http2 if http2
+  use_backend checks if METH_GET checker
+  use_backend closed if closing || {{ req.hdr(upgrade) -i websocket }}
+  default_backend kept
+  http-after-response set-header connection close if closing !http2 {{ status ge 200 }}
+
+# 0.0.0.0:0 is the address that the client called, so the server does not take it for localhost.
+# No HTTP/1 connection to the server is reused, since its idle timeout could end a request.
+# Without a server, the client's connection ends, as it would without the proxy.
+"""
+_LISTENER: Final = """\
+  bind 0.0.0.0:{port}
+  .if defined(HAS_IPV6)
+    bind :::{port} v6only
+  .endif
+  http-request set-dst-port int({server_port}) if {{ dst_port {port} }}"""
+_HTTP1_BACKEND: Final = """\
+backend {name}
+  option http-server-close
+  errorfile 502 /dev/null
+  errorfile 503 /dev/null
+  server pod 0.0.0.0:0
+"""
+_HTTP2_BACKEND: Final = """\
+backend {name}
+  http-reuse never
+  server pod 0.0.0.0:0 proto h2
+"""
+
+
+class ProxyWorker(msgspec.Struct, frozen=True, kw_only=True):
+    """The numbers of one worker process. The totals run from its start.
+
+    A `kept` request is one of HTTP/1 whose client may not have been told to close its connection.
+    """
+
+    pid: int
+    connections: int = 0
+    requests: int = 0
+    requests_total: int = 0
+    kept: int = 0
+    kept_total: int = 0
+    http2_total: int = 0
+    http2_refused_total: int = 0
+
+
+def proxy_configuration(server_ports: Mapping[int, int]) -> str:
+    """The keys are the ports on which the proxy listens."""
+    listeners = [
+        _LISTENER.format(port=port, server_port=server_port)
+        for port, server_port in server_ports.items()
+    ]
+    text = _CONFIGURATION.format(
+        frontend=_FRONTEND,
+        listeners="\n".join(listeners),
+        server_ports="-".join(map(str, server_ports.values())),
+    )
+    for name in ("kept", "closed", "checks"):
+        text += _HTTP1_BACKEND.format(name=name)
+    for name in ("http2", "http2-checks"):
+        text += _HTTP2_BACKEND.format(name=name)
+    return text
+
+
+def closing_command(*, is_closing: bool) -> str:
+    return f"set table {_FRONTEND} key 1 data.gpt0 {int(is_closing)}"
+
+
+def read_pids(answer: str) -> list[int]:
+    """Return the current worker, and then those from before a reload. Raises ValueError."""
+    if not re.search(r"^# workers\n\d", answer, re.MULTILINE):
+        raise ValueError("it lists no worker")
+    return [int(pid) for pid in re.findall(r"^(\d+) +worker ", answer, re.MULTILINE)]
+
+
+def read_server_ports(answer: str) -> list[int]:
+    """Raises ValueError."""
+    found = re.search(r"value=<([\d-]+)>", answer)
+    if found is None:
+        raise ValueError("it names no server port")
+    return [int(port) for port in found[1].split("-")]
+
+
+def read_worker(pid: int, answer: str) -> ProxyWorker:
+    """Raises ValueError, also for an answer that was cut short."""
+    try:
+        rows = {row["# pxname"]: row for row in csv.DictReader(answer.splitlines(), restval="")}
+        # A frontend's sessions are connections, and a backend's are requests.
+        return ProxyWorker(
+            pid=pid,
+            connections=int(rows[_FRONTEND]["scur"]),
+            requests=sum(int(rows[name]["scur"]) for name in _COUNTED),
+            requests_total=sum(int(rows[name]["stot"]) for name in _COUNTED),
+            kept=int(rows["kept"]["scur"]),
+            kept_total=int(rows["kept"]["stot"]),
+            http2_total=int(rows["http2"]["stot"]),
+            http2_refused_total=int(rows["http2"]["econ"]),
+        )
+    except (KeyError, csv.Error) as error:
+        raise ValueError(f"its statistics lack {error}") from error
