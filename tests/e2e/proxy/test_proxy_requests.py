@@ -118,6 +118,15 @@ async def test_cancelled_grpc_call_ends_and_its_channel_serves_on(proxy):
         assert len(await other.read()) == 3 << 20
 
 
+async def test_grpc_stream_that_is_not_read_blocks_no_other_call_of_its_channel(proxy):
+    async with grpc_server(proxy) as (_, channel), asyncio.timeout(WAIT_S):
+        unread = await open_call(channel, "/test/Flood")
+        await asyncio.sleep(1)
+
+        assert await channel.unary_unary("/test/Echo")(b"a") == b"a"
+        assert await unread.read()
+
+
 async def test_body_of_256_mib_and_500_headers_of_64_kib_arrive_with_the_clients_address(proxy):
     async def body():
         for _ in range(256):

@@ -50,6 +50,9 @@ class HttpServer:
         response = web.StreamResponse()
         await response.prepare(request)
         await response.write(b"first\n")
+        while "tokens" in request.query and not self.release.is_set():
+            await response.write(b"a" * 250)
+            await asyncio.sleep(0.05)
         await self.release.wait()
         await response.write(b"last\n")
         return response
@@ -79,6 +82,8 @@ class _Echo(grpc.GenericRpcHandler):
         async def echo(messages, _context):
             async for message in messages:
                 yield message
+                while handler_call_details.method.endswith("Flood"):
+                    yield bytes(1 << 20)
 
         return grpc.stream_stream_rpc_method_handler(echo)
 

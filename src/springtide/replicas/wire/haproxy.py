@@ -28,10 +28,9 @@ global
   # A request's headers must fit in one buffer.
   tune.bufsize 73728
   tune.http.maxhdr 1000
-  # By default, a gRPC client would queue its 101st call.
-  .if version_atleast(2.8)
-    tune.h2.fe.max-concurrent-streams 10000
-  .else
+  # By default, a gRPC client would queue its 101st call. From 3.1 on, one upload may fill the
+  # buffers of all these streams.
+  .if version_before(3.1)
     tune.h2.max-concurrent-streams 10000
   .endif
   set-var proc.server_ports str({server_ports})
@@ -70,7 +69,8 @@ frontend {frontend}
   http-after-response set-header connection close if closing !http2 {{ status ge 200 }}
 
 # 0.0.0.0:0 is the address that the client called, so the server does not take it for localhost.
-# No HTTP/1 connection to the server is reused, since its idle timeout could end a request.
+# No connection to the server is shared: its idle timeout could end a request, and one stream that
+# its client does not read would block the others.
 # Without a server, the client's connection ends, as it would without the proxy.
 """
 _LISTENER: Final = """\
@@ -89,7 +89,7 @@ backend {name}
 _HTTP2_BACKEND: Final = """\
 backend {name}
   http-reuse never
-  server pod 0.0.0.0:0 proto h2
+  server pod 0.0.0.0:0 proto h2 max-reuse 0
 """
 
 
@@ -133,9 +133,12 @@ def closing_command(*, is_closing: bool) -> str:
 
 def read_pids(answer: str) -> list[int]:
     """Return the current worker, and then those from before a reload. Raises ValueError."""
-    if not re.search(r"^# workers\n\d", answer, re.MULTILINE):
+    # The headings do not tell: after a failed reload, even the current worker is listed as old.
+    rows = re.findall(r"^(\d+) +worker +(\d+) ", answer, re.MULTILINE)
+    if not rows:
         raise ValueError("it lists no worker")
-    return [int(pid) for pid in re.findall(r"^(\d+) +worker ", answer, re.MULTILINE)]
+    reloads = {int(pid): int(count) for pid, count in rows}
+    return sorted(reloads, key=reloads.__getitem__)
 
 
 def read_server_ports(answer: str) -> list[int]:

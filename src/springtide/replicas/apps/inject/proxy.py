@@ -16,7 +16,8 @@ from springtide.replicas.wire.workload_schema import PROXY_CONTAINER
 from springtide.wire.k8s.controllers.fields import merge, nest
 from springtide.wire.validation import MapKey
 
-IMAGE: Final = "haproxy:3.2"
+IMAGE: Final = "haproxy:3.0"
+"""The last release with long support that buffers no HTTP/2 upload."""
 CONFIGURATION: Final = "springtide.io/proxy-configuration"
 """On the pod template. A ConfigMap would change or vanish under the old pods of an update."""
 PORTS: Final = "springtide.io/proxy-ports"

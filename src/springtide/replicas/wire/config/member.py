@@ -185,7 +185,7 @@ def application_from_flags(
     urls: Sequence[str], gauges: Sequence[str], drain_url: str
 ) -> ApplicationEntry:
     """Return the light mode's application. Raise `InvalidDocumentError` for an invalid flag."""
-    requests = RequestsEntry(url=tuple(urls), gauges=tuple(gauges)) if urls else None
+    requests = RequestsEntry(url=tuple(urls), gauges=tuple(gauges)) if urls or gauges else None
     entry = ApplicationEntry(requests=requests, drain=drain_url)
     try:
         _check_application(entry, Origin(source="flags"))

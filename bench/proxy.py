@@ -1,0 +1,126 @@
+"""What the proxy of `replicas inject --proxy` adds to a request, and its memory under streams."""
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable, Iterator
+from functools import partial
+from pathlib import Path
+from statistics import median
+
+import aiohttp
+import grpc
+
+from bench.figure import Figure, process_cpu_s
+from springtide.replicas.apps.sidecar.proxy_socket import ProxySocket
+from tests.e2e.support.local_proxy import LocalProxy, local_proxy
+from tests.e2e.support.proxied_servers import counter_of, grpc_server, http_server, open_call
+from tools import servers
+
+REQUESTS = 3000
+STREAMS = 200
+STREAMS_S = 5
+PROMPT = b"a" * 2000
+
+FirstByte = Callable[[], Awaitable[float]]
+
+
+def measure() -> Iterator[Figure]:
+    if servers.find_server("haproxy") is None:
+        print(f"proxy: skipped. {servers.missing('haproxy')}")
+        return
+    for run in (_http, _grpc):
+        with local_proxy() as proxy:
+            yield from asyncio.run(run(proxy))
+
+
+async def _http(proxy: LocalProxy) -> list[Figure]:
+    async def first_byte(pool: aiohttp.ClientSession) -> float:
+        start_s = time.perf_counter()
+        async with pool.post("/?stream", data=PROMPT) as response:
+            await response.content.readany()
+            first_s = time.perf_counter() - start_s
+            await response.read()
+        return first_s
+
+    async def stream() -> None:
+        async with proxied.post("/?stream&tokens", data=PROMPT) as response:
+            await response.read()
+
+    async with (
+        http_server(proxy) as (server, proxied),
+        aiohttp.ClientSession(f"http://127.0.0.1:{proxy.server_port}") as direct,
+    ):
+        server.release.set()
+        delay = await _delay(
+            "HTTP", proxy, partial(first_byte, direct), partial(first_byte, proxied)
+        )
+        server.release.clear()
+        return [delay, await _memory("HTTP", proxy, stream, server.release)]
+
+
+async def _grpc(proxy: LocalProxy) -> list[Figure]:
+    end = asyncio.Event()
+
+    async def first_byte(channel: grpc.aio.Channel) -> float:
+        start_s = time.perf_counter()
+        await channel.unary_unary("/test/Echo")(PROMPT)
+        return time.perf_counter() - start_s
+
+    async def stream() -> None:
+        call = await open_call(proxied)
+        while not end.is_set():
+            await call.write(PROMPT)
+            await call.read()
+            await asyncio.sleep(0.1)
+        call.cancel()
+
+    async with (
+        grpc_server(proxy) as (_, proxied),
+        grpc.aio.insecure_channel(f"127.0.0.1:{proxy.server_port}") as direct,
+    ):
+        delay = await _delay(
+            "gRPC", proxy, partial(first_byte, direct), partial(first_byte, proxied)
+        )
+        return [delay, await _memory("gRPC", proxy, stream, end)]
+
+
+async def _delay(name: str, proxy: LocalProxy, direct: FirstByte, proxied: FirstByte) -> Figure:
+    """The two alternate, each on a connection that it keeps."""
+    pairs = [(await direct(), await proxied()) for _ in range(REQUESTS)]
+    direct_ms, proxied_ms = (median(times) * 1000 for times in zip(*pairs, strict=True))
+    cpu_ms = sum(map(process_cpu_s, _processes(proxy.process.pid))) * 1000 / REQUESTS
+    note = (
+        f"{proxied_ms:.2f} ms against {direct_ms:.2f} ms direct ({proxied_ms / direct_ms:.1f} times); "
+        f"{cpu_ms:.2f} ms of the proxy's CPU"
+    )
+    return Figure(f"{name}, added to the first byte", proxied_ms - direct_ms, "ms", note)
+
+
+async def _memory(
+    name: str, proxy: LocalProxy, stream: Callable[[], Awaitable[None]], end: asyncio.Event
+) -> Figure:
+    streams = asyncio.gather(*(stream() for _ in range(STREAMS)))
+    await asyncio.sleep(STREAMS_S)
+    serving_mib = _memory_mib(proxy)
+    await ProxySocket(proxy.socket).reload()
+    await asyncio.sleep(1)
+    assert await counter_of(proxy).count() == (STREAMS, "")
+    note = f"{_memory_mib(proxy):.1f} MiB after the reload of a drain"
+    end.set()
+    await streams
+    return Figure(f"{name}, {STREAMS} streams", serving_mib, "MiB", note)
+
+
+def _memory_mib(proxy: LocalProxy) -> float:
+    """The proportional set size, since the master and its workers share most of their pages."""
+    total_kib = 0
+    for pid in _processes(proxy.process.pid):
+        words = Path(f"/proc/{pid}/smaps_rollup").read_text().split()
+        total_kib += int(words[words.index("Pss:") + 1])
+    return total_kib / 1024
+
+
+def _processes(pid: int) -> Iterator[int]:
+    yield pid
+    for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
+        yield from _processes(int(child))
