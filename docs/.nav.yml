@@ -81,6 +81,7 @@ nav:
       - reference/replicas-events.md
       - reference/replicas-manifest.md
       - reference/replicas-light-mode.md
+      - reference/replicas-proxy.md
       - reference/replicas-servers.md
       - reference/replicas-stores.md
       - reference/replicas-api.md

@@ -12,9 +12,9 @@ GAUGE_LAG_S: Final = 2.0
 """How long the gauges may still show a request that the counters have as ended."""
 STILL_ARRIVING: Final = (
     "New requests keep arriving at this draining pod, so a longer timeout will not help. Clients "
-    "keep their connections to it, or a router or queue still feeds it. Limit the lifetime of "
-    "connections, or make the server stop taking work: give it a drain URL, or set vLLM's "
-    "--shutdown-timeout and run `springtide replicas inject` again."
+    "keep their connections to it, or a router or queue still feeds it. For HTTP or gRPC, run "
+    "`springtide replicas inject` again with --proxy. Otherwise give the server a drain URL that "
+    "makes it stop taking work."
 )
 
 
