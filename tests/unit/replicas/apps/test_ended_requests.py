@@ -209,7 +209,7 @@ async def test_light_mode_says_once_that_requests_keep_arriving(page_at, keep_ar
     polling.cancel()
 
     *earlier, timed_out = [entry["message"] for entry in log.entries if entry["is_fault"]]
-    assert str(earlier).count("--shutdown-timeout") == int(keep_arriving)
+    assert str(earlier).count("--proxy") == int(keep_arriving)
     assert ("raise the hook's timeout" in timed_out) != keep_arriving
 
 

@@ -71,7 +71,8 @@ def _move_known(server: ServerContainer, old: int, new: int) -> Document:
     container, known = server.container, server.known
     flags = [name for name in known.port_settings if name.startswith("-")]
     variables = [name for name in known.port_settings if name not in flags]
-    if find_port(server).doubt or server.values(known.port_override):
+    is_guessed = find_port(server).doubt and not server.has_any(known.port_settings)
+    if is_guessed or server.values(known.port_override):
         return {}
     if fields := _replace_flag(server.chart, container, "|".join(flags), old, new):
         return fields
