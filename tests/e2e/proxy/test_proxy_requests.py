@@ -3,6 +3,8 @@
 import asyncio
 import signal
 import socket
+from contextlib import closing, suppress
+from http.client import HTTPConnection
 
 import aiohttp
 import pytest
@@ -139,6 +141,21 @@ async def test_body_of_256_mib_and_500_headers_of_64_kib_arrive_with_the_clients
     assert seen["size"] == 256 << 20
     received = {name.lower(): value for name, value in seen["headers"].items()}
     assert received.items() >= (headers | {"x-forwarded-for": "127.0.0.1"}).items()
+
+
+async def test_upload_that_the_server_refuses_early_does_not_hang(proxy):
+    def upload_twice():
+        connection = HTTPConnection("127.0.0.1", proxy.port, timeout=WAIT_S)
+        # A server may end the connection instead of reading the rest.
+        with closing(connection), suppress(ConnectionError):
+            for _ in range(2):
+                connection.request("POST", "/?refuse", bytes(10 << 20))
+                with connection.getresponse() as response:
+                    assert response.status == 413
+
+    async with http_server(proxy), polling(proxy) as counter:
+        await asyncio.gather(*(asyncio.to_thread(upload_twice) for _ in range(40)))
+        await until(lambda: counter.load == 0)
 
 
 async def test_server_is_called_at_the_address_that_the_client_used(proxy):

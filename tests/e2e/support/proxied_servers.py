@@ -42,6 +42,13 @@ class HttpServer:
             async for message in websocket:
                 await websocket.send_str(message.data)
             return websocket
+        if "refuse" in request.query:
+            # Like Node and uvicorn, and unlike aiohttp, it does not read the rest first.
+            request.transport.write(
+                b"HTTP/1.1 413 \r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
+            )
+            request.transport.close()
+            return web.Response()
         size = sum([len(chunk) async for chunk in request.content.iter_any()])
         if "hold" in request.query:
             await self.release.wait()

@@ -33,6 +33,10 @@ global
   .if version_before(3.1)
     tune.h2.max-concurrent-streams 10000
   .endif
+  # Otherwise an upload can hang if the server responds before it has read all of it.
+  .if version_atleast(2.9)
+    tune.disable-zero-copy-forwarding
+  .endif
   set-var proc.server_ports str({server_ports})
 
 defaults
@@ -57,7 +61,7 @@ frontend {frontend}
   acl http2 fc_http_major 2
   acl checker req.fhdr(user-agent) -m beg kube-probe/ Prometheus/ springtide/ GoogleHC/ ELB-HealthChecker/ Envoy/HC
   acl checker req.fhdr(x-prometheus-scrape-timeout-seconds) -m found
-  acl checker path /metrics /metrics/ /v1/metrics /health /healthz /livez /readyz /ping
+  acl checker path /metrics /metrics/ /v1/metrics /health /healthz /livez /readyz /ping /v1/models
   acl checker path_beg /v1/health/ /v2/health/
   acl grpc_check path_beg /grpc.health.v1.Health/
   acl grpc_check path /inference.GRPCInferenceService/ServerLive /inference.GRPCInferenceService/ServerReady

@@ -124,6 +124,17 @@ async def test_last_requests_of_kept_connections_delay_the_reload_and_raise_no_a
 
 
 @pytest.mark.virtual_time
+@pytest.mark.parametrize(("http2_total", "workers"), [(0, 1), (1, 2)])
+async def test_endless_http1_stream_delays_goaway_by_five_minutes_at_most(http2_total, workers):
+    async with running() as rig:
+        rig.proxy.set(connections=2, requests=1, kept=1, http2_total=http2_total)
+        await rig.hook()
+        await asyncio.sleep(205)
+
+        assert len(rig.proxy.all) == workers
+
+
+@pytest.mark.virtual_time
 async def test_returning_grpc_clients_cause_a_bounded_number_of_workers():
     async with running() as rig:
         hook = asyncio.create_task(rig.hook())

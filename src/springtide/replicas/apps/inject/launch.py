@@ -58,6 +58,12 @@ class Launch:
         return [command for command in self.commands if _starts(command, server)]
 
     @property
+    def text(self) -> str:
+        """The command line, and the commands of a script that it only names."""
+        words = [word for c in self.commands for word in (*c.assignments, *c.words)]
+        return " ".join((self.container.command_line, *words))
+
+    @property
     def has_shell(self) -> bool:
         return self._index is not None
 

@@ -16,7 +16,9 @@ from springtide.replicas.apps.manifests.chart import Chart
 from springtide.replicas.apps.manifests.options import Document
 from springtide.replicas.wire.workload_schema import WorkloadContainer
 
-_FLAG: Final = r"--?(?:(?:http|grpc|listen|server)[-_.])?port|--bind|--listen"
+_FLAG: Final = (
+    r"--?(?:(?:http|grpc|listen|server|rest_api)[-_.])?port|--bind|--listen|-b(?=.[\w.:\[\]]*:)"
+)
 """Not every flag that ends in `port`: it may be an upstream's, or one that is announced to a router."""
 _VARIABLES: Final[tuple[str, ...]] = ("PORT", "HTTP_PORT", "GRPC_PORT", "SERVER_PORT")
 _VALUE: Final = r"""[=\s\0"'\\]+(?:[\w.:\[\]]*:)?)(\d+\b(?!\.)|\$\(\w+\)|\$\w+|\$\{[^}]*\})"""
@@ -29,29 +31,31 @@ def move_port(chart: Chart, container: WorkloadContainer, old: int, new: int) ->
             return _move_known(server, old, new)
     if fields := _replace_flag(chart, container, _FLAG, old, new):
         return fields
-    if runs(container, TRITON):
-        flag = TRITON_PORTS.get(old)
-        if flag is None or flag in container.command_line:
-            return {}
-        return Launch(chart, container).with_flag(TRITON, f"{flag}={new}")
+    launch = Launch(chart, container)
+    if runs(launch, TRITON):
+        return _move_triton(launch, old, new)
     variables, names = read_variables(chart, container), _VARIABLES
-    if runs(container, OLLAMA):
+    if runs(launch, OLLAMA):
         # The image sets it to this host, and it may lack the port.
         host = variables.get("OLLAMA_HOST", "0.0.0.0")  # noqa: S104
         if host and not re.search(r":\d+$", host):
             host = f"{host}:{OLLAMA.port}"
         variables["OLLAMA_HOST"], names = host, OLLAMA.port_settings
+    elif re.search(rf"(?<!localhost:)\b{old}\b", launch.text):
+        # An unknown flag has the number, and would win over a variable.
+        return {}
     changed = {}
     for name in names:
         host, colon, port = variables.get(name, "").rpartition(":")
         if port == str(old):
             changed[name] = f"{host}{colon}{new}"
-    return _set_variables(changed)
+    return _set_variables(launch, changed)
 
 
-def runs(container: WorkloadContainer, server: KnownServer) -> bool:
+def runs(launch: Launch, server: KnownServer) -> bool:
+    container = launch.container
     is_image = not container.command and re.search(server.image, container.image)
-    return bool(is_image or re.search(server.program, container.command_line))
+    return bool(is_image or launch.commands_of(server))
 
 
 def point_probes(entry: Document, names: list[str], old: int, new: int) -> None:
@@ -67,12 +71,22 @@ def point_probes(entry: Document, names: list[str], old: int, new: int) -> None:
                     pass
 
 
+def _move_triton(launch: Launch, old: int, new: int) -> Document:
+    flag = TRITON_PORTS.get(old)
+    # mpirun puts a colon between its ranks, and a flag at the end would reach only the last.
+    has_ranks = any(":" in command.words for command in launch.commands_of(TRITON))
+    if flag is None or flag in launch.text or has_ranks:
+        return {}
+    return launch.with_flag(TRITON, f"{flag}={new}")
+
+
 def _move_known(server: ServerContainer, old: int, new: int) -> Document:
     container, known = server.container, server.known
     flags = [name for name in known.port_settings if name.startswith("-")]
     variables = [name for name in known.port_settings if name not in flags]
     is_guessed = find_port(server).doubt and not server.has_any(known.port_settings)
-    if is_guessed or server.values(known.port_override):
+    may_be_overridden = known.port_override not in variables and server.values(known.port_override)
+    if is_guessed or may_be_overridden:
         return {}
     if fields := _replace_flag(server.chart, container, "|".join(flags), old, new):
         return fields
@@ -81,12 +95,9 @@ def _move_known(server: ServerContainer, old: int, new: int) -> Document:
         if not server.commands and not container.command and _starts_server(server):
             return {"args": [*container.args, f"--port={new}"]}
         return server.launch.with_flag(known, f"--port={new}")
-    # A script that sets the port itself would override the variable.
-    if server.has_any(tuple(flags)) or any(
-        f"{n}=" in str(server.launch.commands) for n in variables
-    ):
+    if server.has_any(tuple(flags)):
         return {}
-    return _set_variables(dict.fromkeys(variables, str(new)))
+    return _set_variables(server.launch, dict.fromkeys(variables, str(new)))
 
 
 def _starts_server(server: ServerContainer) -> bool:
@@ -117,7 +128,8 @@ def _replace_flag(
     return fields
 
 
-def _set_variables(values: dict[str, str]) -> Document:
-    if not values:
+def _set_variables(launch: Launch, values: dict[str, str]) -> Document:
+    # A script that sets the variable itself would override ours.
+    if not values or any(re.search(rf"\b{name}=", launch.text) for name in values):
         return {}
     return {"env": [{"name": name, "value": value} for name, value in values.items()]}

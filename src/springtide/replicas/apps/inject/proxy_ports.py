@@ -69,10 +69,11 @@ def plan_proxy(chart: Chart) -> ProxyPlan:
         container, other = _owner(chart, number), next(free)
         own_uses = [use for use in uses if use.number == number]
         plan.findings += _check_tls(chart, container, number, own_uses)
-        if move_port(chart, container, number, other):
+        if fields := move_port(chart, container, number, other):
+            setting = fields["env"][0]["name"] if "env" in fields else "its flag"
             plan.ports.append(ProxiedPort(container.name, number, proxy=number, server=other))
             plan.notes.append(
-                f"The proxy takes the port {number}; {container.name} moves to {other}."
+                f"The proxy takes the port {number}, and {setting} moves {container.name} to {other}."
             )
         else:
             plan.ports.append(ProxiedPort(container.name, number, proxy=other, server=number))
@@ -96,8 +97,15 @@ def _choose_ports(chart: Chart, uses: list[PortUse], plan: ProxyPlan) -> list[in
         labels = _labels(chart, number, uses)
         is_probed = any(_probes(c, number, "httpGet", "grpc") for c in chart.pod.applications)
         is_only = len(numbers) == 1 and not any(u.protocol for u in uses if u.number == number)
-        if number in known or is_probed or is_only or any(map(_HTTP.search, labels)):
+        if number in known or is_probed or any(map(_HTTP.search, labels)):
             chosen.append(number)
+        elif is_only:
+            chosen.append(number)
+            reason = (
+                f"nothing shows that the port {number} serves HTTP or gRPC, and the proxy would break "
+                "any other protocol; confirm it in the port's name or its Service's appProtocol."
+            )
+            plan.findings.append(chart.warning(LintRule.PROXY, (*POD, "containers"), reason))
         else:
             reason = (
                 f"the port {number} gets no proxy, so its work is not counted; if it serves HTTP or "
@@ -139,10 +147,12 @@ def _known_ports(chart: Chart) -> list[int]:
 
 
 def _server_ports(chart: Chart, container: WorkloadContainer) -> list[int]:
-    if runs(container, TRITON):
+    launch = Launch(chart, container)
+    if runs(launch, TRITON):
         return [*TRITON_PORTS]
-    if runs(container, OLLAMA):
-        return [OLLAMA.port]
+    if runs(launch, OLLAMA):
+        port = read_variables(chart, container).get("OLLAMA_HOST", "").rpartition(":")[2]
+        return [int(port) if re.fullmatch(r"\d{1,5}", port) else OLLAMA.port]
     found = (find_port(s).number for s in recognized_servers(chart) if s.container is container)
     return [int(number) for number in found if number.isdecimal()]
 
@@ -152,7 +162,13 @@ def _owner(chart: Chart, number: int) -> WorkloadContainer:
     owners = [c for c in pod.long_running if any(p.container_port == number for p in c.ports)]
     owners = owners or [c for c in pod.applications if number in _server_ports(chart, c)]
     owners = owners or pod.applications
-    if len(owners) > 1 or owners[0] not in pod.applications:
+    if owners[0] not in pod.applications:
+        reason = (
+            f"the port {number} leads to the sidecar {owners[0].name}, not to a server; omit --proxy, "
+            "and pass --server or a gauge."
+        )
+        raise chart.target.origin.error(path_of(pod, owners[0]), reason)
+    if len(owners) > 1:
         reason = (
             f"the server on the port {number} must be one of these; declare the port in it alone."
         )
@@ -177,10 +193,9 @@ def _check_tls(
     if schemes and "HTTPS" not in schemes:
         return
     variables = [f"{name}={value}" for name, value in read_variables(chart, container).items()]
-    words = [word for command in Launch(chart, container).commands for word in command.words]
     if schemes:
         sign = "its probe"
-    elif found := _TLS_SETTING.search(" ".join((container.command_line, *words, *variables))):
+    elif found := _TLS_SETTING.search(" ".join((Launch(chart, container).text, *variables))):
         sign = found[0]
     elif any(map(_TLS_NAME.search, (*_names(container, number), *(use.protocol for use in uses)))):
         sign = "the port's name or protocol"
@@ -198,7 +213,7 @@ def _check_tls(
 def _check_named(
     chart: Chart, container: WorkloadContainer, number: int, uses: list[PortUse]
 ) -> Iterator[LintFinding]:
-    remedy = f"pass it to {container.name} as --port or PORT, so that the proxy can take its place"
+    remedy = f"if {container.name} reads --port or PORT, set that, and the proxy takes the number"
     by_number = [use for use in uses if use.by_number]
     has_service = len(by_number) < len(uses)
     for use in by_number:

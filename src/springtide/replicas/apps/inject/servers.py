@@ -92,12 +92,15 @@ SERVERS: Final = {
 OLLAMA: Final = KnownServer(
     gauges=(),
     program=r"\bollama[\s\\]+(serve|start)\b",
-    image=r"(^|/)ollama([:@]|$)",
+    image=r"(^|/)ollama(-ubi\d+)?([:@]|$)",
     port=11434,
     port_settings=("OLLAMA_HOST",),
 )
 TRITON: Final = KnownServer(
-    gauges=(), program=r"\btritonserver(\s|$)", image=r"(^|/)tritonserver([:@]|$)", port=8000
+    gauges=(),
+    program=r"^(exec )?((\S*/)?(mpirun|env|tini|nvidia_entrypoint\.sh) (\S+ )*)?(\S*/)?tritonserver( |$)",
+    image=r"(^|/)tritonserver([:@]|$)",
+    port=8000,
 )
 TRITON_PORTS: Final = {8000: "--http-port", 8001: "--grpc-port"}
 DEAF_IMAGE: Final = re.compile(

@@ -17,6 +17,8 @@ from springtide.replicas.wire.haproxy import ProxyWorker
 
 QUIET_S: Final = 2.0
 """A client that has just had a response may be sending its next request."""
+GOAWAY_DELAY_S_MAX: Final = 300.0
+"""An endless HTTP/1 stream must not keep the clients of HTTP/2 until the pod is killed."""
 RELOAD_GAP_S: Final = 5.0
 REFUSED_S: Final = 10.0
 """How long clients are sent away after the server has refused one."""
@@ -34,7 +36,7 @@ class ProxyDrain:
         self._last: ProxyWorker | None = None
         self._is_closing: bool | None = None
         self._first_pid = self._reloaded_pid = 0
-        self._refused_s = self._reload_due_s = -math.inf
+        self._closing_s = self._refused_s = self._reload_due_s = -math.inf
         self.is_pending = False
 
     async def update(self, workers: list[ProxyWorker], *, is_draining: bool) -> None:
@@ -51,11 +53,13 @@ class ProxyDrain:
         await self._socket.set_closing(is_closing=True)
         if not self._is_closing:
             self._log("proxy_closes_connections")
-            self._is_closing, self._first_pid = True, current.pid
+            self._is_closing, self._closing_s, self._first_pid = True, now_s, current.pid
             # An earlier GOAWAY would make clients connect to this pod again.
             self._reload_due_s = now_s + (PROXY_DELAY_S if is_draining else QUIET_S)
         # A reload would close these connections unannounced, just as their clients reuse them.
-        if current.kept or last.kept or current.kept_total > last.kept_total:
+        has_kept = current.kept or last.kept or current.kept_total > last.kept_total
+        is_overdue = current.http2_total and now_s >= self._closing_s + GOAWAY_DELAY_S_MAX
+        if has_kept and not is_overdue:
             self._reload_due_s = max(self._reload_due_s, now_s + QUIET_S)
         await self._reload_if_due(workers, now_s)
 

@@ -49,12 +49,15 @@ def test_proxy_is_the_last_native_sidecar_and_only_the_sidecar_shares_its_socket
     [
         (app(args=["--port", "8000", "--upstream-port=8000"]), 8000, {"args": ["--port", "9410", "--upstream-port=8000"]}),
         (app(command=["sh", "-c", "exec web --bind 0.0.0.0:8000"]), 8000, {"command": ["sh", "-c", "exec web --bind 0.0.0.0:9410"]}),
+        (app(args=["-b", ":8000", "-b", "8000"], env=env(PORT="8000")), 8000, {"args": ["-b", ":9410", "-b", "8000"]}),
+        (app(command=["bash", "-c", "cd /opt/tritonserver && exec bin/tritonserver"]), 8000, {"command": ["bash", "-c", "cd /opt/tritonserver && exec bin/tritonserver --http-port=9410"]}),
         (app(args=["--port=$(P)"], env=env(P="8000")), 8000, {"args": ["--port=9410"], "env": env(P="8000")}),
         (app(env=env(PORT="8000", OTHER="9410")), 8000, {"env": env(PORT="9411", OTHER="9410")}),
         (server(args=["--max-model-len=8000"]), 8000, {"args": ["--max-model-len=8000", "--port=9410"]}),
         (server(command=["sh", "-c", "vllm serve m"]), 8000, {"command": ["sh", "-c", "exec vllm serve m --port=9410"]}),
         (server(image=LLAMA), 8080, {"env": env(LLAMA_ARG_PORT="9410")}),
         (server(image=TGI), 80, {"env": env(PORT="9410")}),
+        (server(image="huggingface-text-generation-inference-cu124.2-4"), 8080, {"env": env(AIP_HTTP_PORT="9410", PORT="9410")}),
         (server(image="ollama/ollama"), 11434, {"env": env(OLLAMA_HOST="0.0.0.0:9410")}),
         (server(image="ollama/ollama", env=env(OLLAMA_HOST="[::]:7000")), 7000, {"env": env(OLLAMA_HOST="[::]:9410")}),
     ],
@@ -117,6 +120,26 @@ def test_probes_call_the_server_and_the_ports_name_leads_to_the_proxy(
     assert result["startupProbe"]["exec"]["command"][-1] == str(probed)
 
 
+def test_only_port_of_an_unknown_protocol_gets_the_proxy_with_a_warning(inject):
+    output = inject([workload(app(ports=[], args=["--port=8000"])), BY_NUMBER], "--proxy")
+
+    assert "the proxy would break any other protocol" in output.warnings
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "exec web --socket :8000",
+        "OLLAMA_HOST=0.0.0.0:8000 exec ollama serve",
+        "exec mpirun -n 1 tritonserver : -n 1 tritonserver",
+    ],
+)
+def test_server_that_would_not_follow_its_setting_is_not_moved(inject, script):
+    container = app(command=["sh", "-c", script], env=env(PORT="8000", OLLAMA_HOST=":8000"))
+
+    assert ports_of(inject([workload(container), BY_NAME], "--proxy")) == "server:8000:9410:8000"
+
+
 def test_server_whose_script_is_in_a_config_map_is_not_moved(inject):
     container = server(command=["sh", "/app/run.sh"], ports=HTTP)
     chart = [*mounting(container, "/app/run.sh", "exec vllm serve m --port 8000"), BY_NAME]
@@ -140,7 +163,7 @@ def test_use_of_the_number_is_refused_unless_the_server_can_move(inject, others)
     refused = inject([workload(app()), *others], "chat --proxy")
 
     assert (refused.code, refused.text) == (2, "")
-    assert "pass it to server as --port or PORT" in refused.errors
+    assert "if server reads --port or PORT" in refused.errors
     assert not inject([workload(app(env=env(PORT="8000"))), *others], "chat --proxy").warnings
 
 
@@ -178,6 +201,14 @@ def test_tls_that_a_load_balancer_ends_and_a_ca_file_are_accepted(inject):
             [workload(app(ports=[]), app(name="b", ports=[])), BY_NUMBER],
             "",
             "declare the port in it",
+        ),
+        (
+            [
+                workload(app(ports=[]), initContainers=[app(name="r", restartPolicy="Always")]),
+                BY_NAME,
+            ],
+            "",
+            "leads to the sidecar r",
         ),
         ([workload()], "--gauge=busy", "omit --metrics-url and --gauge"),
     ],
