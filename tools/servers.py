@@ -2,6 +2,7 @@
 
 HAProxy is unpacked from the distribution's Debian packages, llama-server comes from conda-forge,
 and vLLM from PyPI. Nothing is installed on the host. Where one cannot be had, its tests skip.
+`HAPROXY_HOME` names a folder with `bin/haproxy` and `lib` to use in place of the cached one.
 """
 
 import argparse
@@ -54,6 +55,8 @@ def find_server(name: str) -> Path | None:
 
 
 def cache_dir(name: str) -> Path:
+    if name == "haproxy" and (home := os.environ.get("HAPROXY_HOME")):
+        return Path(home).resolve()
     return kubelet.cache_dir().with_name(FOLDERS[name])
 
 

@@ -7,9 +7,10 @@ REAL_NODE := tests/e2e/kubelet/test_real_node.py
 SCALE_DOWN := tests/e2e/serving/test_scale_down.py
 REAL_SERVERS := tests/e2e/serving/test_real_servers.py
 VLLM := tests/e2e/serving/test_vllm.py
+VLLM_PROXY := tests/e2e/serving/test_vllm_proxy.py
 
 .PHONY: $(addprefix soak-,install image upgrade memory properties simulations autoscaler tide races \
-	strays kubelet llama vllm replicas scale-down kueue topology lives verify)
+	strays kubelet llama vllm vllm-proxy replicas scale-down kueue topology lives verify)
 
 soak-install: controlplane kubectl
 	$(SOAK) tests/e2e/chart
@@ -51,8 +52,12 @@ soak-llama: controlplane kubectl kubelet llama-server
 soak-vllm: controlplane kubectl kubelet vllm
 	$(SOAK_ALONE) $(VLLM)
 
+soak-vllm-proxy: controlplane kubectl kubelet haproxy vllm
+	$(SOAK_ALONE) $(VLLM_PROXY)
+
 soak-replicas: keda kubectl kubelet haproxy
-	$(SOAK) tests/e2e/replicas tests/e2e/serving --ignore=$(REAL_SERVERS) --ignore=$(SCALE_DOWN) --ignore=$(VLLM)
+	$(SOAK) tests/e2e/replicas tests/e2e/serving --ignore=$(REAL_SERVERS) --ignore=$(SCALE_DOWN) --ignore=$(VLLM) \
+		--ignore=$(VLLM_PROXY)
 
 soak-scale-down: controlplane kubectl kubelet haproxy
 	$(SOAK) $(SCALE_DOWN)

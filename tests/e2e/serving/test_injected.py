@@ -1,7 +1,6 @@
 """The output of `replicas inject` on a real kubelet, beside the real KEDA."""
 
 import inspect
-import json
 import select
 import socket
 import sys
@@ -10,10 +9,16 @@ from functools import partial
 import pytest
 
 from tests.e2e.support.kubelet.configuration import NODE_IP
-from tests.e2e.support.replicas.stack_manifests import StackIdentity
 from tests.e2e.support.serving import manifests, worker
 from tests.e2e.support.serving.cluster import serving_cluster, skip_reason
-from tests.e2e.support.serving.injected import inject, plain, scale_down, server_options
+from tests.e2e.support.serving.injected import (
+    QUICK_HPA,
+    full_mode,
+    install,
+    plain,
+    scale_down,
+    server_options,
+)
 from tests.e2e.support.serving.manifests import CLIENTS_FOR_PODS, SERVER, Protection
 from tests.e2e.support.serving.servers import HAPROXY, STATS_PORT
 from tests.e2e.support.serving.workload import WAIT_S, serving_workload
@@ -55,22 +60,7 @@ def start(workload, options, **server):
     pod = body["spec"]["template"]["spec"]
     pod["automountServiceAccountToken"] = False
     pod["containers"][0] |= server
-    objects = inject(workload, [manifests.service(workload.name), body], *options)
-    if monitor := objects.pop("PodMonitor", None):
-        workload.cluster.prometheus.scrape(monitor)
-    workload.apply(*objects.values())
-
-
-def full_mode(workload):
-    """Return the options for a configuration without the fields that are derived."""
-    document = manifests.configuration(
-        StackIdentity(name=workload.name, kind=workload.kind), HAPROXY
-    )
-    for field in ("workload", "store", "deployment", "process", "application"):
-        del document[field]
-    file = workload.plane.layout.file(f"{workload.name}-config.json")
-    file.write_text(json.dumps(document))
-    return [f"--config={file}", "--metrics-api=keda", "--without=PrometheusRule"]
+    install(workload, [manifests.service(workload.name), body], *options)
 
 
 def scale_to_zero(workload):
@@ -158,8 +148,7 @@ def test_failed_liveness_probe_restarts_a_busy_server_at_once(workload):
 
 
 def test_full_mode_follows_the_load_with_a_derived_configuration(workload):
-    quick = ["--allow-scale-down", "--scale-down-window=2", "--scale-down-period=2"]
-    start(workload, [*server_options(workload), *full_mode(workload), *quick])
+    start(workload, [*server_options(workload), *full_mode(workload), *QUICK_HPA])
     workload.wait_for_rollout()
     workload.select_members()
     workload.wait_for_pods(1)

@@ -1,6 +1,5 @@
 """The output of `replicas inject` with the real vLLM, whose clients keep their connections."""
 
-import json
 import re
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -10,20 +9,26 @@ import pytest
 
 from springtide.model.deletion_costs import COST_ANNOTATION
 from springtide.replicas.engine.load_costs import IDLE_COST
-from tests.e2e.support.replicas.stack_manifests import StackIdentity
 from tests.e2e.support.serving import manifests
 from tests.e2e.support.serving.cluster import serving_cluster, skip_reason
-from tests.e2e.support.serving.injected import inject
-from tests.e2e.support.serving.real_vllm import VLLM, PooledClients, deployment
+from tests.e2e.support.serving.injected import full_mode, install
+from tests.e2e.support.serving.pooled import Client, pooled
+from tests.e2e.support.serving.real_vllm import (
+    CHAT,
+    CHAT_CLIENTS,
+    STREAMS_S,
+    VLLM,
+    deployment,
+    embed,
+    wait_for_endpoints,
+    with_own_drain,
+)
 from tests.e2e.support.serving.servers import PORT
 from tests.e2e.support.serving.workload import WAIT_S, serving_workload
 from tests.support.harness.polling import eventually
 
 pytestmark = [pytest.mark.linux, pytest.mark.soak, pytest.mark.timeout(900)]
 
-START_S = 420
-STREAMS_S = (20, 34, 48, 62, 76, 90)
-CHAT = ("distilgpt2", "--shutdown-timeout=900")
 EMBEDDING = ("all-MiniLM-L6-v2", "--runner=pooling", "--max-num-seqs=32")
 EMBEDDING_CLIENTS = 60
 SIDECAR_PORT = 9399
@@ -48,31 +53,14 @@ def workload(cluster):
 def control(cluster):
     """vLLM's own drain, without Springtide."""
     with serving_workload(cluster, "Deployment") as created:
-        body = deployment(created, *CHAT)
-        pod = body["spec"]["template"]["spec"]
-        pod["terminationGracePeriodSeconds"] = 930
-        pod["containers"][0]["lifecycle"] = {"preStop": {"sleep": {"seconds": 5}}}
-        created.apply(manifests.service(created.name), body)
+        created.apply(manifests.service(created.name), with_own_drain(created))
         yield created
 
 
 def start(workload, arguments, *options):
     chart = [manifests.service(workload.name), deployment(workload, *arguments)]
-    objects = inject(workload, chart, "--server=vllm", *options)
-    if monitor := objects.pop("PodMonitor", None):
-        workload.cluster.prometheus.scrape(monitor)
-    workload.apply(*objects.values())
-    return wait_until_ready(workload)
-
-
-def wait_until_ready(workload):
-    def ready():
-        for pod in workload.pods().values():
-            statuses = pod["status"].get("containerStatuses", ())
-            assert not any(status["restartCount"] for status in statuses), "a container crashed"
-        return workload.endpoints.ready()
-
-    (name,) = eventually(ready, bool, timeout_s=START_S)
+    install(workload, chart, "--server=vllm", *options)
+    (name,) = wait_for_endpoints(workload, 1)
     return workload.pods()[name]
 
 
@@ -82,9 +70,7 @@ def scale_away(workload):
 
 def drain_streams(workload):
     """Return the seconds until the pod is gone, and with it its claim to a GPU, and the clients."""
-    clients = PooledClients(workload)
-    with clients.repeating([partial(clients.stream, length_s) for length_s in STREAMS_S]):
-        eventually(lambda: clients.began, lambda began: began >= len(STREAMS_S), timeout_s=WAIT_S)
+    with pooled(workload, CHAT_CLIENTS) as clients:
         scale_away(workload)
         start_s = time.monotonic()
         eventually(workload.pods, lambda pods: not pods, timeout_s=max(STREAMS_S) + WAIT_S)
@@ -106,23 +92,22 @@ def test_light_mode_cuts_no_stream_and_is_as_quick_as_the_servers_own_drain(
     workload, control, record_property
 ):
     start(workload, CHAT)
-    wait_until_ready(control)
+    wait_for_endpoints(control, 1)
 
     with ThreadPoolExecutor() as threads:
         (light_s, light), (own_s, own) = threads.map(drain_streams, (workload, control))
 
     record_property("light mode", f"{light_s:.0f} s, {light.rejected} rejected")
     record_property("own drain", f"{own_s:.0f} s, {own.rejected} rejected")
-    assert (light.whole, own.whole) == (light.began, own.began)
+    assert (len(light.whole), len(own.whole)) == (light.began, own.began)
     assert light_s <= own_s + 15
 
 
 def test_saturated_embedding_server_is_busy_in_the_light_mode(workload, record_property):
     pod = start(workload, EMBEDDING)
     eventually(partial(cost, workload), lambda now: now == IDLE_COST, timeout_s=WAIT_S)
-    clients = PooledClients(workload)
 
-    with clients.repeating([clients.embed] * EMBEDDING_CLIENTS):
+    with pooled(workload, [Client(embed)] * EMBEDDING_CLIENTS) as clients:
         eventually(partial(cost, workload), lambda now: now >= 16, timeout_s=WAIT_S)
         scale_away(workload)
         log = partial(workload.cluster.node.output, pod, "springtide")
@@ -137,17 +122,11 @@ def test_saturated_embedding_server_is_busy_in_the_light_mode(workload, record_p
 
 
 def test_saturated_embedding_server_scales_up_in_the_full_mode(workload, record_property):
-    document = manifests.configuration(StackIdentity(name=workload.name, kind=workload.kind), VLLM)
-    for field in ("workload", "store", "deployment", "process", "application"):
-        del document[field]
-    document["policies"]["custom"][0]["thresholds"] = {"up": 32, "down": 24}
-    file = workload.plane.layout.file(f"{workload.name}-config.json")
-    file.write_text(json.dumps(document))
-    start(workload, EMBEDDING, f"--config={file}", "--without=PrometheusRule")
+    start(workload, EMBEDDING, *full_mode(workload, {"up": 32, "down": 24}))
     assert len(workload.pods()) == 1
-    clients, start_s = PooledClients(workload), time.monotonic()
+    start_s = time.monotonic()
 
-    with clients.repeating([clients.embed] * EMBEDDING_CLIENTS):
+    with pooled(workload, [Client(embed)] * EMBEDDING_CLIENTS):
         eventually(workload.pods, lambda pods: len(pods) == 2, timeout_s=WAIT_S)
 
     record_property("second pod", f"{time.monotonic() - start_s:.0f} s")

@@ -22,7 +22,14 @@ from tests.e2e.support.replicas.pod_watch import PodWatch, watching
 from tests.e2e.support.service_proxy import relay
 from tests.e2e.support.serving import keda, prometheus
 from tests.e2e.support.serving.prometheus import NodePrometheus
-from tests.e2e.support.serving.servers import ECHO_PORT, INPUT_FILE, PROGRAM_FOLDER, Server, echo
+from tests.e2e.support.serving.servers import (
+    ECHO_PORT,
+    INPUT_FILE,
+    PROGRAM_FOLDER,
+    PROXY_FOLDER,
+    Server,
+    echo,
+)
 from tools import kubectl, kubelet, servers
 
 _OPTIONS: Final = PlaneOptions(
@@ -75,6 +82,8 @@ def serving_cluster(
         PROGRAM_FOLDER: servers.cache_dir(server.name),
         prometheus.PROGRAM: Path(prometheus_program),
     }
+    if haproxy := servers.find_server("haproxy"):
+        shared[PROXY_FOLDER] = haproxy
     if has_keda:
         shared |= keda.shared_files()
     with ExitStack() as stack:
@@ -93,7 +102,7 @@ def serving_cluster(
         cluster.prometheus.start()
         cluster.pod_watch.listeners.append(cluster.prometheus.on_pod_event)
         backend = cluster.node_loop.run(_enter_node(node))
-        stack.enter_context(_serving(cluster.node_loop, backend, echo))
+        stack.enter_context(serving(cluster.node_loop, backend, echo))
         if has_keda:
             port = stack.enter_context(_forwarding(cluster.node_loop, keda.ADAPTER_PORT))
             stack.enter_context(keda.running_keda(node, port))
@@ -112,7 +121,7 @@ async def _enter_node(node: RealNode) -> socket.socket:
 
 
 @contextmanager
-def _serving(
+def serving(
     background: BackgroundLoop,
     listener: socket.socket,
     handler: Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]],
@@ -134,7 +143,7 @@ def _forwarding(node_loop: BackgroundLoop, node_port: int) -> Iterator[int]:
         writer.transport.abort()
 
     listener = socket.create_server(("127.0.0.1", 0))
-    with _serving(node_loop, listener, forward):
+    with serving(node_loop, listener, forward):
         yield listener.getsockname()[1]
 
 

@@ -22,7 +22,8 @@ def diagnosis(workload: ServingWorkload) -> Iterator[tuple[str, str]]:
         yield f"annotations of {name}", str(pod["metadata"].get("annotations"))
         if address := pod["status"].get("podIP"):
             yield f"status of {name}", _status(node.sandbox, address)
-        for container in (entry["name"] for entry in pod["spec"]["containers"]):
+        containers = pod["spec"].get("initContainers", []) + pod["spec"]["containers"]
+        for container in (entry["name"] for entry in containers):
             count = SERVER_LINES if container == SERVER else SIDECAR_LINES
             yield f"log tail of {name}/{container}", "\n".join(node.output(pod, container)[-count:])
     adapters = KEDA if workload.cluster.has_keda else ("adapter",)

@@ -28,6 +28,8 @@ class EndpointWatch:
 
     def __init__(self, plane: ControlPlane, service: str) -> None:
         self.history = [Endpoints(at_s=time.monotonic(), ready={}, serving={})]
+        self.ports: dict[str, int] = {}
+        """By pod, because a named target port can have another number in each."""
         self._plane = plane
         self._service = service
         self._slices: dict[str, list[Object]] = {}
@@ -39,6 +41,11 @@ class EndpointWatch:
         """Like kube-proxy, fall back to terminating pods if none is ready."""
         current = self.history[-1]
         return current.ready or current.serving
+
+    def left_s(self, pod: str) -> float:
+        """Return when a pod that is no ready endpoint now stopped being one."""
+        last = max(index for index, state in enumerate(self.history) if pod in state.ready)
+        return self.history[last + 1].at_s
 
     async def run(self) -> None:
         query = {
@@ -62,6 +69,9 @@ class EndpointWatch:
             del self._slices[name]
         else:
             self._slices[name] = event["object"].get("endpoints") or []
+            for endpoint in self._slices[name]:
+                for port in event["object"].get("ports") or ():
+                    self.ports[endpoint["targetRef"]["name"]] = port["port"]
         ready, serving = self._addresses("ready"), self._addresses("serving")
         self.history.append(Endpoints(at_s=time.monotonic(), ready=ready, serving=serving))
 

@@ -15,14 +15,17 @@ from tests.e2e.support.replicas.stack_manifests import StackIdentity
 from tests.e2e.support.serving import manifests, prometheus
 from tests.e2e.support.serving.keda import trigger_value
 from tests.e2e.support.serving.manifests import Protection
+from tests.e2e.support.serving.servers import PROXY_FOLDER
 from tests.e2e.support.serving.workload import WAIT_S, ServingWorkload
 from tests.support.harness.polling import eventually
 
+PROXY: Final = "springtide-proxy"
 PODS, BUSY = 5, 2
 WINDOW_S: Final = 45
 """The HPA's stabilization window, whose default is 300 s."""
 SESSION_REST_S: Final = 60
 """How long the sessions last after the count has been lowered."""
+QUICK_HPA: Final = ("--allow-scale-down", "--scale-down-window=2", "--scale-down-period=2")
 _IMAGE_USER: Final = 65532
 _POLL_S: Final = 0.25
 
@@ -50,19 +53,64 @@ def server_options(workload: ServingWorkload) -> list[str]:
 
 
 def inject(workload: ServingWorkload, objects: list[Object], *options: str) -> dict[str, Object]:
-    """Return the output by kind. The sidecar gets only what Springtide's image would bring."""
+    """Return the output by kind. Each added container gets only what its image would bring."""
     file = workload.plane.layout.file(f"{workload.name}-chart.json")
     file.write_text(json.dumps(objects))
     output = springtide(
         "replicas", "inject", f"--filename={file}", f"--image={IMAGE}", "-ojson", *options
     )
     by_kind = {item["kind"]: item for item in json.loads(output)["items"]}
-    server, sidecar = by_kind[workload.kind]["spec"]["template"]["spec"]["containers"]
+    pod = by_kind[workload.kind]["spec"]["template"]["spec"]
+    server, sidecar = pod["containers"]
     sidecar["command"] = manifests.SPRINGTIDE
     sidecar["env"].append({"name": "PYTHONPATH", "value": manifests.PYTHON_PATH})
     sidecar.setdefault("volumeMounts", []).extend(server["volumeMounts"])
     sidecar["securityContext"]["runAsUser"] = _IMAGE_USER
+    if "--proxy" in options:
+        _replace_proxy_image(pod)
     return by_kind
+
+
+def _replace_proxy_image(pod: Object) -> None:
+    proxy = pod["initContainers"][-1]
+    assert proxy["name"] == PROXY
+    proxy["image"] = IMAGE
+    environment = {
+        "PATH": f"{PROXY_FOLDER}/bin:/programs",
+        "LD_LIBRARY_PATH": f"{PROXY_FOLDER}/lib",
+    }
+    for name, value in environment.items():
+        proxy.setdefault("env", []).append({"name": name, "value": value})
+    for index, path in enumerate((PROXY_FOLDER, "/usr", "/lib", "/lib64")):
+        name = f"proxy-image-{index}"
+        pod["volumes"].append({"name": name, "hostPath": {"path": path}})
+        proxy["volumeMounts"].append({"name": name, "mountPath": path, "readOnly": True})
+
+
+def install(workload: ServingWorkload, chart: list[Object], *options: str) -> None:
+    """Apply the output of `inject`."""
+    objects = inject(workload, chart, *options)
+    if monitor := objects.pop("PodMonitor", None):
+        workload.cluster.prometheus.scrape(monitor)
+    workload.apply(*objects.values())
+
+
+def full_mode(
+    workload: ServingWorkload, thresholds: Object | None = None, **sections: object
+) -> list[str]:
+    """Return the options for a configuration without the fields that are derived."""
+    identity = StackIdentity(name=workload.name, kind=workload.kind)
+    document = manifests.configuration(identity, workload.cluster.server) | sections
+    for field in ("workload", "store", "deployment", "process", "application"):
+        del document[field]
+    if thresholds:
+        document["policies"]["custom"][0]["thresholds"] = thresholds
+    file = workload.plane.layout.file(f"{workload.name}-config.json")
+    file.write_text(json.dumps(document))
+    options = [f"--config={file}", "--without=PrometheusRule"]
+    if workload.cluster.has_keda:
+        options.append("--metrics-api=keda")
+    return options
 
 
 def scale_down(workload: ServingWorkload, protection: Protection, seed: int) -> ScaleDown:

@@ -119,7 +119,7 @@ def _targets(pod: Object) -> list[Object]:
         return []
     targets = []
     for container in pod["spec"]["containers"]:
-        for port in container["ports"]:
+        for port in container.get("ports", ()):
             labels = {
                 "__meta_kubernetes_namespace": pod["metadata"]["namespace"],
                 "__meta_kubernetes_pod_name": pod["metadata"]["name"],

@@ -1,20 +1,18 @@
-"""The real vLLM on a device that sleeps, and clients that share a connection pool."""
+"""The real vLLM on a device that sleeps, and the requests of its clients."""
 
-import asyncio
-import socket
-from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import AsyncIterator
+from functools import partial
 from pathlib import Path
 from typing import Final
 
 import aiohttp
-from aiohttp.abc import AbstractResolver, ResolveResult
 
 from tests.e2e.support.commands import Object
-from tests.e2e.support.serving.endpoints import EndpointWatch
 from tests.e2e.support.serving.injected import plain
-from tests.e2e.support.serving.servers import PORT, PROGRAM_FOLDER, STALL_S, Server, completion
+from tests.e2e.support.serving.pooled import Client
+from tests.e2e.support.serving.servers import PORT, PROGRAM_FOLDER, Server, completion
 from tests.e2e.support.serving.workload import ServingWorkload
+from tests.support.harness.polling import eventually
 
 VLLM: Final = Server(
     name="vllm",
@@ -27,6 +25,9 @@ VLLM: Final = Server(
 """For `serving_cluster`. The command comes from `deployment`."""
 TOKENS_PER_S: Final = 10
 PAUSE_S: Final = 0.5
+START_S: Final = 420
+STREAMS_S: Final = (20, 34, 48, 62, 76, 90)
+CHAT: Final = ("distilgpt2", "--shutdown-timeout=900")
 _ENVIRONMENT: Final = {
     "VLLM_NO_USAGE_STATS": "1",
     "VLLM_HOST_IP": "127.0.0.1",
@@ -56,75 +57,42 @@ def deployment(workload: ServingWorkload, model: str, *flags: str) -> Object:
     return body
 
 
-class _ServiceResolver(AbstractResolver):
-    """Like a Service, it chooses a pod only for a new connection."""
-
-    def __init__(self, endpoints: EndpointWatch) -> None:
-        self._endpoints = endpoints
-
-    async def resolve(self, host, port=0, family=socket.AF_INET) -> list[ResolveResult]:
-        addresses = self._endpoints.history[-1].ready.values()
-        if not addresses:
-            # This stands in for the pods that stay, each of which would take a minute to start.
-            raise OSError("the connection goes to another pod")
-        return [
-            ResolveResult(hostname=host, host=address, port=port, family=family, proto=0, flags=0)
-            for address in addresses
-        ]
-
-    async def close(self) -> None:
-        pass
+def with_own_drain(workload: ServingWorkload) -> Object:
+    """Return a Deployment that only vLLM's own drain protects."""
+    body = deployment(workload, *CHAT)
+    pod = body["spec"]["template"]["spec"]
+    pod["terminationGracePeriodSeconds"] = 930
+    pod["containers"][0]["lifecycle"] = {"preStop": {"sleep": {"seconds": 5}}}
+    return body
 
 
-Request = Callable[[aiohttp.ClientSession], Awaitable[None]]
+def wait_for_endpoints(workload: ServingWorkload, count: int) -> set[str]:
+    """Wait for at least this many, but fail as soon as a container crashes."""
+
+    def ready() -> set[str]:
+        for pod in workload.pods().values():
+            statuses = pod["status"].get("containerStatuses", ())
+            assert not any(status["restartCount"] for status in statuses), "a container crashed"
+        return workload.endpoints.ready()
+
+    return eventually(ready, lambda pods: len(pods) >= count, timeout_s=START_S)
 
 
-class PooledClients:
-    """Counts the requests that `began` to be answered, and those that ended `whole`."""
-
-    def __init__(self, workload: ServingWorkload) -> None:
-        self._workload = workload
-        self.began = self.whole = self.rejected = 0
-
-    @contextmanager
-    def repeating(self, requests: Sequence[Request]) -> Iterator[None]:
-        """Run a client for each request during the block."""
-        clients = self._workload.cluster.node_loop.start(self._run(requests))
-        try:
+async def stream(length_s: int, session: aiohttp.ClientSession) -> AsyncIterator[None]:
+    body = {"prompt": "a", "max_tokens": length_s * TOKENS_PER_S, "stream": True}
+    is_whole = False
+    async with session.post("/v1/completions", json=body) as response:
+        async for line in response.content:
+            is_whole |= b'"finish_reason":"length"' in line
             yield
-        finally:
-            if not clients.cancel():
-                clients.result()
+    if not is_whole:
+        raise EOFError("the stream ended before its last token")
 
-    async def stream(self, length_s: int, session: aiohttp.ClientSession) -> None:
-        body = {"prompt": "a", "max_tokens": length_s * TOKENS_PER_S, "stream": True}
-        async with session.post("/v1/completions", json=body) as response:
-            self.began += 1
-            if b'"finish_reason":"length"' in await response.read():
-                self.whole += 1
-        await asyncio.sleep(PAUSE_S)
 
-    async def embed(self, session: aiohttp.ClientSession) -> None:
-        async with session.post("/v1/embeddings", json={"input": "a " * 48}) as response:
-            self.began += 1
-            await response.read()
-            self.whole += 1
+async def embed(session: aiohttp.ClientSession) -> AsyncIterator[None]:
+    async with session.post("/v1/embeddings", json={"input": "a " * 48}) as response:
+        yield
+        await response.read()
 
-    async def _run(self, requests: Sequence[Request]) -> None:
-        resolver = _ServiceResolver(self._workload.endpoints)
-        async with aiohttp.ClientSession(
-            f"http://{self._workload.name}:{PORT}",
-            connector=aiohttp.TCPConnector(resolver=resolver, use_dns_cache=False),
-            timeout=aiohttp.ClientTimeout(sock_read=STALL_S),
-            raise_for_status=True,
-        ) as session:
-            await asyncio.gather(*(self._repeat(request, session) for request in requests))
 
-    async def _repeat(self, request: Request, session: aiohttp.ClientSession) -> None:
-        while True:
-            try:
-                await request(session)
-            except aiohttp.ClientError as error:
-                if isinstance(error, aiohttp.ClientResponseError):
-                    self.rejected += 1
-                await asyncio.sleep(PAUSE_S)
+CHAT_CLIENTS: Final = tuple(Client(partial(stream, length_s), PAUSE_S) for length_s in STREAMS_S)

@@ -15,6 +15,7 @@ from tests.e2e.support.kubelet.configuration import NODE_IP
 from tests.e2e.support.serving.tiny_model import CONTEXT_TOKENS, LETTER_TOKEN, tiny_model
 
 PROGRAM_FOLDER: Final = "/opt/server"
+PROXY_FOLDER: Final = "/opt/proxy"
 INPUT_FILE: Final = "/var/server-input"
 PORT, STATS_PORT, ECHO_PORT = 8000, 8404, 7000
 SLOTS: Final = 4
