@@ -228,3 +228,23 @@ def test_proxy_listens_before_the_server_starts(workload):
     statuses = status["initContainerStatuses"] + status["containerStatuses"]
     restarts = {entry["name"]: entry["restartCount"] for entry in statuses}
     assert (restarts[PROXY], restarts[SERVER]) == (0, 0)
+
+
+def test_proxy_takes_the_port_80_without_a_privilege(workload):
+    service, body = HTTP.chart(workload, 1)
+    service["spec"]["ports"][0]["targetPort"] = 80
+    (container,) = body["spec"]["template"]["spec"]["containers"]
+    container |= {"args": ["http", "--port=80"], "ports": [{"name": "http", "containerPort": 80}]}
+
+    install(workload, [service, body], "--proxy")
+
+    (name,) = workload.wait_for_pods(1)
+    with pooled(workload, [HTTP.client(SHORT_S)], port=80) as clients:
+        assert failures([clients]) == []
+    # The host's folders, which stand in for the image, would break the restricted standard.
+    running = workload.pods()[name]["spec"]
+    proxy = running["initContainers"][0] | {"volumeMounts": [], "restartPolicy": None}
+    spec = {"containers": [proxy], "securityContext": running["securityContext"]}
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "restricted"}, "spec": spec}
+    workload.kubectl("label", "ns", "kube-public", "pod-security.kubernetes.io/enforce=restricted")
+    workload.kubectl("create", "-nkube-public", "--dry-run=server", "-f-", text=json.dumps(pod))
