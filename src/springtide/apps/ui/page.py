@@ -29,7 +29,7 @@ def render_page(sections: Sections | None = None) -> str:
     return Template(static["index.html"]).substitute(
         nonce=secrets.token_urlsafe(),
         connect="'self'" if sections is None else "'none'",
-        style=static["style.css"],
+        style="".join(text for name, text in sorted(static.items()) if name.endswith(".css")),
         imports=_script_json({"imports": modules}),
         data=_script_json(sections),
     )

@@ -22,6 +22,8 @@ from springtide.apps.ui.attention import attention
 from springtide.apps.ui.autoscaler import autoscaler_state
 from springtide.apps.ui.device_states import NodeAnnotator, states_by_model
 from springtide.apps.ui.gangs import GangTracker
+from springtide.apps.ui.tide import TideHistory
+from springtide.apps.ui.under_way import under_way
 from springtide.apps.ui.waiting import (
     QueueQuotas,
     WaitingJob,
@@ -62,6 +64,8 @@ SECTIONS: Final[Mapping[str, tuple[str, ...]]] = {
     "nodes": (),
     "resources": (),
     "autoscaler": (),
+    "underWay": (),
+    "tide": (),
     "waitingCount": (),
     "waiting": ("plan", "why", "quotas"),
     "ages": (),
@@ -165,6 +169,7 @@ class ReportBuilder:
         self._gangs = GangTracker(previous, policies)
         self._devices, self._usage = DeviceLister(), UsageCounter()
         self._annotator = NodeAnnotator()
+        self._tide = TideHistory()
         self._clock = MachineClock()
         self._planned: _Planned | None = None
         self._room: tuple[DecodedInput, headroom.HeadroomReport] | None = None
@@ -194,6 +199,7 @@ class ReportBuilder:
         autoscaler_namespace: str | None = None,
     ) -> Reports:
         """Return the counted reports. A live cluster has a `state` that is already up to date."""
+        is_watched = state is not None
         state = state or build_cluster_state(decoded, policies=self.policies)
         # As in `usage`, but on a state that may be maintained incrementally.
         evaluation = Evaluation(decoded, state, self.policies, scope=None, queues=Queues.NONE)
@@ -202,6 +208,7 @@ class ReportBuilder:
         now_s = self.wall_clock.unix_s()
         usage = self._usage.report(evaluation, devices, self.measurement)
         accounts, jobs = self._usage.accounts, pending_jobs(decoded)
+        autoscaler = autoscaler_state(decoded, autoscaler_namespace, now_s)
         return {
             "counted": counted_usage(usage, accounts, jobs),
             "modelStates": states_by_model(accounts),
@@ -210,7 +217,9 @@ class ReportBuilder:
             "hasGangs": self._gangs.has_gangs,
             "nodes": self._annotator.nodes(devices.nodes, accounts),
             "resources": what_if.device_resources(state),
-            "autoscaler": autoscaler_state(decoded, autoscaler_namespace, now_s),
+            "autoscaler": autoscaler,
+            "underWay": under_way(evaluation, autoscaler),
+            "tide": self._tide.observe(evaluation, accounts, autoscaler) if is_watched else None,
             "jobs": jobs,
             "presentS": present_s(decoded),
         }

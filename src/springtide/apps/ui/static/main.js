@@ -28,7 +28,7 @@ const VIEWS = [
     name: "overview",
     title: "Overview",
     show: overview,
-    needs: ["usage", "modelStates", "attention"],
+    needs: ["usage", "modelStates", "attention", "underWay", "tide"],
     later: ["plan", "hasAdvice"],
   },
   { name: "usage", title: "Usage", show: usageView, needs: ["usage"], later: [] },

@@ -5,6 +5,8 @@ import { data } from "ui/data.js";
 import { legend } from "ui/heatmap.js";
 import { measuredPanels } from "ui/measured.js";
 import { STATES } from "ui/states.js";
+import { tidePanel } from "ui/tide.js";
+import { underWayPanel } from "ui/under_way.js";
 import { billTiles, doubtList, wasteList } from "ui/waste.js";
 import {
   atLeast,
@@ -32,6 +34,8 @@ export function overview() {
   }
   return [
     billTiles(usage.bill),
+    data.tide && tidePanel(data.tide),
+    data.underWay && underWayPanel(data.underWay),
     h(
       "div",
       { class: "halves" },

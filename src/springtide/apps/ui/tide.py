@@ -1,0 +1,6 @@
+"""Devices over time."""
+
+
+class TideHistory:
+    def observe(self, *_: object) -> object:
+        return None
