@@ -2,7 +2,9 @@
 
 import shlex
 import signal
+import sys
 import tempfile
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -13,7 +15,11 @@ from tests.e2e.support.tide.runner import play
 from tests.e2e.support.tide.scenario import Scenario
 
 INSTRUCTIONS = """
-The tide takes about two minutes. To look around, in another terminal:
+The tide takes about two minutes. Watch it at:
+
+  {url}
+
+To look around, in another terminal:
 
   export KUBECONFIG={kubeconfig}
   springtide gang status"""
@@ -27,12 +33,22 @@ def main() -> None:
             tempfile.TemporaryDirectory(prefix="springtide-sandbox-") as folder,
             running_bed(Scenario(can_buy=False), Path(folder)) as bed,
         ):
-            print(INSTRUCTIONS.format(kubeconfig=shlex.quote(bed.plane.kubeconfig("admin"))))
+            kubeconfig = shlex.quote(bed.plane.kubeconfig("admin"))
+            print(INSTRUCTIONS.format(url=bed.serve_page(), kubeconfig=kubeconfig), flush=True)
+            _pause("Open the page, and press Enter to start the tide.")
             result = play(bed, print_record)
+            print_result(result)
+            with suppress(KeyboardInterrupt):
+                _pause("The page and the cluster still run. Press Enter to stop them.")
     except KeyboardInterrupt:
         return
     except pytest.skip.Exception as missing:
         raise SystemExit(missing.msg) from None
-    print_result(result)
     if any(result.values()):
         raise SystemExit(1)
+
+
+def _pause(prompt: str) -> None:
+    if sys.stdin.isatty():
+        print(f"\n{prompt}", flush=True)
+        sys.stdin.readline()

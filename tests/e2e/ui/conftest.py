@@ -1,47 +1,14 @@
 """Chromium, and `springtide ui` as a subprocess."""
 
-import re
-import shutil
-import sys
+from functools import partial
 
 import pytest
-from playwright.sync_api import expect, sync_playwright
 
+from tests.e2e.support.browser import browser, errors, page
+from tests.e2e.support.page_server import serve_page
 from tests.support.harness.processes import Processes
 
-TIMEOUT_S = 60
-
-
-# Not session-scoped: Playwright occupies the thread's event loop, which other tests need.
-@pytest.fixture(scope="module")
-def browser():
-    chromium = shutil.which("chromium")
-    if chromium is None:
-        pytest.skip("chromium is not installed")
-    expect.set_options(timeout=TIMEOUT_S * 1000)
-    with sync_playwright() as playwright:
-        yield playwright.chromium.launch(executable_path=chromium)
-
-
-@pytest.fixture
-def errors():
-    """Console errors, uncaught exceptions and requests to other hosts; any fails the test."""
-    messages = []
-    yield messages
-    assert messages == []
-
-
-@pytest.fixture
-def page(browser, errors):
-    local = ("http://127.0.0.1:", "data:", "file:")
-    with browser.new_page(viewport={"width": 1440, "height": 900}) as page:
-        page.set_default_timeout(TIMEOUT_S * 1000)
-        page.on("console", lambda message: message.type == "error" and errors.append(message.text))
-        page.on("pageerror", lambda error: errors.append(error.stack))
-        page.on(
-            "request", lambda request: request.url.startswith(local) or errors.append(request.url)
-        )
-        yield page
+__all__ = ["browser", "errors", "page"]
 
 
 @pytest.fixture(scope="module")
@@ -53,14 +20,4 @@ def processes(tmp_path_factory):
 @pytest.fixture(scope="module")
 def serve(processes):
     """Return a function that starts a named server, unless it runs, and returns its URL."""
-
-    def start(name, *arguments):
-        def url():
-            return re.search(r"http://\S+token=\S+", processes.log(name).read_text())
-
-        if name not in processes:
-            processes.start(name, [sys.executable, "-m", "springtide", "ui", *map(str, arguments)])
-            processes.wait_until(url, "the URL", name=name, timeout_s=TIMEOUT_S)
-        return url()[0]
-
-    return start
+    return partial(serve_page, processes)

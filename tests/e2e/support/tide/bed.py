@@ -22,6 +22,7 @@ from tests.e2e.support.commands import Object, PlaneOptions
 from tests.e2e.support.controlplane import MISSING, ControlPlane, all_programs, control_plane
 from tests.e2e.support.extender_process import EXECUTABLE
 from tests.e2e.support.helm_cluster import HelmCluster, helm_cluster
+from tests.e2e.support.page_server import serve_page
 from tests.e2e.support.replicas.inference_workload import PORT, SLOTS, InferenceWorkload
 from tests.e2e.support.replicas.stack import FullStack
 from tests.e2e.support.replicas.stack_manifests import StackIdentity
@@ -78,6 +79,11 @@ class Bed(FullStack):
             service = self.cluster.get(f"{self.cluster.core}/services/springtide-extender-leader")
             eventually(lambda: self.cluster.backend(service, 443), bool)
 
+    def serve_page(self) -> str:
+        """Start `springtide ui`, and return its URL."""
+        access = f"--kubeconfig={self.plane.kubeconfig('admin')}"
+        return serve_page(self.plane.processes, "ui", "-A", access)
+
     def kill(self, server: str) -> None:
         for container in self._pod(server)["spec"]["containers"]:
             self.plane.stop(f"chart-{container['name']}", sig=signal.SIGKILL)
@@ -99,7 +105,7 @@ class Bed(FullStack):
     def logged_faults(self) -> Iterator[str]:
         processes = self.plane.processes
         for name in processes.names:
-            if name.startswith(("chart-", INFERENCE)):
+            if name.startswith(("chart-", "ui", INFERENCE)):
                 for line in processes.log(name).read_text().splitlines():
                     if any(fault in line for fault in LOGGED_FAULTS):
                         yield f"{name}: {line}"
