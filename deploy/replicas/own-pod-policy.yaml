@@ -29,6 +29,7 @@ spec:
         'springtide.io/managed-deletion-cost',
         'springtide.io/never-counted',
         'springtide.io/drained-at',
+        'springtide.io/work-left',
         'springtide.io/replica']
     - name: peerAnnotations
       expression: "['controller.kubernetes.io/pod-deletion-cost']"

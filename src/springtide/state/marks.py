@@ -191,7 +191,7 @@ LASTING_KEYS: Final = (
         "replicas sidecar",
         "Pod",
         f"hpa_scaling_* {COST_ANNOTATION} {keys.REPLICA} springtide.io/load-deletion-cost "
-        "springtide.io/never-counted springtide.io/drained-at",
+        "springtide.io/never-counted springtide.io/drained-at springtide.io/work-left",
         "They are on the pods of its own workload, and removing the sidecar replaces those.",
     ),
 )

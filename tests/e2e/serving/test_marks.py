@@ -9,6 +9,7 @@ from springtide.apps.doctor.sidecar_checks import EXIT_S_MAX
 from springtide.replicas.wire.pod_marks import (
     DRAINED_AT,
     UNCOUNTED,
+    WORK_LEFT,
     decode_drained_at,
     encode_drained_at,
 )
@@ -93,6 +94,7 @@ def test_doctor_names_a_missing_page_and_then_a_server_that_ignores_sigterm(work
     workload.wait_for_pods(1)
     workload.kubectl("scale", "deployment", workload.name, "--replicas=0")
     consistently(lambda: mark(DRAINED_AT), lambda text: text is None, for_s=8)
+    assert eventually(lambda: mark(WORK_LEFT), bool).startswith("v1/1/")
 
     box.write(f"{folder}/metrics", "running 0\n")
     eventually(lambda: mark(DRAINED_AT), bool)

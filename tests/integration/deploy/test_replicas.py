@@ -21,7 +21,7 @@ from springtide.replicas.store.kubernetes import (
     KubernetesStoreConfig,
     KubernetesStoreTiming,
 )
-from springtide.replicas.wire.pod_marks import DRAINED_AT, UNCOUNTED
+from springtide.replicas.wire.pod_marks import DRAINED_AT, UNCOUNTED, WORK_LEFT
 from springtide.replicas.wire.pods import ANNOTATION, COST
 from springtide.runtime.virtual_time import LoopClock, run
 from tests.support.fakes.kube_api import DirectTransport, KubeApi, ReceivedRequest
@@ -126,6 +126,6 @@ def test_generated_role_grants_the_same_as_the_example() -> None:
 def test_own_pod_policy_lists_the_keys_that_sidecars_write() -> None:
     costs = load_cost_patch({MANAGED_COST_ANNOTATION: "-5"}, 1)
 
-    assert policy_keys("ownAnnotations") == {*costs, ANNOTATION, UNCOUNTED, DRAINED_AT}
+    assert policy_keys("ownAnnotations") == {*costs, ANNOTATION, UNCOUNTED, DRAINED_AT, WORK_LEFT}
     assert policy_keys("ownLabels") == {TARGET_LABEL, READY_LABEL}
     assert policy_keys("peerAnnotations") == {COST}

@@ -1,4 +1,4 @@
-"""The annotations in which a sidecar tells `doctor` about its pod."""
+"""The annotations in which a sidecar tells `doctor` and `ui` about its pod."""
 
 import re
 from collections.abc import Mapping
@@ -10,6 +10,7 @@ from springtide.base.timestamps import format_timestamp, parse_timestamp
 
 UNCOUNTED: Final = "springtide.io/never-counted"
 DRAINED_AT: Final = "springtide.io/drained-at"
+WORK_LEFT: Final = "springtide.io/work-left"
 
 
 class Uncounted(msgspec.Struct, frozen=True):
@@ -17,6 +18,24 @@ class Uncounted(msgspec.Struct, frozen=True):
 
     reason: str
     is_probed: bool
+
+
+class WorkLeft(msgspec.Struct, frozen=True, rename="camel"):
+    """The running and queued requests of a draining pod, at the Unix time `counted_s`."""
+
+    requests: int
+    counted_s: float
+
+
+def encode_work_left(mark: WorkLeft) -> str:
+    return f"v1/{mark.requests}/{format_timestamp(mark.counted_s)}"
+
+
+def decode_work_left(annotations: Mapping[str, str]) -> WorkLeft | None:
+    match = re.fullmatch(r"v1/([0-9]{1,9})/(.+)", annotations.get(WORK_LEFT, ""))
+    if match and (counted_s := parse_timestamp(match[2])):
+        return WorkLeft(int(match[1]), counted_s)
+    return None
 
 
 def encode_uncounted(mark: Uncounted) -> str:

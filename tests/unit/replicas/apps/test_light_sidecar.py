@@ -13,7 +13,7 @@ from springtide.model.deletion_costs import COST_ANNOTATION, cost_patch
 from springtide.replicas.apps.sidecar.light import LightSidecar
 from springtide.replicas.member.pod_client import PodClient
 from springtide.replicas.wire.config.member import application_from_flags
-from springtide.replicas.wire.pod_marks import DRAINED_AT, UNCOUNTED
+from springtide.replicas.wire.pod_marks import DRAINED_AT, UNCOUNTED, WORK_LEFT
 from tests.support.fakes.sidecar_pod import DRAIN, PAGE, REFUSED, FakePod, FakeWorker, set_later
 from tests.support.harness.members import MemberLog
 
@@ -44,8 +44,10 @@ class Rig:
         )
         task = asyncio.create_task(self.sidecar.follow_load())
         marks = asyncio.create_task(self.sidecar.mark_until_counted())
+        work = asyncio.create_task(self.sidecar.mark_work_left())
         await asyncio.sleep(0.25)
         yield
+        assert work.cancel() or work.exception() is None
         assert task.cancel()
         assert marks.cancel() or marks.exception() is None
 
@@ -397,3 +399,28 @@ async def test_server_that_drains_itself_is_marked_only_if_its_page_shows_no_wor
         set_later(6, rig.worker, page=page)
         await asyncio.gather(rig.hook("20"), rig.hook(until="proxies"))
         assert bool(await rig.mark_after(1, DRAINED_AT)) == (page == "running 0")
+
+
+async def test_work_left_is_marked_only_during_a_drain_and_while_it_is_known(rig):
+    rig.worker.page = "running 7"
+    async with rig.running():
+        assert await rig.mark_after(20, WORK_LEFT) is None
+        hook = asyncio.create_task(rig.delete())
+        assert (await rig.mark_after(6, WORK_LEFT)).startswith("v1/7/")
+        patches = rig.pod.patches
+        await asyncio.sleep(30)
+        assert rig.pod.patches == patches
+        rig.worker.page = "running 2"
+        assert (await rig.mark_after(6, WORK_LEFT)).startswith("v1/2/")
+        rig.worker.page = 500
+        assert await rig.mark_after(6, WORK_LEFT) is None
+        await hook
+
+
+async def test_refused_mark_of_the_work_left_is_rarely_retried_and_delays_no_drain(rig):
+    rig.worker.page = "running 7"
+    async with rig.running():
+        set_later(1, rig.pod, error=ForbiddenError("No."))
+        set_later(59.5, rig.worker, page="running 0")
+        assert await rig.delete() == (200, 60)
+    assert rig.pod.connections <= 5

@@ -97,7 +97,7 @@ class LightSidecar(Collector):
                 Route(endpoint=PRESTOP, answer=self.prestop),
             ),
             error_response=_no_route,
-            tasks=[self.follow_load, self.mark_until_counted],
+            tasks=[self.follow_load, self.mark_until_counted, self.mark_work_left],
             readiness=readiness,
             before_drain=self._hook.wait_for_calls,
         )
@@ -128,6 +128,10 @@ class LightSidecar(Collector):
     async def mark_until_counted(self) -> None:
         if self._marker is not None:
             await self._marker.mark_until_counted()
+
+    async def mark_work_left(self) -> None:
+        if self._marker is not None:
+            await self._marker.mark_work_left(lambda: self._hook.is_draining)
 
     async def _read_load(self) -> float | None:
         load = None

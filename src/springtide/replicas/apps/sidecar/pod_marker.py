@@ -1,9 +1,11 @@
-"""Marks the sidecar's pod for `doctor`, in both modes. Nothing else depends on the marks."""
+"""Marks the sidecar's pod for `doctor` and `ui`, in both modes. Nothing else depends on the marks."""
 
 import asyncio
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
+from springtide.base.backoff import backoff_delay
 from springtide.base.clock import WallClock
 from springtide.edge.cluster.errors import ClusterError
 from springtide.edge.http.errors import HttpError, HttpStatusError, MalformedHttpResponseError
@@ -13,12 +15,17 @@ from springtide.replicas.member.pod_client import PodClient
 from springtide.replicas.wire.pod_marks import (
     DRAINED_AT,
     UNCOUNTED,
+    WORK_LEFT,
     Uncounted,
+    WorkLeft,
     encode_drained_at,
     encode_uncounted,
+    encode_work_left,
 )
 
 POLL_S: Final = 3
+WORK_LEFT_S: Final = 5
+"""The least time between two writes of the work left."""
 CHECK_S: Final = 30
 RETRY_S: Final = 600
 """Long, because a Role may lack `patch` by design."""
@@ -57,6 +64,29 @@ class PodMarker:
                 return
             await asyncio.sleep(CHECK_S if self._pod.has_annotated else RETRY_S)
 
+    async def mark_work_left(self, is_draining: Callable[[], bool]) -> None:
+        """Keep the last count on the pod while it drains, until cancelled."""
+        if self._requests is None:
+            return
+        marked: int | None = None
+        failures = 0
+        while True:
+            await asyncio.sleep(WORK_LEFT_S)
+            count = self._requests.in_flight if is_draining() else None
+            # A member that is starting or spare is out of service too, but has never had work.
+            if count == marked or (count == 0 and marked is None):
+                continue
+            mark = None
+            if count is not None:
+                mark = encode_work_left(WorkLeft(count, self._calendar.unix_s()))
+            try:
+                await self._pod.annotate(WORK_LEFT, mark)
+                marked, failures = count, 0
+            except ClusterError as error:
+                self._log_once(error)
+                await asyncio.sleep(backoff_delay(failures, CHECK_S, RETRY_S))
+                failures += 1
+
     async def mark_drained(self, *, drains_itself: bool) -> None:
         """Record the end of the hooks. The kubelet reports no exit until all containers have ended."""
         if self._is_drained:
@@ -91,7 +121,7 @@ class PodMarker:
 
     def _log_once(self, error: ClusterError) -> None:
         if not self._has_failed:
-            self._log("pod_not_marked", message=f"doctor cannot check this sidecar. {error}")
+            self._log("pod_not_marked", message=f"doctor and ui cannot check this sidecar. {error}")
         self._has_failed = True
 
 

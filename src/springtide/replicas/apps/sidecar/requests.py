@@ -74,7 +74,10 @@ _REMEDIES: Final = Remedies(
 
 
 class RequestCounter:
-    """`load` is the number of requests at the last poll, or None if it is unknown."""
+    """`load` is the number of requests at the last poll, or None if it is unknown.
+
+    `in_flight` leaves out the requests that passed between polls, and is None for a late page too.
+    """
 
     def __init__(
         self, entry: RequestsEntry, client: CallbackClient, remedies: Remedies = _REMEDIES
@@ -91,6 +94,7 @@ class RequestCounter:
         self._arrivals: ArrivalWatch | None = None
         self._empty_since_s: float | None = None
         self.load: float | None = None
+        self.in_flight: int | None = None
 
     @property
     def has_health(self) -> bool:
@@ -213,7 +217,9 @@ class RequestCounter:
                 problem = str(reading)
             else:
                 self._empty_since_s = None
+                self.in_flight = None
                 raise reading
+        self.in_flight = None if problem else math.ceil(count)
         # The missed load is a mean of the past, which a drain need not wait for.
         if count > 0 or is_active:
             self._empty_since_s = None

@@ -47,6 +47,7 @@ class SidecarServer:
                 partial(self._application.count_requests, self._controller),
                 partial(self._application.release_earlier_record, self._controller),
                 self._mark_until_counted,
+                self._mark_work_left,
                 self._drain_if_deleted,
                 self._exit_after_drain,
             ],
@@ -65,6 +66,10 @@ class SidecarServer:
     async def _mark_until_counted(self) -> None:
         if self._handlers.marker is not None:
             await self._handlers.marker.mark_until_counted()
+
+    async def _mark_work_left(self) -> None:
+        if self._handlers.marker is not None:
+            await self._handlers.marker.mark_work_left(lambda: self._hook.is_draining)
 
     async def _drain_if_deleted(self) -> None:
         """Drain and exit if the pod was deleted while this process started.
