@@ -51,7 +51,7 @@ _NAMES: Final = (*SYSTEMS, "reports", "ui", *EXAMPLES)
 @click.pass_context
 def demo(ctx: click.Context, *, name: str | None) -> None:
     # `springtide --help` loads this module, and must not load the demos.
-    from springtide.cli.tour.examples import CLUSTER, JOB, NAMESPACE, example_path  # noqa: PLC0415
+    from springtide.cli.tour.examples import CLUSTER, JOB, NAMESPACE, PEAK, example_path  # noqa: PLC0415
 
     if name is None or name in SYSTEMS:
         from springtide.cli.tour.run import print_demo  # noqa: PLC0415
@@ -64,7 +64,7 @@ def demo(ctx: click.Context, *, name: str | None) -> None:
         click.echo()
         _run(ctx, usage, example_path(CLUSTER))
     elif name == "ui":
-        _run(ctx, ui, example_path(CLUSTER))
+        _run(ctx, ui, example_path(CLUSTER), example_path(PEAK))
     else:
         _run(ctx, plan, example_path(name))
 

@@ -51,7 +51,7 @@ def with_upcoming(
     starting = sorted(node.name for node in members if node.name in new and is_starting(node))
     # A Ready node keeps a not-ready taint for some seconds, and pods tolerate it by default.
     if ready := {node.name for node in members if node.is_ready}.intersection(starting):
-        used = {pod.node_name for pod in pods if pod.node_name in ready and _has_devices(pod)}
+        used = {pod.node_name for pod in pods if pod.node_name in ready and has_devices(pod)}
         starting = [name for name in starting if name not in used]
     return replace(
         sized,
@@ -62,7 +62,7 @@ def with_upcoming(
     )
 
 
-def _has_devices(pod: Pod) -> bool:
+def has_devices(pod: Pod) -> bool:
     names = (name for name, amount in pod_requests(pod.spec).items() if amount)
     requests = pod.spec.device_claims or any(map(accelerator_family, names))
     return bool(requests) and not (pod.is_daemon or pod.is_finished)

@@ -14,7 +14,7 @@ from hatchling.builders.wheel import WheelBuilder
 
 from springtide.cli.demo import EXAMPLES
 from springtide.cli.main import run
-from springtide.cli.tour.examples import CLUSTER
+from springtide.cli.tour.examples import CLUSTER, PEAK
 
 
 @pytest.mark.exhaustive
@@ -80,7 +80,7 @@ def test_the_wheel_contains_the_examples(tmp_path):
     reports, tour = demo("reports"), demo()
 
     packaged = {path.name for path in (tmp_path / "springtide/examples").iterdir()}
-    assert packaged == {CLUSTER, *EXAMPLES, "shared-cards", "one-gang", "tidal"}
+    assert packaged == {CLUSTER, PEAK, *EXAMPLES, "shared-cards", "one-gang", "tidal"}
     assert reports.stderr.startswith("$ springtide why -f springtide/examples/ml-platform\n")
     assert "3 jobs wait" in reports.stdout
     assert tour.stdout.count("WITH SPRINGTIDE") == 3

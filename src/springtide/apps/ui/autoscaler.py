@@ -23,6 +23,7 @@ class AutoscalerState(msgspec.Struct, frozen=True, kw_only=True, rename="camel")
     status: AutoscalerStatus
     activity: Sequence[str]
     is_stale: bool
+    namespace: str = ""
 
 
 def autoscaler_state(
@@ -48,6 +49,7 @@ def autoscaler_state(
         states.append(
             AutoscalerState(
                 source=source,
+                namespace=str(value["metadata"].get("namespace")),
                 status=status,
                 activity=tuple(describe_activity(status)),
                 is_stale=namespace is not None and is_stale(status, now_s),

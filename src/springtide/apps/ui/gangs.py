@@ -1,7 +1,7 @@
-"""Adds the running ranks of each gang to the gang plan, which covers only pending ones."""
+"""Adds the running and the waiting ranks of each gang to those that the gang plan places."""
 
 from collections import OrderedDict
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from threading import Lock
 from typing import Final
 
@@ -10,14 +10,18 @@ from msgspec.structs import replace
 
 from springtide.apps.gang.plan import plan_gangs
 from springtide.apps.gang.report import GangPlanReport
+from springtide.apps.ui.under_way_evictions import awaited_home
 from springtide.model.gang import PodGroup
-from springtide.model.gang_job import NO_RANK, GangInput, Job, Task
+from springtide.model.gang_job import NO_RANK, GangInput, Job, Task, split_eviction
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState, build_cluster_state
+from springtide.state.gang_evictions import published_entries
 from springtide.state.gang_policies.gang_input import GangInputBuilder, build_gang_input
 from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE, accelerator_request
+from springtide.state.preemption import OWN_PREEMPTION
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import DecodedInput
+from springtide.wire.gang_records import CacheEntry
 
 RANKS_MAX: Final = 100_000
 
@@ -31,10 +35,27 @@ class RunningRank(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     previous_node: str
 
 
+class WaitingRank(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """A rank without a node. It has no `pod` until its controller has replaced the evicted one."""
+
+    pod: str
+    rank: int | None
+    previous_node: str
+
+
+class WaitingGang(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """`evicted_for` and `message` are what the scheduler has published, if anything."""
+
+    ranks: list[WaitingRank]
+    evicted_for: str
+    message: str
+
+
 class GangsReport(msgspec.Struct, frozen=True):
     """The running ranks of every gang by job, and the plan if a gang has pending pods."""
 
     running: dict[str, list[RunningRank]]
+    waiting: dict[str, WaitingGang]
     plan: GangPlanReport | None
 
 
@@ -61,8 +82,9 @@ class GangTracker:
 
     def observe(self, decoded: DecodedInput, state: ClusterState) -> None:
         """Record the nodes of the ranks, reading only the jobs that changed."""
+        evicted = _evicted_entries(decoded)
         jobs = _gangs(self._inputs.build(_gang_pods(decoded), state))
-        self.has_gangs = bool(jobs)
+        self.has_gangs = bool(jobs or evicted)
         with self._lock:
             for job in jobs:
                 for task in (*job.terminating, *job.failed):
@@ -74,17 +96,26 @@ class GangTracker:
     def report(self, decoded: DecodedInput, now_s: float) -> GangsReport:
         """Report on a state that has been observed."""
         state = build_cluster_state(decoded, policies=self._policies)
-        jobs, plan = _gangs(build_gang_input(_gang_pods(decoded), state)), None
+        jobs = {job.key: job for job in _gangs(build_gang_input(_gang_pods(decoded), state))}
+        evicted = _evicted_entries(decoded)
         with self._lock:
             runs = dict(self._runs)
-        if any(job.pending for job in jobs):
-            history = self._history(runs.values())
+        plan = None
+        if any(map(_unbound, jobs.values())):
+            # An earlier run would tell the plan that an evicted job has returned.
+            owners = {entry.owner for entry in evicted.values()}
+            history = self._history([run for key, run in runs.items() if key[0] not in owners])
             plan = plan_gangs(decoded, previous=history, policies=self._policies, now_s=now_s)
-        running = {
-            job.key: [_running_rank(task, runs.get((job.owner, task.rank))) for task in job.running]
-            for job in jobs
-        }
-        return GangsReport(running, plan)
+        for key in evicted:
+            jobs.setdefault(key, Job(key=key))
+        running, waiting = {}, {}
+        for key, job in jobs.items():
+            running[key] = [
+                _running_rank(task, runs.get((job.owner, task.rank))) for task in job.running
+            ]
+            if key in evicted or _unbound(job):
+                waiting[key] = _waiting_gang(job, evicted.get(key), runs)
+        return GangsReport(running, waiting, plan)
 
     def _record(self, job: Job, task: Task) -> None:
         if not job.owner or task.rank == NO_RANK:
@@ -116,18 +147,68 @@ def _running_rank(task: Task, run: _LastRun | None) -> RunningRank:
     )
 
 
+def _waiting_gang(
+    job: Job, entry: CacheEntry | None, runs: Mapping[tuple[str, int], _LastRun]
+) -> WaitingGang:
+    """The scheduler's word on a previous node comes before what the page has seen."""
+    tasks, ranks = _unbound(job), []
+    homes = entry.nodes if entry else {}
+    for task in tasks:
+        node = homes.get(task.rank) or awaited_home(task.pod)
+        if not node and (run := runs.get((job.owner, task.rank))):
+            node = run.pod.node_name
+        rank = None if task.rank == NO_RANK else task.rank
+        ranks.append(WaitingRank(pod=task.pod.name, rank=rank, previous_node=node))
+    evicted_for, message = split_eviction(tasks[0].pod.scheduled_message if tasks else "")
+    if entry and (eviction := entry.eviction):
+        evicted_for, message = eviction.evicted_for, eviction.wait or message
+        absent = set(eviction.ranks) - {NO_RANK, *(task.rank for task in job.tasks)}
+        for rank in sorted(absent):
+            node = homes.get(rank, "")
+            ranks.append(WaitingRank(pod="", rank=rank, previous_node=node))
+    return WaitingGang(ranks=ranks, evicted_for=evicted_for, message=message)
+
+
+def _unbound(job: Job) -> list[Task]:
+    """Unlike `job.pending`, these include the pods that are nominated or gated."""
+    return [task for task in job.tasks if not task.pod.node_name]
+
+
+def _evicted_entries(decoded: DecodedInput) -> dict[str, CacheEntry]:
+    return {entry.eviction.job: entry for entry in published_entries(decoded) if entry.eviction}
+
+
 def _gang_pods(decoded: DecodedInput) -> DecodedInput:
-    """Return the input without the nodes, and without the stored pods that are in no gang."""
+    """Return the input without the nodes, and without the stored pods that are in no listed job."""
     npu_specs = {
         spec
         for spec in {pod.spec for pod in decoded.pods}
         if NPU_RESOURCE.fullmatch(accelerator_request(spec)[0])
     }
-    pods = tuple(pod for pod in decoded.pods if pod.gang_links or pod.spec in npu_specs)
+    waiting = {
+        pod.owner or pod.uid
+        for pod in decoded.pods
+        if not pod.node_name and pod.spec.scheduler_name in OWN_PREEMPTION
+    }
+    pods = tuple(
+        pod
+        for pod in decoded.pods
+        if pod.gang_links
+        or pod.spec in npu_specs
+        or (waiting and (pod.owner or pod.uid) in waiting)
+    )
     return replace(decoded, nodes=(), pods=pods)
 
 
 def _gangs(gang_input: GangInput) -> Sequence[Job]:
-    return [
-        job for job in gang_input.jobs if (job.tasks or job.failed) and (job.group or job.is_npu)
-    ]
+    return [job for job in gang_input.jobs if _is_listed(job)]
+
+
+def _is_listed(job: Job) -> bool:
+    """As in `gang status`, any job that waits for a gang scheduler is listed, even of one pod."""
+    if not (tasks := job.tasks or job.failed):
+        return False
+    if job.group or job.is_npu:
+        return True
+    pod = tasks[0].pod
+    return pod.spec.scheduler_name in OWN_PREEMPTION and bool(pod.gang_links or _unbound(job))

@@ -5,6 +5,8 @@ from pathlib import Path
 from typing import Final
 
 CLUSTER: Final = "ml-platform"
+PEAK: Final = "ml-platform-peak"
+"""What `demo ui` adds to that cluster, so that each system has something under way."""
 NAMESPACE: Final = "serving-prod"
 JOB: Final = "deploy/qwen-72b-instruct"
 """A job that waits in that cluster."""

@@ -3,6 +3,7 @@
 Reasons are sorted by group count, descending, then by text. Upstream's order is random.
 """
 
+import re
 from collections import Counter
 from collections.abc import Iterable
 from typing import Final
@@ -21,6 +22,12 @@ def triggered_message(scale_ups: Iterable[tuple[GroupScaleUp, int]]) -> str:
         for scale_up, max_size in scale_ups
     )
     return f"pod triggered scale-up: [{' '.join(parts)}]"
+
+
+def triggered_groups(message: str) -> list[tuple[str, int]]:
+    """Return the groups in a TriggeredScaleUp message, each with the number of its new nodes."""
+    parts = re.findall(r"\{([^\s{]+) ([0-9]{1,9})->([0-9]{1,9}) ", message)
+    return [(name, int(after) - int(before)) for name, before, after in parts]
 
 
 def not_triggered_message(rejections: Iterable[Rejection]) -> str:

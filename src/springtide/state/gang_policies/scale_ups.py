@@ -17,8 +17,8 @@ def read_scale_ups(events: Iterable[InputEvent]) -> dict[str, float | None]:
     answers: dict[str, float | None] = {}
     own = (event for event in events if event.component in AUTOSCALERS)
     # A request wins within one second, since a refusal that lasts is repeated.
-    for event in sorted(own, key=lambda event: (event.seen_s, _is_request(event))):
-        if _is_request(event):
+    for event in sorted(own, key=lambda event: (event.seen_s, is_request(event))):
+        if is_request(event):
             first_s[event.uid] = min(event.first_s, first_s.get(event.uid, event.first_s))
             answers[event.uid] = first_s[event.uid]
         elif event.reason in _REFUSALS:
@@ -26,7 +26,7 @@ def read_scale_ups(events: Iterable[InputEvent]) -> dict[str, float | None]:
     return answers
 
 
-def _is_request(event: InputEvent) -> bool:
+def is_request(event: InputEvent) -> bool:
     # Karpenter also nominates pods to nodes that exist, and then names the node.
     is_new_claim = "nodeclaim/" in event.message and " node/" not in event.message
     return event.reason == TRIGGERED or (event.reason == "Nominated" and is_new_claim)

@@ -48,7 +48,7 @@ _AUTOSCALERS: Final = _NODE_REQUESTS | {
     FAILED_SCALE_UP: AUTOSCALER,
     "FailedScheduling": KARPENTER,
 }
-_NODE_CLAIM: Final = lazy_pattern(r"nodeclaim/([a-z0-9.-]*[a-z0-9])")
+NODE_CLAIM: Final = lazy_pattern(r"nodeclaim/([a-z0-9.-]*[a-z0-9])")
 
 
 class Timelines:
@@ -186,7 +186,7 @@ class Timelines:
         elif event.reason == NO_SCALE_UP:
             mark = Mark.WARNING
         yield _reported(event, label, Stage.NODE, actor, mark)
-        named = _NODE_CLAIM.search(event.message)
+        named = NODE_CLAIM.search(event.message)
         for claim in self._decoded.node_claims if named else ():
             if named and claim.name == named[1]:
                 state = claim.error or claim.awaited

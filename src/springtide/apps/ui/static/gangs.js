@@ -1,4 +1,4 @@
-// The Gangs view: running ranks and those that `springtide gang plan` places, on the topology.
+// The Gangs view: running and waiting ranks, and those that `springtide gang plan` places, on the topology.
 
 import { h } from "preact";
 import { allNodes, data, sum } from "ui/data.js";
@@ -49,11 +49,8 @@ export function gangsView() {
   }
   const jobs = all.filter((each) => each.job.includes(searchText()));
   const selected = jobs.find((each) => each.job === view.job) ?? jobs[0];
-  const item = (each) => {
-    const state =
-      each.reason ?? (each.pending ? "Can start" : each.running ? "Running" : "Waiting");
-    return link({ job: each.job }, [each.job, " ", h("small", null, state)], each === selected);
-  };
+  const item = (each) =>
+    link({ job: each.job }, [each.job, " ", h("small", null, jobState(each))], each === selected);
   const evictions = data.gangs.plan?.evictions ?? [];
   return h(
     "div",
@@ -78,16 +75,33 @@ export function gangsView() {
   );
 }
 
-const collectJobs = memoize(({ running, plan }) => {
+function jobState({ reason, evictedFor, running, ranks }) {
+  if (reason) return reason;
+  if (ranks.length > running) return "Can start";
+  if (evictedFor) return "Evicted";
+  return running ? "Running" : "Waiting";
+}
+
+const collectJobs = memoize(({ running, waiting, plan }) => {
   const planned = new Map(plan?.jobs.map((each) => [each.job, each]));
   return Object.entries(running)
     .map(([job, bound]) => {
-      const report = planned.get(job) ?? { job, pending: 0, ranks: [] };
+      const report = planned.get(job) ?? { job, ranks: [] };
       const placed = report.ranks.map((each) => ({ ...each, isPlanned: true }));
       const ranks = [...bound, ...placed].sort((a, b) => a.rank - b.rank);
-      return { ...report, running: bound.length, ranks };
+      const { ranks: unbound = [], evictedFor, message } = waiting[job] ?? {};
+      const placedPods = new Set(placed.map((each) => each.pod));
+      return {
+        message,
+        pending: sum(unbound, (each) => each.pod !== ""),
+        ...report,
+        evictedFor,
+        running: bound.length,
+        ranks,
+        unplaced: unbound.filter((each) => !placedPods.has(each.pod)),
+      };
     })
-    .sort((a, b) => b.pending - a.pending);
+    .sort((a, b) => b.pending - a.pending || b.unplaced.length - a.unplaced.length);
 });
 
 const hasReturned = (rank) => rank.previousNode === rank.node && !rank.miss;
@@ -103,11 +117,12 @@ function returnText(rank) {
   return `No, left ${rank.previousNode}${rank.miss ? `: ${MISSES[rank.miss]}` : ""}`;
 }
 
-function ranksPanel({ job, policy, message, running, pending, ranks }) {
+function ranksPanel({ job, policy, message, evictedFor, running, pending, ranks, unplaced }) {
   const known = sum(ranks, (each) => each.previousNode !== "");
   return panel(
     "Ranks",
     h("h3", null, job, " ", h("small", null, policy)),
+    evictedFor && !message?.includes(evictedFor) && muted(`Evicted for ${evictedFor}.`),
     message && h("p", { class: "callout" }, message),
     figures({
       Running: number(running),
@@ -122,15 +137,22 @@ function ranksPanel({ job, policy, message, running, pending, ranks }) {
       State: (each) => (each.isPlanned ? "Planned" : "Running"),
       "On previous node": (each) => [swatch(rankColor(each)), returnText(each)],
     }),
+    table("Waiting ranks", unplaced, {
+      Rank: (each) => each.rank,
+      Pod: (each) => each.pod,
+      State: (each) => (each.pod ? "Waiting" : "No pod yet"),
+      "Previous node": (each) => each.previousNode && nodeLink(each.previousNode),
+    }),
     ranks.length > 0 &&
       !known &&
       muted("To see which ranks returned, pass an earlier dump with --previous."),
   );
 }
 
-const scene = memoize((nodes, { job, ranks }) => {
+const scene = memoize((nodes, { job, ranks, unplaced }) => {
   const [namespace] = job.split("/");
   const byNode = Map.groupBy(ranks, (each) => each.node);
+  const byHome = Map.groupBy(unplaced, (each) => each.previousNode);
   // Without chips, the plan names only the node.
   const holds = (rank, device) =>
     rank.isPlanned
@@ -148,7 +170,9 @@ const scene = memoize((nodes, { job, ranks }) => {
     mark: faultMark,
     label: ({ name }) => {
       const numbers = byNode.get(name)?.map((each) => each.rank ?? "–");
-      return [numbers && h("b", null, `Rank ${abbreviate(numbers, 4)} `), name];
+      if (numbers) return [h("b", null, `Rank ${abbreviate(numbers, 4)} `), name];
+      const absent = byHome.get(name)?.map((each) => each.rank ?? "–");
+      return [absent && h("b", null, `Had rank ${abbreviate(absent, 4)} `), name];
     },
   };
 });
