@@ -1,6 +1,6 @@
 """Reads a live cluster, mapping errors to exit codes and gaps to notes."""
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
 from typing import Final
 
@@ -17,6 +17,7 @@ from springtide.cli.options import ClusterOptions
 from springtide.edge import kube
 from springtide.edge.machine import SeededRng, random_seed
 from springtide.model.assumption import Assumption
+from springtide.model.event import InputEvent
 from springtide.model.problem import InputProblem, Reach
 from springtide.state.reporting.reporter import Reporter
 from springtide.state.timeline.events import event_subjects, is_restarting
@@ -188,6 +189,15 @@ def add_events(
     if namespaces and others:
         pages += kube.list_events(session, list(event_queries(others)), _backoff())[0]
     events = decode([InputSource("events", page) for page in pages]).events
+    return with_events(decoded, events, errors)
+
+
+def with_events(
+    decoded: DecodedInput,
+    events: Mapping[str, tuple[InputEvent, ...]],
+    errors: Sequence[Exception],
+) -> DecodedInput:
+    """Add the events, and a note if these `errors` kept some from being read."""
     notes = decoded.notes
     if errors := [error for error in errors if not isinstance(error, kube.NotServedError)]:
         is_denied = isinstance(errors[0], kube.ForbiddenError)

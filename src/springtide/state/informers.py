@@ -15,7 +15,6 @@ from typing import Any, Final, Never
 import msgspec
 from msgspec.structs import replace
 
-from springtide.base import kueue_keys
 from springtide.base.errors import SpringtideError
 from springtide.edge.cluster import (
     NODES,
@@ -35,7 +34,6 @@ from springtide.edge.cluster import (
 )
 from springtide.edge.json_log import Log
 from springtide.model.config_map import ConfigMap
-from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.state.cache import ClusterCache
 from springtide.state.devices.config_keys import ignored_keys
@@ -105,9 +103,7 @@ class ClusterInformers:
     any object that has changed. `keeps_raws` is set if
     the scheduler configuration in `files` has an HTTP extender. `unreadable_pods` has the nodes of
     undecodable pods that may hold devices, as of the last `flush`. With a `gang_scheduler`,
-    `workload_gangs` has the gangs that workloads form under that scheduler name. A `read_node`
-    that is set before `run` decodes the nodes; an update for which it returns the cached record is
-    dropped.
+    `workload_gangs` has the gangs that workloads form under that scheduler name.
     """
 
     def __init__(
@@ -120,18 +116,15 @@ class ClusterInformers:
         resources: Iterable[ApiResource] | None = None,
         with_preferences: bool = False,
         gang_scheduler: str = "",
-        with_queued_pods: bool = False,
     ) -> None:
         self.cache = ClusterCache(_merge([files]), policies, with_preferences=with_preferences)
         self.synced = asyncio.Event()
         self.changed = asyncio.Event()
         self.on_pod: Callable[[Pod], None] = lambda _: None
         self.on_change: Callable[[ApiResource], None] = lambda _: None
-        self.read_node: Callable[[msgspec.Raw, DecodeCache], Node] = decode_node
         self.keeps_raws = bool(classify_extenders(files.scheduler, self.cache.families).external)
         self._cluster = cluster
         self._files = files
-        self._with_queued_pods = with_queued_pods
         self._log = log
         self._resources = tuple(watched_resources() if resources is None else resources)
         self.gang_scheduler = gang_scheduler
@@ -175,11 +168,6 @@ class ClusterInformers:
     def unreadable(self) -> Mapping[str, str]:
         """Return the error for each object that is missing from the cache or out of date in it."""
         return self._unreadable
-
-    @property
-    def queued(self) -> DecodedInput:
-        """Return Kueue's objects. `with_queued_pods`, all waiting Workloads have manifests in it."""
-        return self._decoded.get(kueue_keys.GROUP, _EMPTY)
 
     def is_served(self, resource: ApiResource) -> bool:
         """Return whether a watched kind is installed, as far as is known."""
@@ -263,7 +251,7 @@ class ClusterInformers:
         try:
             section_input = decode(
                 [InputSource("the cluster", b'{"kind":"List","items":[%b]}' % items)],
-                with_queued_pods=self._with_queued_pods,
+                with_queued_pods=False,
             )
             statuses = self._statuses.items()
             if any(status.is_forbidden for api, status in statuses if api != JOBS):
@@ -298,7 +286,7 @@ class ClusterInformers:
             self._unreadable[name] = reason
 
     async def _watch(self, resource: ApiResource) -> Never:
-        reader = {NODES: self.read_node, PODS: decode_pod}.get(resource)
+        reader = {NODES: decode_node, PODS: decode_pod}.get(resource)
         convert = partial(self._decode, reader) if reader else partial(_as_document, resource)
         if resource.selector in MINDCLUSTER_SELECTORS:
             convert = partial(self._decode, lambda data, _: decode_config_map(data))
@@ -326,8 +314,6 @@ class ClusterInformers:
     async def _receive(
         self, resource: ApiResource, buffer: dict[str, Any], event: InformerEvent[Any]
     ) -> None:
-        if resource.kind == "Node" and isinstance(event, Updated) and self._is_cached(event):
-            return
         self.changed.set()
         if not isinstance(event, Added | Updated | Deleted):
             self._track(resource, event)
@@ -344,15 +330,6 @@ class ClusterInformers:
             self.on_change(resource)
             if entry is not None and resource.kind == "Pod":
                 self.on_pod(entry[0])
-
-    def _is_cached(self, event: Updated[Any]) -> bool:
-        """An update also matters if it supersedes a buffered or an unreadable version."""
-        return (
-            not isinstance(event.record, _Unreadable)
-            and event.record[0] is self.cache.nodes.get(event.key)
-            and event.key not in self._buffers[NODES]
-            and f"Node/{event.key}" not in self._unreadable
-        )
 
     def _track(self, resource: ApiResource, event: InformerEvent[Any]) -> None:
         status = self._statuses[resource]

@@ -311,6 +311,10 @@ class InputDecoder:
             {e.key.namespace for e in entries if e.key.kind == "Deployment" and not e.uid}
         )
 
+    def start_from(self, watched: ObjectCollector) -> None:
+        """Take nodes and pods that are decoded already. Call it before reading any source."""
+        self._objects.start_from(watched)
+
     def finish(
         self,
         *,

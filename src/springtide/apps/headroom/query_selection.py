@@ -68,6 +68,22 @@ class SelectedQueries(msgspec.Struct, frozen=True, kw_only=True):
     omitted: int
 
 
+def synthetic_context(
+    sources: QuerySources, families: Mapping[str, DeviceFamily]
+) -> SyntheticPodContext:
+    ledger = sources.snapshot.ledger
+    # Without a configuration, the name of HAMi's scheduler would only exclude the plain nodes.
+    is_configured = sources.device_models is None or bool(sources.device_models.profiles)
+    return SyntheticPodContext(
+        families=families,
+        types=ladder.device_types(ledger),
+        tolerations=synthetic_pods.tolerations(ledger, sources.plain.rows),
+        device_models=sources.device_models,
+        plain=sources.plain,
+        scheduler=_scheduler(sources.queryable, families) if is_configured else DEFAULT_SCHEDULER,
+    )
+
+
 def select_queries(
     request: HeadroomRequest,
     sources: QuerySources,
@@ -78,16 +94,7 @@ def select_queries(
     has_explicit = bool(request.asks or sources.manifest_uids)
     kinds = request.about or (("given",) if has_explicit else ("pods", "ladder"))
     ledger, pods = sources.snapshot.ledger, sources.queryable
-    # Without a configuration, the name of HAMi's scheduler would only exclude the plain nodes.
-    is_configured = sources.device_models is None or bool(sources.device_models.profiles)
-    context = SyntheticPodContext(
-        families=families,
-        types=ladder.device_types(ledger),
-        tolerations=synthetic_pods.tolerations(ledger, sources.plain.rows),
-        device_models=sources.device_models,
-        plain=sources.plain,
-        scheduler=_scheduler(pods, families) if is_configured else DEFAULT_SCHEDULER,
-    )
+    context = synthetic_context(sources, families)
     pod_queries = queries.from_pods(pods, classifier, sources.queues_of) if "pods" in kinds else []
     by_kind: Mapping[QueryKind, Sequence[HeadroomQuery]] = {
         # Always parsed, so that an invalid --requests fails even if it is not selected.

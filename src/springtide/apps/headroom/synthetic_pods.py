@@ -77,7 +77,7 @@ def parse_query(text: str, context: SyntheticPodContext) -> HeadroomQuery:
     if rows:
         query = build_query(text, "Given", title, amounts, context.without_hami(), annotations={})
         return replace(query, rows=rows)
-    annotations = _type_annotations(device_type, text, context) if device_type else {}
+    annotations = _matching_annotations(device_type, text, context) if device_type else {}
     return build_query(text, "Given", title, amounts, context, annotations=annotations)
 
 
@@ -192,18 +192,24 @@ def _amount(value: str, part: str, text: str) -> Quantity:
     return amount
 
 
-def _type_annotations(value: str, text: str, context: SyntheticPodContext) -> dict[str, str]:
+def _matching_annotations(value: str, text: str, context: SyntheticPodContext) -> dict[str, str]:
     """Return the annotations that restrict a pod to device types containing `value`."""
     for family, types in context.types.items():
         matching = tuple(name for name in types if value.lower() in name.lower())
         if matching:
-            others = tuple(name for name in types if name not in matching)
-            portion = DevicePortion(types=matching, other_types=others)
-            resources = context.families[family].to_resources(portion)
-            if isinstance(resources, Rejection):
-                raise InvalidAskError(f"--requests {text}: {resources.text}.")
-            return dict(resources.annotations)
+            return type_annotations(context.families[family], matching, types, text)
     known = sorted(name for types in context.types.values() for name in types)
     known += dict.fromkeys(name for name, _ in context.plain.types)
     available = f"available types: {', '.join(known)}" if known else "the input has no devices"
     raise InvalidAskError(f"--requests {text}: no device type contains {value!r}; {available}.")
+
+
+def type_annotations(
+    family: DeviceFamily, wanted: tuple[str, ...], types: tuple[str, ...], text: str
+) -> dict[str, str]:
+    """Return the annotations that select the `wanted` among the family's `types`."""
+    others = tuple(name for name in types if name not in wanted)
+    resources = family.to_resources(DevicePortion(types=wanted, other_types=others))
+    if isinstance(resources, Rejection):
+        raise InvalidAskError(f"--requests {text}: {resources.text}.")
+    return dict(resources.annotations)

@@ -11,7 +11,7 @@ from springtide.apps.plan import PlanReport
 from springtide.apps.plan.compose import format_added
 from springtide.apps.plan.moves_report import describe_moves
 from springtide.apps.ui.autoscaler import AutoscalerState
-from springtide.apps.ui.waiting import WaitingJob
+from springtide.apps.ui.waiting import FAILING, WaitingJob
 from springtide.apps.usage.accounts import NodeAccount
 from springtide.apps.usage.node_status import STARTING
 from springtide.apps.usage.report import NodeStatus, NodeUsage, UsageReport
@@ -88,7 +88,9 @@ def _jobs(jobs: Sequence[WaitingJob]) -> Iterator[AttentionItem]:
         oldest = members[0]
         name = oldest.job.partition("/")[2]
         yield AttentionItem(
-            severity="error" if oldest.verdict is Verdict.NEVER or cause == STUCK else "warning",
+            severity="error"
+            if oldest.verdict is Verdict.NEVER or cause in {STUCK, FAILING}
+            else "warning",
             title=f"{cause}: {pluralize(len(members), 'job')}",
             detail=_example(f"{name} {without_subject(oldest.answer)}", len(members) - 1),
             remedy=oldest.remedy,

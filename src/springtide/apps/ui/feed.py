@@ -4,6 +4,7 @@ import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import suppress
+from math import inf
 from typing import Final, Never, TypeVar
 
 import msgspec
@@ -20,11 +21,14 @@ from springtide.apps.ui.reports import (
     derive,
     encode_sections,
 )
+from springtide.apps.why.wait import pacing
 from springtide.edge.json_log import Log, log_exception
-from springtide.wire.documents import DecodedInput, in_listed_order
+from springtide.wire.documents import DecodedInput
 
 HEARTBEAT_S: Final = 5.0
 """The page treats a longer silence as a lost connection."""
+ANSWER_AGE_S: Final = 60.0
+"""Answers count in minutes."""
 
 T = TypeVar("T")
 
@@ -47,13 +51,25 @@ class ReportFeed:
         self._subscribed = asyncio.Event()
         self._what_if_lock = asyncio.Lock()
         self._is_closed = False
+        self._browsers = 0
+        self._aged_s = inf
+
+    @property
+    def has_browser(self) -> bool:
+        return self._browsers > 0
+
+    @property
+    def has_aged(self) -> bool:
+        """Return whether time alone has outdated the verdicts."""
+        return self.builder.wall_clock.unix_s() >= self._aged_s
 
     def update(
         self, decoded: DecodedInput, counts: Reports, *, read_s: float, is_new: bool
     ) -> None:
         """Publish the counts of a state. If it `is_new`, the simulations are out of date."""
         self._decoded, self._status = decoded, replace(self._status, read_s=read_s)
-        self._version += is_new
+        if is_new:
+            self._version, self._aged_s = self._version + 1, inf
         self._has_work.set()
         self._publish(counts)
 
@@ -67,6 +83,7 @@ class ReportFeed:
         """Yield these sections, then those that change, until `close`."""
         needed = {simulation for name in names for simulation in SECTIONS[name]}
         self._wanted.update(needed)
+        self._browsers += 1
         self._has_work.set()
         self._subscribed.set()
         sent: Sections = {}
@@ -85,6 +102,7 @@ class ReportFeed:
                         await changed.wait()
         finally:
             self._wanted.subtract(needed)
+            self._browsers -= 1
 
     def close(self) -> None:
         """End all event streams."""
@@ -94,7 +112,7 @@ class ReportFeed:
     async def what_if(self, compute: Callable[[DecodedInput], T]) -> T:
         """Run a function of the latest input in a thread, one at a time."""
         async with self._what_if_lock:
-            return await asyncio.to_thread(lambda: compute(in_listed_order(self._decoded)))
+            return await asyncio.to_thread(compute, self._decoded)
 
     async def simulate(self, log: Log) -> Never:
         """Keep the simulations current that a browser needs."""
@@ -106,10 +124,12 @@ class ReportFeed:
                 continue
             # One round uses one input, so that its reports agree however fast the cluster changes.
             started_s, version, counted = now_s(), self._version, self._reports["counted"]
-            decoded = await asyncio.to_thread(in_listed_order, self._decoded)
+            decoded = self._decoded
             while outdated := self._outdated(version):
                 await self._run(outdated[0], decoded, counted, version, log)
             self._subscribed.clear()
+            if self._aged_s == inf and self._simulated.get("verdicts") == self._version:
+                self._aged_s = self._next_verdicts_s(now_s() - started_s)
             if version != self._version:
                 # A cluster that changes faster than this gets half of the time.
                 with suppress(TimeoutError):
@@ -128,6 +148,15 @@ class ReportFeed:
             self._errors[name] = f"The report '{name}' could not be computed: {error}"
         self._simulated[name] = version
         self._publish(reports)
+
+    def _next_verdicts_s(self, cost_s: float) -> float:
+        """Return when a step becomes overdue, or else when the answers' ages and events are old."""
+        verdicts, now_s = self._reports.get("verdicts"), self.builder.wall_clock.unix_s()
+        if not (verdicts and (verdicts.report.pods or verdicts.report.jobs)):
+            return now_s + max(pacing.RECHECK_S, pacing.OWN_RATIO * cost_s)
+        soonest_s = now_s + pacing.RATIO_MIN * cost_s
+        latest_s = now_s + max(ANSWER_AGE_S, pacing.OWN_RATIO * cost_s)
+        return float(min(max(verdicts.due_s, soonest_s), latest_s))
 
     def _outdated(self, version: int) -> list[str]:
         return [

@@ -20,6 +20,7 @@ from springtide.apps.ui import what_if
 from springtide.apps.ui.advice import CountedUsage, advised, counted_usage, simulate_savings
 from springtide.apps.ui.attention import attention
 from springtide.apps.ui.autoscaler import autoscaler_state
+from springtide.apps.ui.device_models import DeviceModel, device_models
 from springtide.apps.ui.device_states import NodeAnnotator, states_by_model
 from springtide.apps.ui.gangs import GangTracker
 from springtide.apps.ui.tide import TideHistory
@@ -27,8 +28,9 @@ from springtide.apps.ui.under_way import under_way
 from springtide.apps.ui.waiting import (
     QueueQuotas,
     WaitingJob,
-    jobs_to_evaluate,
+    list_request,
     pending_jobs,
+    verdicts_of,
     waiting_jobs,
 )
 from springtide.apps.usage.devices import DeviceLister
@@ -36,10 +38,12 @@ from springtide.apps.usage.run import UsageCounter
 from springtide.apps.usage.samples.history import Measurement
 from springtide.apps.usage.savings import working_nodes
 from springtide.apps.why.report import JobWhy
-from springtide.apps.why.run import explain
-from springtide.apps.why.selection.job_selection import new_jobs
+from springtide.apps.why.run import evaluate_stages, explain_stages
+from springtide.apps.why.selection.job_selection import SelectedJob, new_jobs
 from springtide.apps.why.selection.pod_names import PodSelection
-from springtide.apps.why.selection.waiting import with_scheduled
+from springtide.apps.why.selection.pod_selection import runs_well
+from springtide.apps.why.selection.typed_names import resolve_names
+from springtide.apps.why.selection.waiting import unscheduled_jobs, with_scheduled
 from springtide.base.clock import WallClock
 from springtide.base.escaping import escape_json_controls
 from springtide.base.timestamps import short_age
@@ -52,7 +56,16 @@ from springtide.state.queues.admission import Queues
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import DecodedInput
 
-SIMULATED: Final = ("plan", "why", "quotas", "consolidation", "savings", "headroom", "gangs")
+SIMULATED: Final = (
+    "plan",
+    "models",
+    "verdicts",
+    "quotas",
+    "consolidation",
+    "savings",
+    "headroom",
+    "gangs",
+)
 """In the order in which they are computed."""
 SECTIONS: Final[Mapping[str, tuple[str, ...]]] = {
     "usage": (),
@@ -63,15 +76,16 @@ SECTIONS: Final[Mapping[str, tuple[str, ...]]] = {
     "hasGangs": (),
     "nodes": (),
     "resources": (),
+    "models": ("models",),
     "autoscaler": (),
     "underWay": (),
     "tide": (),
     "waitingCount": (),
-    "waiting": ("plan", "why", "quotas"),
+    "waiting": ("plan", "verdicts", "quotas"),
     "ages": (),
-    "attention": ("plan", "why", "consolidation"),
+    "attention": ("plan", "verdicts", "consolidation"),
     "plan": ("plan",),
-    "why": ("plan", "why"),
+    "why": ("plan", "verdicts"),
     "consolidation": ("consolidation",),
     "headroom": ("headroom",),
     "gangs": ("gangs",),
@@ -100,8 +114,8 @@ class PageStatus(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     updating: tuple[str, ...] = ()
 
 
-class ManifestResult(msgspec.Struct, frozen=True):
-    """The plan with a pasted manifest, and the verdicts on its jobs."""
+class WhatIf(msgspec.Struct, frozen=True):
+    """The plan for the cluster with more jobs, and the verdicts on those."""
 
     plan: PlanReport
     jobs: list[JobWhy]
@@ -127,7 +141,8 @@ def encode_sections(**reports: object) -> Sections:
 
 def derive(reports: Reports) -> Reports:
     """Return the sections that combine the counts with the simulations that there are."""
-    jobs = waiting_jobs(reports["jobs"], reports.get("why"), reports.get("quotas", QueueQuotas()))
+    verdicts, quotas = reports.get("verdicts"), reports.get("quotas", QueueQuotas())
+    jobs = waiting_jobs(reports["jobs"], reports["unwell"], verdicts, quotas)
     counted: CountedUsage = reports["counted"]
     usage, has_advice = advised(counted, reports.get("savings"))
     items = attention(
@@ -144,7 +159,7 @@ def derive(reports: Reports) -> Reports:
         "waiting": jobs,
         "waitingCount": len(jobs),
         "attention": items,
-    }
+    } | ({"why": verdicts.report} if verdicts else {})
 
 
 class ReportBuilder:
@@ -221,6 +236,7 @@ class ReportBuilder:
             "underWay": under_way(evaluation, autoscaler),
             "tide": self._tide.observe(evaluation, accounts, autoscaler) if is_watched else None,
             "jobs": jobs,
+            "unwell": {pod.key: pod for pod in decoded.pods if not runs_well(pod)},
             "presentS": present_s(decoded),
         }
 
@@ -239,11 +255,12 @@ class ReportBuilder:
             case "plan":
                 self._planned = self._plan(decoded)
                 return self._planned.report
-            case "why":
+            case "verdicts":
                 planned, self._planned = self._planned, None
-                names = PodSelection(with_pending=True)
-                request = why.WhyRequest(names=names, jobs=jobs_to_evaluate(decoded))
-                return self._why(decoded, request, planned)
+                report, due_s = self._why(decoded, list_request(decoded), planned)
+                return verdicts_of(report, decoded, due_s)
+            case "models":
+                return self._models(decoded)
             case "quotas":
                 return self._quotas(decoded)
             case "consolidation":
@@ -264,21 +281,35 @@ class ReportBuilder:
         if not jobs:
             return None
         # A bare pod is named by its key, and gets a verdict only as one of the request's jobs.
-        names = PodSelection(pods=(label.removeprefix("Pod/"),))
+        names = resolve_names(
+            decoded, PodSelection(pods=(label.removeprefix("Pod/"),)), knows_jobs=True
+        )
         request = why.WhyRequest(names=names, jobs=with_scheduled(jobs, decoded.pods))
-        return next(iter(self._why(decoded, request, None).jobs), None)
+        return next(iter(self._why(decoded, request, None)[0].jobs), None)
 
-    def plan_pods(self, decoded: DecodedInput, size: str, count: int) -> PlanReport:
-        """Plan with `count` more pods. Raises the errors of `with_pods`."""
-        return self._plan(what_if.with_pods(decoded, size, count, self.policies)).report
+    def plan_pods(self, decoded: DecodedInput, size: str, count: int, model: str = "") -> WhatIf:
+        """Answer for `count` more pods. Raises the errors of `with_pods`."""
+        more = what_if.with_pods(decoded, size, count, model, self.policies)
+        return self._what_if(decoded, more, unscheduled_jobs(more.manifests[-count:]))
 
-    def plan_manifest(self, decoded: DecodedInput, text: bytes) -> ManifestResult:
-        """Plan with a manifest. Raises the errors of `with_manifest`."""
-        earlier = {job.label for job in new_jobs(decoded, "")}
-        decoded = what_if.with_manifest(decoded, text)
-        planned = self._plan(decoded)
-        verdicts = self._why(decoded, why.WhyRequest(), planned).jobs
-        return ManifestResult(planned.report, [job for job in verdicts if job.job not in earlier])
+    def plan_manifest(self, decoded: DecodedInput, text: bytes) -> WhatIf:
+        """Answer for a manifest. Raises the errors of `with_manifest`."""
+        return self._what_if(decoded, what_if.with_manifest(decoded, text))
+
+    def _what_if(
+        self, before: DecodedInput, after: DecodedInput, jobs: Sequence[SelectedJob] = ()
+    ) -> WhatIf:
+        earlier, planned = {job.label for job in new_jobs(before, "")}, self._plan(after)
+        report, _ = self._why(after, why.WhyRequest(jobs=tuple(jobs)), planned)
+        return WhatIf(planned.report, [job for job in report.jobs if job.job not in earlier])
+
+    def _models(self, decoded: DecodedInput) -> Sequence[DeviceModel]:
+        if self._planned and self._planned.decoded is decoded:
+            state = self._planned.evaluation.submitted
+        else:
+            state = build_cluster_state(decoded, policies=self.policies)
+        with device_models(decoded, state) as found:
+            return found.models
 
     def _plan(self, decoded: DecodedInput) -> _Planned:
         request = plan.PlanRequest(policies=self.policies, now_s=self.wall_clock.unix_s())
@@ -287,20 +318,24 @@ class ReportBuilder:
 
     def _why(
         self, decoded: DecodedInput, request: why.WhyRequest, planned: _Planned | None
-    ) -> why.WhyReport:
+    ) -> tuple[why.WhyReport, float]:
+        """Return the report, and when the first step that is on time becomes overdue."""
         request = replace(request, policies=self.policies, now_s=self.wall_clock.unix_s())
         if planned and planned.decoded is decoded:
             moves = planned.report.moves
             request = replace(request, reused=moves.nodes if moves else ())
-        # A job need not wait for a buffer.
-        if planned is None or planned.decoded is not decoded or decoded.capacity_buffers:
-            return why.run(decoded, request, clock=self._clock)
-        # The report does not say which component is unreliable.
-        if planned.report.scheduling is msgspec.UNSET or planned.report.scheduling.is_reliable:
-            request = replace(request, plan=planned.plan)
-        if decoded.provisioning_requests:
-            return why.run(decoded, request, clock=self._clock)
-        return explain(planned.evaluation, request, clock=self._clock)
+        evaluations = []
+        # A job need not wait for a buffer, and a plan is only for the hardest stage.
+        is_alike = not (decoded.capacity_buffers or decoded.has_stages)
+        if planned and planned.decoded is decoded and is_alike:
+            # The report does not say which component is unreliable.
+            if planned.report.scheduling is msgspec.UNSET or planned.report.scheduling.is_reliable:
+                request = replace(request, plan=planned.plan)
+            if not decoded.provisioning_requests:
+                evaluations = [planned.evaluation]
+        evaluations = evaluations or list(evaluate_stages(decoded, request))
+        report = explain_stages(evaluations, request, self._clock)
+        return report, min(item.steps.actors.next_due_s for item in evaluations)
 
     def _consolidation(self, decoded: DecodedInput) -> ConsolidationReport:
         if self._removals is None or self._removals[0] is not decoded:

@@ -18,7 +18,7 @@ from uvicorn._types import ASGI3Application, ASGIReceiveCallable, HTTPScope
 
 from springtide.apps.ui.feed import ReportFeed
 from springtide.apps.ui.page import render_page
-from springtide.apps.ui.reports import SECTIONS, encode
+from springtide.apps.ui.reports import SECTIONS, ReportBuilder, encode
 from springtide.apps.ui.what_if import MANIFEST_BYTES_MAX, PODS_MAX
 from springtide.base.errors import SpringtideError
 from springtide.base.escaping import escape_lines
@@ -42,6 +42,7 @@ Endpoint = Callable[[Request], Awaitable[Response]]
 class _WhatIfQuery(msgspec.Struct, frozen=True):
     size: Annotated[str, msgspec.Meta(max_length=500)]
     count: Annotated[int, msgspec.Meta(ge=1, le=PODS_MAX)]
+    model: Annotated[str, msgspec.Meta(max_length=500)] = ""
 
 
 async def serve(
@@ -79,7 +80,7 @@ def build_application(feed: ReportFeed, token: str) -> Starlette:
                 compute = partial(builder.plan_manifest, text=await _read_manifest(request))
             else:
                 query = msgspec.convert(dict(request.query_params), _WhatIfQuery, strict=False)
-                compute = partial(builder.plan_pods, size=query.size, count=query.count)
+                compute = partial(_plan_pods, builder, query)
             report = await feed.what_if(compute)
         except bodies.BodyTooLargeError:
             text = f"The manifest is larger than {MANIFEST_BYTES_MAX // 1024} KiB. Pass it to `springtide plan` as a file."
@@ -105,6 +106,12 @@ def build_application(feed: ReportFeed, token: str) -> Starlette:
         ],
         middleware=[Middleware(TrustedHostMiddleware, allowed_hosts=[LOOPBACK, "localhost"])],
     )
+
+
+def _plan_pods(builder: ReportBuilder, query: _WhatIfQuery, decoded: DecodedInput) -> object:
+    """This route was released with the plan's fields at the top level."""
+    result = builder.plan_pods(decoded, query.size, query.count, query.model)
+    return {**msgspec.to_builtins(result.plan), "jobs": result.jobs}
 
 
 async def _read_manifest(request: Request) -> bytes:

@@ -1,8 +1,12 @@
-"""Groups the unscheduled pods into jobs, and joins each job with its verdict and its queue's quota."""
+"""Lists the jobs and the stuck pods of `why`, with their queues' quotas.
 
-from collections import Counter
+A simulation takes seconds, so the counts say meanwhile which jobs are new, and which have started.
+"""
+
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, islice
+from operator import attrgetter
 from typing import Final
 
 import msgspec
@@ -21,10 +25,16 @@ from springtide.apps.why.report import (
     Verdict,
     WhyReport,
 )
-from springtide.apps.why.selection.job_selection import SelectedJob
-from springtide.apps.why.selection.waiting import created, unscheduled_jobs, with_scheduled
+from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.selection.job_selection import SelectedJob, applied_manifests, new_pods
+from springtide.apps.why.selection.pod_names import PodSelection
+from springtide.apps.why.selection.waiting import created, unscheduled_jobs
 from springtide.apps.why.wording.advice import ADVICE_MAX, CHECKED_JOBS_MAX, pod_advice
 from springtide.apps.why.wording.demand import format_quantity, main_request
+from springtide.model.pod import Pod
+from springtide.state.pod_owners import workload_name
+from springtide.state.scope import Scope
+from springtide.state.workload_demand import with_workload_demand
 from springtide.wire.documents import DecodedInput
 
 VERDICTS_MAX: Final = 1_000
@@ -32,7 +42,8 @@ _EVALUATING: Final = "Evaluating"
 _NO_NODE: Final = "Fits no node"
 _QUEUED: Final = "Waiting in its queue"
 _OTHER: Final = "Not evaluated"
-_CAUSES: Final = (STUCK, *VERDICT_TITLES.values(), _NO_NODE, _QUEUED, _OTHER, _EVALUATING)
+FAILING: Final = "Failing"
+_CAUSES: Final = (STUCK, FAILING, *VERDICT_TITLES.values(), _NO_NODE, _QUEUED, _OTHER, _EVALUATING)
 """The titles in the order of `why`, and then what is known of a job without a verdict."""
 
 
@@ -69,47 +80,103 @@ class WaitingJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     needs_check: bool = False
 
 
+class Verdicts(msgspec.Struct, frozen=True, kw_only=True):
+    """The `report` of `why`, with all verdicts in its `jobs`, on an input that had the jobs `seen`.
+
+    If it `is_cut`, only the oldest have a verdict. At `due_s`, a step becomes overdue.
+    """
+
+    report: WhyReport
+    seen: frozenset[str]
+    is_cut: bool
+    due_s: float
+
+
 def pending_jobs(decoded: DecodedInput) -> list[SelectedJob]:
     """Return the workloads that have unscheduled pods, the oldest first."""
+    decoded = with_workload_demand(decoded, Scope())
     return unscheduled_jobs(chain(decoded.pods, decoded.manifests))
 
 
-def jobs_to_evaluate(decoded: DecodedInput) -> tuple[SelectedJob, ...]:
-    """Return the oldest jobs, with their scheduled pods."""
-    return with_scheduled(pending_jobs(decoded)[:VERDICTS_MAX], decoded.pods)
+def list_request(decoded: DecodedInput) -> WhyRequest:
+    """Return the request of `why` without arguments, whose list manifests would displace."""
+    has_manifests = bool(new_pods(decoded) or applied_manifests(decoded))
+    return WhyRequest(names=PodSelection(with_pending=has_manifests), waiting_max=VERDICTS_MAX)
+
+
+def verdicts_of(report: WhyReport, decoded: DecodedInput, due_s: float) -> Verdicts:
+    listed = report.waiting.jobs if report.waiting else ()
+    return Verdicts(
+        report=replace(report, jobs=(*report.jobs, *listed), waiting=None),
+        seen=frozenset(job.label for job in pending_jobs(decoded)),
+        is_cut=report.waiting is not None and report.waiting.total > len(listed),
+        due_s=due_s,
+    )
 
 
 def waiting_jobs(
-    jobs: Sequence[SelectedJob], why: WhyReport | None, quotas: QueueQuotas
+    jobs: Sequence[SelectedJob],
+    unwell: Mapping[str, Pod],
+    verdicts: Verdicts | None,
+    quotas: QueueQuotas,
 ) -> list[WaitingJob]:
-    """Return the jobs by cause, then by age. `why` may describe an earlier state of the cluster."""
-    verdicts = {pod: entry for entry in (why.jobs if why else ()) for pod in entry.pending}
-    entries = {pod: entry for entry in (why.pods if why else ()) for pod in entry.pods}
-    is_long_list = why is not None and len(why.jobs) > CHECKED_JOBS_MAX
-    rows = []
-    for job in jobs:
-        keys, shapes = [pod.key for pod in job.pods], Counter[str]()
-        demands = Counter[tuple[str, int]]()
-        for spec, count in Counter(pod.spec for pod in job.pods).items():
-            shapes[format_requests(requests_of(spec))] += count
-            demands[main_request(spec)] += count
-        row = WaitingJob(
-            job=job.label,
-            pods=keys,
-            requests=[(count, text) for text, count in shapes.items()],
-            wants=[_demand(*request, pods=count) for request, count in demands.items()],
-            created=created(job.pods),
-        )
-        explained = [entries[key] for key in keys if key in entries]
-        worst = min(explained, key=lambda entry: entry.fits, default=None)
-        if verdict := next((verdicts[key] for key in keys if key in verdicts), None):
-            row = _with_verdict(row, verdict)
-            row = replace(row, quotas=tuple(_quotas(job, verdict.queue, quotas)))
-            row = replace(row, needs_check=is_long_list and not verdict.starts_now)
-        elif worst:
-            row = _without_verdict(row, worst)
-        rows.append(row)
-    return sorted(rows, key=lambda row: _CAUSES.index(row.cause))
+    """Return the rows by cause, then by age.
+
+    The `verdicts` may be on an earlier state than the `jobs` and the pods that are `unwell`.
+    """
+    if verdicts is None:
+        return [_row(job.label, job.pods) for job in jobs]
+    why, pods = verdicts.report, {pod.key: pod for job in jobs for pod in job.pods}
+    current = {job.label: job.pods for job in jobs}
+    rows = list(_stuck_pods(why, unwell))
+    for job in why.jobs:
+        if job.job in verdicts.seen and job.job not in current:
+            continue
+        own = current.get(job.job) or [pods[key] for key in job.pending if key in pods]
+        row = _with_verdict(_row(job.job, own), job)
+        needs_check = len(why.jobs) > CHECKED_JOBS_MAX and not job.starts_now
+        rooms = tuple(_quotas(own, job.queue, quotas))
+        rows.append(replace(row, quotas=rooms, needs_check=needs_check))
+    judged = {key for row in rows for key in row.pods}
+    entries = {pod: entry for entry in why.pods for pod in entry.pods}
+    for label, own in current.items():
+        if any(pod.key in judged for pod in own):
+            continue
+        explained = [entries[pod.key] for pod in own if pod.key in entries]
+        if label not in verdicts.seen:
+            rows.append(_row(label, own))
+        elif verdicts.is_cut and explained:
+            rows.append(_without_verdict(_row(label, own), min(explained, key=attrgetter("fits"))))
+    return sorted(rows, key=lambda row: (_CAUSES.index(row.cause), not row.created, row.created))
+
+
+def _stuck_pods(why: WhyReport, unwell: Mapping[str, Pod]) -> Iterator[WaitingJob]:
+    """Yield a row for the pods of each workload that have a node, and do not start or keep failing."""
+    members = defaultdict(list)
+    for entry in why.pods:
+        if entry.node and entry.state is not State.NOMINATED and (entry.overdue or entry.failure):
+            for pod in filter(None, map(unwell.get, entry.pods)):
+                members[workload_name(pod), STUCK if entry.overdue else FAILING].append(
+                    (pod, entry)
+                )
+    for (_, cause), own in members.items():
+        (first, entry), pods = own[0], [pod for pod, _ in own]
+        row = _without_verdict(_row(f"Pod/{first.key}", pods), entry)
+        yield replace(row, cause=cause, answer=entry.answer, summary=entry.answer)
+
+
+def _row(label: str, pods: Sequence[Pod]) -> WaitingJob:
+    shapes, demands = Counter[str](), Counter[tuple[str, int]]()
+    for spec, count in Counter(pod.spec for pod in pods).items():
+        shapes[format_requests(requests_of(spec))] += count
+        demands[main_request(spec)] += count
+    return WaitingJob(
+        job=label,
+        pods=[pod.key for pod in pods],
+        requests=[(count, text) for text, count in shapes.items()],
+        wants=[_demand(*request, pods=count) for request, count in demands.items()],
+        created=created(pods),
+    )
 
 
 def _demand(resource: str, amount: int, *, pods: int) -> PodDemand:
@@ -122,6 +189,8 @@ def _with_verdict(row: WaitingJob, job: JobWhy) -> WaitingJob:
     return replace(
         row,
         cause=STUCK if job.overdue else VERDICT_TITLES[job.verdict],
+        pods=row.pods or job.pending,
+        created=job.created,
         wants=job.wants,
         verdict=job.verdict,
         answer=job.answer,
@@ -145,9 +214,7 @@ def _without_verdict(row: WaitingJob, pod: PodWhy) -> WaitingJob:
     return replace(row, cause=cause, answer=answer, advice=advice, remedy=remedy)
 
 
-def _quotas(job: SelectedJob, queue: str, quotas: QueueQuotas) -> Iterator[QueueRoom]:
+def _quotas(pods: Sequence[Pod], queue: str, quotas: QueueQuotas) -> Iterator[QueueRoom]:
     name = quotas.cluster_queues.get(queue, queue)
-    requested = {
-        resource for spec in {pod.spec for pod in job.pods} for resource in requests_of(spec)
-    }
+    requested = {resource for spec in {pod.spec for pod in pods} for resource in requests_of(spec)}
     return (room for room in quotas.rooms if room.queue == name and room.resource in requested)

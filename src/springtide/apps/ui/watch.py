@@ -1,159 +1,143 @@
-"""Counts a live cluster again after each change that matters."""
+"""Reads and counts a live cluster again after each change that matters, and as time passes."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from time import thread_time
 from typing import Final, Never
 
 from msgspec.structs import replace
 
-from springtide.apps.groups.published import with_published_groups
+from springtide.apps.ui.changes import is_news
+from springtide.apps.ui.counted_state import CountedState
 from springtide.apps.ui.feed import ReportFeed
-from springtide.apps.ui.node_reader import NodeReader
 from springtide.apps.ui.reports import Reports
 from springtide.apps.usage.samples.history import Measurement
+from springtide.apps.why.wait import pacing
+from springtide.edge.cluster.errors import GoneError
 from springtide.edge.json_log import Log, log_exception
-from springtide.edge.machine import MachineClock, MachineWallClock
-from springtide.engine.scaleup.plan_types import SizedGroup
+from springtide.edge.kube.mirror import ObjectChange, ObjectMirror
+from springtide.edge.machine import MachineWallClock
 from springtide.model.pod import Pod
-from springtide.model.problem import InputProblem
-from springtide.model.rejection import Rejection
-from springtide.state.informers import ClusterInformers
-from springtide.state.kueue.jobs import workload_finder
+from springtide.state.timeline.events import event_subjects
 from springtide.wire.documents import DecodedInput
 
-PAUSE_S: Final = 0.4
+PAUSE_S: Final = 0.25
 """Changes within this time are counted together."""
+TICK_S: Final = 1.0
+UNSEEN_RATIO: Final = 10
+"""Without a browser, only the tide needs the counts. A pause is then this many times their CPU time."""
 RECHECK_S: Final = 60.0
-"""An autoscaler's status goes stale and a new node overdue without any event, so they are checked this often."""
+"""A status goes stale and a new node overdue without any change."""
+RECHECK_RATIO: Final = 50
 MEASURE_S: Final = 1800.0
 """Reading the window again is costly for Prometheus."""
 MEASURE_RETRY_S: Final = 300.0
-_NO_TEMPLATE: Final = Rejection(rule="template", reasons=("counting needs no template",))
+
+Read = Callable[[], DecodedInput]
 
 
 class ClusterWatcher:
-    """Feeds a cluster and the objects in `files` to the page."""
+    """Feeds the page with the input that `capture` takes from the mirror."""
 
     def __init__(
         self,
-        informers: ClusterInformers,
-        files: DecodedInput,
+        mirror: ObjectMirror,
+        capture: Callable[[], Read],
         feed: ReportFeed,
         autoscaler_namespace: str,
     ) -> None:
-        self._informers = informers
-        self._files = files
+        self.has_read = asyncio.Event()
+        self._mirror = mirror
+        self._capture = capture
         self._feed = feed
         self._namespace = autoscaler_namespace
-        self._nodes = NodeReader(informers.cache)
-        self._grouped: tuple[object, DecodedInput] | None = None
+        self._state = CountedState(feed.builder.policies)
         self._pods: Sequence[Pod] = ()
-        self._has_pods = asyncio.Event()
-        informers.read_node = self._nodes.read
-        for node in files.nodes:
-            informers.cache.set_node(node.name, node)
-        for pod in files.pods:
-            informers.cache.set_pod(pod.key, pod)
+        self._waiting: set[tuple[str, str]] = set()
+        self._events: list[ObjectChange] | None = None
+        self._has_news, self._changed = True, asyncio.Event()
+        self._basis: object = None
+        self._cost_s, self._error = 0.0, ""
+        mirror.on_change = self._on_change
 
     async def run(self, log: Log) -> Never:
         """Update the feed until cancelled."""
-        informers, feed = self._informers, self._feed
-        counted, simulated = None, None
+        now_s = asyncio.get_running_loop().time
         while True:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(RECHECK_S):
-                    await informers.changed.wait()
-            read_s, now_s = MachineWallClock().unix_s(), feed.builder.wall_clock.unix_s()
-            decoded, stale = self._read(), informers.stale_reason
-            has_status = any(kind == "ConfigMap" for kind, _, _ in decoded.pool_objects)
-            has_scale_ups = self._grouped is not None and bool(self._grouped[1].scale_ups)
-            period = (has_status or has_scale_ups) and now_s // RECHECK_S
-            current = decoded, period, feed.builder.measurement
-            if informers.synced.is_set() and current != counted:
-                self._pods = decoded.pods
-                self._has_pods.set()
-                try:
-                    decoded, counts = await asyncio.to_thread(self._count, decoded, now_s, period)
-                    essence = (
-                        _without_times(decoded),
-                        counts["autoscaler"] and counts["autoscaler"].activity,
-                        # New samples can change what is wasted in a cluster that is unchanged.
-                        counts["counted"].basis,
-                    )
-                    feed.update(decoded, counts, read_s=read_s, is_new=essence != simulated)
-                    counted, simulated = current, essence
-                except Exception as error:  # noqa: BLE001 - the next change may repair the cause
-                    log_exception(log, "reports", error)
-                    stale = f"The reports could not be updated: {error}"
-            feed.set_stale(stale)
-            await asyncio.sleep(PAUSE_S)
+            await self._update(log)
+            counted_s = now_s()
+            while True:
+                self._mirror.check()
+                self._feed.set_stale(self._error or self._outage())
+                if self._is_due(now_s() - counted_s):
+                    break
+                if self._changed.is_set():
+                    await asyncio.sleep(PAUSE_S)
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(TICK_S):
+                        await self._changed.wait()
 
     async def measure(self, read: Callable[[Sequence[Pod]], Awaitable[Measurement]]) -> Never:
         """Keep the measured use current until cancelled."""
         while True:
-            await self._has_pods.wait()
+            await self.has_read.wait()
             measurement = self._feed.builder.measurement = await read(self._pods)
-            self._informers.changed.set()
+            self._changed.set()
             await asyncio.sleep(MEASURE_RETRY_S if measurement.error else MEASURE_S)
 
-    def _read(self) -> DecodedInput:
-        decoded = self._informers.flush().input()
-        self._nodes.forget_deleted()
-        unreadable = (
-            InputProblem(source="the cluster", object=name, message=message, is_blocking=True)
-            for name, message in self._informers.unreadable.items()
-        )
-        return replace(
-            decoded,
-            manifests=(*self._files.manifests, *self._queued_pods(decoded)),
-            notes=self._files.notes,
-            forbidden_kinds=self._files.forbidden_kinds,
-            problems=(*decoded.problems, *unreadable),
-            has_all_kinds=False,
-            is_live=True,
-        )
+    def _on_change(self, change: ObjectChange) -> None:
+        if self._events is not None and change.resource.kind == "Event":
+            # It may be about a pod that the running count is the first to see.
+            self._events.append(change)
+        elif not self._has_news and is_news(change, self._waiting):
+            self._has_news = True
+            self._changed.set()
 
-    def _queued_pods(self, decoded: DecodedInput) -> Sequence[Pod]:
-        """Return the pods that Kueue's suspended jobs will have. Gated pods exist already."""
-        manifests = self._informers.queued.manifests
-        if not manifests or decoded.kueue is None:
-            return ()
-        find = workload_finder(decoded)
-        gated = {id(find(pod)) for pod in self._informers.cache.unbound.values()} - {id(None)}
-        return [pod for pod in manifests if id(find(pod)) not in gated]
+    def _is_due(self, paused_s: float) -> bool:
+        if self._changed.is_set():
+            unseen_s = 0 if self._feed.has_browser else UNSEEN_RATIO * self._cost_s
+            return paused_s >= max(PAUSE_S, unseen_s)
+        if self._outage():
+            # Old objects at a later time would make steps overdue that may be done.
+            return False
+        recheck_s = min(RECHECK_RATIO * self._cost_s, pacing.RECHECK_S)
+        return (self._feed.has_aged and not self._error) or paused_s >= max(RECHECK_S, recheck_s)
 
-    def _count(
-        self, decoded: DecodedInput, now_s: float, period: float
-    ) -> tuple[DecodedInput, Reports]:
-        builder = self._feed.builder
-        # Of all pods, only the unscheduled ones affect which groups are discovered.
-        unbound = tuple(self._informers.cache.unbound.values())
-        basis = replace(decoded, pods=unbound if _chooses_types(decoded) else ()), period
-        if self._grouped is None or self._grouped[0] != basis:
-            published = with_published_groups(decoded, self._namespace, now_s)
-            self._grouped = basis, builder.with_groups(replace(published, read_at_s=now_s))
-        decoded = replace(self._grouped[1], pods=decoded.pods, read_at_s=now_s)
-        groups = [
-            SizedGroup(group=group, size=0, template=_NO_TEMPLATE) for group in decoded.groups
-        ]
-        with self._informers.cache.open(clock=MachineClock(), groups=groups) as state:
-            problems = tuple(dict.fromkeys((*decoded.problems, *state.problems)))
-            return decoded, builder.count(
-                decoded,
-                replace(state, problems=problems),
-                autoscaler_namespace=self._namespace,
-            )
+    def _outage(self) -> str:
+        for resource, error in self._mirror.interrupted.items():
+            # The watch of a quiet kind expires routinely.
+            if resource.is_essential or not isinstance(error, GoneError):
+                return f"{resource.name}: {error}"
+        return ""
 
+    async def _update(self, log: Log) -> None:
+        is_new = self._has_news or self._feed.has_aged or bool(self._error)
+        self._has_news, self._error, self._events = False, "", []
+        self._changed.clear()
+        read_s, notes = MachineWallClock().unix_s(), self._mirror.polling_notes()
+        try:
+            decoded, counts = await asyncio.to_thread(self._count, self._capture(), notes)
+            # New samples or a status that has gone stale change the answers on the same objects.
+            autoscaler = counts["autoscaler"]
+            basis = counts["counted"].basis, decoded.groups, autoscaler and autoscaler.activity
+            is_new, self._basis = is_new or basis != self._basis, basis
+            self._feed.update(decoded, counts, read_s=read_s, is_new=is_new)
+            self.has_read.set()
+        except Exception as error:  # noqa: BLE001 - the next change may repair the cause
+            log_exception(log, "reports", error)
+            self._error = f"The reports could not be updated: {error}"
+            self._state = CountedState(self._feed.builder.policies)
+        events, self._events = self._events, None
+        for change in events:
+            self._on_change(change)
 
-def _chooses_types(decoded: DecodedInput) -> bool:
-    return any(kind != "ConfigMap" for kind, _, _ in decoded.pool_objects)
-
-
-def _without_times(decoded: DecodedInput) -> DecodedInput:
-    """Drop the present, and the autoscaler's ConfigMap, whose times change in every loop.
-
-    The passing of time alone is no reason to simulate again. The ConfigMap's groups remain.
-    """
-    objects = tuple(entry for entry in decoded.pool_objects if entry[0] != "ConfigMap")
-    return replace(decoded, pool_objects=objects, read_at_s=0.0)
+    def _count(self, read: Read, notes: Sequence[str]) -> tuple[DecodedInput, Reports]:
+        builder, started_s = self._feed.builder, thread_time()
+        decoded = builder.with_groups(read())
+        decoded = replace(decoded, notes=(*decoded.notes, *notes))
+        self._pods, self._waiting = decoded.pods, set(event_subjects(decoded, ()))
+        with self._state.of(decoded) as state:
+            counts = builder.count(decoded, state, autoscaler_namespace=self._namespace)
+        self._cost_s = thread_time() - started_s
+        return decoded, counts

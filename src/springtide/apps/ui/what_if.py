@@ -5,13 +5,15 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from springtide.apps.headroom.plain_devices import plain_devices
-from springtide.apps.headroom.query_selection import HeadroomRequest, QuerySources, select_queries
-from springtide.apps.headroom.synthetic_pods import InvalidAskError
+from springtide.apps.headroom.query_selection import (
+    QuerySources,
+    synthetic_context,
+)
+from springtide.apps.headroom.synthetic_pods import InvalidAskError, parse_query
+from springtide.apps.ui.device_models import DeviceModels, device_models
 from springtide.engine.devices.family import DevicePortion, PodResources
-from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.accelerators import accelerator_family
-from springtide.model.pod import Pod
+from springtide.model.pod import Owner, Pod
 from springtide.state.cluster_state import ClusterState, build_cluster_state
 from springtide.state.inputs import InvalidInputError
 from springtide.state.pod_owners import workload_name
@@ -23,6 +25,7 @@ from springtide.wire.source import InputSource
 PODS_MAX: Final = 10_000
 MANIFEST_BYTES_MAX: Final = 256 * 1024
 _NAMESPACE: Final = "what-if"
+_OWNER: Final = Owner(kind="Job", name="pods", uid=_NAMESPACE)
 _SOURCE: Final = "the manifest"
 _KINDS: Final = frozenset(
     {"Pod", "PodGroup", "PersistentVolumeClaim", "ResourceClaim", "ResourceClaimTemplate"}
@@ -56,10 +59,12 @@ def device_resources(state: ClusterState) -> list[DeviceResource]:
 
 
 def with_pods(
-    decoded: DecodedInput, size: str, count: int, policies: PlacementPolicies
+    decoded: DecodedInput, size: str, count: int, model: str, policies: PlacementPolicies
 ) -> DecodedInput:
-    """Add `count` pods, sized as for `headroom`. Raises `InvalidAskError`."""
-    pod = _pod_of_size(decoded, size, policies)
+    """Add a job of `count` pods, sized as for `headroom`. Raises `InvalidAskError`."""
+    state = build_cluster_state(decoded, policies=policies)
+    with device_models(decoded, state) as models:
+        pod = replace(_pod_of_size(decoded, state, models, size, model), owner=_OWNER)
     pods = (
         replace(pod, namespace=_NAMESPACE, name=f"pod-{index}", uid=f"{_NAMESPACE} {index}")
         for index in range(count)
@@ -127,23 +132,22 @@ def _check(added: DecodedInput, cluster: DecodedInput) -> None:
     raise InvalidInputError(f"Cannot use {_SOURCE}: {error}")
 
 
-def _pod_of_size(decoded: DecodedInput, size: str, policies: PlacementPolicies) -> Pod:
-    state = build_cluster_state(decoded, policies=policies)
-    ledger = state.snapshot.ledger
-    # The pod may name the devices of an empty group, and has to tolerate its taints.
-    for group in state.snapshot.groups:
-        if isinstance(template := group.template, NodeTemplate):
-            ledger.add_node(template.node, dict(template.inventories))
+def _pod_of_size(
+    decoded: DecodedInput, state: ClusterState, models: DeviceModels, size: str, name: str
+) -> Pod:
     sources = QuerySources(
         snapshot=state.snapshot,
         pods=decoded.pods,
         device_models=state.device_models,
-        plain=plain_devices(ledger, decoded.device_objects),
+        plain=models.plain,
     )
-    request = HeadroomRequest(asks=(size,))
-    (query,) = select_queries(request, sources, state.families, state.classifier).queries
+    context = synthetic_context(sources, state.families)
+    model = models.named(name) if name else None
+    query = parse_query(size, context.without_hami() if model and not model.hami_type else context)
     if query.denied:
         raise InvalidAskError(f"{size}: {query.denied}")
     if query.rows is not None:
-        raise InvalidAskError(f"{size}: type= selects only HAMi devices in a plan; remove it.")
-    return query.pod
+        raise InvalidAskError(
+            f"{size}: type= selects only HAMi devices in a plan; choose a model instead."
+        )
+    return models.restricted(query.pod, model) if model else query.pod

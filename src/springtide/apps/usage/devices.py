@@ -156,7 +156,7 @@ def _node_cells(
         is_open = not (counted.is_closed or counted.is_down or device.is_unhealthy)
         return DeviceCell(
             id=device.id,
-            type=device_model(node, device.kind),
+            type=device_model(node, device.kind.model),
             memory_mib=device.memory_mib,
             cores=device.cores,
             slots=device.slots,

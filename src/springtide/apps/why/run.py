@@ -174,7 +174,7 @@ def explain(
 
     # 2. Explain each pod on its own.
     policy_jobs = find_policy_jobs(decoded, state)
-    queue = [] if jobs else _waiting_jobs(evaluation, pods, request)
+    queue = _waiting_jobs(evaluation, pods, jobs, request)
     # The rows of a list have a verdict and a cause, and nothing else is computed for them.
     is_list = request.is_brief and len(queue) > 1
     explainer = _explainer(evaluation, policy_jobs, request, is_list=is_list)
@@ -218,7 +218,7 @@ def explain(
         planner=planner,
         clock=clock,
     )
-    verdicts, job_problems = judge(jobs or listed, request=request, is_list=is_list)
+    verdicts, job_problems = judge([*jobs, *listed], request=request, is_list=is_list)
     # A brief list shows nothing of a pod that its queue holds, and has failed with it anyway.
     is_listed = request.is_brief and bool(queue)
     shown = [item for item in pods if not (is_listed and state.holds(item.pod))]
@@ -236,8 +236,8 @@ def explain(
 
         briefly = partial(judge, request=replace(request, is_brief=True), is_list=True)
         grouper = CauseGrouper(evaluation, explainer, entries)
-        waiting_jobs = grouper.summary(queue, verdicts, planner, briefly)
-        verdicts, job_problems = [], []
+        waiting_jobs = grouper.summary(queue, verdicts[len(jobs) :], planner, briefly)
+        verdicts, job_problems = verdicts[: len(jobs)], job_problems if jobs else []
 
     # 6. Compose the report.
     merged = _merge_equal(entries.values())
@@ -363,15 +363,20 @@ def _empty_files(
 
 
 def _waiting_jobs(
-    evaluation: Evaluation, pods: Sequence[SelectedPod], request: WhyRequest
+    evaluation: Evaluation,
+    pods: Sequence[SelectedPod],
+    selected: Sequence[SelectedJob],
+    request: WhyRequest,
 ) -> list[SelectedJob]:
     """Return the jobs of the cluster's unscheduled pods, unless something was selected."""
     decoded, selection = evaluation.decoded, request.names
     if not request.waiting_max or selection.pods or selection.selector:
         return []
-    unreserved = (item.pod for item in pods if item.state is not State.RESERVED)
-    if job_selection.new_pods(decoded):
+    if not selection.with_pending and (selected or job_selection.new_pods(decoded)):
         return []
+    judged_pods = {pod.key for job in selected for pod in job.pods}
+    others = (item for item in pods if item.pod.key not in judged_pods)
+    unreserved = (item.pod for item in others if item.state is not State.RESERVED)
     # A stored object of an unknown kind that should have pods is reported as a problem.
     subject = Subject(namespace=selection.namespace, covers_all=True)
     judged = (evaluation.relevance.judged(item, subject) for item in evaluation.problems)

@@ -2,9 +2,11 @@
 
 import secrets
 from functools import partial
+from itertools import tee
 from pathlib import Path
 
 import click
+from msgspec.structs import replace
 
 from springtide.apps.ui.feed import ReportFeed
 from springtide.apps.ui.page import render_page
@@ -24,6 +26,7 @@ from springtide.edge.machine import MachineWallClock
 from springtide.edge.serving import Listener, open_listener
 from springtide.runtime.service import shutdown_event
 from springtide.wire.documents import DecodedInput, InputDecoder, in_listed_order
+from springtide.wire.source import InputSource
 
 
 class UiFlags(Flags, frozen=True):
@@ -60,7 +63,7 @@ def execute(flags: UiFlags) -> None:
         return
     listener = open_listener(f"{LOOPBACK}:{flags.port}")
     with listener.socket:
-        decoded, cluster = _read_files(paths, cluster)
+        decoded, files, cluster = _read_files(paths, cluster)
         if cluster is None:
             with open_reporter() as reporter:
                 builder.measurement = measure(prometheus, reporter, decoded.pods)
@@ -73,7 +76,7 @@ def execute(flags: UiFlags) -> None:
 
             live.serve_cluster(
                 cluster,
-                decoded,
+                files,
                 builder,
                 partial(_serve, listener),
                 flags.verbosity,
@@ -90,12 +93,25 @@ def _read(
 
 def _read_files(
     paths: tuple[str, ...], cluster: ClusterOptions | None
-) -> tuple[DecodedInput, ClusterOptions | None]:
-    """Return the content of the files, and the cluster if it is to be watched."""
+) -> tuple[DecodedInput, list[InputSource], ClusterOptions | None]:
+    """Return the content of the files; and the files and the cluster, if that is to be watched."""
     decoder = InputDecoder(with_preferences=True)
+    kept: list[InputSource] = []
+
+    def keep(source: InputSource) -> InputSource:
+        # Beside a cluster, a file is decoded after each change, but a long one can be read only once.
+        rest, copy = tee(source.rest) if source.rest and cluster else (source.rest, None)
+        kept.append(replace(source, rest=copy))
+        return replace(source, rest=rest)
+
     with open_reporter() as reporter:
-        _, cluster = read_files(paths, cluster, decoder, file_loader(reporter))
-        return in_listed_order(decoder.finish()), cluster
+        load = file_loader(reporter)
+        _, cluster = read_files(paths, cluster, decoder, lambda some: [*map(keep, load(some))])
+        decoded = in_listed_order(decoder.finish())
+    whole = (
+        replace(item, data=b"".join((item.data, *(item.rest or ()))), rest=None) for item in kept
+    )
+    return decoded, list(whole) if cluster else [], cluster
 
 
 def _build(

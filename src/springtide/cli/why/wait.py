@@ -210,9 +210,7 @@ class _Wait:
         polled, error = self._mirror.polled, self._mirror.interruption
         if polled and not self._is_polling:
             self._is_polling = True
-            names = join_truncated(list(dict.fromkeys(resource.name for resource in polled)))
-            every = format_age(min(polled.values()))
-            self._log.note(f"You may not watch {names}, so they are listed every {every}.")
+            self._log.note(*self._mirror.polling_notes())
         for job in self._follower.jobs.values():
             job.confirm_s = CONFIRM_S + max(polled.values(), default=0)
             if error is not None:

@@ -1,6 +1,6 @@
 """Reads what `why --wait` follows: the names in its files, and a cluster that stays current."""
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -13,9 +13,10 @@ from springtide.apps.why.wait.targets import Target, is_read, submission
 from springtide.cli import cluster_input
 from springtide.cli.exit_codes import DENIED, USAGE, CommandError
 from springtide.cli.input import InputFlags, file_loader
+from springtide.cli.mirrored_input import MirroredInput, deployment_resources, event_resources
 from springtide.cli.why.own_namespaces import candidate_namespaces, unseen_problem
 from springtide.edge import kube
-from springtide.edge.kube.mirror import ClusterMirror, ObjectChange, Objects, Select
+from springtide.edge.kube.mirror import ClusterMirror, ObjectChange, Select
 from springtide.state.reporting.reporter import Reporter
 from springtide.state.reporting.text import join_words
 from springtide.wire.documents import DecodedInput, decode
@@ -29,6 +30,7 @@ from springtide.wire.k8s.controllers.table import TABLE
 from springtide.wire.k8s.decode_cache import decode_untyped
 from springtide.wire.k8s.input_events import STOCK_OUTS, watch_queries
 from springtide.wire.k8s.installation import DEPLOYMENTS
+from springtide.wire.k8s.watched_objects import Objects
 from springtide.wire.source import InputSource
 
 OWN_KINDS: Final = frozenset(item.kind for item in (*own_resources(""), DEPLOYMENTS, EVENTS))
@@ -83,6 +85,7 @@ class LiveInput:
         self._settings = settings
         self._selection = selection
         self._own: list[str] = []
+        self._whole = MirroredInput(mirror, flags.cluster, settings)
 
     @property
     def sees_cluster(self) -> bool:
@@ -93,7 +96,7 @@ class LiveInput:
         with cluster_input.translate_errors():
             try:
                 namespaces = self._selection.namespaces or [_ALL]
-                self._mirror.add([*planning_resources(), *_deployments(namespaces)])
+                self._mirror.add([*planning_resources(), *deployment_resources(namespaces)])
             except kube.UnauthorizedError:
                 raise
             except kube.ForbiddenError as error:
@@ -104,7 +107,7 @@ class LiveInput:
             valid = [n for n in namespaces if n == _ALL or cluster_input.is_namespace(n)]
             resources = [item for name in valid for item in own_resources(name)]
             try:
-                self._mirror.add([*resources, *_deployments(valid)])
+                self._mirror.add([*resources, *deployment_resources(valid)])
             except kube.ForbiddenError:
                 continue
             if valid:
@@ -131,7 +134,7 @@ class LiveInput:
         if self._mirror.has_objects("NodePool"):
             queries.append(STOCK_OUTS)
         with cluster_input.translate_errors():
-            self._mirror.add([replace(EVENTS, namespace=n, field_selector=s) for n, s in queries])
+            self._mirror.add(event_resources(queries))
 
     def own(self, namespaces: Collection[str], nodes: Collection[str] = ()) -> DecodedInput:
         """Return the jobs' objects in these namespaces, or in all if there are none."""
@@ -150,17 +153,14 @@ class LiveInput:
 
     def whole(self) -> DecodedInput:
         """Return all that `why` would read now."""
+        if self.sees_cluster:
+            read = self._whole.capture()
+            return resolve_groups(read(), label=self._flags.group_by_label)
         dump = self._mirror.dump()
         decoded = decode([*self._settings, *dump.sources])
-        if not self.sees_cluster:
-            has_events = any(item.kind == EVENTS.kind for item in dump.listed)
-            problem = unseen_problem(self._own, [dump], has_events=has_events)
-            problems = (*decoded.problems, problem)
-            return replace(decoded, is_live=True, read_at_s=dump.read_at_s, problems=problems)
-        denied = tuple(item for item in dump.denied if item.kind != DEPLOYMENTS.kind)
-        decoded = cluster_input.as_live(decoded, replace(dump, sources=(), denied=denied))
-        decoded = cluster_input.add_published_groups(decoded, self._flags.cluster)
-        return resolve_groups(decoded, label=self._flags.group_by_label)
+        has_events = any(item.kind == EVENTS.kind for item in dump.listed)
+        problems = (*decoded.problems, unseen_problem(self._own, [dump], has_events=has_events))
+        return replace(decoded, is_live=True, read_at_s=dump.read_at_s, problems=problems)
 
     def _decode(self, select: Select) -> DecodedInput:
         dump = self._mirror.dump(select)
@@ -170,11 +170,6 @@ class LiveInput:
 def _has(resource: ApiResource, target: Target) -> bool:
     is_kind = resource.kind == target.kind and target.group in {"", resource.group}
     return is_kind and resource.namespace in {_ALL, target.namespace}
-
-
-def _deployments(namespaces: Iterable[str]) -> list[ApiResource]:
-    valid = (name for name in namespaces if name == _ALL or cluster_input.is_namespace(name))
-    return [replace(DEPLOYMENTS, namespace=name) for name in sorted(valid)]
 
 
 def _select_own(

@@ -1,17 +1,15 @@
-"""A copy of a cluster's objects as JSON, which watches keep current for a synchronous command.
-
-The watches advance only during `pause`. So nothing changes while the caller works, and Ctrl-C
-interrupts that work at once.
-"""
+"""A copy of a cluster's objects as JSON, which watches keep current."""
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from springtide.base.clock import WallClock
+from springtide.base.formatting import format_age, join_truncated
 from springtide.edge.cluster.changes import (
     Added,
     Deleted,
@@ -34,7 +32,9 @@ from springtide.edge.kube.factory import machine_timing
 from springtide.edge.kube.informer import Informer
 from springtide.edge.kube.pagination import PAGE_OBJECTS
 from springtide.edge.kube.session import ClusterSession
+from springtide.edge.machine import MachineWallClock
 from springtide.wire.k8s.api_resources import EVENTS, ApiResource
+from springtide.wire.k8s.watched_objects import Objects
 from springtide.wire.source import InputSource
 
 POLL_S: Final = 10.0
@@ -42,8 +42,6 @@ POLL_S: Final = 10.0
 BACKOFF_S_MAX: Final = 4.0
 """Somebody is waiting, so a server that is back must be noticed soon."""
 
-Objects = Mapping[str, Mapping[str, bytes]]
-"""By namespace, which is '' for a kind without one, and then by name."""
 Select = Callable[[ApiResource, Objects], Iterable[bytes] | None]
 """Returns those objects of a resource that are wanted, or None to leave it out."""
 
@@ -59,33 +57,43 @@ class ObjectChange(NamedTuple):
     after: bytes | None
 
 
-class ClusterMirror:
-    """The owner must `close` it before the session. `on_change` may be set at any time."""
+class ObjectMirror:
+    """The owner must `aclose` it before the connection. `on_change` may be set at any time.
 
-    def __init__(self, session: ClusterSession) -> None:
+    `unread` has why a resource is left out, and `interrupted` why one is out of date.
+    """
+
+    def __init__(self) -> None:
         self.on_change: Callable[[ObjectChange], None] = lambda _: None
-        self._session = session
+        self._clock: WallClock = MachineWallClock()
         self._timing = replace(machine_timing(), backoff_s_max=BACKOFF_S_MAX)
         self._name = ""
         self._informers: dict[ApiResource, Informer[bytes]] = {}
         self._objects: dict[ApiResource, dict[str, dict[str, bytes]]] = {}
-        self._unread: dict[ApiResource, ClusterError] = {}
-        self._interrupted: dict[ApiResource, ClusterError] = {}
+        self.unread: dict[ApiResource, ClusterError] = {}
+        self.interrupted: dict[ApiResource, ClusterError] = {}
         self._tasks: list[asyncio.Task[object]] = []
 
     @property
     def interruption(self) -> ClusterError | None:
         """Return why some kind is out of date, if any is."""
-        return next(iter(self._interrupted.values()), None)
+        return next(iter(self.interrupted.values()), None)
 
     @property
     def polled(self) -> dict[ApiResource, float]:
         """Return the seconds between two lists, for the resources that may not be watched."""
         return {api: item.pause_s for api, item in self._informers.items() if item.is_polling}
 
+    def polling_notes(self) -> list[str]:
+        if not (polled := self.polled):
+            return []
+        names = join_truncated(list(dict.fromkeys(resource.name for resource in polled)))
+        every = format_age(min(polled.values()))
+        return [f"You may not watch {names}, so they are listed every {every}."]
+
     def now_s(self) -> float:
         """Return the API server's time."""
-        return self._session.now_s()
+        return self._clock.unix_s()
 
     def has_objects(self, kind: str) -> bool:
         return any(self._objects[api] for api in self._informers if api.kind == kind)
@@ -96,51 +104,46 @@ class ClusterMirror:
                 return objects[namespace][name]
         return None
 
-    def add(self, resources: Sequence[ApiResource]) -> None:
+    async def follow(self, connection: KubeConnection, resources: Sequence[ApiResource]) -> None:
         """List these resources, and follow those that can be read. Raises `ClusterError`.
 
         As for `dump_cluster`, a forbidden resource is an error only if it is essential.
         """
+        self._name, self._clock = connection.name, connection.clock
+        discovery = ApiDiscovery(connection.get, self._timing.backoff)
+        informers: dict[ApiResource, Informer[bytes] | ClusterError] = {}
 
-        async def start(connection: KubeConnection) -> None:
-            self._name = connection.name
-            discovery = ApiDiscovery(connection.get, self._timing.backoff)
-            informers: dict[ApiResource, Informer[bytes] | ClusterError] = {}
+        async def read(resource: ApiResource) -> None:
+            informers[resource] = await self._listed(connection, discovery, resource)
 
-            async def read(resource: ApiResource) -> None:
-                informers[resource] = await self._listed(connection, discovery, resource)
-
-            try:
-                async with asyncio.TaskGroup() as group:
-                    for resource in resources:
-                        group.create_task(read(resource))
-            except ExceptionGroup as errors:
+        try:
+            async with asyncio.TaskGroup() as group:
                 for resource in resources:
-                    self._objects.pop(resource, None)
-                first = errors.exceptions[0]
-                raise first from first.__cause__
+                    group.create_task(read(resource))
+        except ExceptionGroup as errors:
             for resource in resources:
-                self._follow(resource, informers[resource])
+                self._objects.pop(resource, None)
+            first = errors.exceptions[0]
+            raise first from first.__cause__
+        for resource in resources:
+            self._follow(resource, informers[resource])
 
-        self._session.run(start)
-
-    def pause(self, seconds: float) -> None:
-        """Receive changes for this long."""
-        self._session.run(lambda _: asyncio.sleep(seconds))
+    def check(self) -> None:
+        """Raise the error of an informer that has ended, which it does only by a bug."""
         for task in self._tasks:
             if task.done():
-                task.result()  # An informer ends only by a bug.
+                task.result()
 
     def dump(self, select: Select | None = None) -> ClusterDump:
         """Return the objects as a list of the whole cluster would, or only some of them."""
         listed, sources = [], []
         for resource in self._informers:
             objects = self._objects[resource]
-            items = select(resource, objects) if select else _in_listed_order(objects)
+            items = select(resource, objects) if select else self.in_listed_order(objects)
             if items is not None:
                 listed.append(resource)
                 sources += self.pages(resource, list(items))
-        unread = self._unread.items()
+        unread = self.unread.items()
         return ClusterDump(
             name=self._name,
             read_at_s=self.now_s(),
@@ -158,17 +161,25 @@ class ClusterMirror:
         """Return some objects of a resource as the pages of its list."""
         version = f"{resource.group}/{self._informers[resource].version}".removeprefix("/")
         head = f'{{"kind":"{resource.kind}List","apiVersion":"{version}","items":['.encode()
-        name = f"cluster {self._name}, {resource.name}"
+        name = self.source_name(resource)
         return [
             InputSource(name, b"%b%b]}" % (head, b",".join(items[start : start + PAGE_OBJECTS])))
             for start in range(0, max(len(items), 1), PAGE_OBJECTS)
         ]
 
-    def close(self) -> None:
+    def source_name(self, resource: ApiResource) -> str:
+        return f"cluster {self._name}, {resource.name}"
+
+    @staticmethod
+    def in_listed_order(objects: Objects) -> list[bytes]:
+        """The order of the objects breaks ties, which must not depend on when they changed."""
+        return [data for _, named in sorted(objects.items()) for _, data in sorted(named.items())]
+
+    async def aclose(self) -> None:
         for task in self._tasks:
             task.cancel()
         if self._tasks:
-            self._session.run(lambda _: asyncio.wait(self._tasks))
+            await asyncio.wait(self._tasks)
 
     async def _listed(
         self, connection: KubeConnection, discovery: ApiDiscovery, resource: ApiResource
@@ -201,7 +212,7 @@ class ClusterMirror:
 
     def _follow(self, resource: ApiResource, informer: Informer[bytes] | ClusterError) -> None:
         if isinstance(informer, ClusterError):
-            self._unread[resource] = informer
+            self.unread[resource] = informer
         else:
             self._informers[resource] = informer
             self._tasks.append(asyncio.create_task(informer.run()))
@@ -210,11 +221,11 @@ class ClusterMirror:
         match event:
             case Interrupted(fault=NotServedError()) if resource.is_optional:
                 # Its CRD has been removed, which is no outage.
-                self._interrupted.pop(resource, None)
+                self.interrupted.pop(resource, None)
             case Interrupted(fault=error):
-                self._interrupted[resource] = error
+                self.interrupted[resource] = error
             case Resumed():
-                self._interrupted.pop(resource, None)
+                self.interrupted.pop(resource, None)
             case Added() | Updated() | Deleted():
                 namespace, _, name = event.key.rpartition("/")
                 by_namespace = self._objects[resource]
@@ -229,6 +240,25 @@ class ClusterMirror:
                 pass
 
 
-def _in_listed_order(objects: Objects) -> list[bytes]:
-    """The order of the objects breaks ties, which must not depend on when they changed."""
-    return [data for _, named in sorted(objects.items()) for _, data in sorted(named.items())]
+class ClusterMirror(ObjectMirror):
+    """The mirror of a synchronous command, which must `close` it before the session.
+
+    The watches advance only during `pause`. So nothing changes while the caller works, and Ctrl-C
+    interrupts that work at once.
+    """
+
+    def __init__(self, session: ClusterSession) -> None:
+        super().__init__()
+        self._session = session
+
+    def add(self, resources: Sequence[ApiResource]) -> None:
+        self._session.run(lambda connection: self.follow(connection, resources))
+
+    def pause(self, seconds: float) -> None:
+        """Receive changes for this long."""
+        self._session.run(lambda _: asyncio.sleep(seconds))
+        self.check()
+
+    def close(self) -> None:
+        if self._tasks:
+            self._session.run(lambda _: self.aclose())

@@ -75,13 +75,13 @@ def _cards_despite_label(node: Node, accelerator: PlainAccelerator, units: int) 
     return 0
 
 
-def device_model(node: Node, kind: DeviceKind) -> str:
+def device_model(node: Node, model: str) -> str:
     """Return the model. Where only the resource names it, the instance type may know better."""
-    if kind.model in WHOLE_DEVICE_RESOURCES:
+    if model in WHOLE_DEVICE_RESOURCES:
         cards = _cards(cloud_instance_type(node))
-        if cards and cards.model and cards.resource == kind.model:
+        if cards and cards.model and cards.resource == model:
             return cards.model
-    return kind.model
+    return model
 
 
 def missing_devices(

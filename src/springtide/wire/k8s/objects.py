@@ -171,6 +171,7 @@ class ObjectCollector:
         self._unnamed: list[tuple[Any, str, _Json]] = []
         self._admission = AdmissionCollector(self.cache)
         self.namespaces = self._admission.namespaces
+        self.runtime_users = self._admission.runtime_users
         self._manifest_json: dict[str, _Json] = {}
         self._workload_json: dict[tuple[str, bool], _Json] = {}
         self._cron_jobs: list[tuple[str, msgspec.Raw, str]] = []
@@ -334,6 +335,25 @@ class ObjectCollector:
             resource = replace(resource, spec=msgspec.Raw(raw))
         item = CustomObject(group=kueue_keys.GROUP, source=source, resource=resource)
         self._kueue_items.append(item)
+
+    def remove(self, kind: str, key: str) -> None:
+        """Take back a stored node or pod, with its problems."""
+        name = f"{kind}/{key}"
+        self.read_counts[kind] -= 1
+        for records in self.nodes, self.heartbeats, self.pods:
+            records.pop(key, None)
+        if self.sources.pop(name, None) is None:
+            self.problems = [item for item in self.problems if item.object != name]
+
+    def start_from(self, other: "ObjectCollector") -> None:
+        """Take the stored nodes and pods of a collector that has nothing else, and leave it as it is."""
+        self.nodes.update(other.nodes)
+        self.pods.update(other.pods)
+        self.sources.update(other.sources)
+        self.heartbeats.update(other.heartbeats)
+        self.problems += other.problems
+        self.read_counts += other.read_counts
+        self.runtime_users.update(other.runtime_users)
 
     def ignore(self, kind: str) -> None:
         """Count an object of an unused kind."""
@@ -717,7 +737,7 @@ class ObjectCollector:
         if from_manifest:
             self._manifest_json[key] = raw
         elif obj.spec.runtime_class_name:
-            self._admission.runtime_users[pod.spec] = obj.spec.runtime_class_name
+            self.runtime_users[pod.spec] = obj.spec.runtime_class_name
         return True
 
     def _check_pod_update(self, manifest: Pod, stored: Pod) -> None:

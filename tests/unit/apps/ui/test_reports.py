@@ -143,7 +143,7 @@ def test_npu_chips_have_their_reported_health(builder):
 @pytest.mark.exhaustive
 @pytest.mark.parametrize("name", ["eks-gpu", "cold-zero"])
 def test_what_if_scales_up_tainted_and_empty_groups(builder, name):
-    plan = builder.plan_pods(builder.with_groups(example(name)), "gpu=1", 3)
+    plan = builder.plan_pods(builder.with_groups(example(name)), "gpu=1", 3).plan
 
     assert plan.is_satisfied
     assert any("what-if/pod-2" in node.pods for group in plan.groups for node in group.nodes)
@@ -281,11 +281,11 @@ def test_verdicts_reuse_the_plan_of_the_page(builder, monkeypatch):
     solved, solve = [], job_plan.solve
     monkeypatch.setattr(job_plan, "solve", lambda *a, **k: solved.append(a) or solve(*a, **k))
 
-    reused = builder.simulate("why", decoded)
+    reused = builder.simulate("verdicts", decoded)
     solved_once = len(solved)
-    planned_again = builder.simulate("why", decoded)
+    planned_again = builder.simulate("verdicts", decoded)
 
-    assert reused.jobs
+    assert reused.report.jobs
     assert reused == planned_again
     assert solved_once == 0
     assert solved

@@ -2,29 +2,21 @@
 
 import asyncio
 import json
-from contextlib import aclosing, asynccontextmanager
-from types import SimpleNamespace
 
 import pytest
 
 from bench import clusters
-from springtide.apps.ui.feed import ReportFeed
-from springtide.apps.ui.reports import PageStatus, ReportBuilder
-from springtide.apps.ui.watch import ClusterWatcher
+from springtide.apps.ui.watch import RECHECK_S
 from springtide.apps.usage.samples.history import Measurement
-from springtide.state.informers import ClusterInformers, watched_resources
 from springtide.state.present import present_s
-from springtide.state.registry import PlacementPolicies
-from springtide.wire.documents import DecodedInput, decode
-from springtide.wire.k8s.api_resources import KUEUE_RESOURCES
+from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
 from tests.support.builders import kueue
 from tests.support.builders.card_truth import WINDOW
 from tests.support.builders.device_holders import RUNNING, exited, with_containers
 from tests.support.builders.every_state import every_state_cluster, every_state_samples
-from tests.support.fakes.memory_cluster import MemoryCluster
-from tests.support.fakes.object_store import ObjectStore
 from tests.support.fakes.sample_store import measurement_of
+from tests.support.harness.live_page import LivePage, RecordingBuilder
 
 pytestmark = pytest.mark.virtual_time
 
@@ -32,63 +24,10 @@ NODES, PODS = ("", "nodes"), ("", "pods")
 NODE = "gpu-a100-80g-00000"
 
 
-class RecordingBuilder(ReportBuilder):
-    """Lists what it computes. The simulation named `broken` fails."""
-
-    def __init__(self, **options):
-        super().__init__(PlacementPolicies(), group_by_label="", previous=DecodedInput(), **options)
-        self.computed, self.broken = [], ""
-
-    def count(self, *arguments, **options):
-        self.computed.append("counts")
-        return super().count(*arguments, **options)
-
-    def simulate(self, name, *arguments):
-        self.computed.append(name)
-        if name == self.broken:
-            raise ValueError("broken")
-        return super().simulate(name, *arguments)
-
-
-class LivePage:
-    def __init__(self):
-        self.store, self.builder, self.data = ObjectStore(), RecordingBuilder(), {}
-        self.feed = ReportFeed(self.builder, PageStatus(source="test", read_s=0, is_live=True))
-        self.store.objects |= {(kueue.GROUP, api.plural): {} for api in KUEUE_RESOURCES}
-        for row in range(2):
-            self.store.create(NODES, "", clusters.node(row, 1, images=0))
-
-    @asynccontextmanager
-    async def showing(self, *sections):
-        def log(*_, **__):
-            pass
-
-        async def receive():
-            async with aclosing(self.feed.events(sections)) as events:
-                async for event in events:
-                    self.data |= json.loads(event.removeprefix(b"data: "))
-
-        self.informers = informers = ClusterInformers(
-            MemoryCluster(self.store),
-            log=log,
-            resources=(*watched_resources(), *KUEUE_RESOURCES),
-            with_queued_pods=True,
-        )
-        self.watcher = watcher = ClusterWatcher(informers, DecodedInput(), self.feed, "springtide")
-        async with asyncio.TaskGroup() as group:
-            self.browser = group.create_task(receive())
-            servers = informers.run(), watcher.run(log), self.feed.simulate(log)
-            tasks = [self.browser, *map(group.create_task, servers)]
-            await self.computed()
-            yield
-            for task in tasks:
-                task.cancel()
-
-    async def computed(self):
-        """Return what the server computes in the next minutes."""
-        self.builder.computed.clear()
-        await asyncio.sleep(200)
-        return self.builder.computed
+class TwoNodes(LivePage):
+    def __init__(self, monkeypatch):
+        super().__init__(monkeypatch)
+        self.load(clusters.node(row, 1, images=0) for row in range(2))
 
     def cordon(self, *, is_cordoned=True):
         self.store.merge(NODES, "", NODE, {"spec": {"unschedulable": is_cordoned}})
@@ -96,12 +35,7 @@ class LivePage:
 
 @pytest.fixture
 def live(monkeypatch):
-    async def inline(function, *arguments):
-        return function(*arguments)
-
-    # Virtual time would run on while a thread works.
-    monkeypatch.setattr(asyncio, "to_thread", inline)
-    return LivePage()
+    return TwoNodes(monkeypatch)
 
 
 @pytest.mark.exhaustive
@@ -109,7 +43,7 @@ def live(monkeypatch):
     ("section", "expected"),
     [
         ("usage", ["counts"]),
-        ("attention", ["counts", "plan", "why", "consolidation"]),
+        ("attention", ["counts", "plan", "verdicts", "consolidation"]),
         ("hasAdvice", ["counts", "consolidation", "savings"]),
     ],
 )
@@ -125,7 +59,7 @@ async def test_change_runs_only_the_simulations_of_the_open_view(live, section, 
 
 
 async def test_simulations_are_at_the_servers_time(live):
-    live.builder.wall_clock = SimpleNamespace(unix_s=lambda: 1000.0)
+    live.now_s = 1000
     async with live.showing("usage"):
         assert await live.feed.what_if(present_s) == 1000
 
@@ -134,24 +68,22 @@ async def test_ages_advance_with_the_servers_clock_while_nothing_is_computed(liv
     pod = clusters.pod(0, clusters.shapes(1)[0], placed=None)
     pod["metadata"]["creationTimestamp"] = "1970-01-01T00:01:00Z"
     live.store.create(PODS, pod["metadata"]["namespace"], pod)
-    live.builder.wall_clock = SimpleNamespace(unix_s=lambda: 1000)
+    live.now_s = 1000
     async with live.showing("waiting", "ages"):
         assert list(live.data["ages"].values()) == ["15m"]
 
-        live.builder.wall_clock = SimpleNamespace(unix_s=lambda: 1200)
+        live.now_s = 1030
 
         assert await live.computed() == []
-        assert list(live.data["ages"].values()) == ["19m"]
+        assert list(live.data["ages"].values()) == ["16m"]
 
 
-async def test_handshakes_and_node_locks_are_dropped_before_the_cache(live):
+async def test_handshakes_and_node_locks_compute_nothing(live):
     annotations = {"hami.io/node-handshake": "Reported_now", "hami.io/mutex.lock": "now,a,b"}
     async with live.showing("attention"):
-        version = live.informers.cache.version
         live.store.merge(NODES, "", NODE, {"metadata": {"annotations": annotations}})
 
         assert await live.computed() == []
-        assert live.informers.cache.version == version
 
 
 async def test_kubelet_heartbeat_after_a_handshake_computes_nothing(live):
@@ -183,7 +115,7 @@ async def test_handshake_counts_if_the_kubelet_does_not_list_the_devices(live):
 
         annotations = {"hami.io/node-handshake": "Reported_now"}
         live.store.merge(NODES, "", NODE, {"metadata": {"annotations": annotations}})
-        await live.computed()
+        await live.computed(RECHECK_S)
         assert live.data["usage"]["total"]["idle"] == 16
 
 
@@ -271,7 +203,7 @@ async def test_measured_use_is_read_again_without_simulating_again(live):
     async with live.showing("usage", "plan"):
         task = asyncio.create_task(live.watcher.measure(read))
         for error in "It is down.", "It is still down.":
-            assert await live.computed() == ["counts"]
+            assert set(await live.computed(200)) == {"counts"}
             assert live.data["usage"]["problems"][0]["message"].endswith(error)
         task.cancel()
 
@@ -293,8 +225,7 @@ async def test_samples_that_find_an_unused_pod_bring_the_job_that_would_start(li
         assert blockers() == {"Pod/default/crashing"}
 
         live.builder.measurement = measurement_of(every_state_samples(), now_s, 60 * WINDOW)
-        live.informers.changed.set()
-        await live.computed()
+        await live.computed(RECHECK_S)
 
         assert live.data["hasAdvice"]
         assert blockers() == {"Pod/default/crashing", "Pod/default/notebook"}

@@ -26,7 +26,8 @@ export async function fetchWhatIf({ manifest, ...query }) {
   try {
     const response = await fetch(url, manifest ? { method: "POST", body: manifest } : {});
     if (!response.ok) return { error: await response.text() };
-    return manifest ? await response.json() : { plan: await response.json(), jobs: [] };
+    const body = await response.json();
+    return manifest ? body : { plan: body, jobs: body.jobs };
   } catch {
     return { error: "The server is unreachable. Check that springtide ui is running." };
   }

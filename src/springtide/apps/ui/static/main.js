@@ -56,7 +56,7 @@ const VIEWS = [
     title: "Capacity",
     show: capacityView,
     needs: ["resources", "autoscaler", "workingNodes"],
-    later: ["plan", "consolidation", "headroom"],
+    later: ["plan", "models", "consolidation", "headroom"],
   },
   {
     name: "gangs",

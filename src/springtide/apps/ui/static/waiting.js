@@ -1,4 +1,4 @@
-// The Waiting view: the jobs that have unscheduled pods, and the report of `springtide why`.
+// The Waiting view: the jobs and the stuck pods of `springtide why`, with its answers.
 
 import { h } from "preact";
 import { data, fetchJob, isExported } from "ui/data.js";
@@ -30,6 +30,7 @@ const REASON_COLORS = ["orange", "purple", "yellow", "red", "sky"];
 const FITS = "Fits";
 const TONES = {
   Stuck: "error",
+  Failing: "error",
   Never: "error",
   WaitsForNodes: "warning",
   WaitsForQuota: "warning",
@@ -43,6 +44,8 @@ const WANTS_MAX = 3;
 const alone = { key: "", verdict: null, isPending: false };
 
 const verdictBadge = (text, verdict) => badge(text, TONES[text] ?? TONES[verdict] ?? "neutral");
+export const wantText = ({ pods, text }) =>
+  text ? `${number(pods)} × ${text}` : plural(pods, "pod");
 
 export function waitingView() {
   const all = data.waiting;
@@ -83,12 +86,11 @@ export function waitingView() {
 
 function jobTable(jobs, selected) {
   const select = (job) => (text) => link({ job, pod: "", reason: "" }, text, job === selected.job);
-  const want = ({ pods, text }) => (text ? `${number(pods)} × ${text}` : plural(pods, "pod"));
   const wants = (job) =>
     h(
       "span",
       { title: job.requests.map(([count, text]) => `${number(count)} × ${text}`).join("\n") },
-      abbreviate(job.wants.map(want), WANTS_MAX),
+      abbreviate(job.wants.map(wantText), WANTS_MAX),
     );
   const onClick = () => document.querySelector("[aria-label=Verdict]").scrollIntoView();
   // The answer below states the cause of the selected job.
@@ -185,12 +187,11 @@ function timeline(entries) {
     entries.length > 0 && [
       h("h3", null, "Timeline"),
       table("Timeline", entries, columns, { size: Infinity }),
-      data.status.isLive && muted(withCode("`springtide why -o wide` adds the cluster's events.")),
     ]
   );
 }
 
-function adviceList(advice) {
+export function adviceList(advice) {
   const item = ({ text, command }) =>
     h("li", null, withCode(text), command && [" ", h("code", null, command)]);
   return (

@@ -4,7 +4,17 @@ import { h } from "preact";
 import { data, fetchWhatIf } from "ui/data.js";
 import { planReport } from "ui/plan.js";
 import { memoize, redraw, setView, view } from "ui/state.js";
-import { abbreviate, jobName, muted, problemText, segments } from "ui/widgets.js";
+import { adviceList, wantText } from "ui/waiting.js";
+import {
+  abbreviate,
+  details,
+  jobName,
+  muted,
+  problemText,
+  segments,
+  select,
+  withCode,
+} from "ui/widgets.js";
 
 // A manifest stays out of the URL, and so out of the browser's history.
 let manifest = "";
@@ -22,7 +32,7 @@ export function whatIf() {
     h(
       "div",
       { "aria-live": "polite" },
-      (size || text) && result(request(size, view.count ?? "1", text, submissions)),
+      (size || text) && result(request(size, view.count ?? "1", view.for ?? "", text, submissions)),
     ),
   ];
 }
@@ -44,7 +54,9 @@ function podsForm() {
     const input = { name, type: "number", min: 0, defaultValue: view[name] ?? example, ...props };
     return h("label", { key: name }, label, h("input", input));
   };
-  const onChange = (event) => setView({ resource: event.target.value });
+  const models = (data.models ?? []).filter((each) => each.resource === resource?.name);
+  const model = models.find((each) => each.name === view.model);
+  const options = (items) => items.map(({ name }) => [name, name]);
   const submit = (values) => {
     const amounts = [
       [resource?.name, values.devices],
@@ -54,25 +66,19 @@ function podsForm() {
     ];
     const given = amounts.filter(([, amount]) => Number(amount) > 0);
     const size = given.map(([name, amount, unit = ""]) => `${name}=${amount}${unit}`).join(",");
-    setView({ ...values, size: size || "cpu=0" });
+    setView({ ...values, size: size || "cpu=0", for: values.model ?? "" });
   };
   return form(
     "pods",
     submit,
     field("Pods", "count", "8", { min: 1, max: 10_000, required: true }),
-    resources.length > 1 &&
-      h(
-        "label",
-        null,
-        "Resource",
-        h(
-          "select",
-          { value: resource.name, onChange },
-          resources.map(({ name }) => h("option", null, name)),
-        ),
-      ),
+    resources.length > 1 && select("Resource", "resource", options(resources), resource.name),
+    models.length > 1 &&
+      select("Model", "model", [["", "Any"], ...options(models)], model?.name ?? ""),
     resource && field("Devices each", "devices", "1", { title: resource.name }),
-    resource?.memory && field("Device memory, MiB", "deviceMemory", "", { placeholder: "All" }),
+    resource?.memory &&
+      (!model || model.hamiType) &&
+      field("Device memory, MiB", "deviceMemory", "", { placeholder: "All" }),
     field("CPUs each", "cpu", "2", { step: "any" }),
     field("Memory, GiB", "memory", "8", { step: "any" }),
   );
@@ -95,9 +101,9 @@ function manifestForm() {
 }
 
 /** Returns a result that is filled in when the response arrives. */
-const request = memoize((size, count, manifest, _submission) => {
+const request = memoize((size, count, model, manifest, _submission) => {
   const pending = { readS: data.status.readS };
-  fetchWhatIf(manifest ? { manifest } : { size, count }).then((response) => {
+  fetchWhatIf(manifest ? { manifest } : { size, count, model }).then((response) => {
     Object.assign(pending, response);
     redraw();
   });
@@ -108,12 +114,23 @@ function result({ plan, jobs, error, readS }) {
   const warning = (text) => h("p", { class: "warning" }, text);
   if (!plan) return error ? warning(error) : muted("Planning…");
   const problems = plan.problems.filter((each) => each.isBlocking).map(problemText);
-  const verdict = ({ job, answer, remedy }) =>
-    h("p", { class: "callout" }, h("b", null, jobName(job)), h("br"), `${answer} ${remedy}`);
   return [
     readS !== data.status.readS && muted("The cluster has changed since this plan."),
-    problems.length > 0 && warning(`Incomplete: ${abbreviate(problems)}`),
     jobs.map(verdict),
-    planReport(plan),
+    details("The plan for all pending pods, with these", [
+      problems.length > 0 && warning(`Incomplete: ${abbreviate(problems)}`),
+      planReport(plan),
+    ]),
+  ];
+}
+
+function verdict({ job, wants, answer, evidence, advice, provisional, remedy }) {
+  const demand = wants.map(wantText).join(", ");
+  return [
+    h("h3", null, view.input === "manifest" ? jobName(job) : `A job of ${demand}`),
+    h("p", { class: "lead" }, answer),
+    evidence.length > 0 && h("p", null, evidence.join(" ")),
+    adviceList(advice),
+    provisional ? muted(["Incomplete: ", withCode(remedy)]) : !advice.length && withCode(remedy),
   ];
 }

@@ -101,7 +101,7 @@ def select_pods(
         return with_states(new + [pod.key for job in unchanged for pod in job.pods])
     # Nearly all pods of a cluster run well.
     pods = with_states(
-        key for key in in_namespace if key in manifests or not _runs_well(by_key[key])
+        key for key in in_namespace if key in manifests or not runs_well(by_key[key])
     )
     # `with_pending` asks only who gets a node.
     crashing = {} if selection.with_pending else _crashing(decoded, pods)
@@ -114,7 +114,7 @@ def select_pods(
     return listed
 
 
-def _runs_well(pod: Pod) -> bool:
+def runs_well(pod: Pod) -> bool:
     """A pod has `container_statuses` only if it is not ready, or a container has restarted."""
     return bool(pod.node_name) and not (pod.container_statuses or pod.is_starting)
 

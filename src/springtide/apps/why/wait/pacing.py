@@ -1,5 +1,6 @@
 """Decides when to evaluate again, so that a wait costs a few percent of a core on any cluster."""
 
+import re
 from math import inf
 from typing import Final
 
@@ -8,6 +9,7 @@ from msgspec.structs import replace
 
 from springtide.base.annotations import HEARTBEATS
 from springtide.base.errors import SpringtideError
+from springtide.model.node import Node
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.decoders import decode_node, decode_pod
 
@@ -22,6 +24,9 @@ RATIO_MIN: Final = 20
 PAUSE_S_MIN: Final = 1.0
 RECHECK_S: Final = 300.0
 """Events expire and an autoscaler's status goes stale without any change."""
+_HEARTBEAT: Final = re.compile(
+    rb'"(?:resourceVersion|time|lastHeartbeatTime|hami\.io/node-handshake[^"]*)": ?"[^"]*"'
+)
 
 
 class Pacer:
@@ -50,6 +55,9 @@ def can_matter(kind: str, before: bytes | None, after: bytes | None) -> bool:
     """Return whether the change of another object than the job's own can change its verdict."""
     if before is None or after is None or kind not in {"Node", "Pod"}:
         return True
+    # Most changes of a quiet cluster are these, and need not be decoded.
+    if kind == "Node" and _HEARTBEAT.sub(b"", before) == _HEARTBEAT.sub(b"", after):
+        return False
     essence, cache = _node_essence if kind == "Node" else _pod_essence, DecodeCache()
     try:
         return essence(before, cache) != essence(after, cache)
@@ -58,7 +66,10 @@ def can_matter(kind: str, before: bytes | None, after: bytes | None) -> bool:
 
 
 def _node_essence(data: bytes, cache: DecodeCache) -> object:
-    node = decode_node(data, cache)
+    return without_heartbeats(decode_node(data, cache))
+
+
+def without_heartbeats(node: Node) -> Node:
     kept = {key: value for key, value in node.annotations.items() if not key.startswith(HEARTBEATS)}
     return replace(node, annotations=kept)
 
