@@ -299,7 +299,9 @@ class KubeApi:
             {key: value for key, value in obj.items() if key not in {"kind", "apiVersion"}}
             for obj in selected[start:end]
         ]
-        return {"kind": f"{KINDS[info.resource]}List", "metadata": metadata, "items": items}
+        api_version = "/".join(request.path.split("/")[2 : 4 if info.resource[0] else 3])
+        kind = f"{KINDS[info.resource]}List"
+        return {"kind": kind, "apiVersion": api_version, "metadata": metadata, "items": items}
 
 
 def _scale(workload: Object) -> Object:

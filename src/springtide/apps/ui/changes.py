@@ -22,7 +22,7 @@ def is_news(change: ObjectChange, waiting: Container[tuple[str, str]]) -> bool:
     """`waiting` has the namespaces and names of the objects whose events may explain a wait."""
     kind, before, after = change.resource.kind, change.before, change.after
     if kind == "Event":
-        return after is not None and _is_new_word(before, after, waiting)
+        return _event_differs(before, after, waiting)
     if before is None or after is None or kind == "Node":
         return can_matter(kind, before, after)
     if kind == "Pod":
@@ -31,11 +31,14 @@ def is_news(change: ObjectChange, waiting: Container[tuple[str, str]]) -> bool:
     return _VERSION_OR_TIME.sub(b"", before) != _VERSION_OR_TIME.sub(b"", after)
 
 
-def _is_new_word(before: bytes | None, after: bytes, waiting: Container[tuple[str, str]]) -> bool:
-    old, new = before and read_event(before), read_event(after)
-    if not new or (old and old[1].message == new[1].message):
+def _event_differs(
+    before: bytes | None, after: bytes | None, waiting: Container[tuple[str, str]]
+) -> bool:
+    old, new = before and read_event(before), after and read_event(after)
+    is_repeated = old and new and old[1].message == new[1].message
+    if is_repeated or not (labelled := new or old):
         return False
-    kind, *key = new[0].split("/")
+    kind, *key = labelled[0].split("/")
     return kind == "NodeClaim" or tuple(key) in waiting
 
 

@@ -38,6 +38,7 @@ from springtide.state.workload_demand import with_workload_demand
 from springtide.wire.documents import DecodedInput
 
 VERDICTS_MAX: Final = 1_000
+_HAS_NODE: Final = frozenset({State.RESERVED, State.STARTING, State.RUNNING})
 _EVALUATING: Final = "Evaluating"
 _NO_NODE: Final = "Fits no node"
 _QUEUED: Final = "Waiting in its queue"
@@ -154,11 +155,10 @@ def _stuck_pods(why: WhyReport, unwell: Mapping[str, Pod]) -> Iterator[WaitingJo
     """Yield a row for the pods of each workload that have a node, and do not start or keep failing."""
     members = defaultdict(list)
     for entry in why.pods:
-        if entry.node and entry.state is not State.NOMINATED and (entry.overdue or entry.failure):
+        if entry.state in _HAS_NODE and (entry.overdue or entry.failure):
+            cause = FAILING if entry.state is State.RUNNING and not entry.overdue else STUCK
             for pod in filter(None, map(unwell.get, entry.pods)):
-                members[workload_name(pod), STUCK if entry.overdue else FAILING].append(
-                    (pod, entry)
-                )
+                members[workload_name(pod), cause].append((pod, entry))
     for (_, cause), own in members.items():
         (first, entry), pods = own[0], [pod for pod, _ in own]
         row = _without_verdict(_row(f"Pod/{first.key}", pods), entry)

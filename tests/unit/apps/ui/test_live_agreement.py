@@ -1,0 +1,161 @@
+"""The live page and `why` read one API server, and give the same jobs, verdicts and advice."""
+
+import json
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import msgspec
+import pytest
+from anyio.from_thread import start_blocking_portal
+
+from springtide.apps.why.report import WhyReport
+from springtide.apps.why.wording.advice import pod_advice
+from springtide.cli.main import run
+from springtide.edge.kube.server_clock import ServerClock
+from springtide.state.present import present_s
+from springtide.wire.documents import decode
+from springtide.wire.source import InputSource
+from tests.support.builders import manifests
+from tests.support.fakes.kube_api import serve_api
+from tests.support.fakes.list_server import kubeconfig
+from tests.support.harness.live_page import LivePage
+from tests.support.harness.waiting import FORBIDDEN, GuardedApi
+
+pytestmark = pytest.mark.virtual_time
+
+CLUSTERS = Path(__file__).with_name("clusters")
+EVENTS = CLUSTERS / "causes-in-events.json"
+SECTIONS = "waiting", "why", "attention"
+
+
+@pytest.fixture
+def live(monkeypatch):
+    return LivePage(monkeypatch)
+
+
+@pytest.fixture
+def why(live, monkeypatch, capsys, tmp_path):
+    monkeypatch.setattr(ServerClock, "unix_s", lambda _: live.now_s)
+
+    def command():
+        api = GuardedApi(live.store)
+        api.guard = live.api.guard
+        with (
+            start_blocking_portal() as portal,
+            portal.wrap_async_context_manager(serve_api(api)) as address,
+        ):
+            run(["why", "-A", "--kubeconfig", kubeconfig(tmp_path / "config", address), "-ojson"])
+
+    def report():
+        # The test occupies this thread's event loop.
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(command).result()
+        return msgspec.json.decode(capsys.readouterr().out, type=WhyReport)
+
+    return report
+
+
+def objects_of(path, live):
+    live.now_s = present_s(decode([InputSource(path.name, path.read_bytes())]))
+    return json.loads(path.read_bytes())["items"]
+
+
+def assert_agreement(live, report):
+    rows = {row["job"]: row for row in live.data["waiting"] if row["verdict"]}
+    assert live.data["status"]["stale"] == ""
+    assert {
+        name: (row["verdict"], row["answer"], row["evidence"], [a["text"] for a in row["advice"]])
+        for name, row in rows.items()
+    } == {
+        job.job: (job.verdict, job.answer, list(job.evidence), [a.text for a in job.advice])
+        for job in (report.waiting.jobs if report.waiting else ())
+    }
+    bound = [item for item in report.pods if item.state in {"Starting", "Running", "Reserved"}]
+    stuck = {key: item for item in bound if item.overdue or item.failure for key in item.pods}
+    others = [row for row in live.data["waiting"] if not row["verdict"]]
+    assert {key for row in others for key in row["pods"]} == stuck.keys()
+    for row in others:
+        item = stuck[row["pods"][0]]
+        assert row["answer"] == item.answer
+        assert row["remedy"] == next((advice.text for advice in pod_advice(item)), "")
+    assert msgspec.convert(live.data["why"], WhyReport).problems == report.problems
+
+
+def causes(live):
+    return {row["job"]: row["cause"] for row in live.data["waiting"]}
+
+
+@pytest.mark.parametrize("path", sorted(CLUSTERS.iterdir()), ids=lambda path: path.stem)
+async def test_page_has_the_answers_of_why(live, why, path):
+    live.load(objects_of(path, live))
+
+    async with live.showing(*SECTIONS):
+        assert_agreement(live, why())
+
+
+async def test_causes_that_only_events_show_appear_when_they_are_reported(live, why):
+    items = objects_of(EVENTS, live)
+    live.load(item for item in items if item["kind"] != "Event")
+    async with live.showing(*SECTIONS):
+        assert "FailedMount" not in json.dumps(live.data)
+
+        live.load(item for item in items if item["kind"] == "Event")
+        await live.computed(2)
+
+        assert_agreement(live, why())
+        assert causes(live) == {
+            "Job/ml/eval": "Stuck",
+            "Pod/ml/load-0": "Stuck",
+            "StatefulSet/ml/tune": "Needs new nodes",
+        }
+        for quoted in "FailedMount", "policy.example.com", "TriggeredScaleUp":
+            assert quoted in json.dumps(live.data["waiting"])
+        assert "Correct the selector" not in json.dumps(live.data["attention"])
+
+
+async def test_page_agrees_after_each_deletion(live, why):
+    live.load(objects_of(EVENTS, live))
+    async with live.showing(*SECTIONS):
+        for resource in ("", "events"), ("", "pods"), ("batch", "jobs"):
+            for namespace, name in list(live.store.objects[resource]):
+                live.store.delete(resource, namespace, name, {})
+            live.now_s += 60
+            await live.computed()
+
+            assert_agreement(live, why())
+        assert causes(live) == {}
+
+
+async def test_time_alone_makes_a_pod_stuck(live):
+    items = objects_of(EVENTS, live)
+    live.load(item for item in items if item["kind"] in {"Node", "Pod"})
+    live.now_s -= 40 * 60 - 5
+    async with live.showing(*SECTIONS):
+        assert "Pod/ml/load-0" not in causes(live)
+
+        live.now_s += 3600
+        await live.computed(2)
+
+        assert causes(live)["Pod/ml/load-0"] == "Stuck"
+
+
+@pytest.mark.parametrize(
+    ("plural", "said"), [("jobs", "no pods yet are missing"), ("events", "Events were not read")]
+)
+async def test_what_may_not_be_read_is_reported_as_in_why(live, why, plural, said):
+    live.load(objects_of(EVENTS, live))
+    live.api.guard = lambda request: FORBIDDEN if request.path.endswith(f"/{plural}") else None
+
+    async with live.showing(*SECTIONS):
+        assert_agreement(live, why())
+        assert said in json.dumps(live.data["why"])
+
+
+async def test_manifest_is_listed_beside_the_jobs_of_the_cluster(live):
+    live.load(objects_of(EVENTS, live))
+    pod = manifests.pod("new", requests={"cpu": "1000"})
+    pod = {key: pod[key] for key in ("apiVersion", "kind", "spec")} | {"metadata": {"name": "new"}}
+
+    async with live.showing(*SECTIONS, files=[InputSource("pod.json", json.dumps(pod).encode())]):
+        judged = [row["job"] for row in live.data["waiting"] if row["verdict"]]
+        assert sorted(judged) == ["Job/ml/eval", "Pod/default/new", "StatefulSet/ml/tune"]
