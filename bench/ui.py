@@ -8,7 +8,8 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from anyio.from_thread import BlockingPortal, start_blocking_portal
@@ -95,12 +96,23 @@ def measure() -> Iterator[Figure]:
 
 
 def measure_live(folder: Path) -> Iterator[Figure]:
-    store, resources = ObjectStore(), {kind: resource for resource, kind in KINDS.items()}
-    for item in json.loads((folder / "cluster.json").read_bytes())["items"]:
+    items = json.loads((folder / "cluster.json").read_bytes())["items"]
+    with live_page(items, "--groups", str(folder / "groups.json")) as live:
+        yield from measure_changes(*live)
+
+
+@contextmanager
+def live_page(
+    items: Iterable[dict], *flags: str
+) -> Iterator[tuple[Page, ObjectStore, BlockingPortal, int]]:
+    """Yield the overview, the API server's objects and thread, and the page server's process ID."""
+    store = ObjectStore()
+    resources = {(key[0], kind): key for key, kind in KINDS.items()}
+    for item in items:
         metadata = item["metadata"]
-        store.objects[resources[item["kind"]]][metadata.get("namespace", ""), metadata["name"]] = (
-            item
-        )
+        metadata.setdefault("resourceVersion", "1")
+        objects = store.objects[resources[item["apiVersion"].rpartition("/")[0], item["kind"]]]
+        objects[metadata.get("namespace", ""), metadata["name"]] = item
     with (
         tempfile.TemporaryDirectory() as home,
         start_blocking_portal() as portal,
@@ -108,16 +120,14 @@ def measure_live(folder: Path) -> Iterator[Figure]:
         sync_playwright() as playwright,
     ):
         config = kubeconfig(Path(home, "config"), address)
-        flags = "-A", "--kubeconfig", config, "--groups", folder / "groups.json"
-        command = [sys.executable, "-m", "springtide", "ui", *map(str, flags)]
+        command = [sys.executable, "-m", "springtide", "ui", "-A", "--kubeconfig", config, *flags]
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
             try:
-                page = playwright.chromium.launch(
-                    executable_path=shutil.which("chromium")
-                ).new_page()
+                browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
+                page = browser.new_page()
                 page.set_default_timeout(TIMEOUT_MS)
                 page.goto(server.stdout.readline().strip())
-                yield from measure_changes(page, store, portal, server.pid)
+                yield page, store, portal, server.pid
             finally:
                 server.kill()
 

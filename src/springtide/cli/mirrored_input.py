@@ -9,7 +9,7 @@ from springtide.cli import cluster_input
 from springtide.cli.options import ClusterOptions
 from springtide.edge import kube
 from springtide.edge.kube.mirror import ObjectMirror
-from springtide.wire.documents import DecodedInput, InputDecoder, in_listed_order
+from springtide.wire.documents import DecodedInput, InputDecoder
 from springtide.wire.k8s.api_resources import EVENTS, ApiResource
 from springtide.wire.k8s.installation import DEPLOYMENTS
 from springtide.wire.k8s.watched_objects import KINDS, Objects, WatchedObjects
@@ -62,7 +62,7 @@ class MirroredInput:
         decoder = InputDecoder(with_preferences=self._with_preferences, namespace=self._namespace)
         decoder.start_from(watched.collector)
         decoder.reader.read([*self._files, *dump.sources])
-        decoded = in_listed_order(decoder.finish())
+        decoded = decoder.finish()
 
         optional = DEPLOYMENTS.kind, EVENTS.kind
         denied = tuple(item for item in dump.denied if item.kind not in optional)

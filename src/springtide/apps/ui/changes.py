@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec import MsgspecError
 
-from springtide.apps.why.wait.pacing import can_matter
+from springtide.apps.why.wait.pacing import can_matter, differ_only_in
 from springtide.base.errors import SpringtideError
 from springtide.edge.kube.mirror import ObjectChange
 from springtide.wire.k8s.decode_cache import DecodeCache
@@ -28,7 +28,7 @@ def is_news(change: ObjectChange, waiting: Container[tuple[str, str]]) -> bool:
     if kind == "Pod":
         return _pods_differ(before, after)
     # Controllers rewrite their status every few seconds, with nothing new but the time.
-    return _VERSION_OR_TIME.sub(b"", before) != _VERSION_OR_TIME.sub(b"", after)
+    return not differ_only_in(_VERSION_OR_TIME, before, after)
 
 
 def _event_differs(

@@ -35,7 +35,8 @@ class CountedState:
         """Yield the state of the input's stored pods, without the templates of its groups."""
         self._cache.set_objects(replace(decoded, nodes=(), pods=(), manifests=(), sources={}))
         self._set_nodes({node.name: node for node in decoded.nodes})
-        self._set_pods(dict(zip(map(id, decoded.pods), decoded.pods, strict=True)))
+        if decoded.pods != tuple(self._pods.values()):
+            self._set_pods(dict(zip(map(id, decoded.pods), decoded.pods, strict=True)))
         groups = [SizedGroup(group=item, size=0, template=_NO_TEMPLATE) for item in decoded.groups]
         with self._cache.open(clock=MachineClock(), groups=groups) as state:
             problems = tuple(dict.fromkeys((*decoded.problems, *state.problems)))

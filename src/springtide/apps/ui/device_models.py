@@ -15,6 +15,7 @@ from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
+from springtide.model.resources import lookup
 from springtide.state.cluster_state import ClusterState
 from springtide.state.usage.hardware import device_model
 from springtide.wire.documents import DecodedInput
@@ -72,7 +73,13 @@ class DeviceModels:
             return replace(pod, annotations={**pod.annotations, **annotations})
         nodes = state.snapshot.ledger.nodes
         own = {row for key, rows in self._rows.items() if key.name == model.name for row in rows}
-        others = [node for row, node in enumerate(nodes) if row not in own]
+        # A node that offers none may be a faulty one of this model, and takes no such pod anyway.
+        offered = (lookup(node.allocatable, model.resource) for node in nodes)
+        others = [
+            nodes[row]
+            for row, units in enumerate(offered)
+            if row not in own and units and units.nano
+        ]
         term = NodeSelectorTerm(expressions=(_label([nodes[r] for r in own], others, model.name),))
         return replace(pod, spec=replace(pod.spec, required_node_terms=(term,)))
 

@@ -5,6 +5,7 @@ the whole cluster; or *derived* from the latest of both.
 """
 
 from collections.abc import Callable, Mapping, Sequence
+from functools import cache
 from typing import Any, Final
 
 import msgspec
@@ -236,7 +237,7 @@ class ReportBuilder:
             "underWay": under_way(evaluation, autoscaler),
             "tide": self._tide.observe(evaluation, accounts, autoscaler) if is_watched else None,
             "jobs": jobs,
-            "unwell": {pod.key: pod for pod in decoded.pods if not runs_well(pod)},
+            "unwell": cache(lambda: {p.key: p for p in decoded.pods if not runs_well(p)}),
             "presentS": present_s(decoded),
         }
 

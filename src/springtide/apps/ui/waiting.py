@@ -4,7 +4,7 @@ A simulation takes seconds, so the counts say meanwhile which jobs are new, and 
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import chain, islice
 from operator import attrgetter
 from typing import Final
@@ -46,6 +46,9 @@ _OTHER: Final = "Not evaluated"
 FAILING: Final = "Failing"
 _CAUSES: Final = (STUCK, FAILING, *VERDICT_TITLES.values(), _NO_NODE, _QUEUED, _OTHER, _EVALUATING)
 """The titles in the order of `why`, and then what is known of a job without a verdict."""
+
+_Pods = Callable[[], Mapping[str, Pod]]
+"""Returns pods by key. Finding them takes a pass over all pods, which is seldom needed."""
 
 
 class QueueQuotas(msgspec.Struct, frozen=True):
@@ -117,7 +120,7 @@ def verdicts_of(report: WhyReport, decoded: DecodedInput, due_s: float) -> Verdi
 
 def waiting_jobs(
     jobs: Sequence[SelectedJob],
-    unwell: Mapping[str, Pod],
+    unwell: _Pods,
     verdicts: Verdicts | None,
     quotas: QueueQuotas,
 ) -> list[WaitingJob]:
@@ -151,13 +154,13 @@ def waiting_jobs(
     return sorted(rows, key=lambda row: (_CAUSES.index(row.cause), not row.created, row.created))
 
 
-def _stuck_pods(why: WhyReport, unwell: Mapping[str, Pod]) -> Iterator[WaitingJob]:
+def _stuck_pods(why: WhyReport, unwell: _Pods) -> Iterator[WaitingJob]:
     """Yield a row for the pods of each workload that have a node, and do not start or keep failing."""
     members = defaultdict(list)
     for entry in why.pods:
         if entry.state in _HAS_NODE and (entry.overdue or entry.failure):
             cause = FAILING if entry.state is State.RUNNING and not entry.overdue else STUCK
-            for pod in filter(None, map(unwell.get, entry.pods)):
+            for pod in filter(None, map(unwell().get, entry.pods)):
                 members[workload_name(pod), cause].append((pod, entry))
     for (_, cause), own in members.items():
         (first, entry), pods = own[0], [pod for pod, _ in own]

@@ -90,6 +90,7 @@ class NodeAccount(msgspec.Struct, frozen=True, kw_only=True):
     suspects: Sequence[Pod]
     joined: JoinedNode
     ownerless: Amount
+    disputed: Sequence[Card]
 
 
 def node_account(evidence: NodeEvidence, *, selection: PodFilter | None) -> NodeAccount:
@@ -140,6 +141,7 @@ def node_account(evidence: NodeEvidence, *, selection: PodFilter | None) -> Node
         suspects=suspects,
         joined=joined,
         ownerless=ownerless,
+        disputed=[card for card in cards if card.is_disputed],
     )
 
 

@@ -132,7 +132,8 @@ class Charge(Amount, gc=False):
 
     def merge(self, other: "Charge") -> None:
         self.add(other)
-        self.wasted.add(other.wasted)
+        if other.wasted.devices:
+            self.wasted.add(other.wasted)
         self.pod = self.pod or other.pod
         self.pods += other.pods
         self.memory_mib += other.memory_mib

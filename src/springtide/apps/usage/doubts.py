@@ -11,17 +11,20 @@ from springtide.apps.usage.report import CardState, DoubtItem, DoubtKind
 from springtide.base.formatting import join_truncated
 
 _REQUEST: Final = "Make the pod request its devices, or others will get them too."
+_DOUBTED = frozenset({CardState.UNREQUESTED, CardState.UNKNOWN})
 
 
 def node_doubts(account: NodeAccount) -> Iterator[DoubtItem]:
     """Yield the items of one node."""
+    if _DOUBTED.isdisjoint(account.totals.states) and not account.disputed:
+        return
     if cards := [card for card in account.cards if card.state is CardState.UNREQUESTED]:
         yield _item(DoubtKind.UNREQUESTED, account, cards, *_unrequested(account, cards))
     unknown = [card for card in account.cards if card.state is CardState.UNKNOWN]
     if unknown and account.suspects:
         problem = f"No pod requests them, but {_suspects(account)}."
         yield _item(DoubtKind.UNREQUESTED, account, unknown, problem, _REQUEST)
-    if cards := [card for card in account.cards if card.is_disputed]:
+    if cards := list(account.disputed):
         yield _item(
             DoubtKind.DISPUTED, account, cards, _dispute(account, cards), _outdated(account)
         )

@@ -15,6 +15,7 @@ from springtide.state.reporting.text import format_monthly
 
 Starts = Mapping[str, tuple[str, ...]]
 """The waiting jobs that would start without a workload's wasted pods."""
+_HELD_IN_VAIN = frozenset({CardState.NOT_RUNNING, CardState.UNUSED})
 
 
 def wasting_pools(accounts: Sequence[NodeAccount]) -> list[str]:
@@ -27,6 +28,8 @@ def wasting_pods(report: UsageReport, accounts: Sequence[NodeAccount]) -> dict[s
     """Return the pods that do no work on any of their devices, the dearest workload first."""
     pods = defaultdict(list)
     for account in accounts:
+        if _HELD_IN_VAIN.isdisjoint(account.totals.states):
+            continue
         for holder in account.holders:
             if not (holder.charge.pod and holder.charge.wasted.devices):
                 continue
@@ -91,7 +94,7 @@ def working_nodes(accounts: Sequence[NodeAccount]) -> dict[str, str]:
 def _works_unseen(account: NodeAccount) -> bool:
     """Return whether only the samples show a node's work, which `consolidate` does not read."""
     has_strays = CardState.UNREQUESTED in account.totals.states and not account.suspects
-    return has_strays or any(card.is_disputed for card in account.cards)
+    return has_strays or bool(account.disputed)
 
 
 def _vetoed(outlook: PoolOutlook, working_node: str) -> PoolOutlook:

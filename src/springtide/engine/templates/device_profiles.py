@@ -27,6 +27,8 @@ def profile_of(
     if name:
         referenced = next((profile for profile in profiles if profile.name == name), None)
         return referenced or _unusable(f"missing: {name} is referenced but is not in the input")
+    if not profiles:
+        return None
     matching = matching_profiles(profiles, node.labels)
     if conflicting_profiles(matching):
         names = ", ".join(profile.name for profile in matching)

@@ -47,11 +47,10 @@ class DeviceNodes:
         for node, hami_families in self._classify(decoded):
             for family in hami_families:
                 self.hami_nodes[family].add(node.name)
-            self.plain_resources.update(
-                name
-                for name, _ in self._advertised(node)
-                if self.family_of[name] not in hami_families
-            )
+            for name, quantity in node.allocatable:
+                owner = self.family_of.get(name)
+                if owner and owner not in hami_families and quantity.nano:
+                    self.plain_resources.add(name)
         self.hami_resources = {
             name for name, family in self.family_of.items() if self.hami_nodes[family]
         }
@@ -109,13 +108,13 @@ class DeviceNodes:
         """Return the families that the node registers or that its device profile describes."""
         by_source = self._family_by_source
         families = {by_source[key] for key in node.annotations if key in by_source}
-        families.update(by_source[name] for name, _ in node.capacity if name in by_source)
+        for name, _ in node.capacity:
+            if name in by_source:
+                families.add(by_source[name])
         families.update(self._plugins.get(node.name, ()))
-        families.update(
-            name
-            for name, kind in self._signs
-            if kind.has_stock_plugin and hami_annotations(kind, node)
-        )
+        for name, kind in self._signs:
+            if kind.has_stock_plugin and hami_annotations(kind, node):
+                families.add(name)
         profile = profile_of(node, self._profiles, group_profile=profile_name)
         if profile is not None:
             families.update(

@@ -345,6 +345,13 @@ class ObjectCollector:
         if self.sources.pop(name, None) is None:
             self.problems = [item for item in self.problems if item.object != name]
 
+    def sort(self, kind: str) -> None:
+        """Put the nodes or the pods in the order of their list, which breaks ties."""
+        if kind == "Node":
+            self.nodes = self.records["nodes"] = dict(sorted(self.nodes.items()))
+        else:
+            self.pods = dict(sorted(self.pods.items(), key=lambda item: item[0].partition("/")))
+
     def start_from(self, other: "ObjectCollector") -> None:
         """Take the stored nodes and pods of a collector that has nothing else, and leave it as it is."""
         self.nodes.update(other.nodes)

@@ -1,7 +1,7 @@
 """Decodes the many objects of a watched cluster only when they change: nodes, pods and events."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from springtide.wire.k8s.api_resources import EVENTS, ApiResource
@@ -32,7 +32,7 @@ class WatchedObjects:
 
     def update(self, resource: ApiResource, objects: Objects, source: str) -> None:
         """Take all objects of a resource, which the caller must not change afterwards."""
-        changes = _changes(self._last.get(resource, {}), objects)
+        changes = list(_changes(self._last.get(resource, {}), objects))
         self._last[resource] = objects
         if resource.kind == EVENTS.kind:
             self._update_events(changes)
@@ -43,8 +43,10 @@ class WatchedObjects:
                 self.collector.remove(resource.kind, key)
             if after is not None:
                 self.collector.add_raw(after, group="", kind=resource.kind, source=source, at=key)
+        if changes:
+            self.collector.sort(resource.kind)
 
-    def _update_events(self, changes: Iterator[tuple[str, bytes | None, bytes | None]]) -> None:
+    def _update_events(self, changes: Iterable[tuple[str, bytes | None, bytes | None]]) -> None:
         labels = set()
         for _, before, after in changes:
             for data, apply in (before, set.discard), (after, set.add):

@@ -10,11 +10,14 @@ from springtide.apps.ui.watch import RECHECK_S
 from springtide.apps.usage.samples.history import Measurement
 from springtide.state.present import present_s
 from springtide.wire.documents import decode
+from springtide.wire.k8s import watched_objects
 from springtide.wire.source import InputSource
 from tests.support.builders import kueue
 from tests.support.builders.card_truth import WINDOW
 from tests.support.builders.device_holders import RUNNING, exited, with_containers
 from tests.support.builders.every_state import every_state_cluster, every_state_samples
+from tests.support.builders.statuses import stored_pod, warning
+from tests.support.fakes.kube_api import ApiReply
 from tests.support.fakes.sample_store import measurement_of
 from tests.support.harness.live_page import LivePage, RecordingBuilder
 
@@ -229,3 +232,69 @@ async def test_samples_that_find_an_unused_pod_bring_the_job_that_would_start(li
 
         assert live.data["hasAdvice"]
         assert blockers() == {"Pod/default/crashing", "Pod/default/notebook"}
+
+
+async def test_status_with_only_a_new_time_computes_nothing_and_any_other_change_does(live):
+    def status(time, state):
+        return {"data": {"status": f"time: {time}\nautoscalerStatus: {state}"}}
+
+    place = ("", "configmaps"), "kube-system", "cluster-autoscaler-status"
+    first = {"metadata": {"name": place[2]}, **status("2026-03-01 11:59:40.5 +0000 UTC", "Running")}
+    live.store.create(*place[:2], first)
+    async with live.showing("usage"):
+        live.store.merge(*place, status("2026-03-01 11:59:50.25 +0000 UTC", "Running"))
+        assert await live.computed() == []
+
+        live.store.merge(*place, status("2026-03-01 12:00:00 +0000 UTC", "Initializing"))
+        assert await live.computed() == ["counts"]
+
+
+@pytest.mark.parametrize(("node", "expected"), [(NODE, []), ("", ["counts"])])
+async def test_event_counts_at_once_only_if_it_is_new_and_about_a_waiting_pod(live, node, expected):
+    pod = stored_pod("train", 0, node=node)
+    event = warning(pod, "DNSConfigForming", "too many name servers")
+    event["metadata"]["name"] = "event"
+    live.load([pod])
+    async with live.showing("usage"):
+        live.load([event])
+        assert await live.computed() == expected
+
+        live.store.merge(("", "events"), "default", "event", {"count": 9})
+        assert await live.computed() == []
+
+
+async def test_malformed_pod_makes_the_counts_incomplete_until_it_is_deleted(live):
+    live.load([stored_pod("odd", "many", node=NODE)])
+    async with live.showing("usage"):
+        assert "Pod/default/odd" in {item["object"] for item in live.data["usage"]["problems"]}
+
+        live.store.delete(PODS, "default", "odd", {})
+        await live.computed()
+        assert "Pod/default/odd" not in {item["object"] for item in live.data["usage"]["problems"]}
+
+
+async def test_nothing_becomes_overdue_while_the_cluster_cannot_be_read(live):
+    live.load([stored_pod("train", 0, node=NODE, phase="Pending")])
+    async with live.showing("waiting"):
+        live.api.guard = lambda _: ApiReply(status=503)
+        live.api.fail_watches("cut")
+        await live.computed()
+        live.now_s += 3600
+
+        assert await live.computed(RECHECK_S) == []
+        assert live.data["status"]["stale"]
+
+        live.api.guard = lambda _: None
+        await live.computed(RECHECK_S)
+        assert live.data["status"]["stale"] == ""
+        assert [row["cause"] for row in live.data["waiting"]] == ["Stuck"]
+
+
+async def test_counts_are_the_same_after_the_decoded_objects_were_replaced(live, monkeypatch):
+    monkeypatch.setattr(watched_objects, "DECODES_MAX", 0)
+    async with live.showing("usage"):
+        for is_cordoned, idle in (True, 8), (False, 16), (True, 8):
+            live.cordon(is_cordoned=is_cordoned)
+            await live.computed()
+
+            assert live.data["usage"]["total"]["idle"] == idle

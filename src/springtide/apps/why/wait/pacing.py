@@ -24,6 +24,7 @@ RATIO_MIN: Final = 20
 PAUSE_S_MIN: Final = 1.0
 RECHECK_S: Final = 300.0
 """Events expire and an autoscaler's status goes stale without any change."""
+_KIND: Final = re.compile(rb'\{(?:"(?:kind|apiVersion)": ?"[^"]*", ?)*')
 _HEARTBEAT: Final = re.compile(
     rb'"(?:resourceVersion|time|lastHeartbeatTime|hami\.io/node-handshake[^"]*)": ?"[^"]*"'
 )
@@ -56,13 +57,19 @@ def can_matter(kind: str, before: bytes | None, after: bytes | None) -> bool:
     if before is None or after is None or kind not in {"Node", "Pod"}:
         return True
     # Most changes of a quiet cluster are these, and need not be decoded.
-    if kind == "Node" and _HEARTBEAT.sub(b"", before) == _HEARTBEAT.sub(b"", after):
+    if kind == "Node" and differ_only_in(_HEARTBEAT, before, after):
         return False
     essence, cache = _node_essence if kind == "Node" else _pod_essence, DecodeCache()
     try:
         return essence(before, cache) != essence(after, cache)
     except (SpringtideError, MsgspecError):
         return True
+
+
+def differ_only_in(pattern: re.Pattern[bytes], before: bytes, after: bytes) -> bool:
+    """Compare two versions of an object. One from a watch has its kind, and one from a list has not."""
+    first, second = (pattern.sub(b"", _KIND.sub(b"", data, 1)) for data in (before, after))
+    return first == second
 
 
 def _node_essence(data: bytes, cache: DecodeCache) -> object:
