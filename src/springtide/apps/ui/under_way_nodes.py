@@ -18,7 +18,7 @@ from springtide.engine.autoscaler.readiness import is_initialized
 from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.scaleup.events import triggered_groups
 from springtide.engine.templates.builder import group_nodes
-from springtide.model.accelerators import has_accelerators
+from springtide.model.accelerators import accelerator_family
 from springtide.model.event import InputEvent
 from springtide.model.node import Node
 from springtide.model.node_labels import KARPENTER_POOL
@@ -225,4 +225,7 @@ class _Growth:
 
 
 def _seems_usable(node: Node, startup_taints: Collection[str]) -> bool:
-    return is_initialized(node, startup_taints) and has_accelerators(node)
+    for name, amount in node.allocatable:
+        if "/" in name and amount.nano and accelerator_family(name):
+            return is_initialized(node, startup_taints)
+    return False
