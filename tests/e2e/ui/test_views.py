@@ -287,6 +287,9 @@ def new_nodes(plan):
 def test_what_if_equals_a_plan_with_those_pods(page, url, cli, cluster, tmp_path):
     shape = {"shape": 99, "gpumem": 60_000, "gpucores": 0, "cpu": "2", "memory": "4Gi"}
     pods = [clusters.pod(9000 + index, shape, placed=None) for index in range(50)]
+    # Like those of the form, they are not created yet, and so queue behind the stored pods.
+    for pod in pods:
+        del pod["status"], pod["metadata"]["uid"], pod["metadata"]["creationTimestamp"]
     (tmp_path / "pods.json").write_text(json.dumps({"kind": "List", "items": pods}))
     plan = cli("plan", cluster, tmp_path)
     page.goto(f"{url}#view=capacity")
@@ -297,6 +300,7 @@ def test_what_if_equals_a_plan_with_those_pods(page, url, cli, cluster, tmp_path
         form.get_by_label(label, exact=True).fill(value)
     page.keyboard.press("Enter")
 
+    form.get_by_text("The plan for all pending pods").click()
     leads = [plan["moves"]["summary"], f"Without moves: {plan['summary']}"]
     expect(form.locator(".lead")).to_contain_text(leads)
     expect(stat(form, "Cost per hour")).to_have_text(f"{plan['price']:.2f}")

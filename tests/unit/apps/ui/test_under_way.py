@@ -27,6 +27,7 @@ from tests.support.builders.peak import (
     peak,
     reword,
 )
+from tests.support.harness.live_page import LivePage
 
 QWEN = "Deployment/serving-prod/qwen-72b-instruct"
 CHAT = "StatefulSet/serving-prod/chat"
@@ -240,3 +241,24 @@ def test_desired_count_is_known_only_from_the_workload():
         "spec": {"replicas": 1, "template": {"spec": objects["Pod/chat-0"]["spec"]}},
     }
     assert [(row.current, row.desired) for row in report(objects).draining] == [(2, 1)]
+
+
+@pytest.mark.virtual_time
+async def test_live_page_follows_the_work_left_and_drops_what_has_expired(monkeypatch):
+    page = LivePage(monkeypatch)
+    page.now_s = NOW_S
+    page.load(item for item in peak().values() if "metadata" in item)
+
+    async with page.showing("underWay", "hasGangs"):
+        assert page.data["hasGangs"]
+        assert page.data["underWay"]["newNodes"][0]["jobs"] == [QWEN]
+        assert page.data["underWay"]["evicted"][0]["evictedS"]
+
+        patch = {"metadata": {"annotations": {WORK_LEFT: "v1/3/2026-12-27T09:30:00Z"}}}
+        page.store.merge(("", "pods"), "serving-prod", "chat-1", patch)
+        await page.computed()
+        assert page.data["underWay"]["draining"][0]["pods"][0]["work"]["requests"] == 3
+
+        page.now_s += 3600
+        await page.computed(120)
+        assert page.data["underWay"]["newNodes"] == page.data["underWay"]["evicted"] == []
