@@ -110,6 +110,7 @@ function timeFormat(spanS) {
   const { format } = new Intl.DateTimeFormat(undefined, {
     ...(spanS > 12 * HOUR_S && { month: "short", day: "numeric" }),
     hour: "numeric",
+    hourCycle: "h23",
     minute: "2-digit",
     ...(spanS < HOUR_S && { second: "2-digit" }),
   });
