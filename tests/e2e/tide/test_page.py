@@ -61,11 +61,7 @@ REMOVAL = Phase.EBB, Kind.NODE_REMOVED, "whole", FIRST
 POOL_WITH_ROOM = {
     "purchase is marked": (PURCHASE, TIDE, r"now \+[^+]* 1 node added to whole"),
     "purchase is listed": (PURCHASE, UNDER_WAY, r"New nodes whole 1 node"),
-    "purchase names its job": (
-        (Phase.START, Kind.NODE_ADDED, "whole", LAST),
-        UNDER_WAY,
-        r"New nodes.*default/train",
-    ),
+    "purchase names its job": (PURCHASE, UNDER_WAY, r"coming: whole-\w+ For default/llm"),
     "gang keeps running": (PURCHASE, GANGS, r"train\S* Running"),
     "node is removed": (REMOVAL, TIDE, r"Idle 4 Other 0\b"),
     "nothing is under way": (REMOVAL, UNDER_WAY, r"^$"),
@@ -146,4 +142,5 @@ def test_page_shows_each_phase_within_ten_seconds(can_buy, page, browser, errors
     assert {promise: faults for promise, faults in tide.result().items() if faults} == {}
     assert [name for name, delay in delays_s.items() if delay is None or delay > DELAY_S_MAX] == []
     assert viewer.readings[-1][1][TIDE].count("evict") == (0 if can_buy else 1)
+    assert not any("Check the kubelet" in texts["Waste"] for _, texts in viewer.readings)
     assert viewer.overflowing == set()

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from springtide.base.formatting import join_truncated
 from springtide.engine.devices.reasons import NODE_UNREGISTERED
-from springtide.engine.scaleup.events import not_triggered_message
+from springtide.engine.scaleup.events import awaiting_message, not_triggered_message
 from springtide.engine.scaleup.plan_types import ScaleUpPlan, SizedGroup
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.engine.scheduler.framework.dynamic_resources import DynamicResources
@@ -54,7 +54,7 @@ def explain_awaiting(result: ScaleUpPlan) -> Reasons:
     return [
         (
             [p for n in step.nodes for p in n.pods if p.spec.scheduler_name == GANG_SCHEDULER],
-            f"pod waits for a node of {step.group.name} that is starting",
+            awaiting_message(step.group.name),
         )
         for step in result.steps
         if step.size_after <= sizes[step.group.name]

@@ -2,6 +2,7 @@
 
 from collections import OrderedDict
 from collections.abc import Collection, Mapping, Sequence
+from itertools import chain
 from threading import Lock
 from typing import Final
 
@@ -187,7 +188,7 @@ def _gang_pods(decoded: DecodedInput) -> DecodedInput:
     }
     waiting = {
         pod.owner or pod.uid
-        for pod in decoded.pods
+        for pod in chain(decoded.pods, decoded.manifests)
         if not pod.node_name and pod.spec.scheduler_name in OWN_PREEMPTION
     }
     pods = tuple(

@@ -235,7 +235,7 @@ class ReportBuilder:
             "resources": what_if.device_resources(state),
             "autoscaler": autoscaler,
             "underWay": under_way(evaluation, autoscaler),
-            "tide": self._tide.observe(evaluation, accounts, autoscaler) if is_watched else None,
+            "tide": self._tide.observe(evaluation, accounts) if is_watched else None,
             "jobs": jobs,
             "unwell": cache(lambda: {p.key: p for p in decoded.pods if not runs_well(p)}),
             "presentS": present_s(decoded),

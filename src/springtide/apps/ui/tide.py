@@ -73,9 +73,7 @@ class TideHistory:
         self._recorder = MarkRecorder()
         self._now_s = 0.0
 
-    def observe(
-        self, evaluation: Evaluation, accounts: Sequence[NodeAccount], _autoscaler: object = None
-    ) -> TideReport | None:
+    def observe(self, evaluation: Evaluation, accounts: Sequence[NodeAccount]) -> TideReport | None:
         """Return the history up to this state, or None if there has never been a device."""
         nodes = {}
         for account in accounts:

@@ -1,5 +1,6 @@
 """The replicas that drain, from the labels and marks that members and sidecars put on their pods."""
 
+import re
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from typing import Final
@@ -8,6 +9,7 @@ import msgspec
 
 from springtide.base.annotations import REPLICA
 from springtide.base.timestamps import parse_timestamp
+from springtide.model.capacity_request import TemplateRef
 from springtide.model.pod import Pod
 from springtide.replicas.engine.load_costs import LOAD_COST_ANNOTATION
 from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL
@@ -20,9 +22,12 @@ from springtide.replicas.wire.pod_marks import (
 from springtide.state.pod_owners import PodOwners, workload_name
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s import schema
+from springtide.wire.k8s.objects import replica_sets
+from springtide.wire.k8s.workloads import revision_of
 
 OVERDUE_S: Final = 300
 """A pod that outlasts its grace period by this long is held by a finalizer or a dead node."""
+_DESIRED: Final = "deployment.kubernetes.io/desired-replicas"
 _SIDECAR_MARKS: Final = (REPLICA, LOAD_COST_ANNOTATION, WORK_LEFT)
 
 
@@ -62,7 +67,10 @@ def draining_workloads(decoded: DecodedInput, now_s: float) -> list[DrainingWork
     counts, owners = Counter(map(workload_name, nearby)), PodOwners(decoded)
     return [
         DrainingWorkload(
-            workload=name, current=counts[name], desired=_desired(name, owners), pods=draining[name]
+            workload=name,
+            current=counts[name],
+            desired=_desired(name, owners, decoded),
+            pods=draining[name],
         )
         for name in sorted(draining)
     ]
@@ -79,8 +87,13 @@ def _still_drains(pod: Pod, now_s: float) -> bool:
     return pod.is_terminating and any(key in pod.annotations for key in _SIDECAR_MARKS)
 
 
-def _desired(name: str, owners: PodOwners) -> int | None:
-    entry = owners.stored(*name.split("/", 2))
+def _desired(name: str, owners: PodOwners, decoded: DecodedInput) -> int | None:
+    kind, namespace, short_name = name.split("/", 2)
+    entry = owners.stored(kind, namespace, short_name)
     if entry and isinstance(entry.workload, schema.Deployment | schema.StatefulSet):
         return entry.workload.spec.replicas
-    return None
+    # Of a live Deployment, only the ReplicaSets are read.
+    parts = replica_sets(decoded.workloads, namespace, TemplateRef(kind, short_name))
+    current = max(parts, key=revision_of, default=None)
+    text = current.workload.metadata.annotations.get(_DESIRED, "") if current else ""
+    return int(text) if re.fullmatch("[0-9]{1,9}", text) else None

@@ -134,7 +134,7 @@ class _Growth:
             if row := self._row(name):
                 yield row
             elif is_recent and not self._has_ended(name, event):
-                yield self._add(name, count, f"Known only from an event: {event.message}")
+                yield self._add(name, count or None, f"Known only from an event: {event.message}")
         named = NODE_CLAIM.search(event.message)
         if not named or (claim := self._claims.get(named[1])) is None:
             return

@@ -24,8 +24,15 @@ def triggered_message(scale_ups: Iterable[tuple[GroupScaleUp, int]]) -> str:
     return f"pod triggered scale-up: [{' '.join(parts)}]"
 
 
+def awaiting_message(group: str) -> str:
+    """Return our TriggeredScaleUp message for a pod that fits a node which was requested before."""
+    return f"pod waits for a node of {group} that is starting"
+
+
 def triggered_groups(message: str) -> list[tuple[str, int]]:
     """Return the groups in a TriggeredScaleUp message, each with the number of its new nodes."""
+    if awaited := re.fullmatch(awaiting_message(r"(\S+)"), message):
+        return [(awaited[1], 0)]
     parts = re.findall(r"\{([^\s{]+) ([0-9]{1,9})->([0-9]{1,9}) ", message)
     return [(name, int(after) - int(before)) for name, before, after in parts]
 

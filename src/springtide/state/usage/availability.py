@@ -34,7 +34,13 @@ def blocking_condition(node: Node) -> str:
 
 
 def is_down(node: Node) -> bool:
-    return not node.is_ready or _has_taint(node, _DOWN_TAINTS)
+    if not node.is_ready:
+        return True
+    taints = {(item.key, item.effect) for item in node.taints if item.key in _DOWN_TAINTS}
+    if node.conditions.get("Ready") == "True":
+        # The node controller lifts this one seconds after the other, and new pods tolerate it.
+        taints.discard(("node.kubernetes.io/not-ready", "NoExecute"))
+    return any(effect in BLOCKING_EFFECTS for _, effect in taints)
 
 
 def is_running(pod: Pod, dra: DraObjects | None = None) -> bool:

@@ -531,7 +531,7 @@ class ObjectCollector:
             return
         entries = self._workloads.entries
         own = entries.get(WorkloadKey(SCALABLE_GROUPS[ref.kind], ref.kind, namespace, ref.name))
-        parts = [own] if own else sorted(_replica_sets(entries, namespace, ref), key=revision_of)
+        parts = [own] if own else sorted(replica_sets(entries, namespace, ref), key=revision_of)
         with suppress(KeyError, MalformedObjectError):  # The buffer reports a missing template.
             templates = [
                 workload_template(ref.kind, self._workload_json[e.key.label, e.is_manifest]())
@@ -803,7 +803,7 @@ def _may_be_manifest(obj: Object) -> bool:
     return not isinstance(obj, schema.Pod) or is_manifest(obj)
 
 
-def _replica_sets(
+def replica_sets(
     entries: Mapping[WorkloadKey, WorkloadEntry], namespace: str, ref: TemplateRef
 ) -> Iterator[WorkloadEntry]:
     for key, entry in entries.items():

@@ -289,3 +289,21 @@ def test_verdicts_reuse_the_plan_of_the_page(builder, monkeypatch):
     assert reused == planned_again
     assert solved_once == 0
     assert solved
+
+
+@pytest.mark.parametrize(
+    ("ready", "effect", "state"),
+    [
+        ("True", "NoExecute", "Idle"),
+        ("True", "NoSchedule", "Unavailable"),
+        ("False", "NoExecute", "Unavailable"),
+    ],
+)
+def test_node_that_has_just_become_ready_is_not_down_for_its_last_taint(
+    builder, ready, effect, state
+):
+    node = manifests.node(**{"nvidia.com/gpu": "1"})
+    node["spec"] = {"taints": [{"key": "node.kubernetes.io/not-ready", "effect": effect}]}
+    node["status"]["conditions"] = [{"type": "Ready", "status": ready}]
+
+    assert [cell.state for cell in devices(builder, objects(node))] == [state]

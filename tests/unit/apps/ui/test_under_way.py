@@ -10,6 +10,7 @@ from springtide.apps.groups.published import with_published_groups
 from springtide.apps.ui import under_way
 from springtide.apps.ui.gangs import GangTracker
 from springtide.apps.ui.reports import ReportBuilder
+from springtide.engine.scaleup.events import awaiting_message
 from springtide.replicas.engine.load_costs import LOAD_COST_ANNOTATION
 from springtide.replicas.wire.pod_marks import DRAINED_AT, WORK_LEFT
 from springtide.state.cluster_state import build_cluster_state
@@ -262,3 +263,31 @@ async def test_live_page_follows_the_work_left_and_drops_what_has_expired(monkey
         page.now_s += 3600
         await page.computed(120)
         assert page.data["underWay"]["newNodes"] == page.data["underWay"]["evicted"] == []
+
+
+def test_job_stays_listed_when_the_autoscaler_says_that_its_node_is_starting():
+    objects = peak()
+    later = {"message": awaiting_message("l40s-inference"), "lastTimestamp": "2026-12-27T09:29:00Z"}
+    objects["later"] = objects[EVENT] | later
+
+    assert coming(objects) == COMING
+
+
+def test_desired_count_of_a_live_deployment_is_from_its_replica_set():
+    def owned_by(kind, name):
+        return {"ownerReferences": [{"kind": kind, "name": name, "uid": name, "controller": True}]}
+
+    objects = peak()
+    for name in "Pod/chat-0", "Pod/chat-1":
+        objects[name]["metadata"] |= owned_by("ReplicaSet", "chat-5d4f")
+        objects[name]["metadata"]["labels"]["pod-template-hash"] = "5d4f"
+    metadata = {"name": "chat-5d4f", "namespace": "serving-prod", "uid": "chat-5d4f"}
+    metadata["annotations"] = {"deployment.kubernetes.io/desired-replicas": "1"}
+    objects[CHAT] = {
+        "apiVersion": "apps/v1",
+        "kind": "ReplicaSet",
+        "metadata": metadata | owned_by("Deployment", "chat"),
+        "spec": {"replicas": 1, "template": {"spec": objects["Pod/chat-0"]["spec"]}},
+    }
+
+    assert [(row.current, row.desired) for row in report(objects).draining] == [(2, 1)]

@@ -44,7 +44,7 @@ export function gangsView() {
     return emptyView(
       "The input has no gangs",
       "Gangs are read from pods and their PodGroups, or from job manifests.",
-      "kubectl get nodes,pods,podgroups -A -o json | springtide ui -f -",
+      !data.status.isLive && "kubectl get nodes,pods,podgroups -A -o json | springtide ui -f -",
     );
   }
   const jobs = all.filter((each) => each.job.includes(searchText()));
@@ -92,9 +92,10 @@ const collectJobs = memoize(({ running, waiting, plan }) => {
       const { ranks: unbound = [], evictedFor, message } = waiting[job] ?? {};
       const placedPods = new Set(placed.map((each) => each.pod));
       return {
-        message,
         pending: sum(unbound, (each) => each.pod !== ""),
         ...report,
+        // What the scheduler says has happened. A plan is only what may.
+        message: message || (report.message && `Predicted: ${report.message}`),
         evictedFor,
         running: bound.length,
         ranks,
@@ -145,6 +146,7 @@ function ranksPanel({ job, policy, message, evictedFor, running, pending, ranks,
     }),
     ranks.length > 0 &&
       !known &&
+      !data.status.isLive &&
       muted("To see which ranks returned, pass an earlier dump with --previous."),
   );
 }

@@ -5,7 +5,7 @@ import { data } from "ui/data.js";
 import { legend } from "ui/heatmap.js";
 import { measuredPanels } from "ui/measured.js";
 import { STATES } from "ui/states.js";
-import { tidePanel } from "ui/tide.js";
+import { reservedDevices, tidePanel } from "ui/tide.js";
 import { underWayPanel } from "ui/under_way.js";
 import { billTiles, doubtList, wasteList } from "ui/waste.js";
 import {
@@ -33,7 +33,7 @@ export function overview() {
     );
   }
   return [
-    billTiles(usage.bill),
+    billTiles(usage.bill, reservedDevices(data.tide)),
     data.tide && tidePanel(data.tide),
     data.underWay && underWayPanel(data.underWay),
     h(

@@ -22,6 +22,9 @@ const HOUR_S = 3600;
 
 const edge = { report: undefined, atS: 0, drawnMs: 0, isMoving: false, timer: undefined };
 
+export const reservedDevices = (report) =>
+  report?.samples.at(-1)[1][BANDS.findIndex((band) => band.name === "Reserved")] ?? 0;
+
 export function tidePanel(report) {
   const { samples, marks } = report;
   const startS = samples[0][0];

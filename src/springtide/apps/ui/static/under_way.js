@@ -81,7 +81,7 @@ function home({ node, isHeld, isGone, users, leaving }) {
 }
 
 function drainingWorkload({ workload, current, desired, pods }) {
-  const wish = desired === null ? "" : `; its spec asks for ${number(desired)}`;
+  const wish = desired === null || desired === current ? "" : `; its spec asks for ${number(desired)}`;
   return [
     headline(jobName(workload)),
     muted(`${number(pods.length)} of ${plural(current, "replica")} draining${wish}`),

@@ -28,14 +28,19 @@ function monthly({ monthlyPrice, unpricedDevices }) {
 }
 
 /** Shows the wasted total, the states that add up to it, and then the other states. */
-export function billTiles({ states, wasted, total }) {
+export function billTiles({ states, wasted, total }, reserved) {
   const stateTile = ({ state, cost, isWaste }) =>
     tile({
       show: state,
       label: STATES[state].label,
       color: STATES[state].color,
       figure: deviceCount(cost.devices),
-      remark: total.monthlyPrice > 0 && monthly(cost),
+      remark: [
+        total.monthlyPrice > 0 && monthly(cost),
+        state === "Idle" && reserved > 0 && `${deviceCount(reserved)} of them reserved`,
+      ]
+        .filter(Boolean)
+        .join("; "),
       isWaste,
     });
   const share = `of ${plural(total.devices, "device")}`;

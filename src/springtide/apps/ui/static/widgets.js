@@ -66,7 +66,8 @@ export function panel(title, ...content) {
 export const details = (title, content) => h("details", null, h("summary", null, title), content);
 
 export function emptyView(title, text, command) {
-  return h("div", { class: "empty" }, h("h2", null, title), muted(text), h("code", null, command));
+  const code = command && h("code", null, command);
+  return h("div", { class: "empty" }, h("h2", null, title), muted(text), code);
 }
 
 /** Shows figures by label, omitting absent ones. */
