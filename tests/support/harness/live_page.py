@@ -10,7 +10,7 @@ from springtide.apps.ui.feed import ReportFeed
 from springtide.apps.ui.reports import PageStatus, ReportBuilder
 from springtide.base.timestamps import parse_timestamp
 from springtide.cli.options import ClusterOptions
-from springtide.cli.ui.live import open_input
+from springtide.cli.ui.live import PageInput
 from springtide.edge.kube.mirror import ObjectMirror
 from springtide.edge.kube.transport import ApiRequest
 from springtide.state.registry import PlacementPolicies
@@ -83,10 +83,11 @@ class LivePage:
 
         connection, cluster = _Connection(self.api), ClusterOptions(namespace="default")
         connection.clock = self.builder.wall_clock
-        async with aclosing(ObjectMirror()) as mirror, asyncio.TaskGroup() as group:
-            source = await open_input(mirror, connection, cluster, files)
+        async with aclosing(ObjectMirror(retries=True)) as mirror, asyncio.TaskGroup() as group:
+            source = PageInput(mirror, connection, cluster, files)
+            await source.open()
             namespace = cluster.autoscaler_namespace
-            self.watcher = watch.ClusterWatcher(mirror, source.capture, self.feed, namespace)
+            self.watcher = watch.ClusterWatcher(mirror, source, self.feed, namespace)
             self.browser = group.create_task(receive())
             servers = self.watcher.run(log), self.feed.simulate(log)
             tasks = [self.browser, *map(group.create_task, servers)]

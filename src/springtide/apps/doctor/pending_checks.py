@@ -47,7 +47,7 @@ def check_pending(
     decoded = resolve_groups(replace(decoded, pods=pods), label="")
     if not decoded.manifests and all(pod.node_name or pod.is_finished for pod in pods):
         return
-    request = WhyRequest(names=PodSelection(with_pending=True))
+    request = WhyRequest(names=PodSelection(with_pending=True, with_crashing=False))
     evaluation = evaluate_input(decoded, request)
     report = explain(evaluation, request, clock=clock)
     forecasts = evaluation.gang_forecast.pods

@@ -45,6 +45,7 @@ class ReportFeed:
         # The version of the input, and that on which each simulation last ran.
         self._version = 0
         self._simulated: dict[str, int] = {}
+        self._costs_s: dict[str, float] = {}
         self._errors: dict[str, str] = {}
         self._wanted = Counter[str]()
         self._changed, self._has_work = asyncio.Event(), asyncio.Event()
@@ -60,7 +61,7 @@ class ReportFeed:
 
     @property
     def has_aged(self) -> bool:
-        """Return whether time alone has outdated the verdicts."""
+        """Return whether time alone has outdated the simulations."""
         return self.builder.wall_clock.unix_s() >= self._aged_s
 
     def update(
@@ -128,8 +129,8 @@ class ReportFeed:
             while outdated := self._outdated(version):
                 await self._run(outdated[0], decoded, counted, version, log)
             self._subscribed.clear()
-            if self._aged_s == inf and self._simulated.get("verdicts") == self._version:
-                self._aged_s = self._next_verdicts_s(now_s() - started_s)
+            if version == self._version:
+                self._aged_s = self._next_round_s()
             if version != self._version:
                 # A cluster that changes faster than this gets half of the time.
                 with suppress(TimeoutError):
@@ -139,20 +140,25 @@ class ReportFeed:
     async def _run(
         self, name: str, decoded: DecodedInput, counted: CountedUsage, version: int, log: Log
     ) -> None:
-        reports = {}
+        reports, now_s = {}, asyncio.get_running_loop().time
+        started_s = now_s()
         try:
             reports[name] = await asyncio.to_thread(self.builder.simulate, name, decoded, counted)
             self._errors.pop(name, None)
         except Exception as error:  # noqa: BLE001 - the next change may repair the cause
             log_exception(log, "reports", error)
             self._errors[name] = f"The report '{name}' could not be computed: {error}"
-        self._simulated[name] = version
+        self._simulated[name], self._costs_s[name] = version, now_s() - started_s
         self._publish(reports)
 
-    def _next_verdicts_s(self, cost_s: float) -> float:
+    def _next_round_s(self) -> float:
         """Return when a step becomes overdue, or else when the answers' ages and events are old."""
         verdicts, now_s = self._reports.get("verdicts"), self.builder.wall_clock.unix_s()
-        if not (verdicts and (verdicts.report.pods or verdicts.report.jobs)):
+        cost_s = sum(seconds for name, seconds in self._costs_s.items() if self._wanted[name])
+        is_current = (
+            self._simulated.get("verdicts") == self._version and "verdicts" not in self._errors
+        )
+        if not (verdicts and is_current and (verdicts.report.pods or verdicts.report.jobs)):
             return now_s + max(pacing.RECHECK_S, pacing.OWN_RATIO * cost_s)
         soonest_s = now_s + pacing.RATIO_MIN * cost_s
         latest_s = now_s + max(ANSWER_AGE_S, pacing.OWN_RATIO * cost_s)

@@ -1,10 +1,10 @@
 """Reads and counts a live cluster again after each change that matters, and as time passes."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 from time import thread_time
-from typing import Final, Never
+from typing import Final, Never, Protocol
 
 from msgspec.structs import replace
 
@@ -37,19 +37,27 @@ MEASURE_RETRY_S: Final = 300.0
 Read = Callable[[], DecodedInput]
 
 
+class Source(Protocol):
+    def capture(self) -> Read:
+        """Return the function that decodes the cluster as it is now."""
+
+    async def follow_events(self, namespaces: Collection[str]) -> None:
+        """Make sure that the events of these namespaces are read, if they may be."""
+
+
 class ClusterWatcher:
-    """Feeds the page with the input that `capture` takes from the mirror."""
+    """Feeds the page with the input that `source` takes from the mirror."""
 
     def __init__(
         self,
         mirror: ObjectMirror,
-        capture: Callable[[], Read],
+        source: Source,
         feed: ReportFeed,
         autoscaler_namespace: str,
     ) -> None:
         self.has_read = asyncio.Event()
         self._mirror = mirror
-        self._capture = capture
+        self._source = source
         self._feed = feed
         self._namespace = autoscaler_namespace
         self._state = CountedState(feed.builder.policies)
@@ -65,11 +73,16 @@ class ClusterWatcher:
         """Update the feed until cancelled."""
         now_s = asyncio.get_running_loop().time
         while True:
+            unread = len(self._mirror.unread)
             await self._update(log)
             counted_s = now_s()
+            await self._source.follow_events({namespace for namespace, _ in self._waiting})
             while True:
                 self._mirror.check()
                 self._feed.set_stale(self._error or self._outage())
+                if len(self._mirror.unread) != unread:
+                    self._has_news = True
+                    self._changed.set()
                 if self._is_due(now_s() - counted_s):
                     break
                 if self._changed.is_set():
@@ -98,7 +111,7 @@ class ClusterWatcher:
         if self._changed.is_set():
             unseen_s = 0 if self._feed.has_browser else UNSEEN_RATIO * self._cost_s
             return paused_s >= max(PAUSE_S, unseen_s)
-        if self._outage():
+        if any(resource.is_essential for resource in self._mirror.interrupted):
             # Old objects at a later time would make steps overdue that may be done.
             return False
         recheck_s = min(RECHECK_RATIO * self._cost_s, pacing.RECHECK_S)
@@ -117,7 +130,7 @@ class ClusterWatcher:
         self._changed.clear()
         read_s, notes = MachineWallClock().unix_s(), self._mirror.polling_notes()
         try:
-            decoded, counts = await asyncio.to_thread(self._count, self._capture(), notes)
+            decoded, counts = await asyncio.to_thread(self._count, self._source.capture(), notes)
             # New samples or a status that has gone stale change the answers on the same objects.
             autoscaler = counts["autoscaler"]
             basis = counts["counted"].basis, decoded.groups, autoscaler and autoscaler.activity

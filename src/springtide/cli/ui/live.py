@@ -1,7 +1,7 @@
 """Connects `springtide ui` to a live cluster."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import AsyncExitStack, aclosing
 from typing import TYPE_CHECKING, Final
 
@@ -23,7 +23,7 @@ from springtide.edge.kube.mirror import ObjectMirror
 from springtide.edge.machine import MachineWallClock
 from springtide.runtime.service import freeze_heap_after
 from springtide.wire.documents import InputDecoder
-from springtide.wire.k8s.api_resources import planning_resources
+from springtide.wire.k8s.api_resources import EVENTS, planning_resources
 from springtide.wire.k8s.input_events import ALL_EVENTS
 from springtide.wire.source import InputSource
 
@@ -31,6 +31,8 @@ if TYPE_CHECKING:
     from springtide.apps.usage.samples.reader import PrometheusReader
 
 _WATCH_PAUSE_S: Final = 0.1
+EVENT_NAMESPACES_MAX: Final = 20
+"""The most namespaces whose events are watched one by one."""
 
 
 def serve_cluster(
@@ -54,13 +56,14 @@ def serve_cluster(
             with open_reporter(verbosity) as reporter, cluster_input.translate_errors():
                 reporter.progress.begin("Reading the cluster")
                 connection = await stack.enter_async_context(await kube.connect(options))
-                mirror = await stack.enter_async_context(aclosing(ObjectMirror()))
-                source = await open_input(mirror, connection, cluster, files)
+                mirror = await stack.enter_async_context(aclosing(ObjectMirror(retries=True)))
+                source = PageInput(mirror, connection, cluster, files)
+                await source.open()
             builder.wall_clock = connection.clock
             read_s = MachineWallClock().unix_s()
             status = PageStatus(source=connection.name, read_s=read_s, is_live=True)
             feed = ReportFeed(builder, status)
-            watcher = ClusterWatcher(mirror, source.capture, feed, cluster.autoscaler_namespace)
+            watcher = ClusterWatcher(mirror, source, feed, cluster.autoscaler_namespace)
             async with asyncio.TaskGroup() as group:
                 coroutines = watcher.run(log), freeze_heap_after(watcher.has_read)
                 tasks = [group.create_task(coroutine) for coroutine in coroutines]
@@ -73,16 +76,35 @@ def serve_cluster(
     run_server(main)
 
 
-async def open_input(
-    mirror: ObjectMirror,
-    connection: KubeConnection,
-    cluster: ClusterOptions,
-    files: Sequence[InputSource],
-) -> MirroredInput:
-    """Follow all that `why` reads when it is asked about the whole cluster. Raises `ClusterError`."""
-    namespace = default_namespace(cluster) if files else ""
-    decoder = InputDecoder(namespace=namespace)
-    decoder.reader.read(files)
-    others = *deployment_resources(decoder.deployment_namespaces), *event_resources(ALL_EVENTS)
-    await mirror.follow(connection, [*planning_resources(), *others])
-    return MirroredInput(mirror, cluster, files, namespace=namespace, with_preferences=True)
+class PageInput(MirroredInput):
+    """All that `why` reads when it is asked about the whole cluster."""
+
+    def __init__(
+        self,
+        mirror: ObjectMirror,
+        connection: KubeConnection,
+        cluster: ClusterOptions,
+        files: Sequence[InputSource],
+    ) -> None:
+        namespace = default_namespace(cluster) if files else ""
+        super().__init__(mirror, cluster, files, namespace=namespace, with_preferences=True)
+        self._connection = connection
+        self._event_namespaces: set[str] = set()
+
+    async def open(self) -> None:
+        """Make the first lists. Raises `ClusterError`."""
+        decoder = InputDecoder(namespace=self._namespace)
+        decoder.reader.read(self._files)
+        others = *deployment_resources(decoder.deployment_namespaces), *event_resources(ALL_EVENTS)
+        await self._mirror.follow(self._connection, [*planning_resources(), *others])
+
+    async def follow_events(self, namespaces: Collection[str]) -> None:
+        """A user who may not list all events may be allowed those of a namespace."""
+        errors = (error for api, error in self._mirror.unread.items() if api.kind == EVENTS.kind)
+        if not any(isinstance(error, kube.ForbiddenError) for error in errors):
+            return
+        new = sorted(filter(cluster_input.is_namespace, set(namespaces) - self._event_namespaces))
+        del new[EVENT_NAMESPACES_MAX - len(self._event_namespaces) :]
+        self._event_namespaces.update(new)
+        queries = [(namespace, fields) for namespace in new for _, fields in ALL_EVENTS]
+        await self._mirror.follow(self._connection, event_resources(queries))

@@ -166,7 +166,7 @@ class _Lister:
             raise
         except ForbiddenError as error:
             if resource.is_essential:
-                raise ForbiddenError(_essential_message(resource, error)) from error
+                raise ForbiddenError(essential_message(resource, error)) from error
             return error
         self._progress(resource.name)
         return pages
@@ -186,7 +186,7 @@ def _source(cluster: str, resource: ApiResource, page: bytes) -> InputSource:
     return InputSource(f"cluster {cluster}, {resource.name}", page)
 
 
-def _essential_message(resource: ApiResource, error: ForbiddenError) -> str:
+def essential_message(resource: ApiResource, error: ForbiddenError) -> str:
     return (
         f"{error} Listing {resource.name} is required: request cluster-wide RBAC permission to "
         "list them, or use a dump instead."

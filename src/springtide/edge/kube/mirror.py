@@ -16,6 +16,7 @@ from springtide.edge.cluster.changes import (
     InformerEvent,
     Interrupted,
     Resumed,
+    Synced,
     Updated,
 )
 from springtide.edge.cluster.errors import (
@@ -27,7 +28,7 @@ from springtide.edge.cluster.errors import (
 from springtide.edge.cluster.kinds import TypedResource, WatchScope, raw
 from springtide.edge.kube.connection import KubeConnection
 from springtide.edge.kube.discovery import ApiDiscovery
-from springtide.edge.kube.dump import ClusterDump
+from springtide.edge.kube.dump import ClusterDump, essential_message
 from springtide.edge.kube.factory import machine_timing
 from springtide.edge.kube.informer import Informer
 from springtide.edge.kube.pagination import PAGE_OBJECTS
@@ -61,9 +62,12 @@ class ObjectMirror:
     """The owner must `aclose` it before the connection. `on_change` may be set at any time.
 
     `unread` has why a resource is left out, and `interrupted` why one is out of date.
+    If it `retries`, a resource that is not essential is left out only until its list succeeds.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, *, retries: bool = False) -> None:
+        self._retries = retries
+        self._retried: dict[ApiResource, Informer[bytes]] = {}
         self.on_change: Callable[[ObjectChange], None] = lambda _: None
         self._clock: WallClock = MachineWallClock()
         self._timing = replace(machine_timing(), backoff_s_max=BACKOFF_S_MAX)
@@ -185,6 +189,7 @@ class ObjectMirror:
         self, connection: KubeConnection, discovery: ApiDiscovery, resource: ApiResource
     ) -> Informer[bytes] | ClusterError:
         """Return an informer that has listed the resource, or why the cluster is read without it."""
+        informer = None
         try:
             versions = await discovery.versions(resource)
             if not versions:
@@ -204,6 +209,12 @@ class ObjectMirror:
         except ClusterError as error:
             is_unreadable = isinstance(error, ForbiddenError | NotServedError)
             is_unreadable &= not isinstance(error, UnauthorizedError)
+            if resource.is_essential and is_unreadable and isinstance(error, ForbiddenError):
+                raise ForbiddenError(essential_message(resource, error)) from error
+            may_pass = not isinstance(error, ForbiddenError | NotServedError)
+            if informer and self._retries and may_pass and not resource.is_essential:
+                self._retried[resource], self.interrupted[resource] = informer, error
+                return error
             # No cache serves events, so their list may fail where all others work.
             if resource.is_essential or not (is_unreadable or resource.kind == EVENTS.kind):
                 raise
@@ -213,6 +224,8 @@ class ObjectMirror:
     def _follow(self, resource: ApiResource, informer: Informer[bytes] | ClusterError) -> None:
         if isinstance(informer, ClusterError):
             self.unread[resource] = informer
+            if retried := self._retried.get(resource):
+                self._tasks.append(asyncio.create_task(retried.run()))
         else:
             self._informers[resource] = informer
             self._tasks.append(asyncio.create_task(informer.run()))
@@ -226,6 +239,10 @@ class ObjectMirror:
                 self.interrupted[resource] = error
             case Resumed():
                 self.interrupted.pop(resource, None)
+            case Synced() if resource in self._retried:
+                self._informers[resource] = self._retried.pop(resource)
+                self.interrupted.pop(resource, None)
+                del self.unread[resource]
             case Added() | Updated() | Deleted():
                 namespace, _, name = event.key.rpartition("/")
                 by_namespace = self._objects[resource]

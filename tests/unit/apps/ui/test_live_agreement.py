@@ -16,7 +16,7 @@ from springtide.state.present import present_s
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
 from tests.support.builders import manifests
-from tests.support.fakes.kube_api import serve_api
+from tests.support.fakes.kube_api import ApiReply, serve_api
 from tests.support.fakes.list_server import kubeconfig
 from tests.support.harness.live_page import LivePage
 from tests.support.harness.waiting import FORBIDDEN, GuardedApi
@@ -159,3 +159,25 @@ async def test_manifest_is_listed_beside_the_jobs_of_the_cluster(live):
     async with live.showing(*SECTIONS, files=[InputSource("pod.json", json.dumps(pod).encode())]):
         judged = [row["job"] for row in live.data["waiting"] if row["verdict"]]
         assert sorted(judged) == ["Job/ml/eval", "Pod/default/new", "StatefulSet/ml/tune"]
+
+
+async def test_events_that_may_be_read_only_by_namespace_are_read(live, why):
+    live.load(objects_of(EVENTS, live))
+    live.api.guard = lambda request: FORBIDDEN if request.path == "/api/v1/events" else None
+
+    async with live.showing(*SECTIONS):
+        assert_agreement(live, why())
+        assert causes(live)["StatefulSet/ml/tune"] == "Needs new nodes"
+
+
+@pytest.mark.parametrize("plural", ["events", "jobsets"])
+async def test_kind_whose_first_list_fails_is_reported_until_it_is_read(live, why, plural):
+    live.load(objects_of(EVENTS, live))
+    live.api.guard = lambda request: ApiReply(status=500) if request.path.endswith(plural) else None
+
+    async with live.showing(*SECTIONS):
+        assert live.data["status"]["stale"].startswith(plural)
+
+        live.api.guard = lambda _: None
+        await live.computed(30)
+        assert_agreement(live, why())

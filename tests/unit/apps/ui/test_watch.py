@@ -136,6 +136,27 @@ async def test_waste_follows_the_state_of_a_container(live):
             assert live.data["usage"]["bill"]["notRunning"]["devices"] == devices
 
 
+@pytest.mark.parametrize("has_manifest", [False, True])
+async def test_crashing_pod_is_listed_until_it_runs(live, has_manifest):
+    pod = stored_pod("train", 1, node=NODE)
+    name = pod["spec"]["containers"][0]["name"]
+    crash = {"name": name, "restartCount": 9, "state": {"waiting": {"reason": "CrashLoopBackOff"}}}
+    crash["lastState"] = {"terminated": {"exitCode": 1, "reason": "Error"}}
+    live.load([pod | {"status": {"phase": "Running", "containerStatuses": [crash]}}])
+    new = pod | {"metadata": {"name": "new"}, "spec": stored_pod("new", 0)["spec"], "status": {}}
+    files = [InputSource("pod.json", json.dumps(new).encode())] if has_manifest else []
+
+    def failing():
+        return [row["job"] for row in live.data["waiting"] if row["cause"] == "Failing"]
+
+    async with live.showing("waiting", files=files):
+        assert failing() == ["Pod/default/train"]
+
+        live.store.replace(PODS, "default", pod)
+        await live.computed()
+        assert failing() == []
+
+
 async def test_failed_simulation_is_reported_until_a_change_repairs_it(live):
     live.builder.broken = "plan"
     async with live.showing("plan", "usage"):

@@ -16,6 +16,8 @@ class PodSelection(msgspec.Struct, frozen=True, kw_only=True):
     selector: str = ""
     with_pending: bool = False
     """Select all unscheduled pods even if there are manifests."""
+    with_crashing: bool = True
+    """With those, select the pods that crash while they hold devices."""
 
     @property
     def namespaces(self) -> frozenset[str]:

@@ -103,8 +103,7 @@ def select_pods(
     pods = with_states(
         key for key in in_namespace if key in manifests or not runs_well(by_key[key])
     )
-    # `with_pending` asks only who gets a node.
-    crashing = {} if selection.with_pending else _crashing(decoded, pods)
+    crashing = _crashing(decoded, pods) if selection.with_crashing else {}
     listed = []
     for item in pods:
         if item.state not in _SETTLED or item.pod.key in manifests:
