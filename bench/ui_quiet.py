@@ -4,8 +4,10 @@ Kubelets and HAMi send their heartbeats, the autoscaler rewrites its status, and
 """
 
 import json
+import re
 import time
 from collections.abc import Iterator
+from pathlib import Path
 from unittest.mock import patch
 
 from bench import realistic_cluster
@@ -36,7 +38,9 @@ def measure() -> Iterator[Figure]:
             time.sleep(max(0, started_s + second - time.monotonic()))
         load = 100 * (process_cpu_s(pid) - used_s) / (time.monotonic() - started_s)
         assert not page.get_by_role("alert").inner_text()
+        peak_kib = re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[1]
     yield Figure("CPU of the server", load, "%", f"of a core; {NODES:,} nodes, over {QUIET_S} s")
+    yield Figure("memory of the server", int(peak_kib) / 1024, "MiB", "peak")
 
 
 def write_routine(store: ObjectStore, nodes: list[dict], pods: list[dict], second: int) -> None:

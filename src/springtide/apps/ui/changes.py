@@ -6,13 +6,14 @@ from typing import Final
 
 from msgspec import MsgspecError
 
-from springtide.apps.why.wait.pacing import can_matter, differ_only_in
+from springtide.apps.why.wait.pacing import can_matter
 from springtide.base.errors import SpringtideError
 from springtide.edge.kube.mirror import ObjectChange
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.decoders import decode_pod
 from springtide.wire.k8s.input_events import read_event
 
+_KIND: Final = re.compile(rb'\{(?:"(?:kind|apiVersion)": ?"[^"]*", ?)*')
 _VERSION_OR_TIME: Final = re.compile(
     rb'"resourceVersion": ?"\d+"|\d{4}-\d\d-\d\d[T ]\d\d:\d\d:[\d.]+'
 )
@@ -28,7 +29,12 @@ def is_news(change: ObjectChange, waiting: Container[tuple[str, str]]) -> bool:
     if kind == "Pod":
         return _pods_differ(before, after)
     # Controllers rewrite their status every few seconds, with nothing new but the time.
-    return not differ_only_in(_VERSION_OR_TIME, before, after)
+    return _content(before) != _content(after)
+
+
+def _content(data: bytes) -> bytes:
+    """An object from a watch has its kind, and one from a list has not."""
+    return _VERSION_OR_TIME.sub(b"", _KIND.sub(b"", data, 1))
 
 
 def _event_differs(

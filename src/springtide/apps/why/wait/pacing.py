@@ -1,10 +1,9 @@
 """Decides when to evaluate again, so that a wait costs a few percent of a core on any cluster."""
 
-import re
 from math import inf
 from typing import Final
 
-from msgspec import MsgspecError
+from msgspec import MsgspecError, Raw, Struct, json
 from msgspec.structs import replace
 
 from springtide.base.annotations import HEARTBEATS
@@ -24,10 +23,24 @@ RATIO_MIN: Final = 20
 PAUSE_S_MIN: Final = 1.0
 RECHECK_S: Final = 300.0
 """Events expire and an autoscaler's status goes stale without any change."""
-_KIND: Final = re.compile(rb'\{(?:"(?:kind|apiVersion)": ?"[^"]*", ?)*')
-_HEARTBEAT: Final = re.compile(
-    rb'"(?:resourceVersion|time|lastHeartbeatTime|hami\.io/node-handshake[^"]*)": ?"[^"]*"'
-)
+_ABSENT: Final = Raw(b"null")
+
+
+class _Metadata(Struct, gc=False, rename="camel"):
+    labels: Raw = _ABSENT
+    annotations: dict[str, Raw] | None = None
+    deletion_timestamp: Raw = _ABSENT
+
+
+class _Outline(Struct, gc=False):
+    """The parts of a node that can change its record, mostly unparsed."""
+
+    metadata: _Metadata
+    spec: Raw = _ABSENT
+    status: Raw = _ABSENT
+
+
+_OUTLINE: Final = json.Decoder(_Outline)
 
 
 class Pacer:
@@ -56,20 +69,21 @@ def can_matter(kind: str, before: bytes | None, after: bytes | None) -> bool:
     """Return whether the change of another object than the job's own can change its verdict."""
     if before is None or after is None or kind not in {"Node", "Pod"}:
         return True
-    # Most changes of a quiet cluster are these, and need not be decoded.
-    if kind == "Node" and differ_only_in(_HEARTBEAT, before, after):
-        return False
-    essence, cache = _node_essence if kind == "Node" else _pod_essence, DecodeCache()
     try:
+        # Most changes of a quiet cluster are HAMi's handshakes, and need not be decoded.
+        if kind == "Node" and _outline(before) == _outline(after):
+            return False
+        essence, cache = _node_essence if kind == "Node" else _pod_essence, DecodeCache()
         return essence(before, cache) != essence(after, cache)
     except (SpringtideError, MsgspecError):
         return True
 
 
-def differ_only_in(pattern: re.Pattern[bytes], before: bytes, after: bytes) -> bool:
-    """Compare two versions of an object. One from a watch has its kind, and one from a list has not."""
-    first, second = (pattern.sub(b"", _KIND.sub(b"", data, 1)) for data in (before, after))
-    return first == second
+def _outline(data: bytes) -> _Outline:
+    outline = _OUTLINE.decode(data)
+    pairs = (outline.metadata.annotations or {}).items()
+    outline.metadata.annotations = {k: v for k, v in pairs if not k.startswith(HEARTBEATS)}
+    return outline
 
 
 def _node_essence(data: bytes, cache: DecodeCache) -> object:
