@@ -23,7 +23,7 @@ from tests.e2e.support.serving.rooms import (
     rooms_cluster,
     rooms_skip_reason,
 )
-from tests.support.harness.rollout_guide import STATE_GUIDE, commands
+from tests.support.harness.rollout_guide import commands, guide
 
 PODS = 3
 ROOMS_PER_POD = 9
@@ -48,8 +48,7 @@ def measure() -> Iterator[Figure]:
         )
         _start_plain(waits, moves_rooms=False)
         _start_plain(moves, moves_rooms=True)
-        for command in commands(STATE_GUIDE.read_text("utf-8"), "Deploy it"):
-            chat.run(command)
+        _start_with_sidecar(chat)
         with ThreadPoolExecutor() as pool:
             runs = [
                 pool.submit(_scale_down, waits, "waiting hook", by_hand=True),
@@ -58,6 +57,15 @@ def measure() -> Iterator[Figure]:
             ]
         for run in runs:
             yield from run.result()
+
+
+def _start_with_sidecar(workload: RoomsWorkload) -> None:
+    """Go straight to the guide's last step, since the workload has no rooms yet."""
+    patch_service, activate, _, await_rollout = commands(guide(), "Step 2")
+    (inject,) = commands(guide(), "Step 4")
+    for command in (activate, "kubectl apply -f service.yaml", patch_service, inject):
+        workload.run(command)
+    workload.run(await_rollout)
 
 
 def _start_plain(workload: RoomsWorkload, *, moves_rooms: bool) -> None:

@@ -71,19 +71,16 @@ nav:
       - concepts/replicas.md
       - guides/replicas-inference.md
       - guides/replicas-state.md
-      - guides/replicas-sidecar.md
-      - guides/embed-replicas.md
-      - guides/replicas-rollout.md
-      - guides/replicas-adapter.md
       - guides/replicas-executors.md
       - guides/replicas-runbooks.md
       - reference/replicas-inject.md
-      - reference/replicas-events.md
-      - reference/replicas-manifest.md
       - reference/replicas-light-mode.md
-      - reference/replicas-proxy.md
+      - reference/replicas-full-mode.md
       - reference/replicas-servers.md
-      - reference/replicas-stores.md
+      - reference/replicas-proxy.md
+      - reference/replicas-adapter.md
+      - reference/replicas-manifest.md
+      - reference/replicas-library.md
       - reference/replicas-api.md
   - Reference:
       - reference/cli
@@ -99,6 +96,7 @@ nav:
       - concepts/glossary.md
   - Development:
       - development/architecture.md
+      - development/designs-in-code.md
       - development/extending.md
       - development/dependencies.md
       - development/verification.md

@@ -1,4 +1,4 @@
-# The server of examples/inference on the gang scheduler's node groups, before `springtide replicas manifest` patches it.
+# The server of examples/inference on the gang scheduler's node groups, before `springtide replicas inject` adds the sidecar.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -19,13 +19,6 @@ spec:
       tolerations:
         - {key: springtide.io/scheduler, value: springtide-gang, effect: NoSchedule}
       containers:
-        - name: replicas
-          image: springtide
-          args: [replicas, run, --config=/config/llm.yaml]
-          ports:
-            - {name: metrics, containerPort: 9399}
-          volumeMounts:
-            - {name: config, mountPath: /config}
         - name: vllm
           image: vllm/vllm-openai
           command: [vllm, serve, Qwen/Qwen3-32B, --tensor-parallel-size=4, --port=8000, --max-num-seqs=32, --shutdown-timeout=900]
@@ -35,6 +28,3 @@ spec:
             httpGet: {path: /health, port: http}
           resources:
             limits: {nvidia.com/gpu: 4}
-      volumes:
-        - name: config
-          configMap: {name: llm-replicas}

@@ -37,7 +37,8 @@ def test_readme_links_resolve():
 
 
 def test_packages_and_files_of_the_designs_exist():
-    text = (ROOT / "docs/concepts/designs.md").read_text("utf-8")
+    pages = ("docs/concepts/designs.md", "docs/development/designs-in-code.md")
+    text = "".join((ROOT / page).read_text("utf-8") for page in pages)
     paths = re.findall(r"`((?:deploy|src)/[^`]+)`", text)
     last_cells = re.findall(r"\| (`[^|]+) \|$", text, re.MULTILINE)
     for cell in last_cells:

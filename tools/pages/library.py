@@ -36,8 +36,8 @@ RETURNED = {"Member", "MemberCounters", "PolicySnapshot", "Snapshot"}
 """Records that a service only reads, so that the defaults of their fields do not matter."""
 WIDTH = 100
 INTRODUCTION = (
-    "Everything that `springtide.replicas` exports. [The guide](../guides/embed-replicas.md) has a "
-    "working service."
+    "Everything that `springtide.replicas` exports. [The library's page](replicas-library.md) has "
+    "a working service."
 )
 
 

@@ -34,9 +34,10 @@ def test_generated_files_are_current():
     assert not stale, "run `make chart`"
 
 
+DOCS = CHART.parents[2] / "docs"
 GUIDE_VALUES = [
     pytest.param(match[1], match[2], id=f"{page.stem}-{index}")
-    for page in sorted((CHART.parents[2] / "docs/guides").glob("*.md"))
+    for page in [*sorted(DOCS.glob("guides/*.md")), DOCS / "reference/replicas-adapter.md"]
     for index, match in enumerate(
         re.finditer(
             r"```yaml\n((?:extender: .*\n)?(\w+):\n  enabled: true\n[^`]*)", page.read_text("utf-8")

@@ -51,7 +51,8 @@ def test_files_of_the_guide_are_valid() -> None:
 def test_every_command_in_the_guide_exists(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    names = set(SUBCOMMAND.findall(guide()))
+    executors = STATE_GUIDE.with_name("replicas-executors.md")
+    names = set(SUBCOMMAND.findall(STATE_GUIDE.read_text("utf-8") + executors.read_text("utf-8")))
 
     assert {"inject", "manifest", "status", "members", "override", "execute", "resume"} <= names
     assert {name: run(["replicas", name, "--help"]) for name in names} == dict.fromkeys(names, 0)

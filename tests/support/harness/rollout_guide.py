@@ -1,4 +1,4 @@
-"""Extracts and runs the command blocks of the replica rollout guide."""
+"""Extracts and runs the command blocks with which the state guide rolls replicas out."""
 
 import re
 import shutil
@@ -14,15 +14,23 @@ from tools.kubectl import MISSING as KUBECTL_MISSING
 from tools.kubectl import find_kubectl
 
 ROOT: Final = Path(__file__).resolve().parents[3]
-GUIDE: Final = ROOT / "docs" / "guides/replicas-rollout.md"
 STATE_GUIDE: Final = ROOT / "docs" / "guides/replicas-state.md"
+INJECT_REFERENCE: Final = ROOT / "docs" / "reference/replicas-inject.md"
 FILES: Final = ROOT / "examples" / "replicas-rollout"
 BLOCK: Final = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 COMMAND_S_MAX: Final = 60
 
 
 def guide() -> str:
-    return GUIDE.read_text(encoding="utf-8")
+    """Return the sections that a reader follows to roll out and back, in their order."""
+    steps = [_section(STATE_GUIDE, title) for title in ("Roll out", "The way back", "Operations")]
+    return "".join(steps) + _section(INJECT_REFERENCE, "Keep the count")
+
+
+def _section(page: Path, title: str) -> str:
+    parts = re.split(r"(?m)^(?=## )", page.read_text("utf-8"))
+    (section,) = [part for part in parts if part.startswith(f"## {title}\n")]
+    return section
 
 
 def blocks(text: str) -> list[tuple[bool, list[str]]]:

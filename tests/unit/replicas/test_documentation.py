@@ -10,7 +10,7 @@ DOCS: Final = Path(__file__).resolve().parents[3] / "docs"
 def test_the_library_guide_shows_the_example_that_is_tested():
     example = (DOCS.parent / "examples/echo/service.py").read_text(encoding="utf-8")
 
-    assert example in (DOCS / "guides/embed-replicas.md").read_text(encoding="utf-8")
+    assert example in (DOCS / "reference/replicas-library.md").read_text(encoding="utf-8")
     assert set(re.findall(r"(?:from|import) (springtide\S*)", example)) <= {"springtide.replicas"}
 
 

@@ -4,6 +4,7 @@ import yaml
 
 from tests.e2e.support.commands import Object
 from tests.e2e.support.npu_cluster import EXAMPLE
+from tests.e2e.support.replicas.inference_workload import read_example
 from tests.e2e.support.tide.history import GPU
 from tests.e2e.support.tide.scenario import Scenario
 
@@ -22,10 +23,15 @@ def training(scenario: Scenario) -> Object:
 
 
 def inference(scenario: Scenario, replicas: int) -> Object:
+    """Return the server with the sidecar written out, which the bed runs as a local process."""
     (workload,) = _read("inference.yaml")
     workload["spec"]["replicas"] = replicas
-    _, server = workload["spec"]["template"]["spec"]["containers"]
+    pod = workload["spec"]["template"]["spec"]
+    (server,) = pod["containers"]
     server["resources"]["limits"][GPU] = scenario.replica_gpus
+    written_out = read_example("statefulset.yaml")["spec"]["template"]["spec"]
+    sidecar, _ = written_out["containers"]
+    pod |= {"containers": [sidecar, server], "volumes": written_out["volumes"]}
     return workload
 
 

@@ -25,11 +25,11 @@
   {{- $other = "another server" }}
 {{- end }}
 {{- if $other }}
-  {{- fail (printf "replicasAdapter would take %s from %s, whose HPAs would stop. Set replicasAdapter.enabled=false and use replicasExecutor, which registers no API, or with KEDA `springtide replicas manifest --metrics-api keda`: see docs/guides/replicas-adapter.md" $group $other) }}
+  {{- fail (printf "replicasAdapter would take %s from %s, whose HPAs would stop. Set replicasAdapter.enabled=false and use replicasExecutor, which registers no API, or with KEDA `springtide replicas manifest --metrics-api keda`: see docs/reference/replicas-adapter.md" $group $other) }}
 {{- end }}
 ---
 # A cluster has only one server for this API. If KEDA or another one owns it, do not apply this:
-# that server's HPAs would stop. See docs/guides/replicas-adapter.md.
+# that server's HPAs would stop. See docs/reference/replicas-adapter.md.
 apiVersion: apiregistration.k8s.io/v1
 kind: APIService
 metadata:

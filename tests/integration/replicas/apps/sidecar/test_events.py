@@ -114,7 +114,7 @@ async def informed():
 
 
 def test_reference_has_the_json_of_every_kind():
-    page = (ROOT / "docs/reference/replicas-events.md").read_text("utf-8")
+    page = (ROOT / "docs/reference/replicas-full-mode.md").read_text("utf-8")
     sections = re.findall(r"### `(\w+)`.*?```json\n(.*?)```", page, re.DOTALL)
 
     assert sorted(kind for kind, _ in sections) == sorted(events.KINDS)
