@@ -12,6 +12,8 @@ groups:
     template:
       labels: {pool: l40s, gpu: "on", node.kubernetes.io/instance-type: g6e.2xlarge}
       capacity: {cpu: 8, memory: 64Gi, nvidia.com/gpu: 10}
+    # A stock autoscaler is told this total and not that of t4, which is its best case.
+    expectedCapacity: {nvidia.com/gpumem: 46068}
 ---
 apiVersion: springtide.io/v1alpha1
 kind: DeviceProfile

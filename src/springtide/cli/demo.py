@@ -27,11 +27,11 @@ SYSTEMS: Final = ("scale-up", "return", "replicas")
 
 HELP: Final = f"""Try Springtide on simulated clusters. Needs no cluster and no files.
 
-Without NAME, take a short tour: three problems, each without and with Springtide, and one answer of why.
+Without NAME, take a short tour: three problems, each with Springtide and with the best set-up without it, and one answer of why.
 
 \b
   scale-up         add the right nodes for pods that share GPUs
-  return           return an evicted training job to its nodes
+  return           return evicted training jobs to their nodes
   replicas         scale a service down without losing its sessions
   reports          the waiting jobs, why one waits, and the wasted GPUs
   ui               the same cluster, as a page for your browser

@@ -80,8 +80,8 @@ def test_the_wheel_contains_the_examples(tmp_path):
     reports, tour = demo("reports"), demo()
 
     packaged = {path.name for path in (tmp_path / "springtide/examples").iterdir()}
-    assert packaged == {CLUSTER, PEAK, *EXAMPLES, "shared-cards", "one-gang", "tidal"}
+    assert packaged == {CLUSTER, PEAK, *EXAMPLES, "shared-cards", "tidal"}
     assert reports.stderr.startswith("$ springtide why -f springtide/examples/ml-platform\n")
     assert "3 jobs wait" in reports.stdout
-    assert tour.stdout.count("WITH SPRINGTIDE") == 3
+    assert tour.stdout.count("SET-UP") == 3
     assert tour.stderr == ""

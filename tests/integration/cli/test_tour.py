@@ -15,6 +15,10 @@ from springtide.cli.tour import replicas, return_to_node, scale_up
 from springtide.cli.tour.examples import CLUSTER, JOB, NAMESPACE, example_path
 
 ROOT = Path(__file__).parents[3]
+STOCK, COMPANION = "Stock, told the totals", "Springtide's companion"
+FOUR_CARDS, FROM_ZERO = scale_up.CASES
+GANG_SET_UPS = ("Image locality only", "Springtide", "With return-hold")
+FULL_MODE = "Springtide's full mode, sessions move"
 
 
 @pytest.fixture
@@ -27,8 +31,12 @@ def demo(capsys):
 
 
 def row(output, label):
-    """Return the cells without and with Springtide."""
-    return re.split(" {2,}", re.search(rf"^  {label} +(.*)", output, re.MULTILINE)[1])
+    """Return the cells of a set-up in the first table that has it."""
+    return re.split(" {2,}", re.search(rf"^  {label}  +(.*)", output, re.MULTILINE)[1])
+
+
+def number(cell):
+    return int(cell.replace(",", ""))
 
 
 def edited(example, old, new, folder):
@@ -44,19 +52,20 @@ def test_the_tour_has_three_outcomes_and_the_answer_of_why_in_60_lines(demo, cap
     assert len(output.splitlines()) <= 60
     assert max(map(len, output.splitlines())) <= 80
     assert tuple(re.findall(r"\(demo (.+)\)", output)) == (*SYSTEMS, "reports")
-    assert row(output, "Warm group") == [
-        "no node added, 2 pods pending",
-        "1 t4 node added, all pods run",
+    assert row(output, STOCK) == ["no node, 2 pods pending", "3 l40s nodes, all run"]
+    assert row(output, COMPANION) == ["1 t4 node, all run", "3 l40s nodes, all run"]
+    # The conclusions that the tour states must follow from these figures.
+    baseline, ours, held = (row(output, name) for name in GANG_SET_UPS)
+    assert [baseline[:2], ours[:2], held[:2]] == [
+        ["6 of 22", "6 of 9"],
+        ["12 of 20", "4 of 8"],
+        ["16 of 16", "0 of 6"],
     ]
-    assert row(output, "From zero") == [
-        "no node added, 6 pods pending",
-        "3 l40s nodes added, all pods run",
-    ]
-    assert row(output, "Ranks evicted in 7 days") == ["56", "56"]
-    assert row(output, "Ranks back on their node") == ["30 of 56", "56 of 56"]
-    assert row(output, "Image pulls on restart") == ["1", "0"]
-    assert row(output, "Replicas") == ["5 → 2", "5 → 2"]
-    assert row(output, "Sessions lost") == ["16 of 321", "0 of 321"]
+    assert number(ours[2]) > max(number(baseline[2]), number(held[2]))
+    assert row(output, "30 seconds of grace, sessions move") == ["19", "34"]
+    assert row(output, "60 minutes of grace, sessions stay") == ["6", "274"]
+    assert row(output, "60 minutes of grace, sessions move") == ["0", "38"]
+    assert row(output, FULL_MODE) == ["0", "36"]
     run(["why", "-n", NAMESPACE, JOB, "-f", example_path(CLUSTER)])
     answer = " ".join(capsys.readouterr().out.split())
     assert f"(demo reports) {answer} Next" in " ".join(output.split())
@@ -78,43 +87,51 @@ def test_a_demo_ends_with_what_is_simulated_and_a_guide_that_exists(name, demo):
     ("case", "old", "new", "without", "with_springtide"),
     [
         pytest.param(
-            "Warm group",
+            FOUR_CARDS,
             "replicas: 6",
             "replicas: 4",
-            "no node added, all pods run",
-            "no node added, all pods run",
+            "no node, all run",
+            "no node, all run",
             id="the cards have room",
         ),
         pytest.param(
-            "Warm group",
+            FOUR_CARDS,
             "9216",
             "15360",
-            "1 t4 node added, all pods run",
-            "1 t4 node added, all pods run",
+            "1 t4 node, all run",
+            "1 t4 node, all run",
             id="the totals are right",
         ),
         pytest.param(
-            "Warm group",
+            FOUR_CARDS,
             "replicas: 6",
             "replicas: 12",
-            "1 t4 node added, 4 pods pending",
-            "2 t4 nodes added, all pods run",
+            "1 t4 node, 4 pods pending",
+            "2 t4 nodes, all run",
             id="the totals ask for too few",
         ),
         pytest.param(
-            "From zero",
+            FROM_ZERO,
             "20480",
             "30720",
-            "no node added, 6 pods pending",
-            "6 l40s nodes added, all pods run",
+            "6 l40s nodes, all run",
+            "6 l40s nodes, all run",
             id="one pod to a card",
         ),
         pytest.param(
-            "From zero",
+            FROM_ZERO,
+            "expectedCapacity: {nvidia.com/gpumem: 46068}",
+            "",
+            "no node, 6 pods pending",
+            "3 l40s nodes, all run",
+            id="the totals are not declared",
+        ),
+        pytest.param(
+            FROM_ZERO,
             "20480",
             "51200",
-            "no node added, 6 pods pending",
-            "no node added, 6 pods pending",
+            "no node, 6 pods pending",
+            "no node, 6 pods pending",
             id="no card is large enough",
         ),
     ],
@@ -124,61 +141,72 @@ def test_the_scale_up_follows_its_input(
 ):
     monkeypatch.setitem(scale_up.CASES, case, edited(scale_up.CASES[case], old, new, tmp_path))
 
-    assert row(demo("scale-up"), case) == [without, with_springtide]
+    output, column = demo("scale-up"), list(scale_up.CASES).index(case)
+
+    assert row(output, STOCK)[column] == without
+    assert row(output, COMPANION)[column] == with_springtide
 
 
-@pytest.fixture
-def two_days(monkeypatch):
-    monkeypatch.setattr(return_to_node, "OPTIONS", replace(return_to_node.OPTIONS, days=2))
-
-
-@pytest.mark.usefixtures("two_days")
-def test_the_signs_of_the_ranks_add_up_to_the_totals(demo):
+@pytest.mark.exhaustive
+def test_the_ranks_of_several_jobs_add_up_to_the_totals(demo):
     output = demo("return")
 
-    header, *lines = re.search(r"  RESTART.*?\n\n", output, re.DOTALL)[0].splitlines()
-    column = header.index("WITH SPRINGTIDE")
-    sides = "".join(line[:column] for line in lines), "".join(line[column:] for line in lines)
-    assert row(output, "Ranks back on their node") == [f"{side.count('=')} of 16" for side in sides]
-    assert row(output, "Image pulls on restart") == [str(side.count("P")) for side in sides]
-    assert ["x" in side for side in sides] == [True, False]
+    by_job = output.partition("job that return:")[2]
+    for name in GANG_SET_UPS:
+        shares = [tuple(map(int, cell.split(" of "))) for cell in row(by_job, name)]
+        returned, restarted = map(sum, zip(*shares, strict=True))
+        assert len(shares) >= 3
+        assert row(output, name)[0] == f"{returned} of {restarted}"
 
 
-@pytest.mark.usefixtures("two_days")
+@pytest.mark.exhaustive
+def test_without_steering_the_return_adds_no_work(demo, monkeypatch):
+    files = ("tidal/cluster.yaml", "tidal/inference.yaml", "tidal/training.yaml")
+    monkeypatch.setattr(return_to_node, "INPUT", files)
+
+    output = demo("return")
+
+    baseline, ours, _ = (number(row(output, name)[2]) for name in GANG_SET_UPS)
+    assert ours < 1.02 * baseline
+
+
 def test_no_rank_is_evicted_if_the_peak_fits_beside_the_job(demo, monkeypatch, tmp_path):
     low_peak = edited("one-gang/cluster.yaml", "1,1,1,3,6,8,7,8,7,5,3,2", "1,2", tmp_path)
-    monkeypatch.setattr(return_to_node, "INPUT", (low_peak, *return_to_node.INPUT[1:]))
+    monkeypatch.setattr(return_to_node, "INPUT", (low_peak,))
+    monkeypatch.setattr(return_to_node, "OPTIONS", replace(return_to_node.OPTIONS, days=1))
 
     output = demo("return")
 
-    assert row(output, "Ranks evicted in 2 days") == ["0", "0"]
-    assert row(output, "Ranks back on their node") == ["0 of 0", "0 of 0"]
+    assert [row(output, name)[:2] for name in GANG_SET_UPS] == [["0 of 0", "0 of 0"]] * 3
 
 
-def test_members_that_report_no_state_lose_sessions(demo, monkeypatch):
+def test_members_that_report_no_state_lose_sessions_that_move_slowly(demo, monkeypatch):
+    monkeypatch.setattr(replicas, "SCENARIO", replace(replicas.SCENARIO, move_s=60))
     monkeypatch.setattr(ProtectedService, "holds_state", lambda self, replica: False)
 
-    _, with_springtide = row(demo("replicas"), "Sessions lost")
+    lost, _ = row(demo("replicas"), FULL_MODE)
 
-    assert int(with_springtide.split()[0]) > 0
+    assert int(lost) > 0
+
+
+@pytest.mark.exhaustive
+def test_the_full_mode_waits_for_sessions_that_move_slowly(demo, monkeypatch):
+    monkeypatch.setattr(replicas, "SCENARIO", replace(replicas.SCENARIO, move_s=60))
+
+    lost, _ = row(demo("replicas"), FULL_MODE)
+
+    assert lost == "0"
 
 
 @pytest.mark.exhaustive
 def test_a_replica_loses_target_with_sessions_and_ready_without_any(demo):
     output = demo("replicas").partition("two labels")[2]
 
-    for replica in ("chat-2", "chat-3", "chat-4"):
+    for replica in ("chat-2", "chat-3", "chat-4", "chat-5"):
         (first, sessions), *others = re.findall(rf"{replica} (\w+ \w+) +(\d+)", output)
         assert first == "loses Target"
         assert int(sessions) > 0
         assert others == [("loses Ready", "0"), ("is deleted", "0")]
-
-
-@pytest.mark.exhaustive
-def test_a_long_grace_period_loses_no_session_without_springtide(demo, monkeypatch):
-    monkeypatch.setattr(replicas, "SCENARIO", replace(replicas.SCENARIO, grace_s=3600))
-
-    assert row(demo("replicas"), "Sessions lost") == ["0 of 321", "0 of 321"]
 
 
 def test_the_help_loads_no_demo():

@@ -1,7 +1,7 @@
 """A simulated StatefulSet whose replicas hold sessions, under an HPA, while the load falls.
 
-It never scales up. Time advances in seconds on the event loop's clock, so that real members can
-run beside it.
+It never scales up, and a run ends with the scale-down. Time advances in seconds on the event loop's
+clock, so that real members can run beside it.
 """
 
 import asyncio
@@ -23,16 +23,20 @@ _PEAK_S: Final = 3600
 class SessionScenario(msgspec.Struct, frozen=True, kw_only=True):
     """Sessions arrive every `busy_interval_s` until the run begins, and then every `quiet_interval_s`.
 
-    Their lengths are exponential, so a few are very long. `grace_s` is Kubernetes' default.
+    Their lengths are exponential. The `lasting_sessions` are open as well, and outlast the run.
+    A departing replica moves a session to a peer every `move_s`, or none if that is None.
+    `grace_s` is Kubernetes' default.
     """
 
     busy_interval_s: int = 2
     quiet_interval_s: int = 8
     session_mean_s: int = 180
+    lasting_sessions: int = 10
+    move_s: int | None = 10
     sessions_per_replica: int = 20
     replicas_min: int = 2
     grace_s: int = 30
-    run_s: int = 1800
+    run_s_max: int = 7200
 
 
 class ReplicaEvent(msgspec.Struct, frozen=True, kw_only=True):
@@ -45,13 +49,14 @@ class ReplicaEvent(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SessionOutcome(msgspec.Struct, frozen=True, kw_only=True):
-    """`lost` counts the sessions that were cut off, and those that no replica accepted."""
+    """`lost` counts the sessions that were cut off, and those that no replica accepted.
 
-    sessions: int
+    `surplus_seconds` sums the time that replicas above the minimum ran.
+    """
+
     lost: int
     replicas_before: int
-    replicas_after: int
-    replica_seconds: int
+    surplus_seconds: int
     events: tuple[ReplicaEvent, ...]
 
 
@@ -68,7 +73,7 @@ class Replica(msgspec.Struct, kw_only=True):
 
 
 class PlainService:
-    """The HPA scales on the open sessions, and a deleted pod serves its own until it is killed."""
+    """The HPA scales on the open sessions, and a deleted pod moves or serves its own until it is killed."""
 
     hpa_window_s = 300
     """The HPA's stabilization window for a scale-down. This is Kubernetes' default."""
@@ -78,7 +83,6 @@ class PlainService:
         self.replicas: list[Replica] = []
         self._rng = random.Random(0)  # noqa: S311 - every run gets the same users
         self._now_s = 0
-        self._sessions = 0
         self._lost = 0
         self._events: list[ReplicaEvent] = []
 
@@ -87,22 +91,22 @@ class PlainService:
         await self.start()
         count = replicas_before = len(self.replicas)
         recommendations = deque([count], maxlen=self.hpa_window_s // PERIOD_S + 1)
-        replica_seconds = 0
-        while self._now_s < self.scenario.run_s:
+        surplus_seconds = 0
+        while surplus := len(self.replicas) - self.scenario.replicas_min:
+            assert self._now_s < self.scenario.run_s_max, "the scale-down does not end"
             await asyncio.sleep(1)
             self._now_s += 1
-            replica_seconds += len(self.replicas)
+            surplus_seconds += surplus
             self._serve()
+            self._move_sessions()
             if self._now_s % PERIOD_S == 0:
                 recommendations.append(self.recommend())
                 count = min(count, max(recommendations))
             await self._scale_down(count)
         outcome = SessionOutcome(
-            sessions=self._sessions,
             lost=self._lost,
             replicas_before=replicas_before,
-            replicas_after=len(self.replicas),
-            replica_seconds=replica_seconds,
+            surplus_seconds=surplus_seconds,
             events=tuple(self._events),
         )
         for replica in self.replicas:
@@ -146,24 +150,35 @@ class PlainService:
     def _begin_at_peak(self) -> None:
         starts_s = range(-_PEAK_S, 0, self.scenario.busy_interval_s)
         ends_s = [end_s for end_s in map(self._draw_end_s, starts_s) if end_s > 0]
+        ends_s += [self.scenario.run_s_max + 1] * self.scenario.lasting_sessions
         count = self._count_for(len(ends_s))
         for ordinal in range(count):
             self.replicas.append(Replica(ordinal=ordinal, session_ends_s=ends_s[ordinal::count]))
-        self._sessions = len(ends_s)
 
     def _serve(self) -> None:
         for replica in self.replicas:
             replica.session_ends_s = [at_s for at_s in replica.session_ends_s if at_s > self._now_s]
         if self._now_s % self.scenario.quiet_interval_s:
             return
-        self._sessions += 1
         end_s = self._draw_end_s(self._now_s)
-        accepting = [replica for replica in self.replicas if self.accepts_sessions(replica)]
-        if not accepting:
+        if receiver := self._least_loaded():
+            receiver.session_ends_s.append(end_s)
+        else:
             self._lost += 1
+
+    def _move_sessions(self) -> None:
+        if self.scenario.move_s is None or self._now_s % self.scenario.move_s:
             return
-        least_loaded = min(accepting, key=lambda replica: len(replica.session_ends_s))
-        least_loaded.session_ends_s.append(end_s)
+        for replica in self.replicas:
+            if self.accepts_sessions(replica) or not replica.session_ends_s:
+                continue
+            if receiver := self._least_loaded():
+                # The oldest goes first. A server does not know which will last.
+                receiver.session_ends_s.append(replica.session_ends_s.pop(0))
+
+    def _least_loaded(self) -> Replica | None:
+        accepting = [replica for replica in self.replicas if self.accepts_sessions(replica)]
+        return min(accepting, key=lambda replica: len(replica.session_ends_s), default=None)
 
     async def _scale_down(self, count: int) -> None:
         """Delete the pods above the count together, as `podManagementPolicy: Parallel` does."""

@@ -39,14 +39,11 @@ _FIRST_CYCLES_MAX: Final = 20
 
 
 class Restart(msgspec.Struct, frozen=True, kw_only=True):
-    """A rank that ran before is bound again, `at_s` after the simulation began."""
+    """A rank that ran before is bound again."""
 
-    is_baseline: bool
+    job: str
     kind: str
-    rank: int
-    at_s: int
     has_returned: bool
-    has_pulled: bool
 
 
 class SimulatedCluster:
@@ -278,12 +275,7 @@ class SimulatedCluster:
             free[previous] -= task.count
             if self._on_restart:
                 restart = Restart(
-                    is_baseline=not self._config.prefer_previous_node,
-                    kind=workload.kind,
-                    rank=task.rank,
-                    at_s=now_s - START_S,
-                    has_returned=previous == node,
-                    has_pulled=pull_s > 0,
+                    job=workload.job.key, kind=workload.kind, has_returned=previous == node
                 )
                 self._on_restart(restart)
         self._last_node[rank] = node

@@ -71,7 +71,8 @@ _CACHED_IMAGES: Final = 3
 class SimulationOptions(msgspec.Struct, frozen=True, kw_only=True):
     """A node pulls a workload's images in `pull_s` if no node lists their size.
 
-    `cached_images` overrides the size of the disks, and `pull_bytes_per_s` the scheduler's setting.
+    `cached_images` overrides the size of the disks, and `pull_bytes_per_s` and `return_hold_s` the
+    scheduler's settings.
     Demand differs between days by up to `variation`. A training job runs for `job_s` on average.
     With `states_checkpoints`, every job acts as if its pods had the annotation for that.
     A replay gives `hourly_replicas` and `submissions` by job, in place of the drawn ones.
@@ -86,21 +87,19 @@ class SimulationOptions(msgspec.Struct, frozen=True, kw_only=True):
     job_s: float = 48 * HOUR_S
     pre_pulls_max: int = 0
     pull_bytes_per_s: int | None = None
+    return_hold_s: float | None = None
     states_checkpoints: bool = False
     hourly_replicas: Mapping[str, Sequence[int]] = {}
     submissions: Mapping[str, Sequence[Submission]] = {}
 
 
 def simulate(
-    decoded: DecodedInput,
-    options: SimulationOptions,
-    progress: ProgressReporter,
-    on_restart: Callable[[Restart], None] | None = None,
+    decoded: DecodedInput, options: SimulationOptions, progress: ProgressReporter
 ) -> GangSimulationReport:
     """Return the comparison, or raise `InvalidInputError`. Every accelerator job starts pending."""
     scenario = _Scenario(decoded, options)
     jobs, hours = scenario.jobs, scenario.hours
-    runs = [scenario.cluster(prefers=prefers, on_restart=on_restart) for prefers in (True, False)]
+    runs = [scenario.cluster(prefers=prefers, on_restart=None) for prefers in (True, False)]
     policies = {task.pod.key: policy_name(job) for job in jobs for task in job.tasks}
     names = sorted(set(policies.values()))
 
@@ -130,11 +129,15 @@ def simulate(
 
 
 def simulate_once(
-    decoded: DecodedInput, options: SimulationOptions, *, prefers: bool = True
+    decoded: DecodedInput,
+    options: SimulationOptions,
+    *,
+    prefers: bool = True,
+    on_restart: Callable[[Restart], None] | None = None,
 ) -> dict[str, RunTotals]:
     """Return the totals of only the preferred run or only the baseline, by kind of workload."""
     scenario = _Scenario(decoded, options)
-    run = scenario.cluster(prefers=prefers, on_restart=None)
+    run = scenario.cluster(prefers=prefers, on_restart=on_restart)
     for _ in range(scenario.hours):
         run.advance_hour()
     return {kind: run.totals([kind]) for kind in _KINDS}
@@ -158,6 +161,8 @@ class _Scenario:
         config = replace(
             gang_input.config, tracks_free_chips=True, pre_pulls_max=options.pre_pulls_max
         )
+        if options.return_hold_s is not None:
+            config = replace(config, return_hold_s=options.return_hold_s)
         self._config, self._disks = _with_disks(
             config, decoded.nodes, self.jobs, self._sizes, options.cached_images
         )

@@ -27,11 +27,14 @@ from springtide.cli.syntax import BoolParam, option
 
 HELP: Final = """Add nodes for pending pods and remove unneeded ones, counting shared devices exactly.
 
-The flags are Cluster Autoscaler's. An unsupported one that matters causes a warning or an error.
+In companion mode, it runs beside your autoscaler and asks it for the nodes of the pods that it cannot serve. Use placeholder beside Cluster Autoscaler, also on GKE and AKS. No other flag is required.
 
 \b
-  springtide autoscaler --cloud-provider kwok -f groups.yaml --dry-run
+  springtide autoscaler --cloud-provider placeholder --dry-run
+  springtide autoscaler --cloud-provider karpenter --dry-run
   springtide autoscaler status
+
+With another provider, it replaces Cluster Autoscaler and takes its flags. An unsupported one that matters causes a warning or an error.
 """
 
 _WARNINGS: Final = "springtide.ignored_flags"
@@ -104,7 +107,9 @@ class _AutoscalerGroup(SuggestingGroup):
     cls=_AutoscalerGroup,
     invoke_without_command=True,
     sections={
-        "Node group": "--cloud-* --clusterapi-* --nodes --node-group-auto-discovery --filename",
+        "Companion": "--scale-down-in-companion-mode --scale-down-handover-timeout",
+        "Node group": "--cloud-config --clusterapi-* --nodes --node-group-auto-discovery --filename",
+        "Server": "--address --leader-* --other-autoscaler-lease --*status-config* --scan-interval",
         "Extender": "--scheduler-config-file --extender-*",
         "Scale-up": "--exp* --optimize* --*-total --enforce-* --balanc* --new-pod-* --bypassed-* "
         "--nominate-*",
@@ -119,9 +124,13 @@ class _AutoscalerGroup(SuggestingGroup):
 @_option(
     "--cloud-provider",
     "",
-    "Required: aws, clusterapi, externalgrpc or kwok; in companion mode, karpenter or placeholder.",
+    "Required: placeholder or karpenter for companion mode; otherwise aws, clusterapi, externalgrpc or kwok.",
     metavar="NAME",
 )
+@_boolean(
+    "--scale-down-in-companion-mode", "false", "Drain nodes for the other autoscaler to remove."
+)
+@_duration("--scale-down-handover-timeout", "30m", "How long that autoscaler has to remove a node.")
 @_option("--cloud-config", "", "Configuration file of the provider.", metavar="FILE")
 @_boolean(
     "--clusterapi-cloud-config-authoritative",
@@ -238,10 +247,6 @@ class _AutoscalerGroup(SuggestingGroup):
     "--scale-down-delay-after-failure", "3m", "First backoff of a node whose removal failed."
 )
 @_boolean("--scale-down-delay-type-local", "false", "Pause only the group that was scaled.")
-@_boolean(
-    "--scale-down-in-companion-mode", "false", "Drain nodes for the other autoscaler to remove."
-)
-@_duration("--scale-down-handover-timeout", "30m", "How long that autoscaler has to remove a node.")
 @_ratio("--scale-down-utilization-threshold", "Nodes with higher CPU or memory requests stay.")
 @_ratio("--scale-down-gpu-utilization-threshold", "Nodes with higher device utilization stay.")
 @_boolean("--scale-down-unready-enabled", "true", "Also remove unneeded nodes that are unready.")

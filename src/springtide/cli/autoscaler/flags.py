@@ -45,6 +45,8 @@ class AutoscalerFlags(Flags, frozen=True):
     """Durations are in seconds."""
 
     cloud_provider: str
+    scale_down_in_companion_mode: bool
+    scale_down_handover_timeout: float
     cloud_config: str
     clusterapi_cloud_config_authoritative: bool
     nodes: tuple[str, ...]
@@ -88,8 +90,6 @@ class AutoscalerFlags(Flags, frozen=True):
     scale_down_delay_after_delete: float
     scale_down_delay_after_failure: float
     scale_down_delay_type_local: bool
-    scale_down_in_companion_mode: bool
-    scale_down_handover_timeout: float
     scale_down: ScaleDownFlags
     scale_down_unready_enabled: bool
     ignore_mirror_pods_utilization: bool

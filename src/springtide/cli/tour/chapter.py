@@ -1,25 +1,25 @@
 """What the demo of one system says, and its layout."""
 
 from collections.abc import Sequence
-from typing import Final
 
 import msgspec
 
 from springtide.cli.output.layout import INDENT, TableStyle, headline, paragraph, table
 
-SIDES: Final = ("WITHOUT SPRINGTIDE", "WITH SPRINGTIDE")
-
 
 class Chapter(msgspec.Struct, frozen=True, kw_only=True):
-    """`outcome` has rows of a label and the two `SIDES`. `limit` keeps them from promising too much.
+    """`outcome` has a row for each set-up: its name, and a cell for each of the `columns`.
 
-    The tour shows the fields up to `limit`. Each of the `details` is a block of finished lines.
+    The best set-up without Springtide is among them. `conclusion` gives Springtide's price, and says
+    where that set-up is as good. The tour shows the fields up to it. Each of the `details` is a block
+    of finished lines.
     """
 
     title: str
     problem: str
-    outcome: Sequence[tuple[str, str, str]]
-    limit: str
+    columns: Sequence[str]
+    outcome: Sequence[Sequence[str]]
+    conclusion: str
     details: Sequence[list[str]]
     simulated: str
     next_step: str
@@ -30,8 +30,8 @@ def in_short(chapter: Chapter, title: str, style: TableStyle) -> list[list[str]]
     """Return the blocks of lines that the tour shows."""
     return [
         [*headline(title, style, colour="cyan"), *paragraph(chapter.problem, width=style.width)],
-        indented_table(("", *SIDES), chapter.outcome, style),
-        paragraph(chapter.limit, width=style.width),
+        indented_table(("SET-UP", *chapter.columns), chapter.outcome, style),
+        paragraph(chapter.conclusion, width=style.width),
     ]
 
 

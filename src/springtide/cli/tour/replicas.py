@@ -1,4 +1,4 @@
-"""`springtide demo replicas`: a service with sessions scales down."""
+"""`springtide demo replicas`: a service whose sessions can move scales down."""
 
 from typing import Final
 
@@ -6,72 +6,73 @@ from msgspec.structs import replace
 
 from springtide.apps.demo.members import ProtectedService
 from springtide.apps.demo.sessions import PlainService, SessionOutcome, SessionScenario
-from springtide.base.formatting import format_age, pluralize
+from springtide.base.formatting import format_age
 from springtide.cli.output.layout import TableStyle, paragraph
 from springtide.cli.tour.chapter import Chapter, indented_table
 from springtide.runtime import virtual_time
 from springtide.state.reporting.reporter import Reporter
 
 SCENARIO: Final = SessionScenario()
-_LONG_GRACE_S: Final = 600
+_LONG_GRACE_S: Final = 3600
 
 
 def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
     reporter.progress.begin("Running the replicas")
-    plain = virtual_time.run(PlainService(SCENARIO).run())
-    patient = virtual_time.run(PlainService(replace(SCENARIO, grace_s=_LONG_GRACE_S)).run())
+    patient = replace(SCENARIO, grace_s=_LONG_GRACE_S)
+    hurried = virtual_time.run(PlainService(SCENARIO).run())
+    waiting = virtual_time.run(PlainService(replace(patient, move_s=None)).run())
+    moving = virtual_time.run(PlainService(patient).run())
     ours = virtual_time.run(ProtectedService(SCENARIO).run())
+    short, long = format_age(SCENARIO.grace_s), format_age(_LONG_GRACE_S)
     without = (
-        f"Sessions last {format_age(SCENARIO.session_mean_s)} on average, and have no limit. By "
-        f"default, the HorizontalPodAutoscaler (HPA) waits {format_age(PlainService.hpa_window_s)} "
-        "after the load has fallen, and then deletes a replica even if it has sessions:"
+        f"The load falls, so that {SCENARIO.replicas_min} of {ours.replicas_before} replicas are "
+        f"enough. Most sessions last {format_age(SCENARIO.session_mean_s)} on average, and "
+        f"{SCENARIO.lasting_sessions} stay open for hours. By default, the HorizontalPodAutoscaler "
+        f"(HPA) waits {format_age(PlainService.hpa_window_s)}, and then deletes a replica even if "
+        "it has sessions. The server begins to move them on SIGTERM, and needs more than "
+        f"{short}:"
     )
     with_us = (
-        "Springtide gives each replica two labels. Without Target, it gets no new session. It keeps "
-        "Ready until its last session has ended, and only then can the HPA delete it. A "
-        "StatefulSet shrinks from its highest number, so a long session there keeps the others too:"
+        "Springtide's full mode gives each replica two labels. Without Target, it gets no new "
+        "session, and is told which peers can take its own. It keeps Ready until it is empty, and "
+        "only then can the HPA delete it:"
     )
-    alternative = (
-        f"With a grace period of {format_age(_LONG_GRACE_S)}, the HPA alone loses "
-        f"{pluralize(patient.lost, 'session')}, and uses {_minutes(patient)} replica minutes. "
-        "Springtide needs no such limit, and lets a draining replica serve again when the load "
-        "returns."
+    difference = (
+        "A deleted pod has a deadline and cannot return. In the full mode, a drain has no deadline, "
+        "and the replica serves again if the load returns. The light mode deletes first, like the "
+        "HPA alone, so it needs the long grace period too."
     )
     return Chapter(
         title="Scale a service down without losing its sessions",
-        problem="When the load falls, Kubernetes deletes replicas that still have sessions, and "
-        f"cuts those that outlast the grace period of {format_age(SCENARIO.grace_s)}.",
+        problem="When the load falls, Kubernetes deletes replicas that still have sessions. This "
+        "server can move them to its peers, but that takes time.",
+        columns=("SESSIONS LOST", "SURPLUS POD MINUTES"),
         outcome=[
-            ("Replicas", _replicas(plain), _replicas(ours)),
-            ("Sessions lost", _lost(plain), _lost(ours)),
-            ("Replica minutes used", _minutes(plain), _minutes(ours)),
+            _row(f"{short} of grace, sessions move", hurried),
+            _row(f"{long} of grace, sessions stay", waiting),
+            _row(f"{long} of grace, sessions move", moving),
+            _row("Springtide's full mode, sessions move", ours),
         ],
-        limit="If your sessions have a time limit, a grace period of that length is enough.",
+        conclusion="A long grace period is as good if every move ends within it. Springtide sets no "
+        "deadline and names the peers, but needs a sidecar and Prometheus.",
         details=[
             paragraph(without, width=style.width),
-            _events(plain, style),
+            _events(hurried, style),
             paragraph(with_us, width=style.width),
             _events(ours, style),
-            paragraph(alternative, width=style.width),
+            paragraph(difference, width=style.width),
         ],
-        simulated=f"{format_age(SCENARIO.run_s)} on a faster clock, with the users, the "
-        "StatefulSet, the HPA and Prometheus. Each replica runs the real code of Springtide's "
-        "sidecar and library, and they coordinate in memory instead of through Kubernetes.",
-        next_step='the guide "Scale an inference server" (docs/guides/replicas-inference.md) adds '
-        "the sidecar to an unmodified server.",
+        simulated="the users, the server, the StatefulSet, the HPA and Prometheus, on a faster "
+        f"clock. A replica moves one session in {format_age(SCENARIO.move_s or 0)}. Each runs the real "
+        "code of Springtide's sidecar and library, and they coordinate in memory instead of "
+        "through Kubernetes.",
+        next_step='the guide "Scale a service whose state moves" '
+        "(docs/guides/replicas-state.md) does this with a small Go server.",
     )
 
 
-def _replicas(outcome: SessionOutcome) -> str:
-    return f"{outcome.replicas_before} → {outcome.replicas_after}"
-
-
-def _lost(outcome: SessionOutcome) -> str:
-    return f"{outcome.lost} of {outcome.sessions}"
-
-
-def _minutes(outcome: SessionOutcome) -> str:
-    return str(round(outcome.replica_seconds / 60))
+def _row(name: str, outcome: SessionOutcome) -> tuple[str, str, str]:
+    return name, str(outcome.lost), str(round(outcome.surplus_seconds / 60))
 
 
 def _events(outcome: SessionOutcome, style: TableStyle) -> list[str]:

@@ -1,63 +1,83 @@
-"""`springtide demo return`: inference evicts one training job every day."""
+"""`springtide demo return`: inference evicts several training jobs every day."""
 
-from collections import defaultdict
-from collections.abc import Sequence
-from itertools import zip_longest
+from collections import Counter
+from collections.abc import Mapping
 from typing import Final
+
+import msgspec
+from msgspec.structs import replace
 
 from springtide.apps.gang.report import RunTotals
 from springtide.apps.gang.simulated_cluster import Restart
-from springtide.apps.gang.simulation import SimulationOptions, simulate
+from springtide.apps.gang.simulation import SimulationOptions, simulate_once
 from springtide.apps.gang.training import Training
+from springtide.apps.gang.workloads import DAY_HOURS, HOUR_S
 from springtide.base.formatting import format_age, pluralize
 from springtide.cli.input import read_input
 from springtide.cli.output.layout import TableStyle, paragraph
-from springtide.cli.tour.chapter import SIDES, Chapter, indented_table
+from springtide.cli.tour.chapter import Chapter, indented_table
 from springtide.cli.tour.examples import example_path
 from springtide.state.reporting.reporter import Reporter
+from springtide.wire.documents import DecodedInput
 
-INPUT: Final = ("one-gang", "tidal/scheduler.yaml")
-OPTIONS: Final = SimulationOptions(days=7, churn=0, seed=100, cached_images=3, pull_s=600)
-"""Those of the first seed of `one-gang` in `bench/hit_rate.py`, which the README quotes."""
+INPUT: Final = ("tidal",)
+OPTIONS: Final = SimulationOptions(days=3, churn=0, seed=1, cached_images=3, pull_s=600)
+"""Those of the first seed in `bench/tide_runs.py`, which runs for a week. The tour must be quick."""
+_HOLD_S: Final = DAY_HOURS * HOUR_S
+
+
+class _Run(msgspec.Struct, frozen=True, kw_only=True):
+    """The totals of training, and by job the ranks that restarted and those that returned."""
+
+    totals: RunTotals
+    restarted: Counter[str]
+    returned: Counter[str]
 
 
 def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
     paths = tuple(map(example_path, INPUT))
     decoded = read_input(paths, None, reporter=reporter, with_preferences=True)
-    restarts: list[Restart] = []
-    report = simulate(decoded, OPTIONS, reporter.progress, restarts.append)
-    training = report.workloads[Training.kind]
-    baseline, ours = training.baseline, training.preferred
-    days = pluralize(OPTIONS.days, "day")
-    legend = (
-        "Each sign is one rank, from rank 0 on the left: = is back on its node, x is on another "
-        "node, and P pulls the image first, for which the whole job waits "
-        f"{format_age(OPTIONS.pull_s)}."
+    reporter.progress.begin(f"Simulating {pluralize(OPTIONS.days, 'day')}")
+    baseline = _simulate(decoded, OPTIONS, prefers=False)
+    ours = _simulate(decoded, OPTIONS, prefers=True)
+    held = _simulate(decoded, replace(OPTIONS, return_hold_s=_HOLD_S), prefers=True)
+    runs = {"Image locality only": baseline, "Springtide": ours, "With return-hold": held}
+    outcome = []
+    for name, run in runs.items():
+        totals = run.totals
+        pulled = totals.gang_restarts - totals.warm_gang_restarts
+        returned = f"{totals.returned} of {totals.rescheduled}"
+        work = f"{totals.net_accelerator_seconds / HOUR_S:,.0f}"
+        outcome.append((name, returned, f"{pulled} of {totals.gang_restarts}", work))
+    jobs = (
+        "Without the hold, a job that restarts first can take the nodes of one that still waits. "
+        "With it, an evicted job's nodes are kept for that job. The ranks of each job that return:"
     )
-    comparison = (
-        "The run without Springtide prefers nodes that have the image, as kube-scheduler does. "
-        "That already avoids most pulls, but does not keep a rank with the data that it left on "
-        "its node. Its share of returns is chance, and varies from week to week."
+    price = (
+        f"A pull delays the whole job by {format_age(OPTIONS.pull_s)}, and an eviction loses the "
+        "work since the last checkpoint. NPU hours are the work that remains. They vary by a few "
+        "percent with the seed. If your images are on every node and your jobs keep no local "
+        "data, the return gains nothing."
     )
     return Chapter(
-        title="Return an evicted training job to its nodes",
-        problem="Inference evicts a training job at each day's peak, and the job's pods (ranks) "
+        title="Return evicted training jobs to their nodes",
+        problem="Inference evicts training jobs at each day's peak, and their pods (ranks) "
         "restart on other nodes, away from their images and local data.",
-        outcome=[
-            (f"Ranks evicted in {days}", str(baseline.evictions), str(ours.evictions)),
-            ("Ranks back on their node", _returned(baseline), _returned(ours)),
-            ("Image pulls on restart", str(baseline.pulls), str(ours.pulls)),
-        ],
-        limit="This is one job. Several jobs take each other's nodes, and return less often.",
+        columns=("RANKS THAT RETURN", "RESTARTS THAT PULL", "NPU HOURS"),
+        outcome=outcome,
+        conclusion="The added work comes from choosing which inference pods a scale-in removes. The "
+        "hold idles nodes, which costs more work than the pulls that it saves.",
         details=[
-            paragraph(legend, width=style.width),
-            _ranks(restarts, style),
-            paragraph(comparison, width=style.width),
+            paragraph(jobs, width=style.width),
+            _by_job(runs, style),
+            paragraph(price, width=style.width),
+            _evictions(runs, style),
         ],
-        simulated=f"{days} on {pluralize(len(decoded.nodes), 'NPU node')}, with their controllers, "
-        "kubelets and pulls. When the job ends, another follows. "
-        "Springtide's gang scheduler decides both runs: once with the return "
-        "turned off, and once with the recommended settings.",
+        simulated=f"{pluralize(OPTIONS.days, 'day')} on {pluralize(len(decoded.nodes), 'NPU node')}, "
+        "with their controllers, kubelets and pulls. When a job ends, another follows. "
+        "Springtide's gang scheduler decides all runs. In the first, it only prefers nodes that have "
+        "the image, as Volcano can. The others have the recommended settings. The benchmarks have "
+        "more workloads, most of which gain less, and a run of the real Volcano.",
         next_step='the guide "Share a cluster between inference and training" '
         "(docs/guides/share-a-cluster.md) installs the scheduler. To make this comparison for your "
         "own jobs first, see:",
@@ -65,24 +85,30 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
     )
 
 
-def _returned(totals: RunTotals) -> str:
-    return f"{totals.returned} of {totals.rescheduled}"
-
-
-def _ranks(restarts: Sequence[Restart], style: TableStyle) -> list[str]:
-    """Return a row for each restart of the job. The two runs need not have as many."""
-    baseline = _signs([item for item in restarts if item.is_baseline])
-    ours = _signs([item for item in restarts if not item.is_baseline])
-    rows = []
-    for number, signs in enumerate(zip_longest(baseline, ours, fillvalue=""), start=1):
-        rows.append((str(number), *signs))
-    return indented_table(("RESTART", *SIDES), rows, style)
-
-
-def _signs(restarts: Sequence[Restart]) -> list[str]:
-    by_time = defaultdict(list)
-    for restart in sorted(restarts, key=lambda item: (item.at_s, item.rank)):
+def _simulate(decoded: DecodedInput, options: SimulationOptions, *, prefers: bool) -> _Run:
+    restarts: list[Restart] = []
+    totals = simulate_once(decoded, options, prefers=prefers, on_restart=restarts.append)
+    restarted, returned = Counter[str](), Counter[str]()
+    for restart in restarts:
         if restart.kind == Training.kind:
-            sign = "=" if restart.has_returned else "x"
-            by_time[restart.at_s].append(sign + ("P" if restart.has_pulled else " "))
-    return [" ".join(signs) for signs in by_time.values()]
+            restarted[restart.job] += 1
+            returned[restart.job] += restart.has_returned
+    return _Run(totals=totals[Training.kind], restarted=restarted, returned=returned)
+
+
+def _by_job(runs: Mapping[str, _Run], style: TableStyle) -> list[str]:
+    jobs = sorted({job for run in runs.values() for job in run.restarted})
+    rows = []
+    for name, run in runs.items():
+        rows.append((name, *(f"{run.returned[job]} of {run.restarted[job]}" for job in jobs)))
+    names = [job.rpartition("/")[2].upper() for job in jobs]
+    return indented_table(("SET-UP", *names), rows, style)
+
+
+def _evictions(runs: Mapping[str, _Run], style: TableStyle) -> list[str]:
+    rows = []
+    for name, run in runs.items():
+        lost = f"{run.totals.lost_accelerator_seconds / HOUR_S:,.0f}"
+        wait = f"{run.totals.longest_wait_seconds / HOUR_S:.0f} h"
+        rows.append((name, str(run.totals.gangs_evicted), lost, wait))
+    return indented_table(("SET-UP", "JOBS EVICTED", "NPU HOURS LOST", "LONGEST WAIT"), rows, style)

@@ -13,28 +13,31 @@ from springtide.state.reporting.reporter import Reporter
 from springtide.state.reporting.text import join_words
 
 CASES: Final = {
-    "Warm group": "shared-cards/warm-pool.yaml",
-    "From zero": "shared-cards/from-zero.yaml",
+    "Nodes of four cards": "shared-cards/warm-pool.yaml",
+    "One card, from zero": "shared-cards/from-zero.yaml",
 }
 
 
 def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
-    outcome, details = [], []
+    baseline, ours, details = ["Stock, told the totals"], ["Springtide's companion"], []
     for label, example in CASES.items():
         case = compare_scale_ups(read_input((example_path(example),), None, reporter=reporter))
-        outcome.append((label, _summary(case.baseline), _summary(case.springtide)))
+        baseline.append(_summary(case.baseline))
+        ours.append(_summary(case.springtide))
         details += [paragraph(_explanation(label, case), width=style.width), _pools(case, style)]
     return Chapter(
         title="Add the right nodes for pods that share GPUs",
         problem="A pod that shares a GPU needs its memory on one card, but Cluster Autoscaler and "
         "Karpenter see only a node's totals, so the pod stays pending.",
-        outcome=outcome,
-        limit="These cards are shared through HAMi. Pods on whole GPUs need no such help.",
+        columns=[label.upper() for label in CASES],
+        outcome=[baseline, ours],
+        conclusion="Springtide runs one more controller. For whole GPUs, or nodes of one card whose "
+        "totals you declare, a stock autoscaler is as good.",
         details=details,
         simulated="the cluster. The planner is the one that Springtide's autoscaler runs. The stock "
-        "autoscaler is a model, which `springtide why` also uses. By default, it expects no GPU "
-        "memory in an empty node group. If you declare the totals, it can add nodes, but t4 then seems "
-        "to fit too.",
+        "autoscaler is a model, which `springtide why` also uses. It is told the total GPU "
+        "memory of the right group, and never buys a node of the wrong group. With the default settings of HAMi, it "
+        "knows no such totals and adds no node in either case.",
         next_step='the guide "Autoscale HAMi" (docs/guides/autoscale-hami.md) adds Springtide '
         "beside your autoscaler. This command only reads, and shows the nodes that your pending "
         "pods need:",
@@ -45,8 +48,8 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
 def _summary(outcome: ScaleUpOutcome) -> str:
     nodes = [pluralize(count, f"{group} node") for group, count in outcome.added.items()]
     added = join_words(nodes) if nodes else "no node"
-    pods = f"{pluralize(outcome.pending, 'pod')} pending" if outcome.pending else "all pods run"
-    return f"{added} added, {pods}"
+    pods = f"{pluralize(outcome.pending, 'pod')} pending" if outcome.pending else "all run"
+    return f"{added}, {pods}"
 
 
 def _explanation(label: str, case: ScaleUpComparison) -> str:
