@@ -34,6 +34,24 @@ def test_only_the_fourth_step_allows_a_scale_down(capsys, monkeypatch) -> None:
     assert rules == [[], [], ["Disabled"], ["Max"], []]
 
 
+def test_the_shared_cluster_leaves_the_injected_server_to_its_executor(capsys, monkeypatch) -> None:
+    example = ROOT / "examples/shared-cluster"
+    monkeypatch.chdir(example)
+    text = (ROOT / "docs/guides/share-a-cluster.md").read_text("utf-8").replace("\\\n", "")
+    (arguments,) = re.findall(r"(?m)^springtide (replicas inject .*) \| kubectl apply", text)
+
+    assert run(arguments.split()) == 0
+
+    printed = yaml.load_documents(capsys.readouterr().out.encode(), "output")
+    objects = {document.value["kind"]: document.value for document in printed}
+    (values,) = documents(example / "values.yaml")
+    workload = objects["StatefulSet"]
+    executed = values["replicasExecutor"]["workloads"][workload["metadata"]["name"]]
+    assert executed["namespace"] == workload["metadata"]["namespace"]
+    assert workload["spec"]["template"]["spec"]["schedulerName"] == "springtide-gang"
+    assert not {"HorizontalPodAutoscaler", "ScaledObject"} & objects.keys()
+
+
 def test_state_guide_quotes_the_configuration() -> None:
     _, lines = blocks(STATE_GUIDE.read_text("utf-8"))[0]
 
