@@ -59,8 +59,10 @@ def worth_holding(check: str, added, held: dict):
         return without_internal_fields(added, held[check])
     if check.startswith("metrics:"):
         return without_chance_metrics(check, added, held)
-    if check.startswith(("json:", "stored:")) and isinstance(added, dict) and "fields" in added:
-        fields = {fact: 1 for fact in added["fields"] if not VARYING.search(fact)}
+    is_report = check.startswith(("json:", "stored:")) and isinstance(added, dict)
+    # Of a report with `fields`, only those grow, also in a release that adds none.
+    if is_report and ("fields" in added or "fields" in held.get(check, ())):
+        fields = {fact: 1 for fact in added.get("fields", ()) if not VARYING.search(fact)}
         return {"fields": fields} if fields else {}
     return added
 

@@ -33,10 +33,10 @@ def run_autoscaler(workspace, fixtures, cluster, provider, *flags):
 
 
 @contextmanager
-def run_companion(workspace, cluster, provider):
-    """Yield the endpoint of a companion that discovers its groups."""
+def run_companion(workspace, cluster, provider, *flags, variables=()):
+    """Yield the endpoint of a companion that discovers its groups. A variable is `NAME=VALUE`."""
     endpoint = free_endpoint()
-    command = [SPRINGTIDE, "autoscaler", "--cloud-provider", provider]
+    command = ["env", *variables, SPRINGTIDE, "autoscaler", "--cloud-provider", provider, *flags]
     command += ["--kubeconfig", cluster.kubeconfig, "--address", endpoint.address]
     command += ["--scan-interval=1s", "--status-config-map-name", COMPANION_STATUS]
     with workspace.running(command, lambda: endpoint.get("/readyz").status == 200):

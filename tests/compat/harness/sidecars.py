@@ -6,12 +6,16 @@ from tests.compat.harness.loopback import free_endpoint
 from tests.compat.harness.workspace import SPRINGTIDE
 
 
-@contextmanager
 def run_light(workspace, cluster, name, gauge, *flags):
+    page = ["--metrics-url", f"{workspace.stub_url}/vllm/metrics", "--gauge", gauge]
+    return run_light_with(workspace, cluster, name, *page, *flags)
+
+
+@contextmanager
+def run_light_with(workspace, cluster, name, *flags):
     endpoint = free_endpoint()
     command = ["env", f"KUBECONFIG={cluster.kubeconfig}", SPRINGTIDE, "replicas", "run"]
-    command += ["--name", name, "-n", "game", "--metrics-bind-address", endpoint.address]
-    command += ["--metrics-url", f"{workspace.stub_url}/vllm/metrics", "--gauge", gauge, *flags]
+    command += ["--name", name, "-n", "game", "--metrics-bind-address", endpoint.address, *flags]
     with workspace.running(command, lambda: endpoint.get("/healthz").status == 200):
         yield endpoint
 

@@ -1,6 +1,15 @@
 """The releases, oldest first."""
 
-from tests.compat.releases import v0_1_0, v0_1_0_post1, v0_2_0, v0_2_0_post1, v0_3_0, v0_4_0, v0_5_0
+from tests.compat.releases import (
+    v0_1_0,
+    v0_1_0_post1,
+    v0_2_0,
+    v0_2_0_post1,
+    v0_3_0,
+    v0_4_0,
+    v0_5_0,
+    v0_6_0,
+)
 
 RELEASES = (
     v0_1_0.RELEASE,
@@ -10,4 +19,5 @@ RELEASES = (
     v0_3_0.RELEASE,
     v0_4_0.RELEASE,
     v0_5_0.RELEASE,
+    v0_6_0.RELEASE,
 )
