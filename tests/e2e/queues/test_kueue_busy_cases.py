@@ -5,6 +5,7 @@ is later submitted to the empty cluster, which tells waiting from never.
 With SPRINGTIDE_REGENERATE=1, the cases are recorded for `make test`.
 """
 
+import json
 import os
 import time
 from collections import Counter
@@ -128,7 +129,9 @@ def find_never(jobs, clusters, cases):
                 case["outcome"] = "never"
 
 
-def judge(cases, name, capsys):
+def judge(cases, name, folder, capsys):
+    # Kueue's choices depend on its timing, so a failed run must keep its cases.
+    (folder / "cases.json").write_text(json.dumps(cases))
     if os.environ.get("SPRINGTIDE_REGENERATE"):
         answers.write_recording(name, cases)
     score = answers.score(cases)
@@ -148,7 +151,7 @@ def test_why_agrees_with_kueue_on_busy_clusters(programs, tmp_path, first, capsy
         find_never(jobs, clusters, cases)
 
     assert len(cases) >= 167
-    judge(cases, f"busy-{first:02}", capsys)
+    judge(cases, f"busy-{first:02}", tmp_path, capsys)
 
 
 # It times the controllers, so it needs the machine to itself. `make exhaustive` judges its recording.
@@ -169,7 +172,7 @@ def test_job_starts_by_its_stated_latest_start(programs, tmp_path, capsys):
         find_never(jobs, clusters, cases)
 
     assert sum(case["outcome"] == "waits" and "startedAt" in case for case in cases) >= 3
-    judge(cases, "limits", capsys)
+    judge(cases, "limits", tmp_path, capsys)
 
 
 def has_ended_job(jobs, namespace):
