@@ -125,8 +125,7 @@ def connect():
                 loop, cluster = stack.enter_context(background_client(plane))
             else:
                 loop, cluster = stack.enter_context(BackgroundLoop()), None
-            # A dry run starts no background task, which could not outlive one call of the loop.
-            settings = ProviderSettings(name=provider, is_dry_run=True, **flags)
+            settings = ProviderSettings(name=provider, **flags)
             created = Driver(loop, cluster, plane, settings, decoded(node_groups(*groups)))
             stack.callback(created.close)
             return created
