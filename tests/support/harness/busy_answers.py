@@ -191,7 +191,7 @@ class Score:
             (self.errors if is_false else self.misses).append(line)
         elif real == "preempts" and not set(victims) <= evicted <= at_most:
             self.errors.append(f"{name}: Kueue preempts {case['victims']}, not {victims}")
-        elif "flavor" in case and list(job["flavors"]) != [case["flavor"]]:
+        elif "flavor" in case and not _is_right_flavor(case, job, evicted - set(victims)):
             self.errors.append(f"{name}: Kueue assigns {case['flavor']}, not {job['flavors']}")
         if job.get("latestStart") and real == "waits":
             self._add_start(name, job["latestStart"], case)
@@ -216,6 +216,18 @@ class Score:
                 f"{len(self.errors)} errors; seconds after the latest start: {sorted(self.delays_s)}",
             ]
         )
+
+
+def _is_right_flavor(case, job, further_victims):
+    """If Kueue's timing has cost a possible victim too, the job may get that victim's flavor."""
+    if list(job["flavors"]) == [case["flavor"]]:
+        return True
+    admitted = _admitted(case)
+    for victim in further_victims:
+        (assignment,) = admitted[victim]["admission"]["podSetAssignments"]
+        if assignment["flavors"][GPU] == case["flavor"]:
+            return True
+    return False
 
 
 def score(cases):
