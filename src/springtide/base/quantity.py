@@ -182,7 +182,7 @@ _PLAIN_SUFFIXES: Final = {
 
 # Possessive quantifiers keep matching linear on hostile input.
 _GRAMMAR: Final = lazy_pattern(
-    r"(?P<sign>[+-]?+)0*+(?P<whole>[0-9]*+)(?:\.(?P<fraction>[0-9]*+))?+"
+    r"(?P<sign>[+-]?+)0*+(?P<whole>[0-9]*+)(?:\.(?P<fraction>[0-9]*+))?"
     r"(?P<suffix>[eEinumkKMGTP]*+[+-]?+[0-9]*+)"
 )
 _EXPONENT: Final = lazy_pattern(r"[eE]([+-]?[0-9]+)")

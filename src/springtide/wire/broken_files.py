@@ -12,7 +12,7 @@ _USED: Final = {kind.key for kind in API_KINDS} | {(SCHEDULER_GROUP, SCHEDULER_K
 _USED_CUSTOM_GROUPS: Final = frozenset(group for group, _ in _USED if "." in group)
 _REFERENCE: Final = rb"(?:ownerReferences|involvedObject|regarding|related|subjects|[a-z]\w*Ref)"
 _REFERENCES: Final = re.compile(
-    rb"""(?m)\b%s"?: *+(?:\[[^\[\]]*+\]|\{[^{}]*+\})|^( *+)%s:\r?(?:\n\1(?: |- ).*)++"""
+    rb"""(?m)\b%s"?: *+(?:\[[^\[\]]*+\]|\{[^{}]*+\})|^( *+)%s:\r?(?>\n\1(?: |- ).*)++"""
     % (_REFERENCE, _REFERENCE)
 )
 # A template can produce any kind, and the others are fields of workloads, nodes and node groups.

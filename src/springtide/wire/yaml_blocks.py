@@ -34,7 +34,7 @@ _SCALAR_ENTRY: Final = re.compile(rb' *(%s): (?:(%s)(?<!:)|("[ !#-\[\]-~]*"))\n'
 _BLOCK_ENTRY: Final = re.compile(rb" *(%s):\n(?= *(?:- |%s))" % (_WORD, _KEY))
 _MAP_ITEM: Final = re.compile(rb" *- %s" % _KEY)
 _ENTRY_START: Final = re.compile(rb"""( *)(?:(- )|[\w./"'])""")
-_COMMENTS: Final = re.compile(rb"(?:(?:#[ -~]*)?\n)*+")
+_COMMENTS: Final = re.compile(rb"(?>(?:#[ -~]*)?\n)*+")
 # Other line breaks and the byte order mark change what a column is.
 _LAYOUT_CHARACTERS: Final = tuple(char.encode() for char in "\r\x85\u2028\u2029\ufeff")
 

@@ -10,8 +10,10 @@ from typing import Final
 FLOW_SEPARATORS: Final = b",[{"
 ALL_SEPARATORS: Final = FLOW_SEPARATORS + b"\n"
 
-_BLOCK_SCALAR: Final = rb" [|>][-+0-9]{0,2}\r?\n( ++)[^\n]*+(?:\n\1[^\n]*+|\n(?=\r?\n))*+"
-_TEXT: Final = rb"""(?<!\w)(?:"(?:[^"\\]++|\\.)*+"?|'[^']*+'?)|(?<!\S)#[^\n]*+|["'#]"""
+# Possessive repeats keep no state for backtracking, so memory does not grow with the values. Their
+# groups are atomic, because Debian 12's Python 3.11.2 otherwise keeps what a failed repetition read.
+_BLOCK_SCALAR: Final = rb" [|>][-+0-9]{0,2}\r?\n( ++)[^\n]*+(?>\n\1[^\n]*+|\n(?=\r?\n))*+"
+_TEXT: Final = rb"""(?<!\w)(?:"(?>[^"\\]++|\\.)*+"?|'[^']*+'?)|(?<!\S)#[^\n]*+|["'#]"""
 _NO_VALUE: Final = rb"\s*+(?:[\]}]|(?=#|---)|\Z)"
 
 
@@ -20,7 +22,7 @@ def has_more_values(data: bytes, limit: int, separators: bytes) -> bool:
     if len(data) <= limit or sum(map(data.count, separators)) <= limit:
         return False
     escaped = re.escape(separators)
-    between = rb"""(?:[^%s"'#]++|[%s]%s|%s)*+""" % (escaped, escaped, _NO_VALUE, _TEXT)
+    between = rb"""(?>[^%s"'#]++|[%s]%s|%s)*+""" % (escaped, escaped, _NO_VALUE, _TEXT)
     # One match does the counting, because a Python loop over the values takes ten times as long.
-    values = rb"(?s)(?:%s[%s]\s*+){%d}+" % (between, escaped, limit + 1)
+    values = rb"(?s)(?>%s[%s]\s*+){%d}+" % (between, escaped, limit + 1)
     return re.match(values, re.sub(_BLOCK_SCALAR, b"", data)) is not None

@@ -20,7 +20,7 @@ from springtide.vendors.nvidia.config import FAMILY_NAME
 from springtide.vendors.nvidia.mig import MODE
 from springtide.wire.hami.mig import MigReservation
 
-_LABEL: Final = re.compile(r'(\w+)="((?:[^"\\]+|\\.)*+)"')
+_LABEL: Final = re.compile(r'(\w+)="((?>[^"\\]+|\\.)*+)"')
 _DEVICE: Final = 'nodeid="{node}",deviceuuid="{device_uuid}",deviceidx="{device_index}"'
 _TYPED: Final = _DEVICE + ',devicetype="{device_type}"'
 _CORES: Final = _TYPED + ',devicecores="{device_cores}"'
