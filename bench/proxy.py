@@ -2,7 +2,8 @@
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
 from statistics import median
@@ -20,6 +21,9 @@ REQUESTS = 3000
 STREAMS = 200
 STREAMS_S = 5
 PROMPT = b"a" * 2000
+LARGE_MESSAGE = bytes(3_000_000)
+LARGE_CALLS = 9
+ROUND_TRIP_S = 0.05
 
 FirstByte = Callable[[], Awaitable[float]]
 
@@ -28,7 +32,7 @@ def measure() -> Iterator[Figure]:
     if servers.find_server("haproxy") is None:
         print(f"proxy: skipped. {servers.missing('haproxy')}")
         return
-    for run in (_http, _grpc):
+    for run in (_http, _grpc, _large_calls):
         with local_proxy() as proxy:
             yield from asyncio.run(run(proxy))
 
@@ -82,6 +86,44 @@ async def _grpc(proxy: LocalProxy) -> list[Figure]:
             "gRPC", proxy, partial(first_byte, direct), partial(first_byte, proxied)
         )
         return [delay, await _memory("gRPC", proxy, stream, end)]
+
+
+async def _large_calls(proxy: LocalProxy) -> list[Figure]:
+    async def call_s(channel: grpc.aio.Channel) -> float:
+        start_s = time.perf_counter()
+        assert await channel.unary_unary("/test/Echo")(LARGE_MESSAGE) == LARGE_MESSAGE
+        return time.perf_counter() - start_s
+
+    async with (
+        grpc_server(proxy),
+        _distant_channel(proxy.server_port) as direct,
+        _distant_channel(proxy.port) as proxied,
+    ):
+        pairs = [(await call_s(direct), await call_s(proxied)) for _ in range(LARGE_CALLS)]
+    direct_s, proxied_s = map(median, zip(*pairs, strict=True))
+    note = f"{proxied_s:.3f} s against {direct_s:.3f} s direct"
+    return [Figure("gRPC, 3 MB over 50 ms", proxied_s / direct_s, "times", note)]
+
+
+@asynccontextmanager
+async def _distant_channel(port: int) -> AsyncIterator[grpc.aio.Channel]:
+    """A relay delays each direction by half a round trip, and has no limit on its bandwidth."""
+    loop = asyncio.get_running_loop()
+
+    async def forward(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with suppress(ConnectionError):
+            while data := await reader.read(1 << 20):
+                loop.call_later(ROUND_TRIP_S / 2, writer.write, data)
+        writer.close()
+
+    async def relay(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        far_reader, far_writer = await asyncio.open_connection("127.0.0.1", port)
+        await asyncio.gather(forward(reader, far_writer), forward(far_reader, writer))
+
+    async with await asyncio.start_server(relay, "127.0.0.1") as server:
+        _, relay_port = server.sockets[0].getsockname()
+        async with grpc.aio.insecure_channel(f"127.0.0.1:{relay_port}") as channel:
+            yield channel
 
 
 async def _delay(name: str, proxy: LocalProxy, direct: FirstByte, proxied: FirstByte) -> Figure:

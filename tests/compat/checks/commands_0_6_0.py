@@ -56,11 +56,11 @@ class Sources:
         return ["-f", self._workspace.list_file(items)]
 
 
-def commands(workspace):
+def commands(workspace, *chosen):
     lines, readers = {}, {}
     with ExitStack() as clusters:
         sources = Sources(workspace, clusters)
-        for cases in CASES:
+        for cases in chosen or CASES:
             for check, variants, read in cases(sources):
                 readers[check] = read
                 lines |= {(check, variant): line for variant, line in variants.items()}
@@ -149,6 +149,20 @@ def injected_again(sources):
     variants = {"with": items, "without": foreign}
     variants = {name: [*command, *sources.file(each), *JSON] for name, each in variants.items()}
     yield "stored: inject updates the hook springtide-prestop-v1", variants, hook_parameters
+
+
+def beside_corrections(sources):
+    """A corrected check no longer counts, so these hold what was right in those of `injected_again`."""
+
+    def without_probe(done):
+        return without_fields(ports_and_containers(done), "probedPort")
+
+    for check, variants, read in injected_again(sources):
+        if read is ports_and_containers:
+            yield f"{check}, apart from the probe", variants, without_probe
+        elif read is hook_waits:
+            covered = {"with": [*variants["with"], "--drain-timeout=2m"]}
+            yield f"{check}, if the server covers the drain", covered, read
 
 
 def hook_waits(done):

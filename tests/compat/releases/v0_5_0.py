@@ -9,6 +9,7 @@ import re
 from contextlib import contextmanager
 from functools import partial
 
+from tests.compat.checks import inject_effects
 from tests.compat.checks.reports import new_nodes
 from tests.compat.checks.routes import call_routes
 from tests.compat.checks.surface import surface
@@ -431,6 +432,7 @@ RELEASE = Release(
         "stored/forbidden.anonymised.json.gz": writers.write_forbidden,
         "stored/claims.anonymised.json.gz": writers.write_claims,
         "stored/etcd.json": writers.write_etcd_victim,
+        inject_effects.OUTPUTS: inject_effects.write_outputs,
         **anonymized_0_5_0.WRITERS,
     },
     supplements=SUPPLEMENTS,

@@ -3,6 +3,7 @@
 import json
 from functools import partial
 
+from tests.compat.checks.inject_effects import effects_on_charts, effects_on_outputs
 from tests.compat.checks.printed_objects import printed_objects
 from tests.compat.checks.reports import new_nodes
 from tests.compat.checks.why_answers import cause_keys
@@ -166,6 +167,11 @@ SUPPLEMENTS = {
             f"{INJECT} --config configs/inject.yaml --metrics-api keda",
             "replicas manifest --config ../0.4.0/configs/chat.yaml -n game --metrics-api keda",
         )
+    ],
+    "inject": [
+        # 0.6.0 holds these three.
+        job(effects_on_charts, "names default", "annotates default", "bucket"),
+        job(effects_on_outputs, FIXTURES),
     ],
     "prices": [job(zonal_prices, FIXTURES, "stored/prices-by-group.csv")],
     "stored": [

@@ -11,7 +11,7 @@ import urllib.error
 from collections import defaultdict
 from urllib.parse import urlencode
 
-from tests.compat.checks import commands_0_6_0
+from tests.compat.checks import commands_0_6_0, inject_effects
 from tests.compat.checks.commands_0_6_0 import (
     PROXY_CONFIGURATION,
     avoided_types,
@@ -240,5 +240,13 @@ RELEASE = Release(
         *with_control(deployment_count, "workload_replicas"),
         job(ui),
     ],
-    writers=writers.WRITERS,
+    writers=writers.WRITERS | {inject_effects.OUTPUTS: inject_effects.write_outputs},
+    supplements={
+        "inject": [
+            # 0.5.0 holds these two, which 0.6.0 broke.
+            job(inject_effects.effects_on_charts, "new account", "short own drain"),
+            job(inject_effects.effects_on_outputs, FIXTURES, "short own drain"),
+            job(commands_0_6_0.commands, commands_0_6_0.beside_corrections),
+        ]
+    },
 )

@@ -3,7 +3,9 @@
 import asyncio
 import signal
 import socket
+import struct
 from contextlib import closing, suppress
+from functools import partial
 from http.client import HTTPConnection
 
 import aiohttp
@@ -11,7 +13,7 @@ import pytest
 
 from springtide.replicas.apps.sidecar.proxy_socket import ProxyError, ProxySocket
 from springtide.replicas.apps.sidecar.requests import UnhealthyServerError
-from tests.e2e.support.local_proxy import has_ipv6_loopback
+from tests.e2e.support.local_proxy import has_ipv6_loopback, local_proxy
 from tests.e2e.support.proxied_servers import (
     WAIT_S,
     counter_of,
@@ -23,6 +25,20 @@ from tests.e2e.support.proxied_servers import (
 )
 
 pytestmark = [pytest.mark.linux, pytest.mark.real_time]
+
+HTTP2_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes.fromhex("000000 04 00 00000000")
+"""It ends with an empty SETTINGS frame."""
+INITIAL_WINDOW_SIZE = 4
+INGRESS = """\
+global
+  maxconn 100
+listen ingress
+  mode http
+  bind 127.0.0.1:{port}
+  option forwardfor
+  http-request set-header x-forwarded-proto https
+  server pod 127.0.0.1:{server_port}
+"""
 
 
 async def test_configuration_loads_without_a_warning(proxy):
@@ -141,6 +157,31 @@ async def test_body_of_256_mib_and_500_headers_of_64_kib_arrive_with_the_clients
     assert seen["size"] == 256 << 20
     received = {name.lower(): value for name, value in seen["headers"].items()}
     assert received.items() >= (headers | {"x-forwarded-for": "127.0.0.1"}).items()
+
+
+@pytest.mark.parametrize("earlier", [[], ["203.0.113.7"]], ids=["ingress", "cdn-and-ingress"])
+async def test_server_behind_another_proxy_sees_the_same_forwarded_addresses(proxy, earlier):
+    sent = [("X-Forwarded-For", address) for address in earlier]
+    with local_proxy(partial(INGRESS.format, server_port=proxy.port)) as ingress:
+        async with http_server(proxy):
+            for client in ("127.0.0.2", "127.0.0.3"):
+                connector = aiohttp.TCPConnector(local_addr=(client, 0))
+                async with aiohttp.ClientSession(connector=connector) as pool:
+                    seen = await (await pool.post(ingress.url, headers=sent)).json()
+
+                received = {name.lower(): value for name, value in seen["headers"].items()}
+                assert received["x-forwarded-for"].split(", ") == [*earlier, client]
+                assert received["x-forwarded-proto"] == "https"
+
+
+async def test_http2_client_may_send_the_largest_default_grpc_message_in_one_round_trip(proxy):
+    reader, writer = await asyncio.open_connection("127.0.0.1", proxy.port)
+    with closing(writer):
+        writer.write(HTTP2_PREFACE)
+        header = await reader.readexactly(9)
+        settings = await reader.readexactly(int.from_bytes(header[:3]))
+
+    assert dict(struct.iter_unpack("!HI", settings))[INITIAL_WINDOW_SIZE] >= 4 << 20
 
 
 async def test_upload_that_the_server_refuses_early_does_not_hang(proxy):

@@ -14,6 +14,7 @@ from tests.e2e.support.replicas.monitoring_crds import (
     definition,
     install_monitoring_crds,
 )
+from tests.support.builders.charts import service, workload
 from tests.support.harness.rollout_guide import Shell
 
 pytestmark = pytest.mark.timeout(300)
@@ -78,6 +79,53 @@ def test_helm_adds_the_sidecar_and_rolls_it_back(shell, is_server_side):
     shell.run("helm rollback chat 1")
     assert pod_spec(shell) == before
     assert "chat-replicas" not in shell.run(f"kubectl get {KINDS} -o name")
+
+
+def test_helm_keeps_the_account_that_the_option_names(shell):
+    remove_account(shell)
+    plugin, upgrade = commands("If Helm manages the release")
+    upgrade += " --post-renderer-args=--service-account=drainer"
+
+    for command in (plugin, upgrade, upgrade):
+        shell.run(f"bash -c {shlex.quote(command)}")
+
+    assert pod_spec(shell)["serviceAccountName"] == "drainer"
+    assert "serviceaccount/drainer" in shell.run("kubectl get serviceaccounts -o name")
+
+
+@pytest.mark.parametrize(
+    ("protocols", "option"),
+    [(("TCP", "UDP"), ""), (("TCP", "UDP"), "--server-side"), (("UDP", "TCP"), "--server-side")],
+)
+def test_udp_keeps_its_number_when_the_proxy_is_added_and_removed(shell, protocols, option):
+    names = {"TCP": "http", "UDP": "media"}
+    ports = [{"name": names[protocol], "protocol": protocol} for protocol in protocols]
+    server = {
+        "name": "server",
+        "image": "shop",
+        "args": ["--port=8000"],
+        "ports": [port | {"containerPort": 8000} for port in ports],
+    }
+    routes = [port | {"port": 8000, "targetPort": 8000} for port in ports]
+    chart = {"apiVersion": "v1", "kind": "List", "items": [workload(server), service(ports=routes)]}
+    (shell.folder / "shop.json").write_text(json.dumps(chart))
+    shell.run("springtide replicas inject -f shop.json --image IMAGE --proxy > proxied.yaml")
+
+    def apply(arguments):
+        """Return the number and the Service's target for each name."""
+        shell.run(f"kubectl apply {arguments}")
+        declared = pod_spec(shell)["containers"][0]["ports"]
+        numbers = {(port.get("name"), port["protocol"]): port["containerPort"] for port in declared}
+        routed = json.loads(shell.run("kubectl get service chat -o json"))["spec"]["ports"]
+        return {p["name"]: (numbers[p["name"], p["protocol"]], p["targetPort"]) for p in routed}
+
+    before = apply("-f shop.json")
+    # A server-side apply must first take the fields over.
+    apply(f"{option} -f shop.json")
+
+    for _ in range(2):
+        assert apply(f"{option} -f proxied.yaml") == {"http": (9410, "http"), "media": (8000, 8000)}
+    assert apply(f"{option} -f shop.json") == before
 
 
 def test_rendered_file_applies_and_outlasts_a_failed_run(shell):

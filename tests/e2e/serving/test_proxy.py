@@ -196,6 +196,8 @@ def finish_update(workload):
 
 def test_updates_that_add_and_remove_the_proxy_leave_every_ready_pod_reachable(workload, server):
     service, body = server.chart(workload, 1)
+    # For the gRPC server, `inject` writes the port's name here.
+    service["spec"]["ports"][0]["targetPort"] = FIXED_PORT
     # This holds each update while it has an old pod and a new one.
     body["spec"]["minReadySeconds"] = 500
     workload.apply(service, body)

@@ -5,7 +5,7 @@ import signal
 import socket
 import subprocess
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
@@ -64,10 +64,13 @@ def has_ipv6_loopback() -> bool:
 
 
 @contextmanager
-def local_proxy() -> Iterator[LocalProxy]:
+def local_proxy(configure: Callable[..., str] | None = None) -> Iterator[LocalProxy]:
+    """`configure` takes the `port`, and returns another configuration than ours."""
     # A test's own folder is too long for the path of a socket.
     with tempfile.TemporaryDirectory() as folder:
         proxy = LocalProxy(folder)
+        if configure:
+            proxy.configuration.write_text(configure(port=proxy.port))
         try:
             proxy.start()
             yield proxy

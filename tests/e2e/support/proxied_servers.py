@@ -53,7 +53,9 @@ class HttpServer:
         if "hold" in request.query:
             await self.release.wait()
         if "stream" not in request.query:
-            return web.json_response({"size": size, "headers": dict(request.headers)})
+            # A repeated header means the same as one with commas.
+            headers = {name: ", ".join(request.headers.getall(name)) for name in request.headers}
+            return web.json_response({"size": size, "headers": headers})
         response = web.StreamResponse()
         await response.prepare(request)
         await response.write(b"first\n")

@@ -106,7 +106,7 @@ _SHARED: Final = f"{_FULL_MODE} --namespace --without --output"
     default="",
     metavar="NAME",
     show_default="the workload's, or a new one",
-    help="Service account of the pods. It must exist, or be in the input.",
+    help="Service account of the pods. It is printed unless the input has it or the pods already name it.",
 )
 @click.option(
     "--no-deletion-cost",

@@ -32,6 +32,8 @@ global
   # buffers of all these streams.
   .if version_before(3.1)
     tune.h2.max-concurrent-streams 10000
+    # gRPC's default limit for a message. Otherwise an upload waits a round trip for each 64 KiB.
+    tune.h2.initial-window-size 4194304
   .endif
   # Otherwise an upload can hang if the server responds before it has read all of it.
   .if version_atleast(2.9)
@@ -54,7 +56,8 @@ defaults
 
 frontend {frontend}
 {listeners}
-  option forwardfor
+  # A further address would make a server that counts its proxies take the last one for the client.
+  option forwardfor if-none
   # The sidecar sets this table's only entry while the pod drains.
   stick-table type integer size 1 store gpt0
   acl closing int(1),table_gpt0({frontend}) -m int eq 1

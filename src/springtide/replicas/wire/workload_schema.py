@@ -28,6 +28,12 @@ class Lifecycle(ApiStruct, frozen=True):
 class NamedPort(ApiStruct, frozen=True):
     name: str = ""
     container_port: int = 0
+    protocol: object = None
+
+
+def is_tcp(protocol: object) -> bool:
+    """TCP is the default, and a placeholder is taken for it."""
+    return protocol not in ("UDP", "SCTP")
 
 
 class ContainerMount(ApiStruct, frozen=True):
@@ -56,6 +62,14 @@ class WorkloadContainer(ApiStruct, frozen=True):
     startup_probe: dict[str, Any] | None = None
     volume_mounts: tuple[ContainerMount, ...] = ()
     resources: ContainerResources = ContainerResources()
+
+    @property
+    def tcp_ports(self) -> list[NamedPort]:
+        return [port for port in self.ports if is_tcp(port.protocol)]
+
+    def port_names(self, number: int) -> list[str]:
+        """Return the names of a TCP port."""
+        return [port.name for port in self.tcp_ports if port.container_port == number and port.name]
 
     @property
     def command_line(self) -> str:
@@ -114,6 +128,14 @@ class WorkloadPodSpec(ApiStruct, frozen=True):
         """Return the regular containers, then the native sidecars."""
         sidecars = (c for c in self.init_containers if c.restart_policy == "Always")
         return (*self.containers, *sidecars)
+
+    def port_number(self, name: str) -> int | None:
+        """Return the TCP port to which a Service resolves a name: the first, as in `FindPort`."""
+        for container in self.long_running:
+            for port in container.tcp_ports:
+                if port.name == name and container is not self.sidecar:
+                    return port.container_port
+        return None
 
 
 class WorkloadPodTemplate(ApiStruct, frozen=True):

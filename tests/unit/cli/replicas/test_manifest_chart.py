@@ -74,7 +74,12 @@ def test_pods_get_no_second_budget(manifest, selector, is_printed):
         ([workload()], "--service-account models", True, ""),
         ([workload(), ACCOUNT], "", False, ""),
         ([workload()], "--without ServiceAccount", False, ""),
-        ([workload()], "", True, "if models exists, the printed ServiceAccount erases"),
+        (
+            [workload()],
+            "",
+            True,
+            "if models is managed elsewhere, the printed ServiceAccount erases",
+        ),
         ([workload(serviceAccountName="chat")], "", True, "--without ServiceAccount"),
     ],
 )

@@ -4,11 +4,14 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
+from springtide.replicas.apps.inject.modes import CHECKSUM
 from springtide.replicas.apps.inject.request import INJECTED, InjectRequest
 from springtide.replicas.apps.inject.servers import SERVERS, is_image_of
 from springtide.replicas.apps.manifests.chart import POD, Chart, may_share_namespace
 from springtide.replicas.apps.manifests.finding import LintFinding, LintRule
+from springtide.replicas.apps.manifests.lint_chart import printed_account_warning
 from springtide.replicas.apps.manifests.options import DEFAULT_ACCOUNTS, Document
+from springtide.replicas.apps.manifests.patch import TOKEN_VOLUME
 
 _BINDINGS: Final = ("RoleBinding", "ClusterRoleBinding")
 _AUTOMOUNT: Final = "automountServiceAccountToken"
@@ -34,17 +37,20 @@ class AccountPlan:
             m.value["metadata"].get("name"): m.value for m in chart.manifests("ServiceAccount")
         }
         self._default: Document = accounts.get("default", {"metadata": {}})
-        asked, ours = request.options.service_account, f"{chart.name}-replicas"
+        self._our_name = f"{chart.name}-replicas"
+        asked = request.options.service_account or _earlier_choice(chart)
         is_on_default = not asked and chart.pod.account in DEFAULT_ACCOUNTS
         self._needs_default = is_on_default and self._relies_on_default()
         needs_role = request.config is not None or bool(request.drain_url)
         self.has_role = request.writes_cost and (needs_role or not self._needs_default)
         self._leaves_default = is_on_default and self.has_role
-        self.name = ours if self._leaves_default else asked or chart.pod.account
-        self._is_unseen = self.name not in {*accounts, *DEFAULT_ACCOUNTS, chart.pod.account}
-        # Any other account may exist, and a bare copy would erase its annotations and pull secrets.
-        self.is_created = self.name == ours and self._is_unseen
-        is_ours = self.is_created or _is_injected(accounts.get(self.name))
+        self.name = self._our_name if self._leaves_default else asked or chart.pod.account
+        # Pods that already name an account could not run without it.
+        self.is_created = self.name not in {*accounts, *DEFAULT_ACCOUNTS, chart.pod.account}
+        written = accounts.get(self.name, {"metadata": {}})
+        # The application or other pods may need the token of an account that the user has named.
+        may_hide_token = self.name == self._our_name or written.get(_AUTOMOUNT) is False
+        is_ours = may_hide_token and (self.is_created or _is_injected(written))
         self._hides_token = is_ours and not self._needs_default and not self._is_bound(self.name)
 
     @property
@@ -74,6 +80,9 @@ class AccountPlan:
         return document | added | document | {"metadata": metadata}
 
     def findings(self) -> Iterator[LintFinding]:
+        is_printed = self.is_created and "ServiceAccount" not in self._request.options.without
+        if is_printed and self.name != self._our_name:
+            yield printed_account_warning(self._chart, self.name, "keep the printed one")
         has_nim = any(is_image_of(c.image, SERVERS["nim"]) for c in self._chart.pod.applications)
         if self._needs_default and self.has_role:
             reason = (
@@ -84,22 +93,18 @@ class AccountPlan:
             reason = (
                 "the pods may need the roles or pull secrets of the default account, so they keep it, "
                 "without a Role, and idle pods do not go first; pass --service-account with default "
-                f"or {self._chart.name}-replicas, or accept that with --no-deletion-cost."
+                f"or {self._our_name}, or accept that with --no-deletion-cost."
             )
-        elif self._leaves_default and self._chart.pod.account and self._request.config:
+        elif self._leaves_default and self._chart.pod.account:
             reason = (
-                f"the Role goes to the account {self.name}; if sidecars already run as default, "
-                "pass --service-account default, or they lose it while they hold state."
+                f"the pods move from the account default to {self.name}, without the pull secrets "
+                "and roles that only the cluster shows; if they need those, or sidecars already run "
+                f"as default, pass --service-account default."
             )
         elif self._leaves_default and has_nim and not self._shows_pull_secrets:
             reason = (
                 "most NIMs need a pull secret, and the pods name none; if the default account has "
                 "it, add it to the pods, or pass --no-deletion-cost to keep that account."
-            )
-        elif self._is_unseen and not self.is_created:
-            reason = (
-                f"no pod can start unless the account {self.name} exists; if it does not, or if an "
-                "earlier run printed it, add it to the input."
             )
         else:
             return
@@ -155,5 +160,17 @@ class AccountPlan:
         ]
 
 
-def _is_injected(document: Document | None) -> bool:
-    return document is not None and INJECTED in (document["metadata"].get("annotations") or {})
+def _earlier_choice(chart: Chart) -> str:
+    """Return the account that an earlier run chose for its Role, if the workload is such an output."""
+    sidecar = chart.pod.sidecar
+    if sidecar is None or "--no-deletion-cost" in sidecar.args:
+        return ""
+    has_token = any(mount.name == TOKEN_VOLUME["name"] for mount in sidecar.volume_mounts)
+    # A member on etcd may have no token.
+    if has_token or CHECKSUM in chart.target.value.spec.template.metadata.annotations:
+        return chart.pod.account
+    return ""
+
+
+def _is_injected(document: Document) -> bool:
+    return INJECTED in (document["metadata"].get("annotations") or {})

@@ -19,8 +19,6 @@ from springtide.replicas.model.limits import DRAIN_S_MAX
 from springtide.replicas.wire.workload_schema import WorkloadContainer, WorkloadPodSpec
 from springtide.wire.k8s.controllers.fields import merge, nest
 
-OWN_DRAIN_S_MIN: Final = 60
-"""A server's shorter shutdown timeout is for cleaning up, and would cut ordinary streams."""
 _READING_S: Final = 5
 """The time for a last reading after a least wait."""
 _DEADLINE: Final = "progressDeadlineSeconds"
@@ -45,8 +43,8 @@ class HookPlan(msgspec.Struct, kw_only=True):
     notes: list[str] = []
 
 
-def plan_hooks(chart: Chart, wanted_s: int | None, *, has_proxy: bool) -> HookPlan:
-    """`wanted_s` is the time for a drain, if the user has set one."""
+def plan_hooks(chart: Chart, drain_s: int, *, is_default: bool, has_proxy: bool) -> HookPlan:
+    """A default `drain_s` grows to the server's own timeout, and one that the user has set stays."""
     plan = HookPlan()
     own_drains = {s.container.name: _own_drain_s(s) for s in recognized_servers(chart)[::-1]}
     for container in chart.pod.applications:
@@ -56,14 +54,19 @@ def plan_hooks(chart: Chart, wanted_s: int | None, *, has_proxy: bool) -> HookPl
         query, rest_s = f"&delay={delay_s}" if delay_s else "", _READING_S
         if delay_s:
             plan.notes.append(f"The hook of {name} waits at least {delay_s} s, as its sleep did.")
-        drains_itself = own_drains.get(name, 0) >= (wanted_s or OWN_DRAIN_S_MIN)
+        own_drain_s = own_drains.get(name, 0)
+        drains_itself = own_drain_s > 0 and own_drain_s >= drain_s
         if drains_itself:
-            rest_s = wanted_s or own_drains[name]
+            rest_s = own_drain_s if is_default else drain_s
         if drains_itself and not has_proxy:
             # Only SIGTERM makes it refuse the requests of clients that keep their connections.
             query += "&until=proxies"
             plan.notes.append(
                 f"{name} drains itself for up to {rest_s} s, so its hook waits only for the proxies."
+            )
+        elif own_drain_s > 0 and not has_proxy:
+            plan.notes.append(
+                f"The hook of {name} waits for the work, as its own {own_drain_s} s do not cover {drain_s} s."
             )
         if needs_signal(Launch(chart, container)):
             plan.signalled.append(name)
@@ -122,14 +125,14 @@ def _our_query(hook: Any) -> dict[str, int] | None:
             return None
 
 
-def _timeout_s(pod: WorkloadPodSpec) -> int:
+def hook_timeout_s(pod: WorkloadPodSpec) -> int:
     queries = (_our_query(container.lifecycle.pre_stop) for container in pod.long_running)
     return max((query.get("timeout", 0) for query in queries if query), default=0)
 
 
 def own_grace_s(pod: WorkloadPodSpec) -> int:
     """Return the time that the application has after SIGTERM: the grace period without our hook's."""
-    return max(pod.termination_grace_period_seconds - _timeout_s(pod), 0)
+    return max(pod.termination_grace_period_seconds - hook_timeout_s(pod), 0)
 
 
 def has_own_caller(pod: WorkloadPodSpec) -> bool:
@@ -173,7 +176,7 @@ def keep_times(workload: Document, before: WorkloadPodSpec) -> Document:
     # Without a spare device, a new pod starts only once an old one has drained.
     deadline_s = result["spec"].get(_DEADLINE) or 0
     if result["kind"] == "Deployment" and isinstance(deadline_s, int):
-        own_s = max(deadline_s - _timeout_s(before), 0) or deadline_s or _DEADLINE_S
+        own_s = max(deadline_s - hook_timeout_s(before), 0) or deadline_s or _DEADLINE_S
         drain_s = result["spec"]["template"]["spec"][_GRACE] - own_grace_s(before)
         result["spec"][_DEADLINE] = min(own_s + drain_s, _DEADLINE_S_MAX)
     return result

@@ -13,7 +13,9 @@ from springtide.replicas.apps.inject.checks import check_injection
 from springtide.replicas.apps.inject.choice import choose_workload
 from springtide.replicas.apps.inject.mends import mend
 from springtide.replicas.apps.inject.modes import OBSERVING, SidecarSetup, full_mode, light_mode
+from springtide.replicas.apps.inject.outages import check_outage
 from springtide.replicas.apps.inject.patches import apply_patches
+from springtide.replicas.apps.inject.port_names import with_named_targets
 from springtide.replicas.apps.inject.proxy_ports import ProxyPlan, plan_proxy
 from springtide.replicas.apps.inject.request import INJECTED, InjectRequest
 from springtide.replicas.apps.inject.resources import check_resources
@@ -71,7 +73,7 @@ def inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
     )
     is_set = request.drain_s or request.configures("controller", "stopGrace")
     plan = hooks.plan_hooks(
-        chart, setup.options.grace_s_min if is_set else None, has_proxy=request.has_proxy
+        chart, setup.options.grace_s_min, is_default=not is_set, has_proxy=request.has_proxy
     )
     # 2. Add the sidecar and its objects, and then the user's changes to them.
     workload = _add_sidecar(hooks.remove_hooks(workload, chart.pod, plan), chart, setup, request)
@@ -95,6 +97,7 @@ def inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
         *check_servers(chart, request),
         *account.findings(),
         *check_injection(result, setup, request),
+        *check_outage(result, workload, setup),
         *check_resources(chart, result, options.container),
         *_lint(result, setup, options),
     ]
@@ -109,7 +112,7 @@ def inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
         elif finding := _check_name(manifest, header, added, chart):
             findings.append(finding)
         else:
-            documents.append(account.adjust(manifest.value))
+            documents.append(account.adjust(with_named_targets(manifest, proxied.targets)))
     return Injection(
         documents=tuple(documents),
         workload=f"{chart.kind.lower()}/{chart.name}",
@@ -132,8 +135,6 @@ def _notes(chart: Chart, setup: SidecarSetup, request: InjectRequest) -> Iterato
         yield "A StatefulSet removes its highest pod, even if others are idle."
     if chart.pod.host_network:
         yield f"The sidecar takes the node's port {setup.options.metrics_number}."
-    if chart.target.value.spec.strategy.type == "Recreate":
-        yield "An update starts no pod until the old ones have drained."
 
 
 def _adopt(document: Document, chart: Chart) -> Document:

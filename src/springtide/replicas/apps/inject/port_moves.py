@@ -58,19 +58,6 @@ def runs(launch: Launch, server: KnownServer) -> bool:
     return bool(is_image or launch.commands_of(server))
 
 
-def point_probes(entry: Document, names: list[str], old: int, new: int) -> None:
-    """Make a container's probes call its server directly. The proxy accepts any connection."""
-    for field in ("readinessProbe", "livenessProbe", "startupProbe"):
-        for action in (entry.get(field) or {}).values():
-            match action:
-                case {"port": port} if port in (old, *names):
-                    action["port"] = new
-                case {"command": [*words]}:
-                    action["command"] = [re.sub(rf"\b{old}\b", str(new), str(w)) for w in words]
-                case _:
-                    pass
-
-
 def _move_triton(launch: Launch, old: int, new: int) -> Document:
     flag = TRITON_PORTS.get(old)
     # mpirun puts a colon between its ranks, and a flag at the end would reach only the last.

@@ -8,6 +8,7 @@ import msgspec
 
 from springtide.replicas.apps.manifests.chart import Chart, may_share_namespace, path_of
 from springtide.replicas.apps.manifests.options import Document
+from springtide.replicas.wire.workload_schema import WorkloadContainer, is_tcp
 from springtide.wire.origin import Origin
 from springtide.wire.validation import FieldPath
 
@@ -16,7 +17,10 @@ _ROUTER_PORT: Final = re.compile(r"--(?:k8s|service-discovery)-port[=\s\"']+(\d{
 
 
 class PortUse(msgspec.Struct, frozen=True, kw_only=True):
-    """`name` and `protocol` are those of a Service's port. `takes_name` is about the field."""
+    """`name` and `protocol` are those of a Service's port. `takes_name` is about the field.
+
+    It `follows_udp` if an earlier entry of its Service has the same `port` for UDP.
+    """
 
     number: int
     origin: Origin
@@ -25,6 +29,7 @@ class PortUse(msgspec.Struct, frozen=True, kw_only=True):
     takes_name: bool = False
     brings_requests: bool = False
     is_headless: bool = False
+    follows_udp: bool = False
     name: str = ""
     protocol: str = ""
 
@@ -36,17 +41,35 @@ def port_uses(chart: Chart) -> Iterator[PortUse]:
     yield from _network_policies(chart)
 
 
+def shares_number_with_udp(chart: Chart, container: WorkloadContainer, number: int) -> bool:
+    """Return whether the container also serves UDP or SCTP there, which the proxy cannot forward."""
+    for other in chart.pod.long_running:
+        for port in other.ports:
+            if port.container_port == number and not is_tcp(port.protocol):
+                return other is container
+    for service in chart.services:
+        for _, entry in _entries(service.value.spec.ports):
+            if _target(entry) == number and not is_tcp(entry.get("protocol")):
+                return True
+    return False
+
+
+def _target(port: Document) -> object:
+    return port.get("targetPort") or port.get("port")
+
+
 def _services(chart: Chart) -> Iterator[PortUse]:
-    pod = chart.pod
-    others = (container for container in pod.long_running if container is not pod.sidecar)
-    named = {port.name: port.container_port for container in others for port in container.ports}
     for service in chart.services:
         # Its clients get the pods' addresses, and bring the port themselves.
         is_headless = service.value.spec.cluster_ip == "None"
+        udp_ports = []
         for index, port in _entries(service.value.spec.ports):
-            target = port.get("targetPort") or port.get("port")
-            number = target if isinstance(target, int) else named.get(str(target))
-            if number is None or (port.get("protocol") or "TCP") != "TCP":
+            if not is_tcp(port.get("protocol")):
+                udp_ports.append(port.get("port"))
+                continue
+            target = _target(port)
+            number = target if isinstance(target, int) else chart.pod.port_number(str(target))
+            if number is None:
                 continue
             yield PortUse(
                 number=number,
@@ -58,6 +81,7 @@ def _services(chart: Chart) -> Iterator[PortUse]:
                 takes_name=not is_headless,
                 brings_requests=True,
                 is_headless=is_headless,
+                follows_udp=port.get("port") in udp_ports,
                 name=str(port.get("name") or ""),
                 protocol=str(port.get("appProtocol") or ""),
             )
@@ -110,7 +134,8 @@ def _network_policies(chart: Chart) -> Iterator[PortUse]:
         for direction, entries in rules.items():
             for index, rule in enumerate(entries):
                 for _, port in _entries(rule.get("ports")):
-                    if isinstance(number := port.get("port"), int):
+                    number = port.get("port")
+                    if isinstance(number, int) and is_tcp(port.get("protocol")):
                         path = ("spec", direction, index, "ports")
                         yield PortUse(
                             number=number, origin=policy.origin, path=path, takes_name=True

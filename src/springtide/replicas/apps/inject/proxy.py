@@ -5,7 +5,8 @@ from copy import deepcopy
 from typing import Final
 
 from springtide.replicas.apps.inject.container import RESTRICTED
-from springtide.replicas.apps.inject.port_moves import move_port, point_probes
+from springtide.replicas.apps.inject.port_moves import move_port
+from springtide.replicas.apps.inject.port_names import move_name, restore_name
 from springtide.replicas.apps.inject.proxy_ports import ProxiedPort
 from springtide.replicas.apps.inject.request import InjectError, InjectRequest
 from springtide.replicas.apps.inject.resources import PROXY_SIZES, sidecar_resources
@@ -16,7 +17,9 @@ from springtide.replicas.wire.workload_schema import PROXY_CONTAINER
 from springtide.wire.k8s.controllers.fields import merge, nest
 from springtide.wire.validation import MapKey
 
-IMAGE: Final = "haproxy:3.0"
+_SHORT_IMAGE: Final = "haproxy:3.0"
+"""In the output of 0.6.0. CRI-O refuses a name that more than one registry could have."""
+IMAGE: Final = "docker.io/library/haproxy:3.0"
 """The last release with long support that buffers no HTTP/2 upload."""
 CONFIGURATION: Final = "springtide.io/proxy-configuration"
 """On the pod template. A ConfigMap would change or vanish under the old pods of an update."""
@@ -92,6 +95,8 @@ def _container(chart: Chart, port: int) -> Document:
         "volumeMounts": [SOCKET_MOUNT, configuration],
     }
     if chart.pod.proxy is not None:
+        if chart.pod.proxy.image == _SHORT_IMAGE:
+            container["image"] = IMAGE
         # An earlier run may have patched the rest.
         return container
     security = dict(RESTRICTED)
@@ -118,7 +123,7 @@ def _earlier_ports(chart: Chart) -> list[ProxiedPort]:
 
 
 def _change_port(workload: Document, chart: Chart, old: ProxiedPort, new: ProxiedPort) -> Document:
-    """The declared port follows the proxy, and the probes follow the server."""
+    """Move the server, and let the declared port follow the proxy."""
     chart, workload = chart.with_workload(workload), deepcopy(workload)
     index = [container.name for container in chart.pod.containers].index(old.container)
     container, entries = (
@@ -134,12 +139,37 @@ def _change_port(workload: Document, chart: Chart, old: ProxiedPort, new: Proxie
         for variable in fields.pop("env", ()):
             _set_variable(entries[index], variable)
         entries[index] |= fields
-    for declared in entries[index].get("ports") or ():
-        if declared and declared.get("containerPort") == old.proxy:
-            declared["containerPort"] = new.proxy
-    names = [port.name for port in container.ports if port.container_port == old.proxy]
-    point_probes(entries[index], names, old.server, new.server)
+    declared = entries[index].get("ports") or []
+    if old.proxy != old.original:
+        restore_name(declared, old.original, old.proxy)
+    if new.proxy != new.original:
+        move_name(declared, new.original, new.proxy)
+    _point_probes(entries[index], container.port_names(old.proxy), old, new)
     return workload
+
+
+def _point_probes(entry: Document, names: list[str], old: ProxiedPort, new: ProxiedPort) -> None:
+    """Probes call the server: the proxy accepts any connection, and its crash must restart no model."""
+    for field in ("readinessProbe", "livenessProbe", "startupProbe"):
+        for kind, action in (entry.get(field) or {}).items():
+            is_http_readiness = (field, kind) == ("readinessProbe", "httpGet")
+            match action:
+                case {"port": port} if is_http_readiness and not _sets_user_agent(action):
+                    # GKE's Ingress copies this probe only from the port that its Service targets.
+                    if port in (old.proxy, old.server):
+                        action["port"] = new.proxy
+                case {"port": port} if port in (old.server, *names):
+                    action["port"] = new.server
+                case {"command": [*words]}:
+                    number = re.compile(rf"\b{old.server}\b")
+                    action["command"] = [number.sub(str(new.server), str(word)) for word in words]
+                case _:
+                    pass
+
+
+def _sets_user_agent(action: Document) -> bool:
+    """The proxy knows a probe by the kubelet's User-Agent, and would count any other as work."""
+    return "user-agent" in str(action.get("httpHeaders")).lower()
 
 
 def _set_variable(entry: Document, variable: Document) -> None:

@@ -15,7 +15,8 @@ from springtide.replicas.apps.inject.container_inputs import read_variables
 from springtide.replicas.apps.inject.launch import Launch
 from springtide.replicas.apps.inject.pages import find_port, probe_actions
 from springtide.replicas.apps.inject.port_moves import move_port, runs
-from springtide.replicas.apps.inject.port_users import PortUse, port_uses
+from springtide.replicas.apps.inject.port_names import NamedTarget, plan_names
+from springtide.replicas.apps.inject.port_users import PortUse, port_uses, shares_number_with_udp
 from springtide.replicas.apps.inject.server_container import recognized_servers
 from springtide.replicas.apps.inject.servers import OLLAMA, TRITON, TRITON_PORTS
 from springtide.replicas.apps.manifests.chart import POD, Chart, path_of
@@ -54,6 +55,7 @@ class ProxiedPort(NamedTuple):
 
 class ProxyPlan(msgspec.Struct):
     ports: list[ProxiedPort] = []
+    targets: list[NamedTarget] = []
     findings: list[LintFinding] = []
     notes: list[str] = []
 
@@ -66,29 +68,56 @@ def plan_proxy(chart: Chart) -> ProxyPlan:
     taken = {use.number for use in uses}
     free = (number for number in free_ports(chart.pod, FIRST_PORT) if number not in taken)
     for number in _choose_ports(chart, uses, plan):
-        container, other = _owner(chart, number), next(free)
-        own_uses = [use for use in uses if use.number == number]
-        plan.findings += _check_tls(chart, container, number, own_uses)
-        if fields := move_port(chart, container, number, other):
-            setting = fields["env"][0]["name"] if "env" in fields else "its flag"
-            plan.ports.append(ProxiedPort(container.name, number, proxy=number, server=other))
-            plan.notes.append(
-                f"The proxy takes the port {number}, and {setting} moves {container.name} to {other}."
-            )
-        else:
-            plan.ports.append(ProxiedPort(container.name, number, proxy=other, server=number))
-            plan.findings += _check_named(chart, container, number, own_uses)
-            plan.notes += (
-                f"The name of the port {number} now leads to the proxy, on {other}.",
-                f"A router that calls the pods on {number} is neither counted nor drained.",
-            )
+        _plan_port(chart, number, next(free), [use for use in uses if use.number == number], plan)
     return plan
+
+
+def _plan_port(chart: Chart, number: int, free: int, uses: list[PortUse], plan: ProxyPlan) -> None:
+    container = _owner(chart, number)
+    plan.findings += _check_tls(chart, container, number, uses)
+    move = move_port(chart, container, number, free)
+    targets, findings = plan_names(chart, container, number, uses)
+    if move and shares_number_with_udp(chart, container, number):
+        if any(finding.is_fault for finding in findings):
+            plan.findings.append(_check_udp(chart, container, number))
+        else:
+            move = {}
+            plan.notes.append(f"{container.name} stays on {number}, where it also serves UDP.")
+    if move:
+        setting = move["env"][0]["name"] if "env" in move else "its flag"
+        plan.ports.append(ProxiedPort(container.name, number, proxy=number, server=free))
+        plan.notes.append(
+            f"The proxy takes the port {number}, and {setting} moves {container.name} to {free}."
+        )
+        return
+    plan.ports.append(ProxiedPort(container.name, number, proxy=free, server=number))
+    plan.targets += targets
+    plan.findings += findings
+    plan.notes.append(f"The name of the port {number} now leads to the proxy, on {free}.")
+    for target in targets:
+        plan.notes.append(
+            f"The Service {target.service} now targets the name {target.name}, which running pods must have."
+        )
+    plan.notes.append(f"A router that calls the pods on {number} is neither counted nor drained.")
+
+
+def _check_udp(chart: Chart, container: WorkloadContainer, number: int) -> LintFinding:
+    """UDP moves too if the number stands in just one setting. Otherwise it may have its own."""
+    settings = " ".join((Launch(chart, container).text, *read_variables(chart, container).values()))
+    is_only_setting = len(re.findall(rf"\b{number}\b", settings)) == 1
+    reason = (
+        f"{container.name} would move off {number}, where it also serves UDP, which the proxy does "
+        "not forward; give UDP a setting of its own, or name the TCP port, roll that out, and reach "
+        "it only by that name."
+    )
+    finding = lint_error if is_only_setting else lint_warning
+    return finding(chart.target.origin, LintRule.PROXY, path_of(chart.pod, container), reason)
 
 
 def _choose_ports(chart: Chart, uses: list[PortUse], plan: ProxyPlan) -> list[int]:
     """The proxy would break any other protocol, so among several ports each must show its own."""
     known = _known_ports(chart)
-    declared = [port.container_port for c in chart.pod.applications for port in c.ports]
+    declared = [port.container_port for c in chart.pod.applications for port in c.tcp_ports]
     routed = [use.number for use in uses if use.brings_requests]
     numbers = _without_metrics(chart, routed, uses, known)
     numbers = numbers or _without_metrics(chart, declared, uses, known) or known
@@ -133,7 +162,7 @@ def _without_metrics(
 def _labels(
     chart: Chart, number: int, uses: list[PortUse], *, has_protocols: bool = True
 ) -> list[str]:
-    labels = [name for container in chart.pod.long_running for name in _names(container, number)]
+    labels = [name for container in chart.pod.long_running for name in container.port_names(number)]
     for use in uses:
         if use.number == number:
             labels += (use.name, use.protocol) if has_protocols else (use.name,)
@@ -159,7 +188,7 @@ def _server_ports(chart: Chart, container: WorkloadContainer) -> list[int]:
 
 def _owner(chart: Chart, number: int) -> WorkloadContainer:
     pod = chart.pod
-    owners = [c for c in pod.long_running if any(p.container_port == number for p in c.ports)]
+    owners = [c for c in pod.long_running if any(p.container_port == number for p in c.tcp_ports)]
     owners = owners or [c for c in pod.applications if number in _server_ports(chart, c)]
     owners = owners or pod.applications
     if owners[0] not in pod.applications:
@@ -176,12 +205,8 @@ def _owner(chart: Chart, number: int) -> WorkloadContainer:
     return owners[0]
 
 
-def _names(container: WorkloadContainer, number: int) -> list[str]:
-    return [port.name for port in container.ports if port.container_port == number and port.name]
-
-
 def _probes(container: WorkloadContainer, number: int, *kinds: str) -> list[Document]:
-    ports = (number, *_names(container, number))
+    ports = (number, *container.port_names(number))
     return [action for action in probe_actions(container, *kinds) if action.get("port") in ports]
 
 
@@ -197,7 +222,9 @@ def _check_tls(
         sign = "its probe"
     elif found := _TLS_SETTING.search(" ".join((Launch(chart, container).text, *variables))):
         sign = found[0]
-    elif any(map(_TLS_NAME.search, (*_names(container, number), *(use.protocol for use in uses)))):
+    elif any(
+        map(_TLS_NAME.search, (*container.port_names(number), *(use.protocol for use in uses)))
+    ):
         sign = "the port's name or protocol"
     elif number in _TLS_PORTS:
         sign = "that number"
@@ -208,21 +235,3 @@ def _check_tls(
         "read its requests; end TLS in your gateway or mesh, or omit --proxy."
     )
     yield lint_error(chart.target.origin, LintRule.PROXY, path_of(chart.pod, container), reason)
-
-
-def _check_named(
-    chart: Chart, container: WorkloadContainer, number: int, uses: list[PortUse]
-) -> Iterator[LintFinding]:
-    remedy = f"if {container.name} reads --port or PORT, set that, and the proxy takes the number"
-    by_number = [use for use in uses if use.by_number]
-    has_service = len(by_number) < len(uses)
-    for use in by_number:
-        reason = f"this uses the number of the port {number}, which would not lead to the proxy; {remedy}."
-        if use.takes_name:
-            reason += " Or name the port, roll that out, and then use the name here."
-        # Beside another Service, a headless one usually only gives the pods their names.
-        finding = lint_warning if use.is_headless and has_service else lint_error
-        yield finding(use.origin, LintRule.PROXY, use.path, reason)
-    if not uses:
-        reason = f"no Service in the input uses the port {number} by its name; add that Service, or {remedy}."
-        yield lint_error(chart.target.origin, LintRule.PROXY, path_of(chart.pod, container), reason)

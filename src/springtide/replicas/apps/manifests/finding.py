@@ -49,6 +49,7 @@ class LintRule(StrEnum):
     SIGNAL = "signal"
     MESH = "mesh"
     PROXY = "proxy"
+    OUTAGE = "outage"
 
 
 class ManifestOutput(StrEnum):

@@ -44,11 +44,16 @@ def check_unseen_account(chart: Chart) -> Iterator[LintFinding]:
     account = chart.pod.account
     if account in DEFAULT_ACCOUNTS or chart.find_account(account):
         return
+    yield printed_account_warning(chart, account, f"--service-account {account}")
+
+
+def printed_account_warning(chart: Chart, account: str, confirmation: str) -> LintFinding:
+    """An account that the input lacks is printed, because a tool that prunes would delete it."""
     reason = (
-        f"if {account} exists, the printed ServiceAccount erases its annotations and pull "
-        f"secrets; then pass --without ServiceAccount, and otherwise --service-account {account}."
+        f"if {account} is managed elsewhere, the printed ServiceAccount erases its annotations and "
+        f"pull secrets; then pass --without ServiceAccount, and otherwise {confirmation}."
     )
-    yield chart.warning(LintRule.ACCOUNT, (*POD, "serviceAccountName"), reason)
+    return chart.warning(LintRule.ACCOUNT, (*POD, "serviceAccountName"), reason)
 
 
 def _check_store_selector(

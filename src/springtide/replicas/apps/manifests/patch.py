@@ -25,7 +25,7 @@ ORDINALS_START: Final = "ORDINALS_START"
 PRESTOP: Final = "/hpa/prestop"
 STARTED: Final = "/hpa/started"
 ACCOUNT_FOLDER: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
-_TOKEN_VOLUME: Final[Document] = {
+TOKEN_VOLUME: Final[Document] = {
     "name": "springtide-token",
     "projected": {
         "sources": [
@@ -69,8 +69,8 @@ def build_patch(settings: ReplicaSettings, choices: ManifestOptions) -> Document
     lists["initContainers" if choices.is_native_sidecar else "containers"].insert(0, container)
     if choices.mounts_token:
         # Only the member gets it, so the other containers stay without one.
-        mount = {"name": _TOKEN_VOLUME["name"], "mountPath": ACCOUNT_FOLDER, "readOnly": True}
-        container["volumeMounts"], lists["volumes"] = [mount], [_TOKEN_VOLUME]
+        mount = {"name": TOKEN_VOLUME["name"], "mountPath": ACCOUNT_FOLDER, "readOnly": True}
+        container["volumeMounts"], lists["volumes"] = [mount], [TOKEN_VOLUME]
     # A strategic merge puts containers in the order of the patch.
     position = {name: index for index, name in enumerate(choices.container_order)}
     lists["containers"].sort(key=lambda entry: position.get(entry["name"], 0))

@@ -15,24 +15,65 @@ def annotated_default(key):
 
 
 @pytest.mark.parametrize(
-    ("pod", "option", "account", "is_printed"),
+    ("pod", "option", "account", "is_printed", "warning"),
     [
-        ({}, "", "chat-replicas", True),
-        ({"serviceAccountName": "default"}, "", "chat-replicas", True),
-        ({"serviceAccountName": "chat"}, "", "chat", False),
-        ({"serviceAccountName": "chat-replicas"}, "", "chat-replicas", False),
-        ({"serviceAccount": "old"}, "", "old", False),
-        ({}, "--service-account default", "default", False),
-        ({}, "--service-account models", "models", False),
+        ({}, "", "chat-replicas", True, ""),
+        ({}, "--service-account chat-replicas", "chat-replicas", True, ""),
+        ({"serviceAccountName": "default"}, "", "chat-replicas", True, "--service-account default"),
+        ({"serviceAccountName": "default"}, "--service-account chat-replicas", "chat-replicas", True, ""),
+        ({"serviceAccountName": "chat"}, "", "chat", False, ""),
+        ({"serviceAccountName": "chat"}, "--service-account chat", "chat", False, ""),
+        ({"serviceAccountName": "chat"}, "--service-account models", "models", True, "--without ServiceAccount"),
+        ({"serviceAccountName": "chat-replicas"}, "", "chat-replicas", False, ""),
+        ({"serviceAccount": "old"}, "", "old", False, ""),
+        ({}, "--service-account default", "default", False, ""),
+        ({}, "--service-account models", "models", True, "--without ServiceAccount"),
+        ({}, "--service-account models --without ServiceAccount", "models", False, ""),
     ],
-)
-def test_only_our_own_account_is_printed(inject, pod, option, account, is_printed):
+)  # fmt: skip
+def test_account_is_printed_unless_it_must_exist(
+    inject, *, pod, option, account, is_printed, warning
+):
     output = inject([workload(**{"serviceAccountName": None} | pod)], f"--server vllm {option}")
 
     assert output.pod["serviceAccountName"] == account
     assert output.only("RoleBinding")["subjects"] == [DEFAULT | {"name": account}]
     assert ("ServiceAccount" in output.kinds) is is_printed
-    assert bool(output.warnings) is (account == "models")
+    assert (warning in output.warnings, bool(output.warnings)) == (True, bool(warning))
+
+
+def test_named_account_leaves_the_application_its_token(inject):
+    output = inject([NAMELESS], "--server vllm --service-account models")
+
+    assert "automountServiceAccountToken" not in output.text
+
+
+def test_named_account_of_the_input_is_kept_as_it_is(inject):
+    account = obj("ServiceAccount", "models", imagePullSecrets=[{"name": "registry"}])
+
+    output = inject([account, NAMELESS], "--server vllm --service-account models")
+
+    assert (output.only("ServiceAccount"), output.warnings) == (account, "")
+
+
+@pytest.mark.parametrize("config", [None, CONFIG], ids=["light", "full"])
+@pytest.mark.parametrize("account", ["default", "models"])
+def test_earlier_output_keeps_its_account_and_objects(inject, config, account):
+    earlier = inject([NAMELESS], f"--server vllm --service-account {account}", config)
+
+    output = inject(earlier.text, config=config)
+
+    assert (output.text, "(account)" in output.warnings) == (earlier.text, False)
+    assert inject([earlier.only("Deployment")], config=config).pod == earlier.pod
+
+
+def test_default_account_of_an_earlier_output_without_a_role_gets_none(inject):
+    earlier = inject([workload(serviceAccountName="default")], "--server vllm --no-deletion-cost")
+
+    output = inject(earlier.text)
+
+    assert output.only("RoleBinding")["subjects"] == [DEFAULT | {"name": "chat-replicas"}]
+    assert "move from the account default" in output.warnings
 
 
 def test_our_account_gives_its_token_to_the_sidecar_alone_also_after_an_upgrade(inject):
@@ -109,7 +150,9 @@ def test_without_deletion_cost_there_is_no_role_account_or_token(inject):
 
 @pytest.mark.parametrize(("account", "verbs"), [(None, ["get", "patch"]), ("chat", ["get"])])
 def test_stateful_set_may_write_only_with_our_account(inject, account, verbs):
-    output = inject([workload(kind="StatefulSet", serviceAccountName=account)])
+    stateful_set = workload(kind="StatefulSet", serviceAccountName=account)
+
+    output = inject([merge(stateful_set, nest("spec.replicas", 2))])
 
     assert (output.only("Role")["rules"][0]["verbs"], output.warnings) == (verbs, "")
     assert "progressDeadlineSeconds" not in output.text

@@ -405,9 +405,8 @@ def test_doubtful_setup_is_named_and_its_twin_is_not(inject, words):
 @pytest.mark.parametrize(
     ("routine", "words"),
     [
-        (with_field("spec.strategy.type", "Recreate"), "starts no pod until"),
         (workload(hostNetwork=True), "node's port 9399"),
-        (workload(kind="StatefulSet"), "removes its highest pod"),
+        (with_field("spec.replicas", 2) | {"kind": "StatefulSet"}, "removes its highest pod"),
         (workload(serviceAccountName=None), "without the pull secrets"),
     ],
 )

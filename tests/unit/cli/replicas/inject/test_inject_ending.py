@@ -193,6 +193,29 @@ def test_server_that_drains_itself_gets_the_grace_period(inject, config):
     assert inject(output.text, config=config).text == output.text
 
 
+@pytest.mark.parametrize("config", [None, CONFIG], ids=["light", "full"])
+@pytest.mark.parametrize(
+    ("own_s", "option", "timeout_s", "drains_itself"),
+    [
+        (60, "", 900, False),
+        (899, "", 900, False),
+        (899, "--drain-timeout 15m", 900, False),
+        (900, "", 900, True),
+        (300, "--drain-timeout 5m", 300, True),
+    ],
+)
+def test_server_drains_itself_only_if_its_timeout_covers_the_drain(
+    inject, *, config, own_s, option, timeout_s, drains_itself
+):
+    before = workload(server(args=[f"--shutdown-timeout={own_s}"]))
+
+    output = inject([before], f"--server vllm {option}", config)
+
+    path = hook_paths(output)[0]
+    assert (f"timeout={timeout_s}" in path, "until=proxies" in path) == (True, drains_itself)
+    assert (f"its own {own_s} s do not cover" in output.errors) is not drains_itself
+
+
 @pytest.mark.parametrize(
     ("script", "option"),
     [

@@ -1,6 +1,7 @@
 """`replicas inject --proxy`: the container, and the ports that old and new pods must share."""
 
 import pytest
+import yaml
 
 from springtide.replicas.apps.inject.proxy import PORTS, SOCKET
 from tests.support.builders.charts import CONFIG, LABELS, mounting, obj, server, service, workload
@@ -8,6 +9,7 @@ from tests.support.builders.charts import CONFIG, LABELS, mounting, obj, server,
 HTTP = [{"name": "http", "containerPort": 8000}]
 BY_NAME = service(ports=[{"port": 80, "targetPort": "http"}])
 BY_NUMBER = service(ports=[{"port": 8000}])
+UDP = {"name": "media", "containerPort": 8000, "protocol": "UDP"}
 TGI, LLAMA = "huggingface/text-generation-inference:3.3", "ggml-org/llama.cpp:server"
 
 
@@ -17,6 +19,11 @@ def app(**fields):
 
 def env(**values):
     return [{"name": name, "value": value} for name, value in values.items()]
+
+
+def canary(**fields):
+    """Another workload behind the same Service."""
+    return workload(app(**fields)) | {"metadata": {"name": "canary"}}
 
 
 def ports_of(output):
@@ -120,6 +127,138 @@ def test_probes_call_the_server_and_the_ports_name_leads_to_the_proxy(
     assert result["startupProbe"]["exec"]["command"][-1] == str(probed)
 
 
+@pytest.mark.parametrize(
+    ("args", "action", "readiness", "liveness"),
+    [
+        (["--port=8000"], {"port": 8000}, 8000, 9410),
+        (["--port=8000"], {"port": "http", "path": "/up"}, "http", 9410),
+        (["--port=8000"], {"port": 9000}, 9000, 9000),
+        (["--port=8000"], {"port": "http", "httpHeaders": env(**{"User-Agent": "a"})}, 9410, 9410),
+        ([], {"port": 8000, "httpHeaders": env(Host="shop")}, 9410, 8000),
+        ([], {"port": "http"}, "http", 8000),
+    ],
+)
+def test_http_readiness_probe_stays_on_the_services_port_unless_it_would_count(
+    inject, args, action, readiness, liveness
+):
+    probe = {"httpGet": action}
+    container = app(args=args, readinessProbe=probe, livenessProbe=probe)
+    # Both probes are one YAML anchor, as in many charts.
+    chart = yaml.safe_dump_all([workload(container), BY_NAME])
+
+    output = inject(chart, "--proxy")
+
+    result = output.pod["containers"][0]
+    assert result["readinessProbe"]["httpGet"] == action | {"port": readiness}
+    assert result["livenessProbe"]["httpGet"] == action | {"port": liveness}
+    assert inject(output.text, "--proxy").text == output.text
+
+
+def test_earlier_output_gets_the_full_image_name_and_its_readiness_probe_back(inject):
+    output = inject([workload(server(readinessProbe={"httpGet": {"port": 8000}}))], "--proxy")
+    earlier = output.documents
+    pod = earlier[-1]["spec"]["template"]["spec"]
+    pod["containers"][0]["readinessProbe"]["httpGet"]["port"] = 9410
+    pod["initContainers"][0]["image"] = "haproxy:3.0"
+
+    assert output.pod["initContainers"][0]["image"] == "docker.io/library/haproxy:3.0"
+    assert inject(earlier, "--proxy").text == output.text
+
+
+@pytest.mark.parametrize("port", [{"port": 8000}, {"port": 80, "targetPort": 8000}])
+@pytest.mark.parametrize("others", [[], [canary()], [workload(app(ports=[]), name="other")]])
+def test_service_gets_the_name_of_a_port_that_cannot_move(inject, port, others):
+    metrics = {"name": "metrics", "port": 9090}
+
+    output = inject([workload(app()), service(ports=[metrics, port]), *others], "chat --proxy")
+
+    assert output.only("Service") == service(ports=[metrics, port | {"targetPort": "http"}])
+    assert ("now targets the name http" in output.errors, output.warnings) == (True, "")
+    assert inject(output.text, "chat --proxy").text == output.text
+
+
+def test_headless_service_beside_one_that_gets_the_name_is_kept_with_a_warning(inject):
+    peers = service(clusterIP="None", ports=[{"port": 8000}]) | {"metadata": {"name": "peers"}}
+
+    output = inject([workload(app()), BY_NUMBER, peers], "--proxy")
+
+    assert (output.documents[-1], "clusterIP" in output.warnings) == (peers, True)
+
+
+@pytest.mark.parametrize(
+    "containers",
+    [
+        [app(ports=[{"containerPort": 8000}])],
+        [app(ports=[{"containerPort": 8000}, UDP])],
+        [app(name="first", ports=[{"name": "http", "containerPort": 9000}]), app()],
+    ],
+)
+def test_service_is_refused_if_no_name_leads_to_its_port(inject, containers):
+    output = inject([workload(*containers), BY_NUMBER], "--proxy")
+
+    assert (output.code, "name the port" in output.errors) == (2, True)
+
+
+@pytest.mark.parametrize(
+    ("declared", "routed"),
+    [([UDP], []), ([], [{"port": 8000, "protocol": "UDP"}])],
+    ids=["in-container", "in-service"],
+)
+def test_server_that_also_serves_udp_keeps_its_number(inject, declared, routed):
+    container = app(env=env(PORT="8000"), ports=[*HTTP, *declared])
+    rule = {"ports": [{"port": 8000, "protocol": "UDP"}, {"port": "http"}]}
+    policy = obj("NetworkPolicy", spec={"ingress": [rule]})
+    chart = [workload(container), service(ports=[{"port": 8000}, *routed]), policy]
+
+    output = inject(chart, "--proxy")
+
+    result = output.pod["containers"][0]
+    assert result["env"] == env(PORT="8000")
+    kept = [{"containerPort": 8000, "protocol": "TCP"}, UDP] if declared else []
+    assert "(proxy)" not in output.warnings
+    assert result["ports"] == [*kept, {"name": "http", "containerPort": 9410}]
+    assert output.only("Service") == service(ports=[{"port": 8000, "targetPort": "http"}, *routed])
+    assert inject(output.text, "--proxy").text == output.text
+
+
+@pytest.mark.parametrize(
+    "containers",
+    [
+        [app(env=env(PORT="8000")), app(name="relay", ports=[UDP])],
+        [app(env=env(PORT="8000"), ports=[*HTTP, UDP | {"containerPort": 8001}])],
+    ],
+)
+def test_udp_of_another_container_or_number_keeps_no_server_from_moving(inject, containers):
+    output = inject([workload(*containers)], "--proxy")
+
+    assert (ports_of(output), output.warnings) == ("server:8000:8000:9410", "")
+
+
+@pytest.mark.parametrize(
+    "chart",
+    [
+        [workload(app(ports=[UDP, *HTTP])), BY_NAME],
+        [workload(app()), service(ports=[{"port": 8000, "protocol": "UDP"}, {"port": 8000}])],
+    ],
+)
+def test_udp_before_tcp_needs_a_server_side_apply(inject, chart):
+    output = inject(chart, "--proxy")
+
+    assert "--server-side" in output.warnings
+    assert inject(output.text, "--proxy").text == output.text
+
+
+@pytest.mark.parametrize(("own_setting", "code"), [({}, 2), ({"MEDIA_PORT": "8000"}, 0)])
+def test_server_without_a_name_moves_only_if_udp_may_have_its_own_setting(
+    inject, own_setting, code
+):
+    container = app(env=env(PORT="8000", **own_setting), ports=[{"containerPort": 8000}, UDP])
+
+    output = inject([workload(container), BY_NUMBER], "--proxy")
+
+    assert (output.code, "give UDP a setting of its own" in output.errors) == (code, True)
+
+
 def test_only_port_of_an_unknown_protocol_gets_the_proxy_with_a_warning(inject):
     output = inject([workload(app(ports=[], args=["--port=8000"])), BY_NUMBER], "--proxy")
 
@@ -151,7 +290,8 @@ def test_server_whose_script_is_in_a_config_map_is_not_moved(inject):
     "others",
     [
         [],
-        [BY_NUMBER],
+        [BY_NUMBER, canary(ports=[])],
+        [BY_NUMBER, canary(ports=[{"name": "http", "containerPort": 8080}])],
         [service(clusterIP="None", ports=[{"port": 80, "targetPort": "http"}])],
         [BY_NAME, obj("InferencePool", spec={"selector": {"matchLabels": LABELS}, "targetPorts": [{"number": 8000}]})],
         [BY_NAME, obj("InferencePool", spec={"selector": LABELS, "targetPortNumber": 8000})],
