@@ -34,6 +34,11 @@ WHOLE_DEVICE_RESOURCES: Final = (
     "google.com/tpu",
 )
 """One resource of each family, by which to look for nodes that advertise none of its devices."""
+VOLCANO: Final = "Volcano"
+"""Takes the place of a family in the search for Volcano's plugin, whose cards are not modelled."""
+VOLCANO_PREFIXES: Final = ("volcano.sh/vgpu-", "volcano.sh/gpu-")
+VOLCANO_COUNTS: Final = {"volcano.sh/vgpu-number": "vGPU", "volcano.sh/gpu-number": "GPU"}
+"""The resources by which that plugin counts devices, and what these are called."""
 NVIDIA_DRIVER: Final = "gpu.nvidia.com"
 HAMI_DRIVER: Final = "hami-core-gpu.project-hami.io"
 DRIVER_RESOURCES: Final = {
@@ -77,6 +82,7 @@ _VENDOR_PATTERNS: Final = {
     "Intel": r"intel-gpu|habana",
     "Neuron": r"neuron",
     "TPU": r"\btpu\b",
+    VOLCANO: r"volcano",
 }
 _PLUGIN_PATTERN: Final = (
     r"(?!.*(rdma|sriov|mofed|mps-control|validator|sandbox|dra-driver))"
@@ -126,6 +132,11 @@ def accelerator_family(resource: str) -> str:
     """Return the family of the devices that a resource counts, or '' if it is no accelerator."""
     patterns = _RESOURCE_PATTERNS.items()
     return next((family for family, pattern in patterns if re.fullmatch(pattern, resource)), "")
+
+
+def is_device_count(resource: str) -> bool:
+    """Return whether a report may call the units of a resource devices."""
+    return bool(accelerator_family(resource)) or resource in VOLCANO_COUNTS
 
 
 @lru_cache(maxsize=1024)

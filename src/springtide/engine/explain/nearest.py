@@ -22,7 +22,7 @@ from springtide.engine.explain.trial import PodTrial
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.scaleup.device_causes import DeviceCauses, pool_and_type
 from springtide.engine.scheduler.framework.dynamic_resources import DynamicResources
-from springtide.model.accelerators import accelerator_family
+from springtide.model.accelerators import accelerator_family, is_device_count
 from springtide.model.ledger import Ledger
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
@@ -253,7 +253,7 @@ def _shortages(
 
 def devices_first(resource: str) -> tuple[bool, bool, str]:
     """Return a sort key: accelerators, then other devices, then CPU and memory."""
-    return not accelerator_family(resource), not is_extended_resource(resource), resource
+    return not is_device_count(resource), not is_extended_resource(resource), resource
 
 
 def allocatable(ledger: Ledger, resource: str, rows: Sequence[int]) -> list[int]:

@@ -53,13 +53,15 @@ class DeviceFault(msgspec.Struct, frozen=True, kw_only=True):
     """Devices that a node does not offer. `repair` is an imperative phrase, if one is known.
 
     `capacity` is the number of units that the node reports, healthy or not. The plugin is
-    `repelled` if only the node's taints keep it off.
+    `repelled` if only the node's taints keep it off. A fault `is_doubtful` if its only sign is a
+    plugin that fails, as plugins also do on nodes without devices.
     """
 
     cause: str
     repair: str = ""
     capacity: int = 0
     repelled: RepelledPlugin | None = None
+    is_doubtful: bool = False
 
 
 class DeviceCauses:
@@ -154,12 +156,19 @@ class DeviceCauses:
         family, nodes = _hami_family(rejection), self._ledger.nodes
         return any(accelerator_evidence(nodes[row], family) for row in rows)
 
-    def unexamined(self, family: str, spec: PodSpec) -> DeviceFault | None:
-        """Return the possible fault of a node that is meant for a pod, but keeps the plugin off."""
+    def unexamined(self, family: str, spec: PodSpec) -> tuple[Node, RepelledPlugin] | None:
+        """Return a node that may have devices but repels the plugin, at best one meant for a pod."""
+        other = None
         for row, node in enumerate(self._nodes):
-            if _is_meant_for(node, spec) and (fault := self._kept_off(row, family)):
-                return fault
-        return None
+            repelled = self._tainted_for(row, family) if self._may_hide_devices(node) else None
+            if repelled is None:
+                continue
+            if _is_meant_for(node, spec):
+                return node, repelled
+            if other is None and not repelled.selection:
+                other = node, repelled
+        # A node that is kept for other pods is worth a look once the plugin has searched the rest.
+        return other if other and self.running_plugin(family) else None
 
     def fault_on(self, row: int, resource: str, evidence: str) -> DeviceFault | None:
         """Return the fault of a node that has the devices by this `evidence`, whatever its labels."""
@@ -217,7 +226,9 @@ class DeviceCauses:
         is_plugin_idle = self._runs_on_no_node(family)
         for row, node in enumerate(self._nodes):
             if pods := self._failing_plugins(row, family):
-                yield row, DeviceFault(cause=f"on {node.name}, {self._status(pods)}")
+                cause = f"on {node.name}, {self._status(pods)}"
+                is_doubtful = not accelerator_evidence(node, family)
+                yield row, DeviceFault(cause=cause, is_doubtful=is_doubtful)
             elif not self._repelled(row, family) or has_accelerators(node):
                 continue
             elif evidence := accelerator_evidence(node, family):
@@ -249,11 +260,10 @@ class DeviceCauses:
                 if capacity or self._may_offer(row, resource, is_known=is_known):
                     yield row, self._not_advertised(row, family, evidence, capacity)
             elif not is_known and (pods := self._failing_plugins(row, family)):
-                # Such a pod also fails on nodes without devices, so it proves nothing.
                 cause = (
                     f"if {node.name} has {family} devices, none is advertised: {self._status(pods)}"
                 )
-                yield row, DeviceFault(cause=cause)
+                yield row, DeviceFault(cause=cause, is_doubtful=True)
             elif is_plugin_idle and (fault := self._kept_off(row, family)):
                 yield row, fault
 
@@ -287,6 +297,11 @@ class DeviceCauses:
 
     def _repelled(self, row: int, family: str) -> RepelledPlugin | None:
         """Return the plugin that would run on a node but for its taints."""
+        repelled = self._tainted_for(row, family)
+        return None if repelled is None or repelled.selection else repelled
+
+    def _tainted_for(self, row: int, family: str) -> RepelledPlugin | None:
+        """Like `_repelled`, but the node may also lack the label of its devices."""
         node, daemons = self._nodes[row], self._plugin_sets(family)
         # Some clusters have a DaemonSet for each kind of node.
         if not (node.taints and all(excluding_rule(daemon.spec, node) for daemon in daemons)):
@@ -294,12 +309,23 @@ class DeviceCauses:
         # A NoSchedule taint does not remove a pod that was there before it.
         if any("plugin" in pod.name for pod in self._plugins(row, family)):
             return None
-        return next(filter(None, (repelled_plugin(daemon, node) for daemon in daemons)), None)
+        repelled = filter(None, (repelled_plugin(daemon, node) for daemon in daemons))
+        return min(repelled, key=lambda item: bool(item.selection), default=None)
+
+    def _may_hide_devices(self, node: Node) -> bool:
+        """Only a cluster without workers is likely to have its devices on the control plane."""
+        if not node.taints or is_cpu_node(node) or has_accelerators(node):
+            return False
+        return not (_is_system_node(node) and self._has_workers)
+
+    @cached_property
+    def _has_workers(self) -> bool:
+        return not all(map(_is_system_node, self._nodes))
 
     def _kept_off(self, row: int, family: str) -> DeviceFault | None:
         """Return the fault of a node that may have devices, which only the plugin would show."""
         node = self._nodes[row]
-        repelled = None if is_cpu_node(node) else self._repelled(row, family)
+        repelled = self._repelled(row, family) if self._may_hide_devices(node) else None
         if repelled is None:
             return None
         cause = f"if {node.name} has {family} devices, none is advertised: {repelled.cause}"
@@ -402,10 +428,16 @@ class DeviceCauses:
         return self._unready[row]
 
 
+def _is_system_node(node: Node) -> bool:
+    for taint in node.taints:
+        # Some clusters give their GPU nodes a role.
+        if taint.key.startswith(_SYSTEM_TAINTS) and not _DEVICE_TAINT.search(taint.key):
+            return True
+    return False
+
+
 def _is_meant_for(node: Node, spec: PodSpec) -> bool:
     """Return whether the pod tolerates a worker's taints, or they are named after accelerators."""
-    if any(taint.key.startswith(_SYSTEM_TAINTS) for taint in node.taints):
-        return False
     others = untolerated(node, spec.tolerations)
     return all(_DEVICE_TAINT.search(f"{taint.key}={taint.value}") for taint in others)
 

@@ -5,6 +5,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from springtide.base.patterns import lazy_pattern
 from springtide.base.selectors import any_term_matches
 from springtide.base.taints import Taint
 from springtide.engine.scaleup.causes import format_taint, format_terms, untolerated
@@ -14,6 +15,7 @@ from springtide.model.pod import PodSpec
 from springtide.model.workload import DaemonSet
 
 CONDITION_TAINT_PREFIX: Final = "node.kubernetes.io/"
+_DEVICE_LABEL: Final = lazy_pattern(r"gpu|nvidia|accelerator|ascend|/pci-")
 _OPERATOR_SELECTOR: Final = "nvidia.com/gpu.deploy.device-plugin"
 _PLUGIN_OFF_LABELS: Final = (
     ("nvidia.com/gpu.deploy.device-plugin", "false"),
@@ -23,10 +25,14 @@ _PLUGIN_OFF_LABELS: Final = (
 
 
 class RepelledPlugin(msgspec.Struct, frozen=True):
-    """The key of a plugin's DaemonSet, and the taints that are all that keeps it off a node."""
+    """The key of a plugin's DaemonSet, and the taints that keep it off a node.
+
+    `selection` follows the DaemonSet's name if it also needs a label that the node lacks.
+    """
 
     daemon_set: str
     taints: tuple[Taint, ...]
+    selection: str = ""
 
     @property
     def cause(self) -> str:
@@ -56,9 +62,22 @@ def repelled_plugin(daemon: DaemonSet, node: Node) -> RepelledPlugin | None:
     # A node that is not ready needs a repair, and no toleration.
     if not taints or any(taint.key.startswith(CONDITION_TAINT_PREFIX) for taint in taints):
         return None
-    if excluding_rule(daemon.spec, replace(node, taints=())):
+    selection = excluding_rule(daemon.spec, replace(node, taints=()))
+    if selection and not _awaits_device_label(daemon.spec, node):
         return None
-    return RepelledPlugin(daemon.key, tuple(taints))
+    return RepelledPlugin(daemon.key, tuple(taints), selection)
+
+
+def _awaits_device_label(spec: PodSpec, node: Node) -> bool:
+    """Return whether a node only lacks such a label. Its taints may keep the labeller off too."""
+    if disabling_label(node):
+        return False
+    wanted = dict(spec.node_selector)
+    for term in spec.required_node_terms or ():
+        for item in term.expressions:
+            wanted.setdefault(item.key, min(item.values, default=""))
+    labels = {key: value for key, value in wanted.items() if _DEVICE_LABEL.search(key)}
+    return not excluding_rule(spec, replace(node, labels={**labels, **node.labels}, taints=()))
 
 
 def excluding_rule(spec: PodSpec, node: Node) -> str:

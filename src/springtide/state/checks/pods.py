@@ -16,7 +16,12 @@ from springtide.base.resource_names import is_extended_resource
 from springtide.engine.devices.unknown_registrations import UNKNOWN, UnknownRegistrations
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates.builder import NodeTemplate
-from springtide.model.accelerators import DRIVER_RESOURCES, HAMI_DRIVER, NVIDIA_DRIVER
+from springtide.model.accelerators import (
+    DRIVER_RESOURCES,
+    HAMI_DRIVER,
+    NVIDIA_DRIVER,
+    VOLCANO_PREFIXES,
+)
 from springtide.model.admission import AdmissionState
 from springtide.model.gang import GangApi
 from springtide.model.node import Node
@@ -55,7 +60,6 @@ _SHARING: Final = {
 }
 # Extended resources that stand for a part of a card, so that a node's total says too little.
 _PART_OF_CARD: Final = re.compile(r"/.*(gpu|cuda).*(mem|core|ratio|percent)|^gpu\..*/m(emory|illi)")
-_VOLCANO_GPUS: Final = ("volcano.sh/vgpu-", "volcano.sh/gpu-")
 # Node labels of the sharing modes in which a container gets at most one replica of a GPU.
 _ONE_SHARE: Final = (
     ("nvidia.com/gpu.sharing-strategy", "mps"),
@@ -136,7 +140,7 @@ class PodChecks:
             return
         requested = {name for name, amount in pod_requests(pod.spec).items() if amount}
         names = sorted(requested - selector.device_resources(pod.spec))
-        if volcano := [name for name in names if name.startswith(_VOLCANO_GPUS)]:
+        if volcano := [name for name in names if name.startswith(VOLCANO_PREFIXES)]:
             yield _counted_only("Volcano vGPU", volcano)
         elif selector.calls_hami(pod.spec) and (hami := sorted(selector.managed & {*names})):
             yield _counted_only("These HAMi", hami)

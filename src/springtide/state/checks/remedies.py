@@ -10,10 +10,18 @@ from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.devices.reasons import NODE_UNREGISTERED
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.quota import QuotaShortage
-from springtide.engine.scaleup.device_causes import DeviceCauses, short_accelerators
+from springtide.engine.scaleup.causes import untolerated
+from springtide.engine.scaleup.device_causes import DeviceCauses, DeviceFault
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.engine.templates.builder import NodeTemplate
-from springtide.model.accelerators import accelerator_family, has_accelerators, is_cpu_node
+from springtide.model.accelerators import (
+    VOLCANO,
+    VOLCANO_PREFIXES,
+    accelerator_family,
+    has_accelerators,
+    is_cpu_node,
+    is_device_count,
+)
 from springtide.model.pod import PodSpec
 from springtide.model.rejection import Rejection
 from springtide.state.schedulers import SchedulerFrameworks
@@ -89,17 +97,53 @@ def accelerator_remedy(
         is_unregistered = NODE_UNREGISTERED in rejection.reasons
         if is_unregistered and (remedy := _unregistered_remedy(rejection, snapshot, causes, spec)):
             return remedy
-    short = {name for rejection in rejections for name in short_accelerators(rejection)}
-    absent = [
-        name
-        for name in sorted(short.difference(_advertised_resources(snapshot)))
-        if not causes.faults(name)
-    ]
-    if not absent:
+    short = {name for rejection in rejections for name in rejection.short_resources}
+    unadvertised = sorted(short.difference(_advertised_resources(snapshot)))
+    if shares := [name for name in unadvertised if name.startswith(VOLCANO_PREFIXES)]:
+        return _volcano_remedy(max(shares, key=is_device_count), causes, spec)
+    devices = list(filter(accelerator_family, unadvertised))
+    if absent := [name for name in devices if not causes.faults(name)]:
+        family = accelerator_family(absent[0])
+        return _absence_remedy(" or ".join(absent), family, snapshot, causes, spec)
+    for name in devices:
+        if remedy := _doubtful_remedy(causes.faults(name), accelerator_family(name), causes, spec):
+            return remedy
+    return ""
+
+
+def _doubtful_remedy(
+    faults: Mapping[int, DeviceFault], family: str, causes: DeviceCauses, spec: PodSpec
+) -> str:
+    """Return the remedy if a plugin fails where there may be no device, and is kept off elsewhere."""
+    if not all(fault.is_doubtful for fault in faults.values()):
         return ""
-    return _absence_remedy(
-        " or ".join(absent), accelerator_family(absent[0]), snapshot, causes, spec
-    )
+    if taint := _taint_advice(family, causes, spec):
+        return f"Read the device plugin's log; it also fails on a node without devices. {taint}"
+    return ""
+
+
+def _taint_advice(family: str, causes: DeviceCauses, spec: PodSpec) -> str:
+    """Return a sentence on a node whose devices only the plugin would show, or ''."""
+    found = causes.unexamined(family, spec)
+    if found is None:
+        return ""
+    node, repelled = found
+    text = f"{repelled.cause} of {node.name}. If that node has such devices, add that toleration"
+    if untolerated(node, spec.tolerations):
+        text += ", also to the pod"
+    if repelled.selection:
+        text += f". The DaemonSet also {repelled.selection}"
+    return f"{text}."
+
+
+def _volcano_remedy(resource: str, causes: DeviceCauses, spec: PodSpec) -> str:
+    text = f"Run Volcano's device plugin, which advertises {resource}, on a node with GPUs."
+    if pod := causes.running_plugin(VOLCANO):
+        text = (
+            f"The device plugin {pod.key} does not advertise {resource}. If node {pod.node_name} "
+            "has GPUs, read that pod's log, and check the driver and the container runtime."
+        )
+    return f"{text} {_taint_advice(VOLCANO, causes, spec)}".rstrip()
 
 
 def _unregistered_remedy(
@@ -110,8 +154,12 @@ def _unregistered_remedy(
     rows = range(ledger.count)
     if any(family in ledger.inventories_at(row) for row in rows):
         return ""
-    for fault in causes.unregistered(rejection).values():
-        return f"To have its devices registered, {fault.repair}." if fault.repelled else ""
+    faults = causes.unregistered(rejection)
+    for fault in faults.values():
+        if fault.repelled:
+            return f"To have its devices registered, {fault.repair}."
+    if faults:
+        return _doubtful_remedy(faults, family, causes, spec)
     templates = [g.template for g in snapshot.groups if isinstance(g.template, NodeTemplate)]
     if any(item.inventories or has_accelerators(item.node) for item in templates):
         return ""
@@ -128,22 +176,16 @@ def _absence_remedy(
     creation = "such a group; if it exists and has no nodes, add its definition to the input."
     if all(map(is_cpu_node, ledger.nodes)):
         return f"{absence} Create {creation}"
-    if fault := causes.unexamined(family, spec):
-        return (
-            f"{absence} But {fault.cause}. Add that toleration, or check the plugin's log on a "
-            f"node that has such devices. If none has, create {creation}"
-        )
-    pod = causes.running_plugin(family)
+    pod, taint = causes.running_plugin(family), _taint_advice(family, causes, spec)
     if pod and not is_cpu_node(ledger.nodes[ledger.rows[pod.node_name]]):
-        return (
+        finding = (
             f"The device plugin {pod.key} runs, but finds no device. If node {pod.node_name} has "
-            "any, read that pod's log, and check the driver and the container runtime. Otherwise "
-            "create a node group that has them, or add its definition to the input."
+            "any, read that pod's log, and check the driver and the container runtime."
         )
-    return (
-        f"{absence} If a node has such devices, check its driver and that its device plugin runs "
-        f"and finds them. Otherwise create {creation}"
-    )
+        other = "Otherwise create a node group that has them, or add its definition to the input."
+        return " ".join(filter(None, (finding, taint, other)))
+    check = "If a node has such devices, check its driver and that its device plugin runs and finds them."
+    return f"{absence} {taint or check} Otherwise create {creation}"
 
 
 def _advertised_resources(snapshot: ClusterSnapshot) -> Iterator[str]:

@@ -149,3 +149,77 @@ def test_containers_are_named_if_only_their_sum_is_too_large(report, counts, is_
         is_sum,
         is_sum,
     )
+
+
+PRESENT = "nvidia.com/gpu.present"
+CRASHING = life.waiting(life.LONG_AGO, "CrashLoopBackOff", phase="Running")
+CONTROL_PLANE = ["node-role.kubernetes.io/control-plane"]
+
+
+@pytest.mark.parametrize("pod", [WHOLE, SHARED, stored("train", {GPU: 1})])
+@pytest.mark.parametrize("status", [{"phase": "Running"}, CRASHING])
+def test_taint_of_an_unlabelled_node_is_named_whatever_the_plugin_does_elsewhere(
+    report, pod, status
+):
+    def answer(node, **spec):
+        plugin = plugin_for(pod, **spec)
+        return report(
+            node, plain_node("cpu"), plugin, pod_of(plugin, "cpu") | {"status": status}, pod
+        )
+
+    assert f"{REPELLED} of rack. If that node has such devices" in answer(tainted())
+    assert "DaemonSet" not in answer(tainted(), tolerations=ANY_TAINT)
+    assert "DaemonSet" not in answer(tainted(keys=CONTROL_PLANE))
+    assert "DaemonSet" not in answer(tainted(keys=["node.kubernetes.io/unreachable"]))
+    assert "DaemonSet" not in answer(tainted({TYPE: "m5.large"}))
+
+
+@pytest.mark.parametrize("is_affinity", [False, True])
+@pytest.mark.parametrize(
+    ("key", "labels", "is_named"),
+    [(PRESENT, {}, True), (PRESENT, {PRESENT: "false"}, False), ("edge", {}, False)],
+)
+def test_taint_is_named_beside_the_gpu_label_that_the_plugin_selects(
+    report, key, labels, is_named, is_affinity
+):
+    plugin = plugin_for(WHOLE, nodeSelector={key: "true"})
+    if is_affinity:
+        term = {"matchExpressions": [{"key": key, "operator": "In", "values": ["true"]}]}
+        required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
+        plugin = plugin_for(WHOLE, affinity={"nodeAffinity": required})
+
+    text = report(tainted(labels), plugin, WHOLE)
+
+    assert (REPELLED in text, "which the node lacks" in text) == (is_named, is_named)
+
+
+def test_control_plane_is_suspected_only_in_a_cluster_without_workers(report):
+    control = plain_node("control") | {"spec": tainted(keys=CONTROL_PLANE)["spec"]}
+
+    assert "control-plane" in report(control, plugin_for(WHOLE), WHOLE)
+    assert "control-plane" not in report(control, tainted(), plugin_for(WHOLE), WHOLE)
+
+
+VGPUS = {"volcano.sh/vgpu-number": 2, "volcano.sh/vgpu-memory": 1024}
+
+
+@pytest.mark.parametrize(
+    ("offered", "missing"), [({}, "number"), ({"volcano.sh/vgpu-number": 10}, "memory")]
+)
+def test_volcanos_plugin_is_named_for_the_vgpus_that_no_node_offers(report, offered, missing):
+    plugin = plugin_for(WHOLE)
+    plugin["metadata"]["name"] = "volcano-device-plugin"
+    objects = plain_node("a", offered), stored("train", VGPUS)
+
+    text = report(*objects, pod_of(plugin, "a"))
+
+    assert f"no node offers volcano.sh/vgpu-{missing}" in text
+    assert f"ml/volcano-device-plugin-x does not advertise volcano.sh/vgpu-{missing}" in text
+    assert "Run Volcano's device plugin" in report(*objects)
+
+
+def test_vgpus_that_a_node_offers_are_called_devices_and_blame_no_plugin(report):
+    text = report(plain_node("a", VGPUS), stored("train", VGPUS))
+
+    assert "2 vGPUs" in text
+    assert "plugin" not in text

@@ -17,14 +17,25 @@ from springtide.engine.scheduler.framework.interface import RowSelection
 from springtide.engine.scheduler.framework.node_affinity import NodeAffinity
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates.builder import NodeTemplate
-from springtide.model.accelerators import accelerator_family, labelled_product
+from springtide.model.accelerators import (
+    VOLCANO_COUNTS,
+    accelerator_family,
+    is_device_count,
+    labelled_product,
+)
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.resources import format_amount, is_bytes, lookup
 from springtide.state.reporting.text import format_resource, join_words
 from springtide.state.snapshot import ClusterSnapshot
 
 _MODEL: Final = re.compile(r"(?:^|[-_ ])((?:[ABHLPTV]|G[BH]|MI)\d{1,3}[GSX]?)(?=$|[-_ ])")
-_NOUNS: Final = {"nvidia.com/gpu": "GPU", "amd.com/gpu": "GPU", "google.com/tpu": "TPU", CPU: "CPU"}
+_NOUNS: Final = {
+    "nvidia.com/gpu": "GPU",
+    "amd.com/gpu": "GPU",
+    "google.com/tpu": "TPU",
+    CPU: "CPU",
+    **VOLCANO_COUNTS,
+}
 _CLAIMS: Final = "resourceClaims"
 _MIG: Final = re.compile(r"MIG[-_ ](\d+g\.\d+gb)", re.IGNORECASE)
 _GKE_PARTITION: Final = "cloud.google.com/gke-gpu-partition-size"
@@ -95,7 +106,7 @@ def main_request(spec: PodSpec) -> tuple[str, int]:
     """Return the devices that a pod requests, or else its claims, or else its CPU."""
     requests = pod_requests(spec)
     for resource, amount in requests.items():
-        if amount and accelerator_family(resource):
+        if amount and is_device_count(resource):
             return resource, amount
     return (_CLAIMS, len(spec.device_claims)) if spec.device_claims else (CPU, requests.get(CPU, 0))
 
