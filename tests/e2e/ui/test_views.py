@@ -90,6 +90,7 @@ def test_overview_has_the_totals_of_usage_and_ranks_the_findings(page, mixed_url
     findings = region(page, "Needs attention").get_by_role("listitem")
     expect(findings.get_by_role("heading")).to_have_text(
         [
+            "Failing: 1 job",
             "Never starts: 1 job",
             "Not ready: 1 node, 8 devices unavailable",
             "Waits for quota: 1 job",
@@ -98,11 +99,11 @@ def test_overview_has_the_totals_of_usage_and_ranks_the_findings(page, mixed_url
             "Scale up by 2 nodes",
         ]
     )
-    expect(findings.nth(5)).to_contain_text(plan["summary"])
+    expect(findings.nth(6)).to_contain_text(plan["summary"])
     expect(region(page, "Waste")).to_contain_text(
         f"Removing {len(removal['removable'])} nodes saves {removal['monthlySaving']:,.0f} USD"
     )
-    findings.nth(1).get_by_role("link").click()
+    findings.nth(2).get_by_role("link").click()
     (row,) = rows(page, "Nodes")
     assert (row[0].startswith("h100-11 Not ready"), row[2:5]) == (True, ["0", "0", "8"])
 
@@ -201,8 +202,9 @@ def test_waiting_jobs_have_the_verdicts_of_why(page, mixed_url, cli, mixed):
 
     open_view(page, f"{mixed_url}#view=waiting")
 
-    never, queued, scaling = rows(page, "Waiting jobs")
-    assert (never[1], never[3:5]) == ("1 × 6 L4", ["Never starts", "See the answer"])
+    failing, never, queued, scaling = rows(page, "Waiting jobs")
+    assert failing[3:5] == ["Failing", "See the answer"]
+    assert (never[1], never[3:5]) == ("1 × 6 L4", ["Never starts", verdicts[0]["cause"]["text"]])
     assert queued[3:] == [
         "Waits for quota",
         "The queue research/main lacks quota for 16 more GPUs.",

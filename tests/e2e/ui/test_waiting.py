@@ -42,7 +42,8 @@ def test_list_and_timelines_read_as_those_of_why(page, url, why):
 
     shown = rows(page, "Waiting jobs")
 
-    assert [[row[0].split()[0], *row[1:3], row[3].lower()] for row in shown] == cells(
+    assert shown[0][1:4] == ["1 × 8 H100", "13d", "Failing"]
+    assert [[row[0].split()[0], *row[1:3], row[3].lower()] for row in shown[1:]] == cells(
         why(EXAMPLE), " × "
     )
     for name, kind in (row[0].split() for row in shown):
@@ -53,7 +54,7 @@ def test_list_and_timelines_read_as_those_of_why(page, url, why):
 
 
 def test_cause_and_advice_of_a_job_of_one_pod_are_said_once(page, url):
-    open_view(page, f"{url}#view=waiting")
+    open_view(page, f"{url}#view=waiting&job=StatefulSet/research/protein-folding")
 
     text = page.get_by_role("main").text_content().lower()
 

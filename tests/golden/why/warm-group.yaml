@@ -558,3 +558,4 @@ waiting:
       count: 1
     outlook: Waiting
   causes: []
+failing: []

@@ -22,6 +22,12 @@ class Reports:
         code, text = self.text(command, objects, "-o", "json", *options)
         return code, json.loads(text)
 
+    def page(self, objects):
+        """Return the sections of the exported page."""
+        path = self._path.with_name("page.html")
+        self.text("ui", objects, "--export", str(path))
+        return json.loads(path.read_text().split('application/json">')[1].split("</script>")[0])
+
     def job(self, objects, *options):
         """Return the verdict on the only job."""
         (job,) = self.json("why", objects, *options)[1]["jobs"]

@@ -1,12 +1,13 @@
 """Ranks what needs attention, from the other reports."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Container, Iterator, Mapping, Sequence
 from typing import Final, Literal
 
 import msgspec
 
 from springtide.apps.consolidate.report import ConsolidationReport, known_saving
+from springtide.apps.groups.node_requests import NodeRequest, RequestedNodes, uncounted_parts
 from springtide.apps.plan import PlanReport
 from springtide.apps.plan.compose import format_added
 from springtide.apps.plan.moves_report import describe_moves
@@ -62,17 +63,18 @@ def attention(
     consolidation: ConsolidationReport | None,
     *,
     accounts: Sequence[NodeAccount] = (),
+    requests: Mapping[str, NodeRequest] | None = None,
 ) -> list[AttentionItem]:
     """Return the findings, the most severe first. A report that is None has not been computed yet.
 
-    The `accounts` are those of `usage`.
+    The `accounts` are those of `usage`, and the `requests` for nodes are by pod key.
     """
     items = (
         *_jobs(jobs),
         *_nodes(usage.nodes),
         *(_autoscaler(autoscaler) if autoscaler else ()),
         *(_moves(plan) if plan else ()),
-        *(_scale_up(plan, autoscaler) if plan else ()),
+        *(_scale_up(plan, autoscaler, requests or {}) if plan else ()),
         *(_removals(consolidation, accounts) if consolidation else ()),
         *(_replacements(consolidation, accounts) if consolidation else ()),
     )
@@ -153,21 +155,43 @@ def _moves(plan: PlanReport) -> Iterator[AttentionItem]:
         )
 
 
-def _scale_up(plan: PlanReport, autoscaler: AutoscalerState | None) -> Iterator[AttentionItem]:
-    added = {group.name: group.size_after - group.size_before for group in plan.groups}
-    added = plan.moves.added if plan.moves else added
-    if not (added := {name: count for name, count in added.items() if count > 0}):
+def _scale_up(
+    plan: PlanReport, autoscaler: AutoscalerState | None, requests: Mapping[str, NodeRequest]
+) -> Iterator[AttentionItem]:
+    needed = {group.name: group.size_after - group.size_before for group in plan.groups}
+    needed = plan.moves.added if plan.moves else needed
+    coming = _coming(plan, requests)
+    added = Counter(needed) - coming
+    if not added:
         return
-    is_running = autoscaler is not None and not autoscaler.is_stale
+    detail = f"After the moves, add {format_added(added)}." if plan.moves else plan.summary
+    price = (plan.moves or plan).monthly_price or None
+    if coming:
+        detail = f"That is besides the {pluralize(coming.total(), 'node')} already requested."
+        if price:
+            hourly = sum((group.price or 0) * added[group.name] for group in plan.groups)
+            price = round(hourly * HOURS_PER_MONTH, 2) or None
+    is_running = bool(coming) or (autoscaler is not None and not autoscaler.is_stale)
     remedy = f"Add {format_added(added)}{', unless the autoscaler does' if is_running else ''}."
     yield AttentionItem(
         severity="info" if is_running else "warning",
-        title=f"Scale up by {pluralize(sum(added.values()), 'node')}",
-        detail=f"After the moves, add {format_added(added)}." if plan.moves else plan.summary,
+        title=f"Scale up by {pluralize(added.total(), 'node')}",
+        detail=detail,
         remedy=_if_complete(plan, remedy),
         link={"view": "capacity"},
-        price=(plan.moves or plan).monthly_price or None,
+        price=price,
     )
+
+
+def _coming(plan: PlanReport, requests: Mapping[str, NodeRequest]) -> Counter[str]:
+    """Count the nodes that are coming, under the group in which the plan has their pods."""
+    coming, seen = Counter[str](), set[RequestedNodes]()
+    for group in plan.groups:
+        pods = (pod for node in group.nodes for pod in node.pods)
+        for part in uncounted_parts(map(requests.get, pods)) - seen:
+            coming[group.name] += part.coming
+            seen.add(part)
+    return coming
 
 
 def _removals(

@@ -158,7 +158,7 @@ class ReportFeed:
         is_current = (
             self._simulated.get("verdicts") == self._version and "verdicts" not in self._errors
         )
-        if not (verdicts and is_current and (verdicts.report.pods or verdicts.report.jobs)):
+        if not (verdicts and is_current and verdicts.has_answers):
             return now_s + max(pacing.RECHECK_S, pacing.OWN_RATIO * cost_s)
         soonest_s = now_s + pacing.RATIO_MIN * cost_s
         latest_s = now_s + max(ANSWER_AGE_S, pacing.OWN_RATIO * cost_s)

@@ -26,6 +26,7 @@ from springtide.apps.ui.device_states import NodeAnnotator, states_by_model
 from springtide.apps.ui.gangs import GangTracker
 from springtide.apps.ui.tide import TideHistory
 from springtide.apps.ui.under_way import under_way
+from springtide.apps.ui.under_way_nodes import node_requests
 from springtide.apps.ui.waiting import (
     QueueQuotas,
     WaitingJob,
@@ -153,6 +154,7 @@ def derive(reports: Reports) -> Reports:
         reports.get("plan"),
         reports.get("consolidation"),
         accounts=counted.accounts,
+        requests=reports["nodeRequests"],
     )
     return {
         "usage": usage,
@@ -225,6 +227,7 @@ class ReportBuilder:
         usage = self._usage.report(evaluation, devices, self.measurement)
         accounts, jobs = self._usage.accounts, pending_jobs(decoded)
         autoscaler = autoscaler_state(decoded, autoscaler_namespace, now_s)
+        requests = node_requests(decoded, autoscaler)
         return {
             "counted": counted_usage(usage, accounts, jobs),
             "modelStates": states_by_model(accounts),
@@ -234,7 +237,8 @@ class ReportBuilder:
             "nodes": self._annotator.nodes(devices.nodes, accounts),
             "resources": what_if.device_resources(state),
             "autoscaler": autoscaler,
-            "underWay": under_way(evaluation, autoscaler),
+            "underWay": under_way(evaluation, autoscaler, requests),
+            "nodeRequests": requests,
             "tide": self._tide.observe(evaluation, accounts) if is_watched else None,
             "jobs": jobs,
             "unwell": cache(lambda: {p.key: p for p in decoded.pods if not runs_well(p)}),

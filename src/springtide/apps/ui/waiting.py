@@ -1,10 +1,10 @@
-"""Lists the jobs and the stuck pods of `why`, with their queues' quotas.
+"""Lists the waiting jobs, the failing jobs and the stuck pods of `why`, with their queues' quotas.
 
 A simulation takes seconds, so the counts say meanwhile which jobs are new, and which have started.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from itertools import chain, islice
 from operator import attrgetter
 from typing import Final
@@ -95,6 +95,10 @@ class Verdicts(msgspec.Struct, frozen=True, kw_only=True):
     is_cut: bool
     due_s: float
 
+    @property
+    def has_answers(self) -> bool:
+        return bool(self.report.pods or self.report.jobs or self.report.failing)
+
 
 def pending_jobs(decoded: DecodedInput) -> list[SelectedJob]:
     """Return the workloads that have unscheduled pods, the oldest first."""
@@ -132,7 +136,7 @@ def waiting_jobs(
         return [_row(job.label, job.pods) for job in jobs]
     why, pods = verdicts.report, {pod.key: pod for job in jobs for pod in job.pods}
     current = {job.label: job.pods for job in jobs}
-    rows = list(_stuck_pods(why, unwell))
+    rows = [*_failing_jobs(why, unwell, current), *_stuck_pods(why, unwell)]
     for job in why.jobs:
         if job.job in verdicts.seen and job.job not in current:
             continue
@@ -154,14 +158,32 @@ def waiting_jobs(
     return sorted(rows, key=lambda row: (_CAUSES.index(row.cause), not row.created, row.created))
 
 
+def _failing_jobs(why: WhyReport, unwell: _Pods, waiting: Container[str]) -> Iterator[WaitingJob]:
+    """Yield their rows, unless they have recovered or are `waiting` for a node by now."""
+    for job in why.failing:
+        pods = [unwell()[key] for key in job.pods if key in unwell()]
+        if job.why.job in waiting or (job.pods and not pods):
+            continue
+        yield replace(
+            _with_verdict(_row(job.why.job, pods), job.why),
+            cause=STUCK if job.why.overdue else FAILING,
+            summary=job.why.answer,
+            requests=[(item.pods, item.text) for item in job.holds],
+            wants=job.holds,
+            created=job.created,
+        )
+
+
 def _stuck_pods(why: WhyReport, unwell: _Pods) -> Iterator[WaitingJob]:
     """Yield a row for the pods of each workload that have a node, and do not start or keep failing."""
     members = defaultdict(list)
+    told = {key for job in why.failing for key in job.pods}
     for entry in why.pods:
         if entry.state in _HAS_NODE and (entry.overdue or entry.failure):
             cause = FAILING if entry.state is State.RUNNING and not entry.overdue else STUCK
             for pod in filter(None, map(unwell().get, entry.pods)):
-                members[workload_name(pod), cause].append((pod, entry))
+                if pod.key not in told:
+                    members[workload_name(pod), cause].append((pod, entry))
     for (_, cause), own in members.items():
         (first, entry), pods = own[0], [pod for pod, _ in own]
         row = _without_verdict(_row(f"Pod/{first.key}", pods), entry)

@@ -10,9 +10,9 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from springtide.apps.why.answer import job_report
-from springtide.apps.why.causes.base import Diagnosis
 from springtide.apps.why.causes.job_status import JobStatuses
-from springtide.apps.why.causes.job_steps import JobSteps
+from springtide.apps.why.causes.scheduled_jobs import ScheduledJobs
+from springtide.apps.why.failing_jobs import failing_jobs
 from springtide.apps.why.report import (
     CauseReport,
     JobWhy,
@@ -34,7 +34,6 @@ from springtide.apps.why.wording.pod_status import describe_news, describe_statu
 from springtide.model.kueue import Workload
 from springtide.model.outlook import Outlook
 from springtide.model.pod import Pod
-from springtide.model.problem import InputProblem
 from springtide.model.step import DelayKind, Stall
 from springtide.model.timeline import quote
 from springtide.state.evaluation import Demand, Evaluation, evaluate
@@ -44,7 +43,6 @@ from springtide.state.queues.admission import Queues
 from springtide.state.scope import Scope
 from springtide.state.timeline.steps import PodPrediction
 from springtide.wire.documents import DecodedInput
-from springtide.wire.k8s import schema
 
 _KINDS: Final = {
     State.DENIED: "PodDenied",
@@ -91,7 +89,13 @@ def explain_own(decoded: DecodedInput, evaluation: Evaluation, request: WhyReque
             replace(verdict, timeline=job_timeline(evaluation, owners, job, verdict))
             for job, verdict in zip(jobs, verdicts, strict=True)
         )
-    if verdicts and not (selection.pods or selection.selector or new_pods(decoded)):
+    is_list = not (selection.pods or selection.selector or new_pods(decoded))
+    failing = (
+        failing_jobs(evaluation, selection.namespace, jobs, is_brief=request.is_brief)
+        if is_list
+        else ()
+    )
+    if verdicts and is_list:
         devices = format_devices(pod for job in jobs for pod in job.pods)
         shown = verdicts[: request.waiting_max]
         verdicts, waiting = (), WaitingJobs(total=len(jobs), devices=devices, jobs=shown)
@@ -101,6 +105,7 @@ def explain_own(decoded: DecodedInput, evaluation: Evaluation, request: WhyReque
         fits=False,
         jobs=verdicts,
         waiting=waiting,
+        failing=failing,
         pods=entries,
         not_evaluated=(),
         problems=outcome.problems,
@@ -116,7 +121,7 @@ class _Explainer:
         self._selected = {item.pod.key: item for item in pods}
         self._owners, self._events = PodOwners(decoded), evaluation.steps.events
         self._steps = evaluation.steps
-        self._statuses, self._job_steps = JobStatuses(evaluation), JobSteps(evaluation)
+        self._statuses, self._scheduled = JobStatuses(evaluation), ScheduledJobs(evaluation)
         self._workload_of: Callable[[Pod], Workload | None] = workload_finder(decoded)
         self._demands = Demands(self._state.snapshot)
 
@@ -125,7 +130,7 @@ class _Explainer:
         pending = [pod for pod in job.pods if not pod.node_name]
         # A job that has ended waits for no pod, even if it has left one behind.
         if not pending or (stopped and stopped.outlook is not Outlook.WAITING):
-            return self._scheduled(job)
+            return job_report(self._scheduled.diagnose(job))
         findings = ((pod, self._finding(pod)) for pod in pending)
         pod, finding = next(((p, f) for p, f in findings if f != _NOTHING), (pending[0], _NOTHING))
         workload = self._workload_of(pod)
@@ -148,37 +153,6 @@ class _Explainer:
             outlook=finding.outlook,
             evidence=(news,) if news and not self._owners.is_manifest(pod) else (),
         )
-
-    def _scheduled(self, job: SelectedJob) -> JobWhy:
-        """The job's own objects say as much about it as the whole cluster would."""
-        stopped = self._statuses.cause(job)
-        observed = self._job_steps.observe(job, stopped or self._statuses.scheduled(job), None, ())
-        diagnosis = Diagnosis(
-            job=job.label,
-            cause=stopped or self._statuses.with_suspension(observed.cause, job),
-            size=len(job.pods),
-            surplus=0,
-            pending=(),
-            starting=0,
-            admissions=(),
-            doubt=observed.doubt or self._unread_pods(job),
-            delay=observed.delay,
-            stall=observed.stall,
-            pod=observed.pod,
-            failure=observed.failure,
-            news=observed.news,
-        )
-        return job_report(diagnosis)
-
-    def _unread_pods(self, job: SelectedJob) -> InputProblem | None:
-        """Child workloads know their own pods, even if their parent's runtime was not read."""
-        entry = self._owners.stored(job.kind, job.namespace, job.name)
-        is_custom = entry is not None and isinstance(entry.workload, schema.CustomResource)
-        if entry and is_custom and not self._steps.timelines.children(entry):
-            for problem in self._decoded.problems:
-                if problem.object == job.label and (problem.is_blocking or problem.prevents_pods):
-                    return problem
-        return None
 
     def pod(self, selected: SelectedPod) -> PodWhy:
         pod = selected.pod

@@ -394,11 +394,25 @@ class WaitingJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     causes: tuple[WaitingCause, ...] = ()
 
 
+class FailingJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """A job that waits for no node, `holds` devices or asks for some, and does not work.
+
+    `why` is its verdict. `pods` are those that are not ready or have restarted. Its oldest pod was
+    `created` then.
+    """
+
+    why: JobWhy
+    holds: tuple[PodDemand, ...] = ()
+    pods: tuple[str, ...] = ()
+    created: str = ""
+
+
 class WhyReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The result of `springtide why`. If `fits`, every pod runs, has finished or fits.
 
     `jobs` are those that were named or given as manifests. If `fits`, they all start now.
     Without any, `waiting` has the verdicts on the cluster's own jobs, which count likewise.
+    The `failing` jobs are listed beside those, and do not count for `fits`.
     """
 
     api_version: Literal["springtide.io/v1alpha1"] = "springtide.io/v1alpha1"
@@ -411,3 +425,4 @@ class WhyReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     input: InputReport
     jobs: tuple[JobWhy, ...] = ()
     waiting: WaitingJobs | None = None
+    failing: tuple[FailingJob, ...] = ()

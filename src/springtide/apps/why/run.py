@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import msgspec
 from msgspec.structs import replace
 
+from springtide.apps.groups.node_requests import NodeRequests
 from springtide.apps.plan.report import ReusedNode
 from springtide.apps.why.causes.explainer import PodExplainer
 from springtide.apps.why.causes.pod_steps import (
@@ -17,6 +18,7 @@ from springtide.apps.why.causes.pod_steps import (
     with_warning,
 )
 from springtide.apps.why.report import (
+    FailingJob,
     JobWhy,
     PodWhy,
     State,
@@ -43,6 +45,7 @@ from springtide.apps.why.wording.pod_status import (
     describe_status,
     fit_caveat,
     with_blocker,
+    with_coming_node,
     with_events,
     with_hold,
     with_karpenter_refusal,
@@ -276,6 +279,7 @@ def explain(
         fits=False,
         jobs=tuple(verdicts),
         waiting=waiting_jobs,
+        failing=_failing_jobs(evaluation, jobs, queue, request),
         pods=merged,
         not_evaluated=not_evaluated(evaluated),
         extenders=outcome.extenders,
@@ -362,6 +366,30 @@ def _empty_files(
         yield InputProblem(source="", object=name, message=message, is_blocking=True)
 
 
+def _lists_cluster(
+    decoded: DecodedInput, selected: Sequence[SelectedJob], request: WhyRequest
+) -> bool:
+    """Return whether the report is about the cluster's own jobs."""
+    selection = request.names
+    if not request.waiting_max or selection.pods or selection.selector:
+        return False
+    return selection.with_pending or not (selected or job_selection.new_pods(decoded))
+
+
+def _failing_jobs(
+    evaluation: Evaluation,
+    selected: Sequence[SelectedJob],
+    waiting: Sequence[SelectedJob],
+    request: WhyRequest,
+) -> tuple[FailingJob, ...]:
+    if not _lists_cluster(evaluation.decoded, selected, request):
+        return ()
+    from springtide.apps.why.failing_jobs import failing_jobs  # noqa: PLC0415 - keeps start-up fast
+
+    listed = [*selected, *waiting]
+    return failing_jobs(evaluation, request.names.namespace, listed, is_brief=request.is_brief)
+
+
 def _waiting_jobs(
     evaluation: Evaluation,
     pods: Sequence[SelectedPod],
@@ -370,9 +398,7 @@ def _waiting_jobs(
 ) -> list[SelectedJob]:
     """Return the jobs of the cluster's unscheduled pods, unless something was selected."""
     decoded, selection = evaluation.decoded, request.names
-    if not request.waiting_max or selection.pods or selection.selector:
-        return []
-    if not selection.with_pending and (selected or job_selection.new_pods(decoded)):
+    if not _lists_cluster(decoded, selected, request):
         return []
     judged_pods = {pod.key for job in selected for pod in job.pods}
     others = (item for item in pods if item.pod.key not in judged_pods)
@@ -432,6 +458,7 @@ def _explain_pods(
         item.pod for item in pods if item.state in _EVALUATED_STATES and item.pod.key not in held
     )
     owners, entries = evaluation.owners, {}
+    requests = NodeRequests(evaluation.decoded)
     for number, selected in enumerate(pods, start=1):
         reporter.progress.begin(f"Explaining pod {number:,} of {len(pods):,}")
         pod = selected.pod
@@ -449,9 +476,10 @@ def _explain_pods(
         if state.holds(pod):
             entries[pod.key] = with_hold(entry, state.admissions[pod.uid])
         else:
-            entries[pod.key] = with_events(
-                with_karpenter_refusal(entry), evaluation.steps.news(pod)
-            )
+            entry = with_events(with_karpenter_refusal(entry), evaluation.steps.news(pod))
+            if entry.obstacle and requests.uncounted([pod]) and not evaluation.blocker(pod):
+                entry = with_coming_node(entry)
+            entries[pod.key] = entry
     return entries
 
 

@@ -6,6 +6,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 import click
+from msgspec.structs import replace
 
 from springtide.apps.why.report import (
     STUCK,
@@ -64,10 +65,12 @@ def answers(
         yield _next_command(waiting, input_arguments)
     elif waiting:
         jobs = waiting.jobs
-    pods = _beyond_jobs(report)
+    told = {pod for job in report.failing for pod in job.pods}
+    pods = [item for item in _beyond_jobs(report) if not told.issuperset(item.pods)]
     # That a job is scheduled is no answer while one of its pods cannot start.
     last = [job for job in jobs if pods and job.verdict is Verdict.SCHEDULED]
     yield from (job_answer(job, style) for job in jobs if job not in last)
+    yield from failing_answers(report, style)
     shown = pods[: _PODS_BESIDE_LIST_MAX if waiting else style.rows_max]
     is_complete = not any(problem.is_blocking for problem in report.problems)
     for item in shown:
@@ -75,6 +78,16 @@ def answers(
     if omitted := sum(len(item.pods) for item in pods[len(shown) :]):
         yield [f"{pluralize(omitted, 'more pod')}; -o wide lists them."]
     yield from (job_answer(job, style) for job in last)
+
+
+def failing_answers(report: WhyReport, style: TableStyle) -> Iterator[list[str]]:
+    """Yield a section for each job that has devices and does not work."""
+    is_beside_list = report.waiting is not None and not style.is_wide
+    shown = report.failing[: _PODS_BESIDE_LIST_MAX if is_beside_list else style.rows_max]
+    for job in shown:
+        yield job_answer(replace(job.why, wants=job.holds, scheduled=0), style)
+    if omitted := len(report.failing) - len(shown):
+        yield [f"{pluralize(omitted, 'more failing job')}; -o wide lists them."]
 
 
 def _beyond_jobs(report: WhyReport) -> list[PodWhy]:

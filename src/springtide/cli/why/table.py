@@ -21,7 +21,7 @@ from springtide.cli.output.moves import reused_table
 from springtide.cli.output.names import abbreviate
 from springtide.cli.output.notes import footer, note_lines
 from springtide.cli.output.progress import CommandTimings
-from springtide.cli.why.summary import answers, job_answer, waiting_table
+from springtide.cli.why.summary import answers, failing_answers, job_answer, waiting_table
 from springtide.edge.machine import MachineWallClock
 from springtide.engine.explain.changes import ChangeKind
 from springtide.state.reporting.sections import ProblemReport
@@ -45,7 +45,7 @@ def render(
     is_listing = style.is_wide or shows_all_nodes
     sections = [
         []
-        if report.pods or report.jobs or report.waiting
+        if report.pods or report.jobs or report.waiting or report.failing
         else ["There is no pending pod to explain."],
         *(
             _listing(report, style, now_s)
@@ -85,6 +85,7 @@ def _listing(report: WhyReport, style: TableStyle, now_s: float) -> Iterator[lis
         yield job_answer(job, style)
         yield _timeline(job, style)
         yield reused_table(job.reused, style)
+    yield from failing_answers(report, style)
     served = {pod for job in report.jobs if job.reused for pod in job.pending}
     for item in shown:
         yield from _pod(_without_moves(item) if item.pods[0] in served else item, style)

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from functools import cache, cached_property
+from itertools import chain
 from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
@@ -10,6 +11,7 @@ from springtide.base.annotations import BOOKING_LABEL
 from springtide.base.formatting import format_age
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.scaleup.device_causes import DeviceCauses
+from springtide.engine.scaleup.events import TRIGGERED
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates.builder import NodeTemplate, group_nodes
 from springtide.model.accelerators import accelerator_family
@@ -65,6 +67,10 @@ class AutoscalerSteps:
         if isinstance(template, NodeTemplate) and KARPENTER_POOL in template.node.labels:
             return KARPENTER
         return AUTOSCALER if self._has_autoscaler else ""
+
+    def is_shown(self, pod: Pod, group: str) -> bool:
+        """Return whether the input shows an autoscaler for a pod's new node, if only by events."""
+        return bool(self.actor(group) or self._has_scaled_up or self._timeline(pod, group)[0])
 
     def outage(self, actor: str) -> str:
         """Return why an autoscaler is not working, as a clause; or '' if the input shows no such thing."""
@@ -291,6 +297,11 @@ class AutoscalerSteps:
                 "it reports the cluster as Unhealthy, and does nothing until more nodes are ready"
             )
         return status.message and f'it reports "{status.message}"'
+
+    @cached_property
+    def _has_scaled_up(self) -> bool:
+        events = chain.from_iterable(self._decoded.events.values())
+        return any(event.reason == TRIGGERED for event in events)
 
     @cached_property
     def _has_node_pools(self) -> bool:

@@ -87,6 +87,10 @@ def logs_command(pod: Pod, item: ContainerStatus) -> str:
     return shlex.join([*words, "--previous"] if item.is_running and item.restarts else words)
 
 
+def describe_advice(pod: Pod) -> str:
+    return f"See `kubectl describe pod {shlex.join(('-n', pod.namespace, pod.name))}`."
+
+
 def container_failure(pod: Pod, now_s: float, kills: Sequence[Fact] = ()) -> Failure | None:
     """Return the container that has failed a pod, or that keeps crashing in it.
 

@@ -28,6 +28,7 @@ from springtide.state.timeline.containers import (
     REPEATS_MIN,
     container_failure,
     container_name,
+    describe_advice,
     has_only_failing_sidecars,
     logs_command,
     rejected_attempts,
@@ -97,13 +98,10 @@ class KubeletSteps:
             return replace(step, pod=pod.key)
         if pod.status_reason:
             # A container that is being restarted waits for a moment without an error.
-            return _delay(
-                pod,
-                pod.status_reason.reason,
-                status_word(pod),
-                "",
-                is_failing=bool(status_error(pod)),
-            )
+            is_failing = bool(status_error(pod))
+            remedy = describe_advice(pod) if is_failing else ""
+            reason = pod.status_reason.reason
+            return _delay(pod, reason, status_word(pod), remedy, is_failing=is_failing)
         return _kept_alive(pod, self._decoded.device_objects, self._timelines.now_s)
 
     def _partial_state(self, pod: Pod) -> str:

@@ -1,13 +1,12 @@
 """Says why a pod whose containers have started is not ready."""
 
-import shlex
 from typing import Final
 
 from springtide.base.formatting import format_age
 from springtide.base.timestamps import parse_timestamp
 from springtide.model.pod import ContainerStatus, Pod
 from springtide.model.step import Delay, DelayKind
-from springtide.state.timeline.containers import REPEATS_MIN
+from springtide.state.timeline.containers import REPEATS_MIN, describe_advice
 from springtide.state.timeline.events import PodEvents
 
 STARTING_UP: Final = "StartupProbe"
@@ -59,7 +58,7 @@ def unready(pod: Pod, events: PodEvents) -> Delay:
         key=NOT_READY,
         text=text,
         pod=pod.key,
-        remedy=f"See `kubectl describe pod {shlex.join(('-n', pod.namespace, pod.name))}`.",
+        remedy=describe_advice(pod),
         is_failing=age_s >= UNREADY_S_MAX,
     )
 

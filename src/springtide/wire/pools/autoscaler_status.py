@@ -61,15 +61,19 @@ class GroupStatus(Schema, frozen=True):
 
     @property
     def pool_name(self) -> str:
-        """Return the pool name that is embedded in the name of the scaling group."""
-        matches = (re.fullmatch(pattern, self.name) for pattern in _POOL_NAMES)
-        return next((match[1] for match in matches if match), self.name)
+        return pool_name_in(self.name)
 
     @property
     def node_prefix(self) -> str | None:
         """Return the base name of the nodes, if this is a GCE managed instance group."""
         _, separator, name = self.name.rpartition("/instanceGroups/")
         return name.removesuffix("-grp") if separator else None
+
+
+def pool_name_in(name: str) -> str:
+    """Return the pool name that is embedded in the name of a scaling group."""
+    matches = (re.fullmatch(pattern, name) for pattern in _POOL_NAMES)
+    return next((match[1] for match in matches if match), name)
 
 
 class _Status(Schema, frozen=True):

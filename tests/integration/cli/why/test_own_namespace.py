@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from springtide.cli.main import run
-from tests.support.builders import kueue
+from tests.support.builders import kueue, lives
 from tests.support.builders.queued_jobs import batch_job
 from tests.support.builders.statuses import stored_pod
 from tests.support.fakes.list_server import PATHS, api_server, kubeconfig, status
@@ -113,3 +113,11 @@ def test_access_is_denied_without_the_pods_of_the_namespace(why, namespace):
 
     assert code == 4
     assert "RBAC" in text
+
+
+def test_a_job_that_has_devices_and_does_not_work_is_listed(why):
+    status = lives.waiting(lives.LONG_AGO, "CrashLoopBackOff", phase="Running")
+
+    _, text = why([lives.pod("w-0", lives.job(), status=status)])
+
+    assert "Job ml/w (1 pod of 8 GPUs) has been scheduled, but its pod w-0" in text

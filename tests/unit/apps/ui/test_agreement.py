@@ -56,14 +56,15 @@ def test_rows_have_the_names_wants_ages_and_verdicts_of_the_list(export, why):
     ]
 
     listed = [re.split(r"  +", line) for line in why(EXAMPLE).splitlines() if " × " in line]
-    assert rows == listed
-    assert [row[2] for row in rows] == ["1d", "3h", "18m"]
+    assert rows == [["speech/whisper-large-v3-batch", "1 × 8 H100", "13d", "failing"], *listed]
+    assert [row[2] for row in listed] == ["1d", "3h", "18m"]
 
 
 def test_short_list_has_the_advice_and_timeline_of_each_job_and_no_other_advice(export, why):
     sections = export(EXAMPLE)
 
-    timelines = {job["job"]: job["timeline"] for job in sections["why"]["jobs"]}
+    verdicts = [*sections["why"]["jobs"], *(item["why"] for item in sections["why"]["failing"])]
+    timelines = {job["job"]: job["timeline"] for job in verdicts}
     remedies = {item["link"].get("cause"): item["remedy"] for item in sections["attention"]}
     for row in sections["waiting"]:
         (job,) = json.loads(why(EXAMPLE, row["job"], "-o", "json"))["jobs"]
@@ -78,7 +79,7 @@ def test_short_list_has_the_advice_and_timeline_of_each_job_and_no_other_advice(
 def test_job_of_a_long_list_gets_the_checked_advice_on_request(export, why, long_list):
     builder = ReportBuilder(PlacementPolicies(), group_by_label="", previous=DecodedInput())
     decoded = builder.with_groups(in_listed_order(decode(read((str(long_list),), None))))
-    row = export(long_list)["waiting"][0]
+    row = next(item for item in export(long_list)["waiting"] if item["cause"] != "Failing")
 
     checked = json.loads(encode(builder.explain_job(decoded, row["job"])))
 

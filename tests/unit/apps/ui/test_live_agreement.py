@@ -10,12 +10,14 @@ from anyio.from_thread import start_blocking_portal
 
 from springtide.apps.why.report import WhyReport
 from springtide.apps.why.wording.advice import pod_advice
+from springtide.base.timestamps import parse_timestamp
 from springtide.cli.main import run
 from springtide.edge.kube.server_clock import ServerClock
 from springtide.state.present import present_s
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
-from tests.support.builders import manifests
+from tests.support.builders import lives, manifests
+from tests.support.builders.statuses import at
 from tests.support.fakes.kube_api import ApiReply, serve_api
 from tests.support.fakes.list_server import kubeconfig
 from tests.support.harness.live_page import LivePage
@@ -61,6 +63,8 @@ def objects_of(path, live):
 
 
 def assert_agreement(live, report):
+    waiting = report.waiting.jobs if report.waiting else ()
+    told = {key for item in report.failing for key in item.pods}
     rows = {row["job"]: row for row in live.data["waiting"] if row["verdict"]}
     assert live.data["status"]["stale"] == ""
     assert {
@@ -68,12 +72,12 @@ def assert_agreement(live, report):
         for name, row in rows.items()
     } == {
         job.job: (job.verdict, job.answer, list(job.evidence), [a.text for a in job.advice])
-        for job in (report.waiting.jobs if report.waiting else ())
+        for job in (*waiting, *(item.why for item in report.failing))
     }
     bound = [item for item in report.pods if item.state in {"Starting", "Running", "Reserved"}]
     stuck = {key: item for item in bound if item.overdue or item.failure for key in item.pods}
     others = [row for row in live.data["waiting"] if not row["verdict"]]
-    assert {key for row in others for key in row["pods"]} == stuck.keys()
+    assert {key for row in others for key in row["pods"]} == stuck.keys() - told
     for row in others:
         item = stuck[row["pods"][0]]
         assert row["answer"] == item.answer
@@ -123,6 +127,26 @@ async def test_page_agrees_after_each_deletion(live, why):
             await live.computed()
 
             assert_agreement(live, why())
+        assert causes(live) == {}
+
+
+async def test_server_fails_after_an_hour_of_loading_until_it_is_gone(live, why):
+    live.now_s = parse_timestamp(at(0))
+    live.load(
+        [*lives.nodes(), lives.pod("chat", None, status=lives.running(at(-5), is_ready=False))]
+    )
+    async with live.showing(*SECTIONS):
+        assert causes(live) == {}
+
+        live.now_s += 3600
+        await live.computed(2)
+
+        assert causes(live) == {"Pod/ml/chat": "Failing"}
+        assert_agreement(live, why())
+
+        live.store.delete(("", "pods"), "ml", "chat", {})
+        await live.computed(2)
+
         assert causes(live) == {}
 
 

@@ -43,7 +43,7 @@ def test_a_pod_is_listed_while_it_crashes_on_devices(
 
     code, text = reports.text("why", [*nodes(), chat, *new])
 
-    assert (code, "Pod ml/chat is not running" in text) == (int(is_listed), is_listed)
+    assert (code, ") is not running on node n0" in text) == (int(is_listed), is_listed)
 
 
 @pytest.mark.parametrize(

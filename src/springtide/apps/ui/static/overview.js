@@ -80,7 +80,7 @@ function attention(items) {
         "div",
         { class: "calm" },
         h("h3", null, "Nothing found"),
-        muted("No job is stuck, no device node is broken, and no scale-up is needed."),
+        muted("No job is stuck, no device node is broken, and no further node is needed."),
       ),
   ];
 }

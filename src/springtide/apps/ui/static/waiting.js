@@ -137,7 +137,8 @@ function jobDetails(job) {
     abbreviate(each.pods, 1),
     each === entry,
   ];
-  const listed = data.why?.jobs.find((each) => each.job === job.job);
+  const verdicts = data.why ? [...data.why.jobs, ...data.why.failing.map((each) => each.why)] : [];
+  const listed = verdicts.find((each) => each.job === job.job);
   const checked = job.needsCheck && !isExported && checkedVerdict(job);
   const { answer, evidence, advice } = checked || job;
   return [

@@ -5,9 +5,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from springtide.apps.groups.node_requests import NodeRequest
 from springtide.apps.why.causes.base import Cause
 from springtide.apps.why.causes.cluster import JobCluster
 from springtide.apps.why.causes.never import OldTemplate
+from springtide.apps.why.causes.room import ScaleUpFailed
 from springtide.apps.why.causes.starting import NodeRequested, OwnPods
 from springtide.apps.why.report import ObstacleReport, Verdict
 from springtide.apps.why.selection.job_selection import SelectedJob
@@ -21,9 +23,7 @@ from springtide.model.node import Node
 from springtide.model.outlook import Outlook
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.step import Step
-from springtide.model.timeline import Fact, Mark, Stage
 from springtide.state.gang_policies.gang_jobs import accelerator_request
-from springtide.state.timeline.steps import Steps
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.status import runs_in_turns
 from springtide.wire.k8s.workloads import WorkloadEntry
@@ -88,7 +88,10 @@ def _with_new_nodes(never: Cause, cluster: JobCluster, unplaced: Sequence[Pod]) 
     steps, alone = evaluation.steps, never.explained_pod()
     # A gang is left out as a whole, but nobody requests a node for its small pods.
     needy = [pod for pod in unplaced if accelerator_request(pod.spec)[1]] or unplaced
-    requests = {pod.key: fact for pod in needy if (fact := _node_request(steps, pod))}
+    requests = {pod.key: item for pod in needy if (item := cluster.node_requests.of(pod))}
+    for request in requests.values():
+        if request.failure:
+            return ScaleUpFailed(failure=request.failure)
     if requests:
         return _requested(cluster, needy, requests) or replace(never, outlook=Outlook.WAITING)
     if alone is None or alone.obstacle is None:
@@ -104,10 +107,10 @@ def _with_new_nodes(never: Cause, cluster: JobCluster, unplaced: Sequence[Pod]) 
 
 
 def _requested(
-    cluster: JobCluster, needy: Sequence[Pod], requests: Mapping[str, Fact]
+    cluster: JobCluster, needy: Sequence[Pod], requests: Mapping[str, NodeRequest]
 ) -> NodeRequested | None:
     """Return the cause if the `requests`, by pod key, are for the nodes that all these pods need."""
-    first = next(iter(requests.values()))
+    first = next(iter(requests.values())).fact
     if cluster.evaluation.steps.actors.is_overdue(Step.JOIN, first.first_s):
         return None
     others = [pod for pod in needy if pod.key not in requests]
@@ -136,18 +139,6 @@ def _takes_nodes_of(spec: PodSpec, other: PodSpec) -> bool:
         and spec.required_node_terms in (None, other.required_node_terms)
         and all(key == resource or key.startswith(CONDITION_TAINT_PREFIX) for key in lacking)
     )
-
-
-def _node_request(steps: Steps, pod: Pod) -> Fact | None:
-    """Return a recent request for a node that its autoscaler has not followed with a refusal."""
-    latest: dict[str, Fact] = {}
-    for fact in steps.timelines.of_pod(pod).facts:
-        if fact.stage is Stage.NODE and fact.mark in {Mark.TRIED, Mark.WARNING}:
-            latest[fact.actor] = fact
-    for fact in latest.values():
-        if fact.mark is Mark.TRIED and not steps.actors.is_overdue(Step.JOIN, fact.at_s):
-            return fact
-    return None
 
 
 def _is_booting(node: Node, spec: PodSpec, obstacle: ObstacleReport) -> bool:

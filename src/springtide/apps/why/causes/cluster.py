@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from springtide.apps.groups.node_requests import NodeRequests
 from springtide.apps.why.causes.explainer import PodExplainer
 from springtide.apps.why.causes.holders import Holders
 from springtide.apps.why.causes.idle_cluster import IdleClusters
@@ -48,6 +49,7 @@ class JobCluster:
         self.has_few_jobs = len(jobs) <= CHECKED_JOBS_MAX
         self.owners = evaluation.owners
         self.statuses = JobStatuses(evaluation)
+        self.node_requests = NodeRequests(evaluation.decoded)
         self.holders = Holders(evaluation, explainer)
         self.capacity_objects = capacity_objects(evaluation.decoded)
         self.jobs = [self.statuses.with_cluster(self.statuses.current(job)) for job in jobs]

@@ -404,9 +404,14 @@ class JobCauses:
             return self._placed(NodesStarting(awaited=awaited), problems)
         if added:
             problems += enqueue_problems(self._decoded, self._job.label, self.admissions)
-        has_autoscaler = all(map(self._evaluation.steps.autoscalers.actor, added))
-        cause = self._details.scale_up(ScaleUp(added=added, has_autoscaler=has_autoscaler))
-        return self._placed(cause, problems)
+        autoscalers = self._evaluation.steps.autoscalers
+        pods = self._plan.needing_scale_up(self.pending) or self.pending
+        cause = ScaleUp(
+            added=added,
+            has_autoscaler=all(autoscalers.is_shown(pods[0], group) for group in added),
+            coming=self._cluster.node_requests.uncounted(self.pending),
+        )
+        return self._placed(self._details.scale_up(cause), problems)
 
     def _placed(self, cause: Cause, problems: Sequence[InputProblem] = ()) -> FoundCause:
         """Return the finding for a job whose pods the plan places, which the scheduler may not."""
@@ -446,7 +451,9 @@ class JobCauses:
 
     def _reported_failure(self, pods: Sequence[Pod]) -> ScaleUpFailed | None:
         for pod in pods:
-            if found := self._evaluation.steps.events.latest(pod, FAILED_SCALE_UP):
+            found = self._evaluation.steps.events.latest(pod, FAILED_SCALE_UP)
+            # After a failure, the autoscaler tries another group at once.
+            if found and not self._cluster.node_requests.uncounted([pod]):
                 _, event = found
                 failure = f"the autoscaler reports {quote(event.reason, event.message)}"
                 return ScaleUpFailed(failure=failure)

@@ -10,7 +10,7 @@ from springtide.apps.plan.compose import format_added
 from springtide.apps.plan.gang_report import gang_report
 from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, quoted_remedy
 from springtide.apps.why.report import Advice, ChangeReport, ObstacleReport, PodWhy, Verdict
-from springtide.apps.why.wording.advice import WAIT, pod_advice, repeats, sentence
+from springtide.apps.why.wording.advice import WAIT, pod_advice, repeats, sentence, wait_for_nodes
 from springtide.apps.why.wording.obstacle import describe_obstacle
 from springtide.base.formatting import pluralize
 from springtide.engine.explain.changes import ChangeKind
@@ -136,6 +136,8 @@ class ScaleUp(LacksRoom, frozen=True, kw_only=True):
     added: Mapping[str, int]
     is_submitted: bool = False
     has_autoscaler: bool = False
+    coming: int = 0
+    """How many nodes an autoscaler has requested for it, by its events alone."""
     hourly_price: float | None = None
     currency: str = ""
     kind: ClassVar[str] = "ScaleUp"
@@ -170,6 +172,10 @@ class ScaleUp(LacksRoom, frozen=True, kw_only=True):
 
     def advice(self, job: Diagnosis) -> Iterator[Advice]:
         if not self.is_submitted:
+            return
+        needed = sum(self.added.values())
+        if 0 < needed <= self.coming and not job.stall:
+            yield Advice(kind=ChangeKind.ADD_NODE.value, text=wait_for_nodes(needed))
             return
         text = "scale up yourself (the input shows no autoscaler)"
         if self.has_autoscaler:

@@ -115,17 +115,22 @@ def select_pods(
 
 def runs_well(pod: Pod) -> bool:
     """A pod has `container_statuses` only if it is not ready, or a container has restarted."""
-    return bool(pod.node_name) and not (pod.container_statuses or pod.is_starting)
+    if pod.container_statuses or pod.is_starting:
+        return False
+    return bool(pod.node_name) and pod.ready != "False"
 
 
 def _crashing(decoded: DecodedInput, pods: Sequence[SelectedPod]) -> dict[str, SelectedPod]:
-    """Return by key the pods that hold devices, and in which a container fails."""
+    """Return by key the pods that hold devices, and in which a container fails.
+
+    These decide the exit code and `-o name`. What is shown of them is the verdict on their job.
+    """
     suspects = []
     for item in pods:
         pod = item.pod
         # The containers of a pod that is being deleted are meant to exit.
         is_live = item.state is State.RUNNING and not pod.is_terminating
-        if is_live and pod.container_statuses and _holds_devices(pod, decoded.device_objects):
+        if is_live and pod.container_statuses and has_devices(pod, decoded.device_objects):
             suspects.append(item)
     if not suspects:
         return {}
@@ -137,7 +142,7 @@ def _crashing(decoded: DecodedInput, pods: Sequence[SelectedPod]) -> dict[str, S
     return crashing
 
 
-def _holds_devices(pod: Pod, dra: DraObjects) -> bool:
+def has_devices(pod: Pod, dra: DraObjects) -> bool:
     return has_hidden_request(pod) or pod_requests_devices(pod, dra) is Certainty.YES
 
 

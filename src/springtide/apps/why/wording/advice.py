@@ -64,6 +64,11 @@ def pod_advice(
             yield Advice(kind=change.kind.value, text=sentence(text), command=change.command)
 
 
+def wait_for_nodes(count: int) -> str:
+    nodes = "node" if count == 1 else f"{count} nodes"
+    return f"Wait for the {nodes} that the autoscaler has requested."
+
+
 def repeats(change: ChangeReport, wasted: WastedDevices | None) -> bool:
     """Return whether a change only stops pods that the advice on wasted devices has stopped."""
     if wasted is None or change.kind not in _STOPPING:

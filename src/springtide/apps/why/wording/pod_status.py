@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from springtide.apps.why.report import OverdueStep, PodWhy, State
 from springtide.apps.why.selection.pod_selection import SelectedPod
-from springtide.apps.why.wording.advice import sentence
+from springtide.apps.why.wording.advice import sentence, wait_for_nodes
 from springtide.base.timestamps import format_timestamp
 from springtide.engine.explain import ChangeKind
 from springtide.engine.explain.units import format_memory, join_truncated
@@ -121,6 +121,12 @@ def with_events(entry: PodWhy, events: Events) -> PodWhy:
     if entry.fits or not (text := describe_news(events, knows_scale_up=is_known)):
         return entry
     return replace(entry, answer=f"{entry.answer} {text}", chain=f"{entry.chain} {text}")
+
+
+def with_coming_node(entry: PodWhy) -> PodWhy:
+    """Return the entry of a pod for which a node is coming, so that nothing else has to change."""
+    remedy = wait_for_nodes(1)
+    return replace(entry, chain=f"{entry.answer} {remedy}", remedy=remedy)
 
 
 def _awaits_node(entry: PodWhy) -> bool:
