@@ -6,16 +6,15 @@ Needs a package index.
 import os
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 from hatchling.builders.sdist import SdistBuilder
 from hatchling.builders.wheel import WheelBuilder
 
+from tests.e2e.support.installation import fresh_environment, uv_pip
 from tests.support.harness.tutorials import ROOT, follow
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
-UV = Path(sys.executable).with_name("uv")
 
 
 @pytest.mark.parametrize("source", ["wheel", "sdist", "git"])
@@ -26,9 +25,10 @@ def test_an_installation_runs_the_quickstart_outside_the_checkout(source, tmp_pa
     package = f"git+{ROOT.as_uri()}"
     if builder := {"wheel": WheelBuilder, "sdist": SdistBuilder}.get(source):
         (package,) = builder(str(ROOT)).build(directory=str(tmp_path), versions=["standard"])
-    run(UV, "venv", "--python", os.environ.get("SPRINGTIDE_PYTHON", sys.executable), "fresh")
-    run(UV, "pip", "install", "--python", "fresh/bin/python", package)
+    programs = fresh_environment(tmp_path, os.environ.get("SPRINGTIDE_PYTHON", sys.executable))
+    uv_pip(programs, "install", package)
 
-    assert run("git", "-C", ROOT, "rev-parse", "HEAD")[:7] in run("fresh/bin/springtide", "version")
+    commit = run("git", "-C", ROOT, "rev-parse", "HEAD")
+    assert commit[:7] in run(programs / "springtide", "version")
     quickstart = (ROOT / "docs/getting-started/quickstart.md").read_text("utf-8")
-    follow(quickstart, tmp_path, programs=tmp_path / "fresh/bin", links=())
+    follow(quickstart, tmp_path, programs=programs, links=())
