@@ -174,14 +174,14 @@ async def test_server_behind_another_proxy_sees_the_same_forwarded_addresses(pro
                 assert received["x-forwarded-proto"] == "https"
 
 
-async def test_http2_client_may_send_the_largest_default_grpc_message_in_one_round_trip(proxy):
+async def test_http2_client_may_upload_1_mib_in_one_round_trip(proxy):
     reader, writer = await asyncio.open_connection("127.0.0.1", proxy.port)
     with closing(writer):
         writer.write(HTTP2_PREFACE)
         header = await reader.readexactly(9)
         settings = await reader.readexactly(int.from_bytes(header[:3]))
 
-    assert dict(struct.iter_unpack("!HI", settings))[INITIAL_WINDOW_SIZE] >= 4 << 20
+    assert dict(struct.iter_unpack("!HI", settings))[INITIAL_WINDOW_SIZE] == 1 << 20
 
 
 async def test_upload_that_the_server_refuses_early_does_not_hang(proxy):

@@ -32,8 +32,9 @@ global
   # buffers of all these streams.
   .if version_before(3.1)
     tune.h2.max-concurrent-streams 10000
-    # gRPC's default limit for a message. Otherwise an upload waits a round trip for each 64 KiB.
-    tune.h2.initial-window-size 4194304
+    # By default, an upload waits a round trip for each 64 KiB. More than this would delay the
+    # calls that queue behind the window of an upload which the server reads slowly.
+    tune.h2.initial-window-size 1048576
   .endif
   # Otherwise an upload can hang if the server responds before it has read all of it.
   .if version_atleast(2.9)
