@@ -67,7 +67,7 @@ def listed(reports, objects):
     return list(answers)
 
 
-@pytest.mark.parametrize("omitted", [(), ("MPIJob",), ("Job", "MPIJob")])
+@pytest.mark.parametrize("omitted", [(), ("Job",), ("MPIJob",), ("Job", "MPIJob")])
 @pytest.mark.parametrize(("status", "jobs"), [(CRASHING, ["MPIJob/ml/w"]), (RECOVERED, [])])
 def test_job_is_listed_while_its_launcher_crashes(reports, omitted, status, jobs):
     objects = [item for item in mpi_job(status) if item["kind"] not in omitted]

@@ -18,6 +18,7 @@ from springtide.state.timeline.steps import PodPrediction
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.status import Phase, status_of
+from springtide.wire.k8s.controllers.table import TABLE
 from springtide.wire.k8s.dormant import stated_failure
 from springtide.wire.k8s.job_endings import ending_of
 
@@ -53,10 +54,13 @@ def _whole_job(pod: Pod, owners: PodOwners) -> str:
         # Each run of a CronJob is a job of its own.
         if outermost is not entry and outermost.key.kind != "CronJob":
             return outermost.key.label
-    # A dump of nodes and pods shows the launcher's job only by its name.
-    parent = pod.labels.get("training.kubeflow.org/job-name")
-    if parent and (kind, name) == ("Job", f"{parent}-launcher"):
-        return f"MPIJob/{namespace}/{parent}"
+    # A dump of nodes and pods shows that parent only by the child's name, which a label confirms.
+    for row in TABLE:
+        if pod.owner is None or kind not in row.named_children:
+            continue
+        parent = row.parent_name(pod.owner)
+        if parent and parent in map(pod.labels.get, row.name_labels):
+            return f"{row.kind}/{namespace}/{parent}"
     return label
 
 

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from math import inf
 from typing import ClassVar, Final
 
+from springtide.model.pod import Owner
 from springtide.wire.k8s.controllers.desired import Milestone, WorkloadRole
 from springtide.wire.k8s.controllers.fields import Field, When
 from springtide.wire.k8s.controllers.kind import (
@@ -67,6 +68,11 @@ class KubeflowJob(CommonJob, frozen=True):
 
 class MpiJob(KubeflowJob, frozen=True):
     child_kind = "Job"
+    named_children: ClassVar[Words] = ("Job",)
+
+    def parent_name(self, child: Owner) -> str:
+        name, _, role = child.name.rpartition("-")
+        return name if role == "launcher" else ""
 
 
 def _training_job(
