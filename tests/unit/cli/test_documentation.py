@@ -39,4 +39,4 @@ def test_every_report_has_a_linked_schema_that_describes_each_record(path: Path)
 
 @pytest.mark.parametrize("name", [*ChangeKind, *State])
 def test_every_kind_of_change_and_state_of_a_pod_is_documented(name: str) -> None:
-    assert f"`{name}`" in page("guides/explain-pending-pods") + page("reference/output")
+    assert f"`{name}`" in page("reference/why") + page("reference/output")
