@@ -27,14 +27,14 @@ SYSTEMS: Final = ("scale-up", "return", "replicas")
 
 HELP: Final = f"""Try Springtide on simulated clusters. Needs no cluster and no files.
 
-Without NAME, take a short tour: three problems, each with Springtide and with the best set-up without it, and one answer of why.
+Without NAME, take a short tour of Springtide's four parts. The tour compares the first three with the best set-up without Springtide.
 
 \b
   scale-up         add the right nodes for pods that share GPUs
-  return           return evicted training jobs to their nodes
+  return           return preempted training jobs to their nodes
   replicas         scale a service down without losing its sessions
-  reports          the waiting jobs, why one waits, and the wasted GPUs
-  ui               the same cluster, as a page for your browser
+  reports          explain the pending jobs and the wasted GPUs
+  ui               show the same reports in your browser
 
 Any other NAME runs plan on a small example:
 

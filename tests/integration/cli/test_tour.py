@@ -1,4 +1,4 @@
-"""The demos of the three systems compute their figures, and the tour fits one screen."""
+"""The demos of the three systems compute their figures, and the tour is short."""
 
 import re
 import subprocess
@@ -12,12 +12,12 @@ from springtide.apps.demo.members import ProtectedService
 from springtide.cli.demo import SYSTEMS
 from springtide.cli.main import run
 from springtide.cli.tour import replicas, return_to_node, scale_up
-from springtide.cli.tour.examples import CLUSTER, JOB, NAMESPACE, example_path
+from springtide.cli.tour.examples import CLUSTER, OVERSIZED_JOB, OVERSIZED_NAMESPACE, example_path
 
 ROOT = Path(__file__).parents[3]
-STOCK, COMPANION = "Stock, told the totals", "Springtide's companion"
+STOCK, COMPANION = "Autoscaler alone", "With Springtide"
 FOUR_CARDS, FROM_ZERO = scale_up.CASES
-GANG_SET_UPS = ("Image locality only", "Springtide", "With return-hold")
+GANG_SET_UPS = ("Ordinary scheduler", "Springtide, tuned", "Also reserving nodes")
 FULL_MODE = "Springtide's full mode, sessions move"
 
 
@@ -46,14 +46,16 @@ def edited(example, old, new, folder):
     return str(folder / "edited.yaml")
 
 
-def test_the_tour_has_three_outcomes_and_the_answer_of_why_in_60_lines(demo, capsys):
+def test_the_tour_has_three_outcomes_and_the_answer_of_why_in_100_lines(demo, capsys):
     output = demo()
 
-    assert len(output.splitlines()) <= 60
+    assert len(output.splitlines()) <= 100
     assert max(map(len, output.splitlines())) <= 80
-    assert tuple(re.findall(r"\(demo (.+)\)", output)) == (*SYSTEMS, "reports")
-    assert row(output, STOCK) == ["no node, 2 pods pending", "3 l40s nodes, all run"]
-    assert row(output, COMPANION) == ["1 t4 node, all run", "3 l40s nodes, all run"]
+    assert re.findall(r"Details:  springtide demo (.+)", output) == [*SYSTEMS, "reports"]
+    labels = re.findall(r"(?m)^  (Needs|Skip if):", output)
+    assert labels == ["Needs", "Skip if"] * len(SYSTEMS) + ["Needs"]
+    assert row(output, STOCK) == ["adds no node, 2 pods pending", "adds 3 nodes, all pods run"]
+    assert row(output, COMPANION) == ["adds 1 node, all pods run", "adds 3 nodes, all pods run"]
     # The conclusions that the tour states must follow from these figures.
     baseline, ours, held = (row(output, name) for name in GANG_SET_UPS)
     assert [baseline[:2], ours[:2], held[:2]] == [
@@ -62,13 +64,13 @@ def test_the_tour_has_three_outcomes_and_the_answer_of_why_in_60_lines(demo, cap
         ["16 of 16", "0 of 6"],
     ]
     assert number(ours[2]) > max(number(baseline[2]), number(held[2]))
-    assert row(output, "30 seconds of grace, sessions move") == ["19", "34"]
-    assert row(output, "60 minutes of grace, sessions stay") == ["6", "274"]
-    assert row(output, "60 minutes of grace, sessions move") == ["0", "38"]
+    assert row(output, "Grace period of 30 seconds, sessions move") == ["19", "34"]
+    assert row(output, "Grace period of 60 minutes, sessions stay") == ["6", "274"]
+    assert row(output, "Grace period of 60 minutes, sessions move") == ["0", "38"]
     assert row(output, FULL_MODE) == ["0", "36"]
-    run(["why", "-n", NAMESPACE, JOB, "-f", example_path(CLUSTER)])
+    run(["why", "-n", OVERSIZED_NAMESPACE, OVERSIZED_JOB, "-f", example_path(CLUSTER)])
     answer = " ".join(capsys.readouterr().out.split())
-    assert f"(demo reports) {answer} Next" in " ".join(output.split())
+    assert f" {answer} Needs:" in " ".join(output.split())
 
 
 @pytest.mark.exhaustive
@@ -90,48 +92,48 @@ def test_a_demo_ends_with_what_is_simulated_and_a_guide_that_exists(name, demo):
             FOUR_CARDS,
             "replicas: 6",
             "replicas: 4",
-            "no node, all run",
-            "no node, all run",
+            "adds no node, all pods run",
+            "adds no node, all pods run",
             id="the cards have room",
         ),
         pytest.param(
             FOUR_CARDS,
             "9216",
             "15360",
-            "1 t4 node, all run",
-            "1 t4 node, all run",
+            "adds 1 node, all pods run",
+            "adds 1 node, all pods run",
             id="the totals are right",
         ),
         pytest.param(
             FOUR_CARDS,
             "replicas: 6",
             "replicas: 12",
-            "1 t4 node, 4 pods pending",
-            "2 t4 nodes, all run",
+            "adds 1 node, 4 pods pending",
+            "adds 2 nodes, all pods run",
             id="the totals ask for too few",
         ),
         pytest.param(
             FROM_ZERO,
             "20480",
             "30720",
-            "6 l40s nodes, all run",
-            "6 l40s nodes, all run",
+            "adds 6 nodes, all pods run",
+            "adds 6 nodes, all pods run",
             id="one pod to a card",
         ),
         pytest.param(
             FROM_ZERO,
             "expectedCapacity: {nvidia.com/gpumem: 46068}",
             "",
-            "no node, 6 pods pending",
-            "3 l40s nodes, all run",
+            "adds no node, 6 pods pending",
+            "adds 3 nodes, all pods run",
             id="the totals are not declared",
         ),
         pytest.param(
             FROM_ZERO,
             "20480",
             "51200",
-            "no node, 6 pods pending",
-            "no node, 6 pods pending",
+            "adds no node, 6 pods pending",
+            "adds no node, 6 pods pending",
             id="no card is large enough",
         ),
     ],
@@ -147,11 +149,17 @@ def test_the_scale_up_follows_its_input(
     assert row(output, COMPANION)[column] == with_springtide
 
 
+def test_the_scale_up_grows_the_group_whose_cards_are_large_enough(demo):
+    groups = re.findall(r"(?m)^  (t4|l40s) .* (\d+ → \d+) ", demo("scale-up"))
+
+    assert groups == [("t4", "1 → 2"), ("t4", "0 → 0"), ("l40s", "0 → 3")]
+
+
 @pytest.mark.exhaustive
 def test_the_ranks_of_several_jobs_add_up_to_the_totals(demo):
     output = demo("return")
 
-    by_job = output.partition("job that return:")[2]
+    by_job = output.partition("previous node:")[2]
     for name in GANG_SET_UPS:
         shares = [tuple(map(int, cell.split(" of "))) for cell in row(by_job, name)]
         returned, restarted = map(sum, zip(*shares, strict=True))
@@ -199,14 +207,14 @@ def test_the_full_mode_waits_for_sessions_that_move_slowly(demo, monkeypatch):
 
 
 @pytest.mark.exhaustive
-def test_a_replica_loses_target_with_sessions_and_ready_without_any(demo):
-    output = demo("replicas").partition("two labels")[2]
+def test_a_replica_stops_accepting_with_sessions_and_is_deleted_without_any(demo):
+    output = demo("replicas").partition("With Springtide")[2]
 
     for replica in ("chat-2", "chat-3", "chat-4", "chat-5"):
-        (first, sessions), *others = re.findall(rf"{replica} (\w+ \w+) +(\d+)", output)
-        assert first == "loses Target"
+        (first, sessions), *others = re.findall(rf"{replica} ([a-z ]+?) +(\d+)", output)
+        assert first == "stops accepting sessions"
         assert int(sessions) > 0
-        assert others == [("loses Ready", "0"), ("is deleted", "0")]
+        assert others == [("may be deleted", "0"), ("is deleted", "0")]
 
 
 def test_the_help_loads_no_demo():

@@ -85,10 +85,11 @@ class ProtectedService(PlainService):
         )
 
     def _on_target(self, replica: Replica, event: TargetChanged) -> None:
-        self.record(replica, "is Target again" if event.is_target else "loses Target")
+        change = "accepts sessions again" if event.is_target else "stops accepting sessions"
+        self.record(replica, change)
 
     def _on_ready(self, replica: Replica, event: ReadyChanged) -> None:
-        self.record(replica, "is Ready again" if event.is_ready else "loses Ready")
+        self.record(replica, "serves again" if event.is_ready else "may be deleted")
 
 
 class _Clock(LoopClock):

@@ -10,6 +10,9 @@ PEAK: Final = "ml-platform-peak"
 NAMESPACE: Final = "serving-prod"
 JOB: Final = "deploy/qwen-72b-instruct"
 """A job that waits in that cluster."""
+OVERSIZED_NAMESPACE: Final = "research"
+OVERSIZED_JOB: Final = "statefulset/protein-folding"
+"""A job that can never start there. The tour shows it, because its answer needs no background."""
 
 
 def example_path(example: str) -> str:

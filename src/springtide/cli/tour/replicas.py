@@ -26,35 +26,44 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
     short, long = format_age(SCENARIO.grace_s), format_age(_LONG_GRACE_S)
     without = (
         f"The load falls, so that {SCENARIO.replicas_min} of {ours.replicas_before} replicas are "
-        f"enough. Most sessions last {format_age(SCENARIO.session_mean_s)} on average, and "
+        f"enough. Most sessions are short, {format_age(SCENARIO.session_mean_s)} on average, but "
         f"{SCENARIO.lasting_sessions} stay open for hours. By default, the HorizontalPodAutoscaler "
         f"(HPA) waits {format_age(PlainService.hpa_window_s)}, and then deletes a replica even if "
-        "it has sessions. The server begins to move them on SIGTERM, and needs more than "
-        f"{short}:"
+        "the replica has sessions. The server begins to move the sessions on SIGTERM, but needs "
+        f"more than the grace period of {short}:"
     )
     with_us = (
-        "Springtide's full mode gives each replica two labels. Without Target, it gets no new "
-        "session, and is told which peers can take its own. It keeps Ready until it is empty, and "
-        "only then can the HPA delete it:"
+        "With Springtide, a surplus replica first stops accepting sessions, and learns which "
+        "replicas can take the ones that it has. The HPA can delete the replica only after the "
+        "last session has moved or ended:"
     )
     difference = (
-        "A deleted pod has a deadline and cannot return. In the full mode, a drain has no deadline, "
-        "and the replica serves again if the load returns. The light mode deletes first, like the "
-        "HPA alone, so it needs the long grace period too."
+        "A replica that waits in this way has no deadline, and serves again if the load returns. "
+        "In the light mode, a pod is deleted first and finishes afterwards, so a busy pod needs "
+        "the long grace period too."
     )
     return Chapter(
-        title="Scale a service down without losing its sessions",
-        problem="When the load falls, Kubernetes deletes replicas that still have sessions. This "
-        "server can move them to its peers, but that takes time.",
+        title="Safe scale-down for services with sessions",
+        problem="When the load falls, Kubernetes deletes replicas that still have sessions, and "
+        "kills them after the grace period.",
+        solution="In its full mode, Springtide first tells your server to move a surplus replica's "
+        "sessions, and keeps the replica until it is empty.",
         columns=("SESSIONS LOST", "SURPLUS POD MINUTES"),
         outcome=[
-            _row(f"{short} of grace, sessions move", hurried),
-            _row(f"{long} of grace, sessions stay", waiting),
-            _row(f"{long} of grace, sessions move", moving),
+            _row(f"Grace period of {short}, sessions move", hurried),
+            _row(f"Grace period of {long}, sessions stay", waiting),
+            _row(f"Grace period of {long}, sessions move", moving),
             _row("Springtide's full mode, sessions move", ours),
         ],
-        conclusion="A long grace period is as good if every move ends within it. Springtide sets no "
-        "deadline and names the peers, but needs a sidecar and Prometheus.",
+        conclusion="Surplus pod minutes are the time that unneeded replicas keep running. Without "
+        "Springtide, this server moves its sessions on SIGTERM. That is as good if every move ends "
+        "within the grace period, whereas Springtide waits as long as a move takes. Springtide "
+        "also has a light mode, not shown here, which frees GPUs sooner by deleting idle replicas "
+        "first.",
+        needs="a sidecar in each pod. The light mode keeps your HPA or KEDA rules. The full mode "
+        "replaces them, and needs Prometheus.",
+        skip_if="requests take seconds: a preStop hook is enough. Skip the full mode if sessions "
+        "end or move within a grace period that you can afford.",
         details=[
             paragraph(without, width=style.width),
             _events(hurried, style),
@@ -63,9 +72,9 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
             paragraph(difference, width=style.width),
         ],
         simulated="the users, the server, the StatefulSet, the HPA and Prometheus, on a faster "
-        f"clock. A replica moves one session in {format_age(SCENARIO.move_s or 0)}. Each runs the real "
-        "code of Springtide's sidecar and library, and they coordinate in memory instead of "
-        "through Kubernetes.",
+        f"clock. A replica moves one session in {format_age(SCENARIO.move_s or 0)}. Each replica "
+        "runs the real code of Springtide's sidecar and library. The sidecars coordinate in memory "
+        "instead of through Kubernetes.",
         next_step='the guide "Scale a service whose state moves" '
         "(docs/guides/replicas-state.md) does this with a small Go server.",
     )
@@ -82,4 +91,4 @@ def _events(outcome: SessionOutcome, style: TableStyle) -> list[str]:
         rows.append(
             (f"{minutes:2}:{seconds:02}", f"{event.replica} {event.change}", str(event.sessions))
         )
-    return indented_table(("TIME", "EVENT", "ITS SESSIONS"), rows, style)
+    return indented_table(("TIME", "EVENT", "SESSIONS ON THAT REPLICA"), rows, style)

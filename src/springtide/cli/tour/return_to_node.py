@@ -41,7 +41,7 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
     baseline = _simulate(decoded, OPTIONS, prefers=False)
     ours = _simulate(decoded, OPTIONS, prefers=True)
     held = _simulate(decoded, replace(OPTIONS, return_hold_s=_HOLD_S), prefers=True)
-    runs = {"Image locality only": baseline, "Springtide": ours, "With return-hold": held}
+    runs = {"Ordinary scheduler": baseline, "Springtide, tuned": ours, "Also reserving nodes": held}
     outcome = []
     for name, run in runs.items():
         totals = run.totals
@@ -50,23 +50,32 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
         work = f"{totals.net_accelerator_seconds / HOUR_S:,.0f}"
         outcome.append((name, returned, f"{pulled} of {totals.gang_restarts}", work))
     jobs = (
-        "Without the hold, a job that restarts first can take the nodes of one that still waits. "
-        "With it, an evicted job's nodes are kept for that job. The ranks of each job that return:"
+        "A job that restarts first can take the nodes of a job that still waits. The setting "
+        "return-hold prevents that by reserving the nodes of a preempted job. These are the pods "
+        "of each job that return to their previous node:"
     )
     price = (
-        f"A pull delays the whole job by {format_age(OPTIONS.pull_s)}, and an eviction loses the "
-        "work since the last checkpoint. NPU hours are the work that remains. They vary by a few "
-        "percent with the seed. If your images are on every node and your jobs keep no local "
-        "data, the return gains nothing."
+        f"An image pull delays the whole job by {format_age(OPTIONS.pull_s)}, and a preemption "
+        "loses the work since the job's last checkpoint. The training hours are what remains, "
+        "and vary by a few percent with the random seed. The preemptions cost this much:"
     )
     return Chapter(
-        title="Return evicted training jobs to their nodes",
-        problem="Inference evicts training jobs at each day's peak, and their pods (ranks) "
-        "restart on other nodes, away from their images and local data.",
-        columns=("RANKS THAT RETURN", "RESTARTS THAT PULL", "NPU HOURS"),
+        title="Gang scheduling for training and inference",
+        problem="For hours each day, inference preempts training jobs. A job that restarts on "
+        "other nodes has to pull its image again.",
+        solution="Springtide starts all pods of a job together, as a gang, and prefers each "
+        "pod's previous node.",
+        columns=("PODS ON SAME NODE", "RESTARTS THAT PULL", "TRAINING HOURS"),
         outcome=outcome,
-        conclusion="The added work comes from choosing which inference pods a scale-in removes. The "
-        "hold idles nodes, which costs more work than the pulls that it saves.",
+        conclusion=f"The table sums {pluralize(OPTIONS.days, 'day')}, in which each set-up preempts "
+        "different jobs. Training hours are summed over all devices. The ordinary scheduler is like "
+        "kube-scheduler with gangs: it prefers a free node that has the image. When inference "
+        "shrinks, tuned Springtide removes the inference pods from the training nodes first, so "
+        "training resumes sooner. Reserving keeps other training jobs off those nodes: no job "
+        "pulls, but some nodes stand idle. Tuning and reserving are off by default.",
+        needs="Springtide's scheduler, as a second scheduler or added to Volcano.",
+        skip_if="your scheduler already handles gangs, every node has your images, and jobs keep "
+        "no local data.",
         details=[
             paragraph(jobs, width=style.width),
             _by_job(runs, style),
@@ -74,10 +83,11 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
             _evictions(runs, style),
         ],
         simulated=f"{pluralize(OPTIONS.days, 'day')} on {pluralize(len(decoded.nodes), 'NPU node')}, "
-        "with their controllers, kubelets and pulls. When a job ends, another follows. "
-        "Springtide's gang scheduler decides all runs. In the first, it only prefers nodes that have "
-        "the image, as Volcano can. The others have the recommended settings. The benchmarks have "
-        "more workloads, most of which gain less, and a run of the real Volcano.",
+        "with their controllers, kubelets and image pulls. When a job ends, another job follows. "
+        "Springtide's real gang scheduler decides all three runs. As the ordinary scheduler, it "
+        "remembers no nodes and only prefers those that have the image, as Volcano can. The tuned "
+        "run sets steer-scale-in and starvation-timeout, and the last run adds return-hold. The "
+        "benchmarks have a run of the real Volcano, and more workloads, most of which gain less.",
         next_step='the guide "Share a cluster between inference and training" '
         "(docs/guides/share-a-cluster.md) installs the scheduler. To make this comparison for your "
         "own jobs first, see:",
@@ -111,4 +121,6 @@ def _evictions(runs: Mapping[str, _Run], style: TableStyle) -> list[str]:
         lost = f"{run.totals.lost_accelerator_seconds / HOUR_S:,.0f}"
         wait = f"{run.totals.longest_wait_seconds / HOUR_S:.0f} h"
         rows.append((name, str(run.totals.gangs_evicted), lost, wait))
-    return indented_table(("SET-UP", "JOBS EVICTED", "NPU HOURS LOST", "LONGEST WAIT"), rows, style)
+    return indented_table(
+        ("SET-UP", "JOBS PREEMPTED", "TRAINING HOURS LOST", "LONGEST WAIT"), rows, style
+    )

@@ -11,8 +11,8 @@ from springtide.cli.output.layout import INDENT, TableStyle, headline, paragraph
 from springtide.cli.output.progress import open_reporter
 from springtide.cli.output.terminal import standard_output
 from springtide.cli.tour import replicas, return_to_node, scale_up
-from springtide.cli.tour.chapter import Chapter, in_full, in_short
-from springtide.cli.tour.examples import CLUSTER, JOB, NAMESPACE, example_path
+from springtide.cli.tour.chapter import Chapter, details_command, in_full, in_short, labelled
+from springtide.cli.tour.examples import CLUSTER, OVERSIZED_JOB, OVERSIZED_NAMESPACE, example_path
 from springtide.cli.why.summary import answers
 from springtide.edge.machine import MachineClock
 from springtide.state.present import present_s
@@ -25,15 +25,20 @@ _CHAPTERS: Final = {
     "replicas": replicas.chapter,
 }
 _INTRODUCTION: Final = (
-    "Springtide lets a GPU or NPU cluster on Kubernetes follow its load. Its own code computes "
-    "all that follows. Kubernetes, its autoscalers and time are simulated."
+    "Springtide has four parts for Kubernetes clusters with GPUs or NPUs, and each part works "
+    "alone. This demo runs Springtide's real code on simulated clusters."
 )
-_WHY: Final = "When a job waits, `springtide why` says why and what helps (demo reports)"
-_NEXT: Final = "Next. These only read, and need nothing installed in a cluster:"
+_REPORTS_TITLE: Final = "Read-only reports"
+_REPORTS: Final = (
+    "`springtide why` explains why a job is pending, and lists the changes that would help. In this "
+    "example, a pod requests two A10G GPUs. A node is eligible if it has the right kind of GPU, and "
+    "the pod's selectors and tolerations allow it."
+)
+_REPORTS_NEED: Final = "a kubeconfig. Nothing is installed in the cluster."
+_NEXT: Final = "Next, try the reports on your own cluster:"
 _COMMANDS: Final = (
-    "springtide demo NAME  # one of the demos above, in full",
-    "springtide why        # which of your jobs wait, and why?",
-    "springtide usage      # which of your GPUs are wasted?",
+    "springtide why    # which of your jobs are pending, and why?",
+    "springtide usage  # which of your GPUs are wasted?",
 )
 
 
@@ -51,9 +56,11 @@ def print_demo(name: str | None) -> None:
 def _tour(style: TableStyle) -> Iterator[list[str]]:
     yield paragraph(_INTRODUCTION, width=style.width)
     for number, name in enumerate(_CHAPTERS, start=1):
-        chapter = _chapter(name, style)
-        yield from in_short(chapter, f"{number}. {chapter.title} (demo {name})", style)
-    yield [*headline(_WHY, style, colour="cyan"), *_why(style)]
+        yield from in_short(_chapter(name, style), number, name, style)
+    title = headline(f"{len(_CHAPTERS) + 1}. {_REPORTS_TITLE}", style, colour="cyan")
+    yield [*title, *paragraph(_REPORTS, width=style.width)]
+    yield list(_why(style))
+    yield [*labelled("Needs:", _REPORTS_NEED, style), *details_command("reports", style)]
     yield [*headline(_NEXT, style, colour="cyan"), *(INDENT + line for line in _COMMANDS)]
 
 
@@ -66,7 +73,7 @@ def _why(style: TableStyle) -> Iterator[str]:
     with open_reporter() as reporter:
         decoded = resolve_groups(read_input((example_path(CLUSTER),), None, reporter=reporter))
     request = WhyRequest(
-        names=PodSelection(pods=(JOB,), namespace=NAMESPACE),
+        names=PodSelection(pods=(OVERSIZED_JOB,), namespace=OVERSIZED_NAMESPACE),
         is_brief=True,
         now_s=current_time_s(decoded),
     )
