@@ -1,87 +1,59 @@
 # Generated from index.md by `make pages`. Do not edit.
 nav:
   - Home: index.md
-  - Getting started:
+  - Start:
       - getting-started/install.md
       - getting-started/quickstart.md
-      - concepts/designs.md
-      - getting-started/first-shared-pod.md
-      - getting-started/first-autoscaled-job.md
-      - guides/install.md
-      - guides/doctor.md
-      - guides/monitoring.md
-  - Reports:
+      - getting-started/do-i-need-it.md
+      - concepts/glossary.md
+  - Explain pending jobs and waste:
       - guides/check-a-job.md
       - guides/wait-for-a-job.md
       - guides/explain-pending-pods.md
-      - guides/check-headroom.md
       - guides/usage.md
       - guides/measured-use.md
       - guides/ui.md
+      - guides/check-headroom.md
       - guides/node-groups.md
       - guides/scale-from-zero.md
       - guides/prices.md
       - guides/optimize-cost.md
       - guides/consolidate.md
       - guides/snapshots.md
-      - reference/why.md
-      - reference/why-wait.md
-      - reference/usage.md
-      - reference/measured-use.md
-      - reference/consolidation.md
-  - Planner:
-      - concepts/planning.md
-      - concepts/device-model.md
-      - concepts/dra.md
-      - concepts/kueue.md
-      - concepts/volcano.md
-      - concepts/topology.md
-      - reference/node-groups.md
-      - reference/workloads.md
-      - reference/admission.md
-      - reference/exporters.md
-  - Extender:
-      - concepts/extender.md
-      - guides/migrate-from-hami.md
-      - concepts/policies.md
-      - guides/preemption.md
-      - guides/device-profiles.md
-      - guides/simulation-service.md
-      - reference/device-families.md
-      - reference/extender-api.md
-      - reference/simulation-api.md
-  - Autoscaler:
+  - Autoscale nodes:
       - guides/autoscale-hami.md
       - guides/autoscaler.md
       - guides/autoscaler-providers.md
-      - concepts/autoscaler.md
+      - getting-started/first-autoscaled-job.md
       - guides/provisioning-requests.md
       - guides/capacity-buffers.md
-      - reference/providers.md
-      - reference/companion.md
-      - reference/booking-label.md
-  - Gang scheduler:
+      - guides/simulation-service.md
+      - guides/device-profiles.md
+      - concepts/autoscaler.md
+  - Schedule gangs:
       - guides/share-a-cluster.md
-      - concepts/return-to-node.md
       - guides/plan-gangs.md
-      - reference/gang-scheduling.md
-      - reference/gang-topologies.md
-      - reference/pulls-in-advance.md
-  - Replicas:
-      - concepts/replicas.md
+      - concepts/return-to-node.md
+  - Scale down safely:
       - guides/replicas-inference.md
+      - guides/replicas-sessions.md
+      - guides/replicas-helm.md
       - guides/replicas-state.md
       - guides/replicas-executors.md
+      - concepts/replicas.md
+  - Share GPUs:
+      - getting-started/first-shared-pod.md
+      - guides/migrate-from-hami.md
+      - guides/preemption.md
+      - concepts/extender.md
+      - concepts/policies.md
+  - Operate:
+      - guides/install.md
+      - guides/doctor.md
+      - guides/troubleshooting.md
+      - guides/monitoring.md
       - guides/replicas-runbooks.md
-      - reference/replicas-inject.md
-      - reference/replicas-light-mode.md
-      - reference/replicas-full-mode.md
-      - reference/replicas-servers.md
-      - reference/replicas-proxy.md
-      - reference/replicas-adapter.md
-      - reference/replicas-manifest.md
-      - reference/replicas-library.md
-      - reference/replicas-api.md
+      - guides/upgrade.md
   - Reference:
       - reference/cli
       - reference/configuration
@@ -93,11 +65,55 @@ nav:
       - reference/python-api.md
       - reference/traces.md
       - reference/differences.md
-      - concepts/glossary.md
+  - Rules of the reports:
+      - reference/why.md
+      - reference/why-wait.md
+      - reference/usage.md
+      - reference/measured-use.md
+      - reference/exporters.md
+      - reference/consolidation.md
+      - reference/ui.md
+      - concepts/planning.md
+      - concepts/device-model.md
+      - concepts/dra.md
+      - concepts/kueue.md
+      - concepts/volcano.md
+      - concepts/topology.md
+      - reference/node-groups.md
+      - reference/workloads.md
+      - reference/admission.md
+  - Rules of node autoscaling:
+      - reference/providers.md
+      - reference/companion.md
+      - reference/requests-and-buffers.md
+      - reference/booking-label.md
+      - reference/simulation-api.md
+  - Rules of gang scheduling:
+      - reference/gang-scheduling.md
+      - reference/gang-topologies.md
+      - reference/pulls-in-advance.md
+      - reference/gang-simulator.md
+  - Rules of safe scale-down:
+      - reference/replicas-inject.md
+      - reference/replicas-light-mode.md
+      - reference/replicas-full-mode.md
+      - reference/replicas-scaling.md
+      - reference/replicas-servers.md
+      - reference/replicas-proxy.md
+      - reference/replicas-adapter.md
+      - reference/replicas-executors.md
+      - reference/replicas-manifest.md
+      - reference/replicas-library.md
+      - reference/replicas-api.md
+  - Rules of GPU sharing:
+      - reference/device-families.md
+      - reference/extender-api.md
+  - Evidence:
+      - development/benchmarks.md
+      - development/verification.md
   - Development:
       - development/architecture.md
-      - development/designs-in-code.md
       - development/extending.md
       - development/dependencies.md
-      - development/verification.md
-      - development/benchmarks.md
+      - concepts/designs.md
+      - development/designs-in-code.md

@@ -23,17 +23,47 @@ def test_a_tutorial_can_be_followed(page, tmp_path):
     follow(page.read_text("utf-8"), tmp_path)
 
 
+def anchors(page):
+    prose = re.sub(r"(?ms)^```.*?^```", "", page.read_text("utf-8"))
+    headings = re.findall(r"(?m)^#+ (.*)", prose)
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
 def test_readme_links_resolve():
     pages = [*ROOT.glob("*.md")]
     for folder in ("deploy", "examples", "tests", "tools"):
         pages += ROOT.glob(f"{folder}/**/README.md")
 
-    assert not [
-        f"{page.relative_to(ROOT)}: {target}"
-        for page in pages
-        for target in re.findall(r"\]\((?!https?:)([^)#\s]+)", page.read_text("utf-8"))
-        if not (page.parent / target).exists()
-    ]
+    broken = []
+    for page in pages:
+        for link in re.findall(r"\]\((?!https?:)([^)\s]+)", page.read_text("utf-8")):
+            path, _, anchor = link.partition("#")
+            target = page.parent / (path or page.name)
+            if not target.exists() or (anchor and anchor not in anchors(target)):
+                broken.append(f"{page.relative_to(ROOT)}: {link}")
+
+    assert broken == []
+
+
+def test_messages_name_only_pages_that_exist():
+    titles = set()
+    for page in ROOT.glob("docs/**/*.md"):
+        titles.add(page.read_text("utf-8").partition("\n")[0].removeprefix("# "))
+    named = set()
+    for source in ROOT.glob("src/**/*.py"):
+        named.update(re.findall(r'the (?:guide|page) "([A-Z][^"\n]+)"', source.read_text("utf-8")))
+
+    assert "Autoscale HAMi" in named
+    assert named - titles == set()
+
+
+def test_the_readme_installs_runs_and_tests_within_160_words():
+    text = re.sub(r"\]\([^)]*\)", "", (ROOT / "README.md").read_text("utf-8"))
+
+    opening = " ".join(text.split()[:160])
+
+    for words in ("physical GPUs", "pipx install", "springtide demo", "make test"):
+        assert words in opening
 
 
 def test_packages_and_files_of_the_designs_exist():

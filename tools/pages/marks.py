@@ -15,20 +15,23 @@ def pages():
         for item in LASTING_KEYS
     ]
     blocks = [
-        "# Marks",
-        "These are all the labels, annotations and taints that the servers write on others' objects.",
-        "## Removed with their server",
+        "# Labels, annotations and taints",
         (
-            "An [uninstall](../guides/install.md#uninstall) removes these. Where users write a key "
+            "These are all the labels, annotations and taints that Springtide's components write on "
+            "objects that are not their own. `doctor` and `cleanup` call them *marks*."
+        ),
+        "## Removed with their component",
+        (
+            "An [uninstall](../guides/upgrade.md#uninstall) removes these. Where users write a key "
             "too, only the value that Springtide has recorded as its own goes."
         ),
-        table(("Server", "On", "Mark", "If it is left, it"), removed),
+        table(("Component", "On", "Mark", "If it is left, it"), removed),
         (
             "† Cluster Autoscaler sets the same taint. It is removed only if, by its status ConfigMap, "
             "Springtide itself scaled the node at that time. Otherwise the cleanup prints the command."
         ),
         "## Kept",
-        table(("Server", "On", "Keys", "Why"), lasting),
+        table(("Component", "On", "Keys", "Why"), lasting),
         (
             "Events, conditions and what the webhook has put into a pod's spec stay too. So does a "
             "`nominatedNodeName`, unless the pod's scheduler was the gang scheduler."

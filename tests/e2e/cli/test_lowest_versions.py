@@ -34,11 +34,11 @@ pytestmark = [
 PROJECT = ROOT / "pyproject.toml"
 COMMAND = re.compile(r"^(?:\$ )?(springtide [^#\n]*)", re.MULTILINE)
 SERVER = "springtide demo ui"
-WAITING_JOB = "qwen-72b-instruct"
+WAITING_JOB = "protein-folding"
 ANSWERS = {
     "springtide why": "default/train",
     "springtide usage": "4 of 4 devices do no work.",
-    "springtide demo": "starts after adding 1 node to l40s-inference",
+    "springtide demo": "a pod needs 2 GPUs, and the largest eligible node has 1",
 }
 """Part of the output of each command for which the README shows none."""
 IMPORT_ALL = """

@@ -1,4 +1,4 @@
-"""The commands of the inference guide, with real kubectl and Helm. No controller runs here."""
+"""The commands of the inference guides, with real kubectl and Helm. No controller runs here."""
 
 import json
 import re
@@ -8,7 +8,7 @@ import pytest
 
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.helm_cluster import helm_path
-from tests.e2e.support.replicas.inference_workload import EXAMPLE, GUIDE
+from tests.e2e.support.replicas.inference_workload import EXAMPLE
 from tests.e2e.support.replicas.monitoring_crds import (
     DEFINITIONS,
     definition,
@@ -19,6 +19,10 @@ from tests.support.harness.rollout_guide import Shell
 
 pytestmark = pytest.mark.timeout(300)
 KINDS = "deployments,services,serviceaccounts,roles,rolebindings,secrets,scaledobjects"
+GUIDES = EXAMPLE.parents[1] / "docs/guides"
+LIGHT_MODE = GUIDES / "replicas-inference.md"
+FULL_MODE = GUIDES / "replicas-sessions.md"
+RELEASES = GUIDES / "replicas-helm.md"
 
 
 @pytest.fixture(scope="module")
@@ -37,10 +41,13 @@ def shell(plane, tmp_path):
     return shell
 
 
-def commands(heading):
-    """Return the commands under a heading of the guide."""
-    section = GUIDE.read_text().partition(f"\n## {heading}\n")[2].partition("\n##")[0]
-    return re.findall(r"(?m)^(?:kubectl|helm|mkdir) (?:.*[\\&]\n)*.*", section)
+def section(guide, heading):
+    return guide.read_text().split(f"\n## {heading}\n")[1].partition("\n##")[0]
+
+
+def commands(guide, heading):
+    """Return the commands under a heading of a guide."""
+    return re.findall(r"(?m)^(?:kubectl|helm|mkdir) (?:.*[\\&]\n)*.*", section(guide, heading))
 
 
 def pod_spec(shell):
@@ -55,15 +62,29 @@ def test_light_mode_gets_its_permissions_and_leaves_no_trace_in_the_pods(shell):
     remove_account(shell)
     shell.run("helm template chat ./chart | kubectl apply -f -")
     before = pod_spec(shell)
-    apply, check, _ = commands("The light mode")
+    (apply,) = commands(LIGHT_MODE, "1. Add the sidecar")
+    check, _ = commands(LIGHT_MODE, "2. Check that idle pods go first")
 
     shell.run(f"{apply}\n{check}")
 
     assert len(pod_spec(shell)["containers"]) == 2
     shell.run("kubectl auth can-i patch pods --as system:serviceaccount:default:chat-replicas")
     shell.run(apply.replace("kubectl apply", "kubectl diff"))
-    shell.run("helm template chat ./chart | kubectl apply -f -")
+    release, _, delete = commands(LIGHT_MODE, "Remove the sidecar")
+    shell.run(f"{release}\n{delete}")
     assert pod_spec(shell) == before
+    assert "chat-replicas" not in shell.run("kubectl get roles,rolebindings -o name")
+
+
+@pytest.mark.parametrize("heading", ["1. Add the sidecar", "If clients keep their connections"])
+def test_the_guide_shows_what_its_command_prints(shell, heading):
+    shell.run("helm template chat ./chart | kubectl apply -f -")
+    (apply,) = commands(LIGHT_MODE, heading)
+    (shown,) = re.findall(r"(?s)```text\n(.*?)```", section(LIGHT_MODE, heading))
+
+    output = shell.run(f"({apply}) 2>&1")
+
+    assert set(shown.splitlines()) <= set(output.splitlines())
 
 
 @pytest.mark.parametrize("is_server_side", ["true", "false"])
@@ -72,7 +93,7 @@ def test_helm_adds_the_sidecar_and_rolls_it_back(shell, is_server_side):
     shell.run(f"helm install chat ./chart --server-side={is_server_side}")
     before = pod_spec(shell)
 
-    for command in commands("If Helm manages the release"):
+    for command in commands(RELEASES, "If Helm manages the release"):
         shell.run(f"bash -c {shlex.quote(command)}")
 
     assert len(pod_spec(shell)["containers"]) == 2
@@ -83,7 +104,7 @@ def test_helm_adds_the_sidecar_and_rolls_it_back(shell, is_server_side):
 
 def test_helm_keeps_the_account_that_the_option_names(shell):
     remove_account(shell)
-    plugin, upgrade = commands("If Helm manages the release")
+    plugin, upgrade = commands(RELEASES, "If Helm manages the release")
     upgrade += " --post-renderer-args=--service-account=drainer"
 
     for command in (plugin, upgrade, upgrade):
@@ -129,7 +150,7 @@ def test_udp_keeps_its_number_when_the_proxy_is_added_and_removed(shell, protoco
 
 
 def test_rendered_file_applies_and_outlasts_a_failed_run(shell):
-    script = "\n".join(commands("If Argo CD reads a repository"))
+    script = "\n".join(commands(RELEASES, "If Argo CD reads a repository"))
 
     shell.run(script)
     shell.run(f"rm chart/Chart.yaml\n{script} || true")
@@ -143,8 +164,9 @@ def test_sidecar_meets_the_restricted_standard(shell):
         kubectl create namespace strict
         kubectl label namespace strict pod-security.kubernetes.io/warn=restricted
     """)
+    (apply,) = commands(LIGHT_MODE, "1. Add the sidecar")
 
-    warnings = shell.run(f"{commands('The light mode')[0]} -n strict 2>&1")
+    warnings = shell.run(f"{apply} -n strict 2>&1")
 
     assert '"vllm"' in warnings
     assert "springtide" not in warnings
@@ -157,10 +179,11 @@ def test_service_selects_a_pod_after_every_command_of_the_full_mode(plane, shell
         helm template chat ./chart | kubectl apply -n inference -f -
         kubectl run chat-a -n inference --image=vllm --labels=app=chat
     """)
-    adoption = commands("The full mode")
+    adoption = commands(FULL_MODE, "2. Add the sidecar")
+    adoption += commands(FULL_MODE, "3. Let the Service select the labels")
     sizes = []
 
-    for command in (*adoption, adoption[0], *commands("Remove the sidecar")):
+    for command in (*adoption, adoption[0], *commands(FULL_MODE, "Remove the sidecar")):
         if re.search("rollout status|kubectl exec", command):
             continue
         if awaited := re.search(r"labels\.(\w+)", command):

@@ -66,7 +66,7 @@ def start(workload, replicas, *options):
 
 def with_plain_hook(workload):
     """Return a Deployment with the guide's hook, but with a shorter grace period."""
-    guide = (REPOSITORY / "docs/guides/replicas-inference.md").read_text()
+    guide = (REPOSITORY / "docs/getting-started/do-i-need-it.md").read_text()
     (block,) = re.findall(r"```yaml\n(terminationGracePeriodSeconds.*?)```", guide, re.DOTALL)
     body = deployment(workload, CHAT[0])
     pod = body["spec"]["template"]["spec"]

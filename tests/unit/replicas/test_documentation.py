@@ -4,6 +4,8 @@ import re
 from pathlib import Path
 from typing import Final
 
+import pytest
+
 DOCS: Final = Path(__file__).resolve().parents[3] / "docs"
 
 
@@ -14,8 +16,11 @@ def test_the_library_guide_shows_the_example_that_is_tested():
     assert set(re.findall(r"(?:from|import) (springtide\S*)", example)) <= {"springtide.replicas"}
 
 
-def test_the_inference_guide_shows_the_example_that_is_tested():
-    guide = (DOCS / "guides/replicas-inference.md").read_text(encoding="utf-8")
+@pytest.mark.parametrize(
+    ("page", "name"),
+    [("replicas-sessions.md", "replicas.yaml"), ("replicas-helm.md", "helm-plugin/plugin.yaml")],
+)
+def test_a_guide_shows_the_inference_example_that_is_tested(page, name):
+    example = (DOCS.parent / "examples/inference" / name).read_text(encoding="utf-8")
 
-    for name in ("replicas.yaml", "helm-plugin/plugin.yaml"):
-        assert (DOCS.parent / "examples/inference" / name).read_text(encoding="utf-8") in guide
+    assert example in (DOCS / "guides" / page).read_text(encoding="utf-8")

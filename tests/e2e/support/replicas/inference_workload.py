@@ -19,7 +19,6 @@ from tests.e2e.support.replicas.stack_workload import StackWorkload
 from tests.support.fakes.inference_server import InferenceServer
 
 EXAMPLE: Final = Path(__file__).parents[4] / "examples" / "inference"
-GUIDE: Final = EXAMPLE.parents[1] / "docs/guides/replicas-inference.md"
 REFERENCE: Final = EXAMPLE.parents[1] / "docs/reference/replicas-servers.md"
 PORT: Final = 8000
 SLOTS: Final = 8

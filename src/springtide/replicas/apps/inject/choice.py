@@ -16,7 +16,7 @@ _OTHER_WORKLOADS: Final = (
     "Rollout",
     *(row.kind for row in TABLE if row.is_service and not row.runtimes),
 )
-_PLAIN_HOOK: Final = 'give the pods the plain hook of the guide "Scale an inference server"'
+_PLAIN_HOOK: Final = 'give the pods the plain hook of the page "Do I need it?" in the manual'
 _NAMES_SHOWN: Final = 10
 
 

@@ -60,7 +60,7 @@ def _check_replicas(
             "reapplying this manifest resets the replicas even if they hold state; remove the "
             "field. That alone scales a running workload to 1, so run `kubectl apply "
             "set-last-applied -f FILE` before you apply the edited file. For Helm, Argo CD and "
-            'server-side apply, see "Keep the count" in the guide "Roll out replica autoscaling".',
+            'server-side apply, see "Keep the count" on the page "Injecting the sidecar".',
         )
 
 

@@ -21,7 +21,7 @@ from tests.support.builders.charts import (
     workload,
 )
 
-GUIDE = Path(__file__).parents[5] / "docs/guides/replicas-inference.md"
+REFERENCE = Path(__file__).parents[5] / "docs/reference/replicas-servers.md"
 VLLM = "--server vllm"
 WORKER = "--metrics-url http://127.0.0.1:9000/metrics --gauge tasks"
 PROBE = {"httpGet": {"path": "/health", "port": 8000}}
@@ -193,10 +193,10 @@ def test_taken_name_and_port_are_avoided(inject, config):
         ("llama.cpp", {"command": ["/app/llama-server"]}, 8080),
     ],
 )
-def test_page_and_gauges_are_derived_as_the_guide_says(inject, name, fields, port):
+def test_page_and_gauges_are_derived_as_the_reference_says(inject, name, fields, port):
     _, _, url, *gauges = inject([workload(server(**fields))], f"--server {name}").sidecar["args"]
 
-    (row,) = re.findall(rf"(?m)^\| `{name}` \|.*\| (.*) \|$", GUIDE.read_text("utf-8"))
+    (row,) = re.findall(rf"(?m)^\| `{name}` \|.*\| (.*) \|$", REFERENCE.read_text("utf-8"))
     assert url == f"--metrics-url=http://127.0.0.1:{port}/metrics"
     assert gauges == [f"--gauge={gauge}" for gauge in re.findall("`(.*?)`", row)]
 
