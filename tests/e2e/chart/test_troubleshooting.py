@@ -313,7 +313,8 @@ def test_companion_mode_adds_no_node(cluster, shows, tmp_path):
     add_hami_plugin(cluster)
     add_rejected_pod(cluster, "large", memory_mib=40_000)
     install(cluster, *values)
-    shows(start(cluster, "autoscaler"))
+    start(cluster, "autoscaler")
+    shows(lambda: springtide("autoscaler status"))
 
     group = {
         "nodegroupName": "a10g",

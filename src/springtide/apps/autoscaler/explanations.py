@@ -23,8 +23,7 @@ def explain_unhelped(result: ScaleUpPlan, groups: Sequence[SizedGroup]) -> Reaso
     unhelped: list[tuple[Sequence[Pod], str]] = [
         (
             stuck.pods,
-            not_triggered_message(rejection for _, rejection in stuck.on_groups)
-            + _hints(stuck.on_groups, groups)
+            _not_triggered(stuck.on_groups, groups)
             if stuck.on_nodes or stuck.on_groups
             else f"pod didn't trigger scale-up: {stuck.message}",
         )
@@ -35,9 +34,7 @@ def explain_unhelped(result: ScaleUpPlan, groups: Sequence[SizedGroup]) -> Reaso
             continue
         message = f"pod didn't trigger scale-up: {outcome.constraint or 'too few pods exist'}"
         if outcome.obstacle is not None:
-            message = not_triggered_message(
-                rejection for _, rejection in outcome.obstacle.on_groups
-            ) + _hints(outcome.obstacle.on_groups, groups)
+            message = _not_triggered(outcome.obstacle.on_groups, groups)
         gang = outcome.gang
         unhelped.append(
             (gang.pods, f"{message} (gang {gang.key} needs {gang.minimum} pods at once)")
@@ -76,6 +73,16 @@ def group_warnings(groups: Sequence[SizedGroup], entries: Sequence[NodeGroup]) -
                 f"minSize and maxSize of the NodeGroups entry {entry.name} are not enforced: the "
                 f"provider allows {group.min_size} to {group.max_size} nodes. Set the limits there."
             )
+
+
+def _not_triggered(
+    rejections: Sequence[tuple[str, Rejection]], groups: Sequence[SizedGroup]
+) -> str:
+    if not groups:
+        # Cluster Autoscaler's message would end after the colon.
+        return "pod didn't trigger scale-up: no node group is known"
+    message = not_triggered_message(rejection for _, rejection in rejections)
+    return message + _hints(rejections, groups)
 
 
 def _hints(rejections: Sequence[tuple[str, Rejection]], groups: Sequence[SizedGroup]) -> str:

@@ -1,6 +1,6 @@
 {{- with (include "springtide.components" . | fromYaml).autoscaler }}
 {{- $flags := dict
-  "cloud-provider" (required "autoscaler.cloudProvider is required" .cloudProvider)
+  "cloud-provider" (required "autoscaler.cloudProvider is required: set aws, clusterapi, externalgrpc or kwok, or to keep your own autoscaler, karpenter or placeholder" .cloudProvider)
   "namespace" .namespace
   "address" (print ":" .metricsPort)
 }}
