@@ -1,8 +1,12 @@
-"""Throughput and latency of the metrics adapter, and its load on Prometheus.
+"""The throughput and latency of the metrics adapter, and its load on Prometheus.
 
-The adapter runs with TLS and front-proxy authentication against a fake API server and Prometheus:
-1,000 workloads of ten members with two metrics. The client shares the process, so the CPU time per
-request is an upper bound.
+The adapter serves two metrics for each of 1,000 workloads of ten members, with TLS and front-proxy
+authentication. One client sends 8,000 requests in turn on one connection. For comparison, 1,000
+HPAs with two metrics each send 133 requests a second.
+
+The API server and Prometheus are fakes. The adapter refreshes its cache at ten times the usual
+rate, so that the short run includes refreshes. The client and the fakes share the adapter's
+process and its one core, so the adapter alone needs less CPU and memory than the figures say.
 """
 
 import asyncio
@@ -16,6 +20,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from bench.figure import Figure
+from bench.size import sized
 from springtide.edge.peak_memory import peak_mib, reset_peak
 from tests.support.fakes.prometheus_api import FakePrometheus, PromReply, prometheus
 from tests.support.harness.adapter import (
@@ -30,9 +35,9 @@ from tests.support.harness.adapter import (
     value_path,
 )
 
-WORKLOADS: Final = 1_000
+WORKLOADS: Final = sized(1_000, tiny=20)
 MEMBERS: Final = 10
-REQUESTS: Final = 8_000
+REQUESTS: Final = sized(8_000, tiny=200)
 REFRESH_S: Final = 0.5
 """Ten times the usual rate, so that a short run includes cache refreshes."""
 WARMUP_REQUESTS: Final = 200
@@ -92,9 +97,9 @@ async def _measure(adapter: RunningAdapter, api: FakePrometheus) -> list[Figure]
     )
     wall_s, spent_s = time.perf_counter() - started_s, time.process_time() - cpu_s
     discovery = sorted(await time_requests(adapter, [f"{ROOT}", "/apis"] * 100))
-    note = f"{REQUESTS:,} requests for {WORKLOADS:,} workloads with {MEMBERS} members, over TLS"
+    note = f"latency of {REQUESTS:,} requests"
     return [
-        Figure("throughput", REQUESTS / spent_s, "/s", f"per CPU second, client included; {note}"),
+        Figure("throughput", REQUESTS / spent_s, "/s", "responses per second of CPU"),
         Figure("p50", latencies[len(latencies) // 2] * 1e3, "ms", note),
         Figure("p99", latencies[len(latencies) * 99 // 100] * 1e3, "ms", note),
         Figure(
@@ -109,7 +114,7 @@ async def _measure(adapter: RunningAdapter, api: FakePrometheus) -> list[Figure]
             "ms",
             "both discovery endpoints",
         ),
-        Figure("memory", peak_mib(), "MiB", "client, API server and Prometheus included"),
+        Figure("memory", peak_mib(), "MiB", "peak, with the client and the fakes"),
     ]
 
 

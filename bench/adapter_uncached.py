@@ -1,11 +1,14 @@
-"""Adapter latency on a cache miss, with a real Prometheus and 1,000 workloads.
+"""The latency of the metrics adapter when its cache has no answer.
 
-Cache entries expire immediately, so every request waits for its own query while the background
-refresh runs continuously. Requires `prometheus` on PATH.
+A real Prometheus on the same machine holds two metrics for each of 1,000 workloads of ten members.
+The API server is a fake. One client sends 100 requests in turn, over TLS. The adapter's cache
+entries expire at once, so every request waits for its own query, while the adapter's background
+refresh runs without a pause.
 """
 
 import asyncio
 import shutil
+import sys
 import tempfile
 import time
 from collections.abc import Iterator
@@ -16,19 +19,20 @@ from msgspec.structs import replace
 
 from bench.adapter import MEMBERS, WORKLOADS, time_requests
 from bench.figure import Figure
+from bench.size import sized
 from tests.support.fakes.prometheus_api import FakePrometheus
 from tests.support.harness.adapter import SERVED, E, FakeAuthApi, S, running_adapter, value_path
 from tests.support.harness.prometheus import real_prometheus
 
-REQUESTS: Final = 100
+REQUESTS: Final = sized(100, tiny=10)
 REFRESH_S: Final = 1e-9
-SCRAPE: Final = "5s"
+SCRAPE: Final = sized("5s", tiny="1s")
 
 
 def measure() -> Iterator[Figure]:
     program = shutil.which("prometheus")
     if program is None:
-        return
+        sys.exit("adapter_uncached: There is no prometheus on the path: install Prometheus.")
     with (
         tempfile.TemporaryDirectory() as folder,
         real_prometheus(program, Path(folder), _metrics_text(), interval=SCRAPE) as url,
@@ -45,14 +49,17 @@ async def _run(folder: Path, api: FakePrometheus) -> list[Figure]:
     served = [replace(item, metric=replace(item.metric, refresh_s=REFRESH_S)) for item in SERVED]
     async with running_adapter(folder, auth_api, api, served=served) as adapter:
         paths = [
-            value_path((E, S)[number % 2], query=f"labelSelector=hpa_target_name%3Dw{number * 7}")
+            value_path(
+                (E, S)[number % 2],
+                query=f"labelSelector=hpa_target_name%3Dw{number * 7 % WORKLOADS}",
+            )
             for number in range(REQUESTS)
         ]
         await time_requests(adapter, paths[:2])
         started_s = time.perf_counter()
         latencies = sorted(await time_requests(adapter, paths))
         wall_s = time.perf_counter() - started_s
-    note = f"{WORKLOADS:,} workloads of {MEMBERS} members; {REQUESTS} requests in {wall_s:.1f} s"
+    note = f"latency of {REQUESTS} requests, which take {wall_s:.1f} s in all"
     return [
         Figure("p50", latencies[len(latencies) // 2] * 1e3, "ms", note),
         Figure("p99", latencies[len(latencies) * 99 // 100] * 1e3, "ms", note),

@@ -1,8 +1,18 @@
-"""Whole loops of the autoscaler, on Cluster Autoscaler's workloads and on a large GPU cluster.
+"""The cost of whole loops of the autoscaler, on Cluster Autoscaler's workloads and on GPU nodes.
 
 Objects arrive as JSON through the real informers. As in Cluster Autoscaler's benchmarks, a loop
-starts with a filled cache, and the provider and API writes return at once. Each workload runs in a
-fresh process.
+starts with a filled cache, and the provider and the API server answer at once. So the CPU time of
+a loop, on one thread, does not include decoding. Each workload runs in a new process:
+
+- One loop adds 1,000 nodes for 50,000 pods without devices. Cluster Autoscaler took 14.9 s in a
+  separate run.
+- One loop scales 2,000 nodes down to 800. Cluster Autoscaler took 17.6 s in a separate run.
+- A cluster has 150,000 GPU pods on 5,000 nodes of eight GPUs, in 20 groups. First nothing changes,
+  then 100 pods end, and then a pod arrives that fits no node.
+- A ProvisioningRequest asks for 1,000 pods of half a card each. Afterwards, 200 requests for 16
+  pods each stay open, all of different shapes. Half of them wait for nodes, and half fit no group.
+
+A time until the provider is called is mostly the delay for which the autoscaler collects more pods.
 """
 
 import asyncio
@@ -21,6 +31,7 @@ from msgspec.structs import replace
 
 from bench import clusters
 from bench.figure import Figure
+from bench.size import sized
 from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.controller import AutoscalerController
 from springtide.apps.autoscaler.settings import AutoscalerSettings
@@ -40,6 +51,9 @@ Json = dict[str, Any]
 UNSCHEDULABLE = {
     "conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}]
 }
+SCALE_UP_NODES = sized(1000, tiny=10)
+SCALE_DOWN_NODES = sized(2000, tiny=20)
+GPU_NODES = sized(5000, tiny=100)
 
 
 def measure() -> Iterator[Figure]:
@@ -54,29 +68,30 @@ def _run(workload: Callable[[], Any]) -> list[Figure]:
 
 async def _scale_up() -> list[Figure]:
     template = decode_node(msgspec.json.encode(_plain_node(0)), DecodeCache())
-    group = NodeGroup(name="g", max_size=1000, template=template)
-    backend = FakeBackend([], (_plain_pod(index, 200) for index in range(50_000)))
+    group = NodeGroup(name="g", max_size=SCALE_UP_NODES, template=template)
+    backend = FakeBackend([], (_plain_pod(index, 200) for index in range(50 * SCALE_UP_NODES)))
     backend.provider_groups = [ProviderGroup(group=group, target=0)]
     controller = await backend.start(AutoscalerSettings())
     took_s = await _cpu_s(controller.run_once())
-    assert backend.provider_groups[0].target == 1000
+    assert backend.provider_groups[0].target == SCALE_UP_NODES
     next_s = await _cpu_s(controller.run_once())
-    note = f"Cluster Autoscaler: 14.9 s; the next loop, with 1,000 upcoming nodes: {next_s:.2f} s"
+    note = f"CPU; the next loop, while those nodes start, takes {next_s:.2f} s"
     return [Figure("50,000 pods onto 1,000 new nodes", took_s, "s", note)]
 
 
 async def _scale_down() -> list[Figure]:
-    pods = (_plain_pod(index, 100, f"n{index % 2000}") for index in range(80_000))
-    backend = FakeBackend(map(_plain_node, range(2000)), pods)
-    backend.provider_groups = [provider_group("g", [f"n{index}" for index in range(2000)])]
-    options = ScaleDownOptions(unneeded_s=0, parallelism_max=2000, drain_parallelism_max=2000)
+    nodes = SCALE_DOWN_NODES
+    pods = (_plain_pod(index, 100, f"n{index % nodes}") for index in range(40 * nodes))
+    backend = FakeBackend(map(_plain_node, range(nodes)), pods)
+    backend.provider_groups = [provider_group("g", [f"n{index}" for index in range(nodes)])]
+    options = ScaleDownOptions(unneeded_s=0, parallelism_max=nodes, drain_parallelism_max=nodes)
     controller = await backend.start(AutoscalerSettings(scale_down=options))
     started_s = time.process_time()
     await controller.run_once()
     await asyncio.sleep(0)  # The drains taint their nodes.
     took_s = time.process_time() - started_s
-    assert backend.tainted == 1200, backend.tainted
-    note = "until 1,200 nodes are tainted; Cluster Autoscaler: 17.6 s"
+    assert backend.tainted == nodes * 3 // 5, backend.tainted
+    note = f"CPU, until {backend.tainted:,} nodes are tainted"
     return [Figure("scale-down of 2,000 nodes to 800", took_s, "s", note)]
 
 
@@ -96,9 +111,9 @@ async def _large() -> list[Figure]:
         )
 
     shapes = clusters.shapes(100)
-    backend = FakeBackend(map(node, range(5000)), map(pod, range(150_000)))
+    backend = FakeBackend(map(node, range(GPU_NODES)), map(pod, range(30 * GPU_NODES)))
     backend.provider_groups = [
-        provider_group(f"g{g}", [f"n{n}" for n in range(g, 5000, 20)]) for g in range(20)
+        provider_group(f"g{g}", [f"n{n}" for n in range(g, GPU_NODES, 20)]) for g in range(20)
     ]
     controller = await backend.start(AutoscalerSettings())
     await controller.run_once()
@@ -115,11 +130,11 @@ async def _large() -> list[Figure]:
     await asyncio.wait_for(backend.increased.wait(), 60)
     latency_s = time.perf_counter() - started_s
     running.cancel()
-    note = "5,000 nodes of 8 GPUs in 20 groups, 150,000 GPU pods"
+    note = f"on {GPU_NODES:,} GPU nodes"
     return [
-        Figure("nothing changed", idle_s * 1000, "ms", note),
-        Figure("100 pods changed", changed_s * 1000, "ms", note),
-        Figure("unschedulable pod to provider call", latency_s, "s", f"{note}; wall time"),
+        Figure("nothing changed", idle_s * 1000, "ms", f"CPU of one loop {note}"),
+        Figure("100 pods changed", changed_s * 1000, "ms", f"CPU of one loop {note}"),
+        Figure("unschedulable pod to provider call", latency_s, "s", f"wall time {note}"),
         Figure("peak memory", peak_mib(), "MiB", note),
     ]
 
@@ -157,9 +172,9 @@ async def _requests() -> list[Figure]:
     backend.send_pod("ADDED", _plain_pod(0, 100, "n0"))
     await asyncio.sleep(0.1)
     changed_s = await _cpu_s(controller.run_once())
-    note = "16 pods each, of 200 shapes; half wait for nodes, and half fit no group"
+    note = "CPU of one loop"
     return [
-        Figure("request for 1,000 pods to provider call", latency_s, "s", "half cards; wall time"),
+        Figure("request for 1,000 pods to provider call", latency_s, "s", "wall time"),
         Figure("200 open requests, nothing changed", idle_s * 1000, "ms", note),
         Figure("200 open requests, one pod changed", changed_s * 1000, "ms", note),
     ]

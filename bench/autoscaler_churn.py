@@ -6,6 +6,7 @@ Cluster Autoscaler runs too if CLUSTER_AUTOSCALER names its binary. For other se
 
 import argparse
 import os
+import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -39,8 +40,9 @@ def measure() -> Iterator[Figure]:
 def compare(workloads: Sequence[list[Phase]]) -> Iterator[Figure]:
     """Yield each autoscaler's sums over the workloads."""
     if all_programs() is None or not addon_dir("kwok").exists():
-        print("autoscaler_churn: skipped. Run `make controlplane addons`.")
-        return
+        sys.exit(
+            "autoscaler_churn: There is no control plane or no kwok: run `make controlplane addons`."
+        )
     autoscalers = {"Springtide": lambda plane: start_springtide(plane, BYPASS)}
     if os.environ.get(VARIABLE):
         autoscalers["Cluster Autoscaler"] = lambda plane: start_peer(plane, BYPASS, *CLIENT_LIMITS)

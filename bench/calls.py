@@ -1,6 +1,12 @@
-"""Latency of /filter over HTTP, from the first request byte to the last response byte.
+"""The latency of the extender's `/filter` over HTTP, from a request's first byte to the answer's last.
 
-Only the API server is faked. The client shares the process and encodes its requests in advance.
+Each node has eight cards and four pods. A client in the same process sends 1,000 calls in turn,
+which it has encoded in advance. Each call names some or all nodes as candidates. The API server is
+a fake that discards writes, so the times do not include the patch of the pod. In the last
+scenario, a call holds whole Node objects of 14 kB in place of names.
+
+HAMi's filter was measured in a separate run, without HTTP but with its patch to a fake client. It
+took 65 ms on 1,000 nodes. On 5,000 nodes, it took 161 ms for 500 candidates and 338 ms for all.
 """
 
 import asyncio
@@ -19,6 +25,7 @@ from msgspec.structs import replace
 from bench.clusters import CARDS, registration
 from bench.figure import Figure
 from bench.placing import FAMILIES, spec_of
+from bench.size import sized
 from springtide.apps.extender import ExtenderClocks, ExtenderServer, ExtenderSettings
 from springtide.base.quantity import parse
 from springtide.edge.cluster import MetadataPatch, ObjectRef
@@ -33,13 +40,14 @@ from tests.support.fakes.memory_cluster import MemoryCluster
 from tests.support.fakes.object_store import ObjectStore
 from tests.support.harness.extender import pod_object
 
-CALLS: Final = 1_000
-WARM_CALLS: Final = 100
+CALLS: Final = sized(1_000, tiny=20)
+WARM_CALLS: Final = sized(100, tiny=5)
+TINY_NODES: Final = 100
 WHOLE_NODE_BYTES: Final = 14_000
 NOW_S: Final = 1_767_225_900.0
 CLASSES: Final = 20
-PEER_MS: Final = {(1_000, 1_000): 65, (5_000, 500): 161, (5_000, 5_000): 338}
-"""HAMi's filter latency by (nodes, candidates), including its patch to a fake client."""
+SCENARIOS: Final = ((1_000, 1_000), (5_000, 500), (5_000, 5_000))
+"""The nodes of the cluster, and the candidates that a call names."""
 
 
 class NoOpCluster(MemoryCluster):
@@ -54,7 +62,7 @@ class NoOpCluster(MemoryCluster):
 
 
 def measure() -> Iterator[Figure]:
-    for nodes, candidates in PEER_MS:
+    for nodes, candidates in SCENARIOS:
         yield from asyncio.run(_by_names(nodes, candidates))
         gc.collect()
     yield from asyncio.run(_full_nodes())
@@ -113,14 +121,14 @@ def _node(index: int) -> Node:
 
 
 async def _by_names(nodes: int, candidates: int) -> list[Figure]:
-    fixture = SchedulerFixture(nodes)
+    fixture = SchedulerFixture(sized(nodes, tiny=TINY_NODES))
     bodies = [
         body(index, NodeNames=fixture.candidate_names(candidates))
         for index in range(CALLS + WARM_CALLS)
     ]
     latencies = sorted((await time_filter_calls(fixture, bodies))[WARM_CALLS:])
     name = f"{nodes:,} nodes, {candidates:,} candidates"
-    note = f"{CALLS:,} calls; stored figure for HAMi, without HTTP: {PEER_MS[nodes, candidates]} ms"
+    note = f"of {CALLS:,} calls"
     return [
         Figure(f"{name}, p50", latencies[len(latencies) // 2] * 1e3, "ms", note),
         Figure(f"{name}, p99", latencies[len(latencies) * 99 // 100] * 1e3, "ms", note),
@@ -128,12 +136,12 @@ async def _by_names(nodes: int, candidates: int) -> list[Figure]:
 
 
 async def _full_nodes() -> list[Figure]:
-    fixture = SchedulerFixture(5_000)
+    fixture = SchedulerFixture(sized(5_000, tiny=TINY_NODES))
     padding = "x" * WHOLE_NODE_BYTES
     items = [{"metadata": {"name": name}, "status": padding} for name in fixture.names]
     bodies = [body(index, Nodes={"items": items}) for index in range(3)]
     size = len(bodies[0]) / 1e6
-    note = f"best of {len(bodies)}, {size:.0f} MB"
+    note = f"the best of {len(bodies)} calls of {size:.0f} MB"
     monitor = LoopStallMonitor()
     async with _serving(fixture) as listener:
         # Send from another thread: writing this much would itself stall the event loop.
@@ -147,7 +155,7 @@ async def _full_nodes() -> list[Figure]:
             "longest event loop stall",
             min(monitor.longest_s) * 1e3,
             "ms",
-            f"thread CPU time; {note}",
+            "CPU time, during a call with full nodes",
         ),
     ]
 

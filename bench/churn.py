@@ -20,6 +20,7 @@ if __name__ == "__main__":
     sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from bench.figure import Figure
+from bench.size import sized
 from springtide.apps.bench.live import LivePath
 from springtide.engine.trace import (
     FragmentationMeasure,
@@ -41,6 +42,8 @@ LOAD = 0.95
 WARMUP_LIVES = 2
 MEASURED_LIVES = 3
 BASELINES = ("fgd", "bestfit", "first-fit")
+NODE_STEP = sized(1, tiny=30)
+"""The cluster has every nth node of the trace."""
 
 
 class Placer(Protocol):
@@ -108,7 +111,7 @@ def measure() -> Iterator[Figure]:
 
 
 def run_churn(trace: str, name: str, *, seed: int, load: float) -> ChurnResult:
-    workload = seeded_workload(openb_nodes(), openb_pods(trace), seed=seed, tune=0)
+    workload = seeded_workload(openb_nodes()[::NODE_STEP], openb_pods(trace), seed=seed, tune=0)
     placer: Placer
     if name == "prod":
         placer = LivePath(workload, RECOMMENDED_POLICIES)

@@ -1,7 +1,12 @@
-"""DRA allocation throughput on 500 and 5,000 nodes x 8 devices, and on new nodes.
+"""How quickly `plan` places pods that claim their devices through DRA.
 
-Every device has unique attributes, as with real drivers. kube-scheduler's benchmark for claim
-templates requires 40 to 80 pods/s on 500 nodes.
+Each of 1,000 pending pods claims one, two or four devices on one NUMA node, from one of three claim
+templates. A node has eight devices, each with unique attributes, as with real drivers. The cluster
+has 500 nodes, 5,000 nodes, or only one, so that the pods need new nodes.
+
+The time is the CPU time of a whole plan on one thread, without decoding. It includes the plan's
+replays of kube-scheduler's placement in many orders. For comparison, kube-scheduler's own benchmark
+for claim templates requires 40 to 80 pods a second on 500 nodes.
 """
 
 import json
@@ -9,6 +14,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from bench.figure import Figure, cpu_s
+from bench.size import sized
 from springtide.apps.plan import PlanRequest, run
 from springtide.base.clock import Clock, Rng
 from springtide.wire.documents import decode
@@ -19,6 +25,7 @@ DEVICES = 8
 DRIVER = "gpu.example.com"
 API = "resource.k8s.io/v1"
 COUNTS = (1, 2, 4)
+PODS = sized(1_000, tiny=3)
 GROUPS = {
     "apiVersion": "springtide.io/v1alpha1",
     "kind": "NodeGroups",
@@ -29,18 +36,18 @@ RNG: Rng = FirstRng()
 
 
 def measure() -> Iterator[Figure]:
-    for name, nodes, pods in (
-        ("500 nodes", 500, 1_000),
-        ("5,000 nodes", 5_000, 1_000),
-        ("new nodes", 1, 1_000),
+    for name, nodes in (
+        ("500 nodes", sized(500, tiny=5)),
+        ("5,000 nodes", sized(5_000, tiny=20)),
+        ("new nodes", 1),
     ):
         sources = [
-            InputSource("cluster.json", json.dumps(cluster(nodes, pods)).encode()),
+            InputSource("cluster.json", json.dumps(cluster(nodes, PODS)).encode()),
             InputSource("groups.json", json.dumps(GROUPS).encode()),
         ]
         decoded = decode(sources)
         spent_s = cpu_s(lambda: run(decoded, PlanRequest(), clock=CLOCK, rng=RNG))  # noqa: B023 - called at once
-        yield Figure(name, pods / spent_s, "pods/s", f"{pods:,} pods in {len(COUNTS)} templates")
+        yield Figure(name, PODS / spent_s, "pods/s", f"{spent_s:.1f} s of CPU for {PODS:,} pods")
 
 
 def cluster(nodes: int, pods: int) -> dict[str, Any]:

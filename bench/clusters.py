@@ -136,36 +136,6 @@ def shapes(count: int, *, seed: int = 7) -> list[Json]:
     ]
 
 
-def dump(
-    *,
-    nodes: int,
-    placed: int,
-    pending: int,
-    shape_count: int,
-    groups: int,
-    placed_share: float = 0.05,
-) -> bytes:
-    """Return a cluster as a JSON List.
-
-    The first two pods on each card use `placed_share` of its memory each; the rest use none.
-    """
-    requests = shapes(shape_count)
-    node_objects = [node(index, groups) for index in range(nodes)]
-    items = [json.dumps(item) for item in node_objects]
-    for index in range(placed):
-        row, card = index % nodes, index // nodes
-        name = node_objects[row]["metadata"]["name"]
-        memory_mib = int(CARDS[row % groups % len(CARDS)][2] * placed_share) if card < 16 else 0
-        request = {**requests[index % shape_count], "gpumem": memory_mib}
-        placed_on = (name, f"GPU-{row:05d}-{card % 8}" if memory_mib else "")
-        items.append(json.dumps(pod(index, request, placed=placed_on, memory_mib=memory_mib)))
-    items += [
-        json.dumps(pod(placed + index, requests[index % shape_count], placed=None))
-        for index in range(pending)
-    ]
-    return f'{{"apiVersion": "v1", "items": [{", ".join(items)}], "kind": "List"}}'.encode()
-
-
 def node_groups(count: int, *, max_size: int = 1000) -> bytes:
     """Return the NodeGroups document for a dump of this many groups."""
     groups = [

@@ -8,21 +8,28 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import partial
 from statistics import mean
+from unittest.mock import patch
 
 from bench.figure import Figure
+from bench.size import sized
 from springtide.runtime import virtual_time
+from tests.support.harness.mixed import workloads
 from tests.support.harness.mixed.workloads import Outcome, burst, day
 
+BURSTS, DAYS = sized((40, 2), tiny=(2, 1))
+DAY_MINUTES = sized(workloads.DAY_MINUTES, tiny=30)
 PARTS = {
-    "bursts": (burst, range(40)),
-    "days": (day, range(2)),
-    "drained-days": (partial(day, consolidates=True), range(2)),
+    "bursts": (burst, range(BURSTS)),
+    "days": (day, range(DAYS)),
+    "drained-days": (partial(day, consolidates=True), range(DAYS)),
 }
 
 
 def measure() -> Iterator[Figure]:
     for part, (workload, seeds) in PARTS.items():
-        yield from figures(part, [virtual_time.run(workload(seed)) for seed in seeds])
+        with patch.object(workloads, "DAY_MINUTES", DAY_MINUTES):
+            outcomes = [virtual_time.run(workload(seed)) for seed in seeds]
+        yield from figures(part, outcomes)
 
 
 def figures(part: str, outcomes: Sequence[Outcome]) -> Iterator[Figure]:

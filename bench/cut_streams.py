@@ -3,6 +3,7 @@
 Plain SIGTERM and a plain preStop hook on the server's gauges are compared with Springtide.
 """
 
+import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -46,8 +47,7 @@ SCENARIOS = (
 
 def measure() -> Iterator[Figure]:
     if reason := skip_reason(LLAMA_SERVER):
-        print(f"cut_streams: skipped. {reason}")
-        return
+        sys.exit(f"cut_streams: {reason}")
     shortest_s, longest_s = SESSION_S
     with (
         tempfile.TemporaryDirectory() as folder,

@@ -1,18 +1,26 @@
-"""The time until a burst of pods is admitted on a real control plane, and the extender's cost.
+"""The time until a burst of pods with shared GPUs is admitted, with our extender and with HAMi's.
 
 Unmodified Kubernetes components, with raised client rate limits, call the extender in a separate
-process. Fake kubelets call fake device plugins, which wait for each API request that HAMi's plugin
-makes, at its rate. Time runs from the first create request until the last pod is reported as
-admitted. Because all share this machine's cores, the benchmark also reports CPU per pod for each
-process, and a baseline without devices that bypasses the extender.
+process. The bursts are 500 pods on 50 nodes and 1,000 pods on 500 nodes with the policy `spread`,
+and 200 pods on 50 nodes with `binpack`. With `binpack`, Springtide avoids congested nodes, so it
+may use more nodes than HAMi.
 
-If `HAMI_SCHEDULER` names HAMi's scheduler binary, it runs each scenario on a control plane of its own.
-A run that is not done after `LIMIT_S` is stopped, and counts as if it had finished then.
+Kubelets and device plugins are fakes. A plugin waits for each API request that HAMi's plugin makes,
+at HAMi's rate, so a node admits one pod every 1.6 s. The time runs from the first create request
+until the last pod is admitted. A run that is not done after 120 s is stopped, and counts as if it
+had finished then.
+
+All programs share the machine's cores. So the benchmark also reports each process's CPU time for a
+pod, and a burst of 500 pods without devices, which bypass the extender.
+
+HAMi 2.10's scheduler, whose program `HAMI_SCHEDULER` names, runs each burst on a control plane of
+its own. Without that variable, there are no comparisons with HAMi.
 """
 
 import os
 import re
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Iterator, Mapping
@@ -62,6 +70,7 @@ successEvents: false
 IDLE_CPU_S: Final = 0.015
 PLAIN: Final = "no devices"
 LIMIT_S: Final = float(os.environ.get("END_TO_END_LIMIT_S", "120"))
+"""A run that is not done by then is stopped, and counts as if it had finished."""
 WARM_PODS: Final = 50
 """Warm-up pods, spread over the nodes and excluded from the measurement."""
 PROGRAMS: Final = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
@@ -119,8 +128,7 @@ class RunningCluster(msgspec.Struct, frozen=True, kw_only=True):
 def measure() -> Iterator[Figure]:
     programs = all_programs()
     if programs is None:
-        print(f"end_to_end: skipped. {MISSING}.")
-        return
+        sys.exit(f"end_to_end: {MISSING}.")
     for nodes, pods, policy in SCENARIOS:
         yield from compare(Scenario(programs=programs, nodes=nodes, pods=pods, policy=policy))
     plain = Scenario(programs=programs, nodes=50, pods=500, policy=PLAIN)
@@ -140,7 +148,8 @@ def compare(scenario: Scenario) -> Iterator[Figure]:
             f"{scenario.name}, speed vs {label}",
             other.took_s / current.took_s,
             "times",
-            f"{label}: {other.took_s:.1f} s, {_outcome(scenario, other)}",
+            f"{current.took_s:.1f} s against {other.took_s:.1f} s; "
+            f"{label}: {_outcome(scenario, other)}",
         )
         for quantity, unit, value in (
             ("CPU", "ms/pod", lambda result: result.cpu_s[EXTENDER] / result.admitted * 1e3),
@@ -148,7 +157,7 @@ def compare(scenario: Scenario) -> Iterator[Figure]:
             ("requests", "per pod", lambda result: sum(result.requests.values()) / result.admitted),
         ):
             name = f"{scenario.name}, {quantity} vs {label}"
-            note = f"{value(current):.1f} / {value(other):.1f} {unit} in the same run"
+            note = f"{value(current):.1f} against {value(other):.1f} {unit}"
             yield Figure(name, value(current) / value(other), "times", note)
         if label == "baseline":
             quiet = run(replace(scenario, records_success=False))
@@ -177,9 +186,12 @@ def _measurements(scenario: Scenario, result: ScenarioResult) -> Iterator[Figure
         f"{process} {used / pods * 1e3:.1f}" for process, used in result.cpu_s.items()
     )
     yield Figure(
-        f"{name}, extender CPU", result.cpu_s[EXTENDER] / pods * 1e3, "ms/pod", f"of {spent}"
+        f"{name}, extender CPU",
+        result.cpu_s[EXTENDER] / pods * 1e3,
+        "ms/pod",
+        f"by process: {spent}",
     )
-    yield Figure(f"{name}, extender memory", result.memory_mib, "MiB", "process RSS")
+    yield Figure(f"{name}, extender memory", result.memory_mib, "MiB", "resident")
 
 
 def run(scenario: Scenario) -> ScenarioResult:

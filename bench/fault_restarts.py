@@ -8,9 +8,10 @@ import random
 from collections import Counter
 from typing import Final
 
+from bench.size import sized
 from tests.support.harness.gang_cluster import GangCluster
 
-FAULTS: Final = 60
+FAULTS: Final = sized(60, tiny=3)
 _RANKS, _NODES, _JOB = 8, 10, "train"
 _RECOVERY: Final = {"fault-scheduling": "force", "fault-retry-times": str(FAULTS)}
 

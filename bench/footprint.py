@@ -1,23 +1,31 @@
-"""Peak memory of the chart's containers, from the image: `python -m bench.footprint NODES`.
+"""The peak memory of the chart's containers in a cluster of 1,000 nodes.
 
-They start on a real kubelet, in the cluster of `realistic_cluster` without its custom resources.
-Needs what `make soak-image` needs.
+Helm starts the containers from the image, with Python 3.13, on a real kubelet. The cluster is the
+production-like one of `realistic` at the daily peak, with about 17,000 pods, but without its custom
+resources. The autoscaler's provider is `placeholder`. Nothing calls the simulation service, the
+adapter or the guard, and no pod names the gang scheduler.
+
+Each figure is the process's `VmHWM` eight minutes after all containers are ready, in one run.
 """
 
 import re
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from urllib.request import urlopen
 
+import pytest
 from msgspec.json import decode, encode
 
 from bench import realistic_cluster
-from tests.e2e.support.controlplane import all_programs
+from bench.figure import Figure
+from tests.e2e.support.controlplane import MISSING, all_programs
 from tests.e2e.support.kubelet.image_cluster import ROLLOUT_S, image_cluster
 from tests.support.harness.polling import eventually
 
+NODES = 1000
 RUN_S = 480
 SEED = 7
 COMPONENTS = ("extender", "simulation", "autoscaler", "gang", "replicasAdapter", "replicasGuard")
@@ -27,7 +35,22 @@ ETCD_FOLDERS = {"Node": "minions", "Service": "services/specs", "StorageClass": 
 PUTS_PER_TRANSACTION = 100
 
 
-def measure(cluster, nodes):
+def measure() -> Iterator[Figure]:
+    # This needs what `make soak-image` needs.
+    programs = all_programs()
+    if programs is None:
+        sys.exit(f"footprint: {MISSING}.")
+    try:
+        with (
+            tempfile.TemporaryDirectory() as folder,
+            image_cluster(programs, Path(folder)) as cluster,
+        ):
+            yield from figures(cluster)
+    except pytest.skip.Exception as error:
+        sys.exit(f"footprint: {error}")
+
+
+def figures(cluster):
     build = cluster.load()
     # The servers must start in the full cluster, so that their first lists count.
     with cluster.node.paused_kubelet():
@@ -40,12 +63,15 @@ def measure(cluster, nodes):
         # They would evict the pods of nodes that send no heartbeats, and place the pending ones.
         cluster.plane.stop("kube-controller-manager")
         cluster.plane.stop("kube-scheduler")
-        populate(cluster.plane, nodes)
+        populate(cluster.plane, NODES)
     eventually(lambda: all(map(is_ready, own_pods(cluster))), bool, timeout_s=ROLLOUT_S)
     time.sleep(RUN_S)
     for pod in own_pods(cluster):
+        resources = {spec["name"]: spec["resources"] for spec in pod["spec"]["containers"]}
         for container in pod["status"]["containerStatuses"]:
-            report(cluster.node.sandbox, container)
+            request = resources[container["name"]]["requests"]["memory"]
+            peak = peak_mib(cluster.node.sandbox, container)
+            yield Figure(container["name"], peak, "MiB", f"peak; the chart requests {request}")
 
 
 def own_pods(cluster):
@@ -83,24 +109,11 @@ def populate(plane, nodes):
         lambda: plane.request("GET", "/api/v1/pods?limit=1")["metadata"],
         lambda listed: listed.get("remainingItemCount", 0) >= pods,
     )
-    print(f"{sum(item['kind'] == 'Node' for item in objects)} nodes, {pods} pods")
 
 
-def report(sandbox, container):
+def peak_mib(sandbox, container):
     assert container["restartCount"] == 0, container
     task = container["containerID"].removeprefix("containerd://")
     pid = sandbox.path(f"/run/containerd/io.containerd.runtime.v2.task/k8s.io/{task}/init.pid")
     status = sandbox.path(f"/proc/{pid.read_text()}/status").read_text()
-    mib = {name: int(kib) >> 10 for name, kib in re.findall(r"(\w+):\s*(\d+) kB", status)}
-    print(
-        f"{container['name']:15} peak {mib['VmHWM']:4} MiB; now {mib['VmRSS']:4} MiB, "
-        f"of which {mib['VmRSS'] - mib['RssAnon']} are mapped files"
-    )
-
-
-if __name__ == "__main__":
-    with (
-        tempfile.TemporaryDirectory() as scratch,
-        image_cluster(all_programs(), Path(scratch)) as running,
-    ):
-        measure(running, int(sys.argv[1]))
+    return int(re.search(r"VmHWM:\s*(\d+) kB", status)[1]) / 1024

@@ -1,8 +1,18 @@
-"""`springtide gang run` and `gang volcano` as processes, on a real API server."""
+"""The speed and memory of `springtide gang run` and `springtide gang volcano` on a real API server.
+
+Both commands run as processes. The cluster's Ascend nodes are objects without kubelets.
+
+- `gang run` binds a gang of 500 pods on 1,000 nodes. Its *binding rate* includes planning. It is a
+  share of the rate of a plain loop, which only sends as many Bindings, with the same concurrency.
+- `gang volcano` answers 40 `prioritize` calls. Each call holds 1,000 copies of a node that was
+  recorded from the real Volcano.
+- For the figure of memory, `gang run` binds a gang of 2,000 pods on 5,000 nodes.
+"""
 
 import asyncio
 import gzip
 import json
+import sys
 import tempfile
 import threading
 import time
@@ -27,8 +37,7 @@ CALLS = 40
 def measure() -> Iterator[Figure]:
     programs = assets()
     if programs is None:
-        print(f"gang_live: skipped. {MISSING}.")
-        return
+        sys.exit(f"gang_live: {MISSING}.")
     with tempfile.TemporaryDirectory() as folder, control_plane(programs, Path(folder)) as plane:
         cluster = NpuCluster(plane, nodes=1000)
         yield from _binding(cluster)
@@ -87,7 +96,7 @@ def _binding(cluster: NpuCluster) -> Iterator[Figure]:
     spent_ms = 1000 * (process_cpu_s(pid) - before_s) / SIZE
     cluster.plane.stop("run")
     yield Figure("CPU per pod", spent_ms, "ms", "500 pods on 1,000 nodes, from creation to bound")
-    note = f"{SIZE / gang_s:.0f} pods/s with planning; Bindings alone {SIZE / plain_s:.0f}"
+    note = f"{SIZE / gang_s:.0f} pods a second, against {SIZE / plain_s:.0f} for a plain loop"
     yield Figure("binding rate", 100 * plain_s / gang_s, "%", note)
 
 
@@ -118,7 +127,7 @@ def _prioritize(cluster: NpuCluster) -> Iterator[Figure]:
         times.append(wall_s(lambda body=body: score(body)))
     spent_ms = 1000 * (process_cpu_s(pid) - before_s) / CALLS
     cluster.plane.stop("sidecar")
-    note = f"1,000 recorded nodes, {len(nodes) / 1e6:.1f} MB; {spent_ms:.0f} ms of CPU per call"
+    note = f"calls of {len(nodes) / 1e6:.1f} MB; {spent_ms:.0f} ms of CPU for each"
     yield Figure("prioritize, p95", 1000 * sorted(times)[int(0.95 * CALLS) - 1], "ms", note)
 
 

@@ -4,53 +4,108 @@ The figures are simulated and do not depend on the machine. To run only some, or
 traces in a folder: `python -m bench.hit_rate design advice racks FOLDER`.
 """
 
+import multiprocessing
 import sys
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
+from typing import NamedTuple
 
 from msgspec.structs import asdict, replace
 
 from bench.fault_restarts import count_restarts
 from bench.figure import Figure
+from bench.size import sized
 from bench.tide_runs import OPTIONS, SEEDS, WORKLOADS, run
 from bench.tide_trace import TraceError
-from springtide.apps.gang.simulation import SimulationOptions
+from springtide.apps.gang.report import RunTotals
 from springtide.apps.gang.workloads import HOUR_S
 
-DESIGN_SEEDS = (100, 101)
-CHURN = replace(OPTIONS, churn=0.2)
-LARGE_DISKS = replace(OPTIONS, cached_images=16)
+DESIGN_SEEDS = sized((100, 101), tiny=(100,))
+DAYS = sized(OPTIONS.days, tiny=1)
+CONDITIONS = {
+    "plain": OPTIONS,
+    "churn": replace(OPTIONS, churn=0.2),
+    "large disks": replace(OPTIONS, cached_images=16),
+    "pulls in advance": replace(OPTIONS, cached_images=16, pre_pulls_max=8),
+}
+SMALLEST_WORKLOAD = "one-gang"
+"""At the tiny size, it stands in for every workload that has already run once."""
+PROCESSES = 2
 
 Sums = dict[str, Counter[str]]
 """By kind of workload and field of `RunTotals`."""
 
 
+class Case(NamedTuple):
+    """What is simulated once for each seed. `conditions` is a key of `CONDITIONS`."""
+
+    workload: str
+    settings: str
+    conditions: str = "plain"
+    seeds: tuple[int, ...] = sized(SEEDS, tiny=SEEDS[:1])
+    prefers: bool = True
+
+
 def measure() -> Iterator[Figure]:
-    for name in WORKLOADS:
-        yield from several_gangs(name)
+    cases = {}
+    for workload in WORKLOADS:
+        cases |= _several_gangs_cases(workload)
+    yield from _rows(cases | _advice_cases())
     yield from _design()
-    yield from _advice()
 
 
 def several_gangs(workload: str) -> Iterator[Figure]:
-    name = Path(workload).stem
-    for settings in ("recommended", "hold", "default"):
-        yield from _row(f"{name}, {settings}", _sums(workload, settings))
-    yield from _row(f"{name}, baseline", _sums(workload, "default", prefers=False))
+    return _rows(_several_gangs_cases(workload))
+
+
+def _several_gangs_cases(workload: str) -> dict[str, Case]:
+    name, again = Path(workload).stem, sized(workload, tiny=SMALLEST_WORKLOAD)
+    return {
+        f"{name}, recommended": Case(workload, "recommended"),
+        f"{name}, hold": Case(again, "hold"),
+        f"{name}, default": Case(again, "default"),
+        f"{name}, baseline": Case(again, "default", prefers=False),
+    }
+
+
+def _advice() -> Iterator[Figure]:
+    return _rows(_advice_cases())
+
+
+def _advice_cases() -> dict[str, Case]:
+    """Return a case for each further choice, to compare with the rows of `several_gangs`."""
+    cases = {}
+    for label, settings, conditions in (
+        ("starvation-timeout", "starvation-timeout", "plain"),
+        ("steer-scale-in", "steer-scale-in", "plain"),
+        ("churn", "recommended", "churn"),
+        ("churn and hold", "hold", "churn"),
+        ("large disks", "recommended", "large disks"),
+        ("pulls in advance", "recommended", "pulls in advance"),
+    ):
+        for name in ("tidal", "mixed"):
+            workload = sized(name, tiny=SMALLEST_WORKLOAD)
+            cases[f"{name}, {label}"] = Case(workload, settings, conditions)
+    return cases
 
 
 def _design() -> Iterator[Figure]:
     """Yield the three cases for which return was designed: eviction, scaling and a fault."""
-    for label, kind, name, settings, options in (
-        ("eviction, default settings", "training", "one-gang", "default", OPTIONS),
-        ("eviction", "training", "one-gang", "recommended", OPTIONS),
-        ("eviction, churn", "training", "one-gang", "recommended", CHURN),
-        ("scaling", "inference", "services", "recommended", OPTIONS),
-        ("scaling, churn", "inference", "services", "recommended", CHURN),
+    pairs = {}
+    for label, kind, workload, settings, conditions in (
+        ("eviction, default settings", "training", "one-gang", "default", "plain"),
+        ("eviction", "training", "one-gang", "recommended", "plain"),
+        ("eviction, churn", "training", "one-gang", "recommended", "churn"),
+        ("scaling", "inference", "services", "recommended", "plain"),
+        ("scaling, churn", "inference", "services", "recommended", "churn"),
     ):
-        ours = _sums(name, settings, options, DESIGN_SEEDS)[kind]
-        baseline = _sums(name, settings, options, DESIGN_SEEDS, prefers=False)[kind]
+        case = Case(workload, settings, conditions, DESIGN_SEEDS)
+        pairs[label, kind] = case, case._replace(prefers=False)
+    sums = dict(_simulate([case for pair in pairs.values() for case in pair]))
+    for (label, kind), pair in pairs.items():
+        ours, baseline = (sums[case][kind] for case in pair)
         yield _share(f"{label}, ranks return", "returned", "rescheduled", ours, baseline)
         yield _share(f"{label}, restarts with a pull", "pulls", "rescheduled", ours, baseline)
     ours, baseline = Counter(), Counter()
@@ -61,19 +116,9 @@ def _design() -> Iterator[Figure]:
         yield _share(f"fault, {ranks} ranks return", f"{ranks} back", ranks, ours, baseline)
 
 
-def _advice() -> Iterator[Figure]:
-    """Yield what each further choice changes, to compare with the rows of `several_gangs`."""
-    for label, settings, options in (
-        ("starvation-timeout", "starvation-timeout", OPTIONS),
-        ("steer-scale-in", "steer-scale-in", OPTIONS),
-        ("stated checkpoints", "recommended", replace(OPTIONS, states_checkpoints=True)),
-        ("churn", "recommended", CHURN),
-        ("churn and hold", "hold", CHURN),
-        ("large disks", "recommended", LARGE_DISKS),
-        ("pulls in advance", "recommended", replace(LARGE_DISKS, pre_pulls_max=8)),
-    ):
-        for name in ("tidal", "mixed"):
-            yield from _row(f"{name}, {label}", _sums(name, settings, options))
+def _rows(cases: Mapping[str, Case]) -> Iterator[Figure]:
+    for label, (_, sums) in zip(cases, _simulate(list(cases.values())), strict=True):
+        yield from _row(label, sums)
 
 
 def _row(label: str, sums: Sums) -> Iterator[Figure]:
@@ -106,15 +151,25 @@ def _share(
     return Figure(name, 100 * counts[part] / max(counts[whole], 1), "%", note)
 
 
-def _sums(
-    workload: str,
-    settings: str,
-    options: SimulationOptions = OPTIONS,
-    seeds: Sequence[int] = SEEDS,
-    *,
-    prefers: bool = True,
-) -> Sums:
-    runs = [run(workload, settings, replace(options, seed=s), prefers=prefers) for s in seeds]
+def _simulate(cases: Sequence[Case]) -> Iterator[tuple[Case, Sums]]:
+    """Yield the cases in order, with their sums. Equal cases share their runs."""
+    pool = ProcessPoolExecutor(PROCESSES, multiprocessing.get_context("spawn"))
+    try:
+        runs = {}
+        for case in dict.fromkeys(cases):
+            runs[case] = [pool.submit(_run, case, seed) for seed in case.seeds]
+        for case in cases:
+            yield case, _sums([future.result() for future in runs[case]])
+    finally:
+        pool.shutdown(cancel_futures=True)
+
+
+def _run(case: Case, seed: int) -> dict[str, RunTotals]:
+    options = replace(CONDITIONS[case.conditions], days=DAYS, seed=seed)
+    return run(case.workload, case.settings, options, prefers=case.prefers)
+
+
+def _sums(runs: Sequence[Mapping[str, RunTotals]]) -> Sums:
     sums = {kind: Counter[str]() for kind in runs[0]}
     for kind, counts in sums.items():
         for totals in runs:

@@ -1,5 +1,6 @@
 """Which HAProxy pods the real KEDA's scale-down removes, with a plain hook and in the light mode."""
 
+import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -17,8 +18,7 @@ RUNS = 5
 
 def measure() -> Iterator[Figure]:
     if reason := skip_reason(HAPROXY, has_keda=True):
-        print(f"idle_first: skipped. {reason}")
-        return
+        sys.exit(f"idle_first: {reason}")
     results: dict[Protection, list[ScaleDown]] = {Protection.HOOK: [], Protection.SPRINGTIDE: []}
     with (
         tempfile.TemporaryDirectory() as folder,

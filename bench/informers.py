@@ -1,7 +1,9 @@
-"""Informer sync time, memory and watch throughput on a large cluster.
+"""The time and memory that a server needs to list and watch a large cluster.
 
-An HTTP server lists 5,000 nodes and 150,000 realistically sized pods in pages. A separate process
-caches them through the `Cluster` port, then consumes pod updates as fast as it can.
+A fake API server lists 5,000 nodes and 150,000 pods of a realistic size over HTTP, in pages of 500.
+A separate process decodes and keeps them with the informers that Springtide's servers use. That
+process then reads 50,000 updates of pods as fast as it can. It keeps nothing else, so a real server
+needs more memory.
 """
 
 import asyncio
@@ -24,6 +26,7 @@ sys.path.insert(0, str(ROOT))
 
 from bench import kubectl_dump  # noqa: E402
 from bench.figure import Figure  # noqa: E402
+from bench.size import sized  # noqa: E402
 from springtide.edge import cluster as port  # noqa: E402
 from springtide.edge.cluster import Added, Synced, TypedResource, Updated  # noqa: E402
 from springtide.edge.kube import ConnectionOptions, InformerTiming, KubeCluster, connect  # noqa: E402
@@ -31,10 +34,10 @@ from springtide.edge.machine import MachineClock, SeededRng  # noqa: E402
 from springtide.wire.k8s.decode_cache import DecodeCache  # noqa: E402
 from springtide.wire.k8s.decoders import decode_node, decode_pod  # noqa: E402
 
-NODES = 5_000
-PODS = 150_000
-CHANGES = 50_000
-MODELS = 3_000
+NODES = sized(5_000, tiny=50)
+PODS = sized(150_000, tiny=1_500)
+CHANGES = sized(50_000, tiny=500)
+MODELS = sized(3_000, tiny=100)
 PAGE_OBJECTS = 500
 VERSION = "12345"
 MIB = 1 << 20
@@ -51,10 +54,12 @@ def measure() -> Iterator[Figure]:
         finally:
             process.kill()
     result = json.loads(run.stdout)
-    note = f"{result['cpu_s']:.1f} s of CPU, including 5,000 nodes"
+    note = f"wall time, with the {NODES:,} nodes; {result['cpu_s']:.1f} s of CPU"
     yield Figure("list, 150,000 pods", result["list_s"], "s", note)
-    yield Figure("memory after sync", result["kept_mib"], "MiB", "process RSS")
-    yield Figure("peak memory", result["peak_mib"], "MiB", "process RSS")
+    yield Figure(
+        "memory after sync", result["kept_mib"], "MiB", "resident, once both lists are read"
+    )
+    yield Figure("peak memory", result["peak_mib"], "MiB", "resident")
     yield Figure("pod updates", result["changes_per_s"], "1/s", f"{CHANGES:,} watch events")
 
 

@@ -1,15 +1,17 @@
-"""CPU and memory of the reports on 5,000 nodes and 150,000 pods, against only loading them.
+"""The CPU time and memory of the reports on 5,000 nodes and 150,000 pods.
 
-    python bench/large_cluster.py NODES > cluster.json
-
-Loading is a process that reads and decodes the file, discovers the node groups and builds the
-cluster state. The file is what `kubectl get -A -o json` prints for a cluster in which:
+The input is what `kubectl get -A -o json` prints, which is 1 GB of JSON. Its pending pods are of
+few kinds, so the benchmark measures the cost of size alone. In this cluster:
 
 - One node in five has eight shared cards, and every node runs three DaemonSets.
-- One node in five is lightly used, and the others are busy.
+- One node in five is lightly used, and the others are busy. About 15% of the nodes are removable.
 - There are three Deployments for five nodes, a few large and many small. Some spread over zones,
   avoid their own replicas or keep local data, and one in three has a PodDisruptionBudget.
 - One pod in a hundred is pending. Half of those are new, and the others fit on no node.
+
+Each command is compared with *loading*: a process that only reads and decodes the file, discovers
+the node groups and builds the cluster state. `usage` also runs on a cluster of 1,000 nodes. Each
+command runs once, and times vary by a quarter between runs.
 """
 
 import random
@@ -29,11 +31,13 @@ from bench import clusters, kubectl_dump
 from bench.baseline import CURRENT
 from bench.figure import Figure
 from bench.kubectl_dump import HARD, SYSTEM, ZONES, Json, api_object
-from bench.subprocesses import CommandCost, best_runs
+from bench.size import sized
+from bench.subprocesses import CommandCost, run_command
 
-NODES, PODS_PER_NODE, TEAMS = 5_000, 30, 40
-FEWER_NODES = 1_000
-COMMANDS = ("why", "headroom", "consolidate", "usage")
+NODES, FEWER_NODES = sized((5_000, 1_000), tiny=(150, 150))
+"""On fewer than 150 nodes, the pods that avoid their own replicas do not fit."""
+PODS_PER_NODE, TEAMS = 30, 40
+COMMANDS = ("why", "plan", "headroom", "consolidate", "usage")
 DAEMONS = ("agent", "logs", "network")
 POOL = "example.com/node-group"
 HASH = "5d4f8c9b7"
@@ -53,23 +57,26 @@ gc.freeze()
 
 def measure() -> Iterator[Figure]:
     yield usage_on_fewer_nodes()
-    size, costs = _run(NODES, COMMANDS, repeat=1)
+    size, costs = _run(NODES, COMMANDS)
     load = costs.pop("load")
     yield Figure("load", load.cpu_s, "s", f"CPU; {size / 1e6:.0f} MB of JSON")
-    yield Figure("load, memory", load.peak_mib, "MiB", "peak RSS")
+    yield Figure("load, memory", load.peak_mib, "MiB", "peak")
     for name, cost in costs.items():
-        yield Figure(f"{name} vs load", cost.cpu_s / load.cpu_s, "times", f"{cost.cpu_s:.1f} s CPU")
-        yield Figure(f"{name}, memory", cost.peak_mib, "MiB", "peak RSS")
+        yield _ratio(f"{name} vs load", cost, load)
+        yield Figure(f"{name}, memory", cost.peak_mib, "MiB", "peak")
 
 
 def usage_on_fewer_nodes() -> Figure:
-    _, costs = _run(FEWER_NODES, ["usage"], repeat=5)
-    cpu_s = costs["usage"].cpu_s
-    name = f"usage vs load, {FEWER_NODES:,} nodes"
-    return Figure(name, cpu_s / costs["load"].cpu_s, "times", f"{cpu_s:.1f} s CPU")
+    _, costs = _run(FEWER_NODES, ["usage"])
+    return _ratio("usage vs load, 1,000 nodes", costs["usage"], costs["load"])
 
 
-def _run(nodes: int, names: Iterable[str], *, repeat: int) -> tuple[int, dict[str, CommandCost]]:
+def _ratio(name: str, cost: CommandCost, load: CommandCost) -> Figure:
+    note = f"{cost.cpu_s:.1f} s against {load.cpu_s:.1f} s of CPU"
+    return Figure(name, cost.cpu_s / load.cpu_s, "times", note)
+
+
+def _run(nodes: int, names: Iterable[str]) -> tuple[int, dict[str, CommandCost]]:
     """Return the size of the dump, and the cost of loading it and of each command."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "cluster.json"
@@ -79,7 +86,7 @@ def _run(nodes: int, names: Iterable[str], *, repeat: int) -> tuple[int, dict[st
         commands = {"load": [sys.executable, "-c", LOAD, str(path), POOL]} | {
             name: [CURRENT, name, str(path), "--group-by-label", POOL] for name in names
         }
-        return size, best_runs(commands, repeat=repeat)
+        return size, {name: run_command(command) for name, command in commands.items()}
 
 
 def _write_dump(path: Path, nodes: int) -> int:
@@ -264,6 +271,7 @@ def _owner(kind: str, namespace: str, name: str) -> Json:
 
 
 if __name__ == "__main__":
+    # To get the cluster as a file: python bench/large_cluster.py NODES > cluster.json
     if len(sys.argv) != 2 or not sys.argv[1].isdecimal() or int(sys.argv[1]) < 1_000:
         sys.exit("usage: bench/large_cluster.py NODES, where NODES is at least 1000")
     sys.stdout.buffer.write(dump(int(sys.argv[1])))

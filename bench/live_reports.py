@@ -1,10 +1,13 @@
-"""Wall time of `springtide why POD` on a real API server, against kubectl and a plain download.
+"""The wall time of `springtide why POD` on a real API server, against kubectl and a plain download.
 
-The pod fits no node, so the answer includes the search for a remedy. Each figure compares the best
-of several alternating runs. SPRINGTIDE_BASELINE may name another executable to run as well.
+The pod fits no node, so the answer includes the search for a remedy. Each node has ten pods. On 20
+nodes, the command alternates seven times with `kubectl describe pod`. On 1,000 nodes, it alternates
+three times with a download of all nodes and pods, without pages or compression, which is the
+fastest way on loopback. Each figure compares the best runs.
 """
 
 import subprocess
+import sys
 import tempfile
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager
@@ -36,8 +39,9 @@ _SERVER_FIELDS = ("creationTimestamp", "managedFields", "resourceVersion", "uid"
 def measure() -> Iterator[Figure]:
     programs, kubectl = assets(), find_kubectl()
     if programs is None or kubectl is None:
-        print(f"live_reports: skipped. {MISSING if kubectl else 'Run `make kubectl`'}.")
-        return
+        sys.exit(
+            f"live_reports: {MISSING if kubectl else 'There is no kubectl: run `make kubectl`'}."
+        )
     with _cluster(programs, nodes=20) as plane:
         describe = partial(_run, [str(kubectl), "describe", "pod", POD], plane, status=0)
         yield from _compare("20 nodes", plane, "kubectl describe", describe, repeat=7)
@@ -56,7 +60,7 @@ def _compare(
     best_s = {label: min(times[label] for times in rounds) for label in calls}
     own_s = best_s.pop("current")
     for label, other_s in best_s.items():
-        note = f"{own_s:.2f} s against {other_s:.2f} s in the same run"
+        note = f"{own_s:.2f} s against {other_s:.2f} s"
         yield Figure(f"{size} vs {label}", own_s / other_s, "times", note)
 
 

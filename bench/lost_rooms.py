@@ -4,6 +4,7 @@ The three workloads run side by side, because each spends its minutes waiting.
 """
 
 import json
+import sys
 import tempfile
 import time
 from collections.abc import Iterator
@@ -39,8 +40,7 @@ POLL_S = 1
 
 def measure() -> Iterator[Figure]:
     if reason := rooms_skip_reason():
-        print(f"lost_rooms: skipped. {reason}")
-        return
+        sys.exit(f"lost_rooms: {reason}")
     with tempfile.TemporaryDirectory() as folder, rooms_cluster(Path(folder)) as cluster:
         waits, moves, chat = (
             RoomsWorkload(cluster, Path(tempfile.mkdtemp(dir=folder)), name)

@@ -1,8 +1,9 @@
-"""Queries, memory and time of `usage --prometheus`, against a real Prometheus with a week of samples.
+"""The queries, time and memory of `usage --prometheus`, with a week of samples for 8,000 devices.
 
-    python -m bench.measured_use [--devices N] [--interval SECONDS]
-
-Every card is held. One in four is handed to a new pod every day, and one in ten does no work.
+A real Prometheus holds seven days of `DCGM_FI_DEV_GPU_UTIL`, with one sample a minute, and no other
+metric. Prometheus shares the machine's cores with the command. A pod holds every card. One card in
+four gets a new pod every day, and one in ten does no work. For comparison, the same command also
+runs without `--prometheus`.
 """
 
 import argparse
@@ -18,12 +19,14 @@ import numpy as np
 from bench.baseline import CURRENT, executables
 from bench.figure import Figure
 from bench.run import print_figures
+from bench.size import sized
 from bench.subprocesses import best_runs, run_command
 from springtide.edge.machine import MachineWallClock
 from tests.support.builders.dcgm import GPU_UTIL, dcgm_labels
 from tests.support.harness.prometheus_history import Series, prometheus_with, query_count
 
-DEVICES, INTERVAL_S, CARDS_PER_NODE, DAYS = 8000, 60, 8, 7
+DEVICES = sized(8000, tiny=40)
+INTERVAL_S, CARDS_PER_NODE, DAYS = 60, 8, 7
 
 
 def measure() -> Iterator[Figure]:
@@ -33,8 +36,7 @@ def measure() -> Iterator[Figure]:
 def figures(devices: int, interval_s: int) -> Iterator[Figure]:
     program = shutil.which("prometheus")
     if program is None:
-        print("measured_use: skipped, because there is no prometheus on the path", file=sys.stderr)
-        return
+        sys.exit("measured_use: There is no prometheus on the path: install Prometheus.")
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         dump, output = folder / "cluster.json", folder / "report.json"
@@ -58,9 +60,11 @@ def figures(devices: int, interval_s: int) -> Iterator[Figure]:
     assert (unused, too_early) == expected, (unused, too_early)
     note = f"{devices:,} devices, {DAYS} days, a sample every {interval_s} s"
     yield Figure("queries", queries, "queries", note)
-    yield Figure("memory", cost.peak_mib, "MiB", f"{plain.peak_mib:.0f} MiB without Prometheus")
+    yield Figure(
+        "memory", cost.peak_mib, "MiB", f"peak; {plain.peak_mib:.0f} MiB without Prometheus"
+    )
     yield Figure("CPU", cost.cpu_s, "s", f"{plain.cpu_s:.1f} s without Prometheus")
-    yield Figure("wall time", cost.wall_s, "s", "Prometheus runs on the same machine")
+    yield Figure("wall time", cost.wall_s, "s", "mostly the wait for Prometheus")
     if baseline:
         yield Figure("CPU vs baseline", cost.cpu_s / before.cpu_s, "times", f"{before.cpu_s:.1f} s")
         yield Figure(

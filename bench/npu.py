@@ -1,9 +1,22 @@
-"""CPU time of one gang scheduling cycle, with queues, on a cluster that is already decoded."""
+"""The CPU time of one cycle of the gang scheduler.
+
+A cycle runs on one thread, with fair sharing between queues, on a cluster that is already decoded.
+A time is the better of two runs. The scenarios are:
+
+- One gang of 1,000 pods fills 1,000 Ascend nodes: anywhere, in blocks within super pods, or in
+  blocks within racks too. Volcano took 0.88 s for such a gang in a separate run.
+- 500 jobs of one GPU each, in four queues, start on 100 nodes. KAI Scheduler took 0.285 s in a
+  separate run.
+- One gang of 4,096 pods starts on 9,216 nodes, in a network of three levels.
+- One queue has filled 500 nodes with 4,000 jobs. Another queue has 4,000 pending jobs, and
+  reclaims half of the GPUs.
+"""
 
 import tracemalloc
 from collections.abc import Iterator
 
 from bench.figure import Figure, cpu_s
+from bench.size import sized
 from springtide.engine.gang_scheduler.cycle import GangScheduler
 from springtide.engine.gang_scheduler.fair_share import FairShare
 from springtide.model.gang_job import ResourceLevel
@@ -13,6 +26,10 @@ from springtide.wire.ascend.keys import POLICY_ANNOTATION
 from tests.support.harness.gang_cluster import GangCluster
 
 GPU = "nvidia.com/gpu"
+GANG_PODS = sized(1000, tiny=40)
+SMALL_JOBS = sized(500, tiny=20)
+MULTILEVEL_NODES, MULTILEVEL_PODS = sized((9216, 4096), tiny=(1536, 1024))
+RECLAIM_JOBS = sized(4000, tiny=80)
 
 
 def measure() -> Iterator[Figure]:
@@ -21,16 +38,16 @@ def measure() -> Iterator[Figure]:
         ("1,000-pod gang, super pods", "chip8-node8-sp"),
         ("1,000-pod gang, racks", "chip8-node8-ra64-sp"),
     ):
-        yield _cycle(name, _large_gang(policy), placed=1000)
-    yield _cycle("500 jobs in 4 queues", _small_jobs(), placed=500)
+        yield _cycle(name, _large_gang(policy), placed=GANG_PODS)
+    yield _cycle("500 jobs in 4 queues", _small_jobs(), placed=SMALL_JOBS)
     cluster = _multilevel()
-    yield _cycle("multilevel, 4,096 pods", cluster, placed=4096)
+    yield _cycle("multilevel, 4,096 pods", cluster, placed=MULTILEVEL_PODS)
     tracemalloc.start()
     cluster.decide()
     _, peak = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     yield Figure("multilevel, memory", peak / 2**20, "MiB", "peak allocations, with decoding")
-    yield _cycle("reclaim, 4,000 pending", _reclaim(), evicted=2000)
+    yield _cycle("reclaim, 4,000 pending", _reclaim(), evicted=RECLAIM_JOBS // 2)
 
 
 def _cycle(name: str, cluster: GangCluster, *, placed: int = 0, evicted: int = 0) -> Figure:
@@ -47,10 +64,10 @@ def _cycle(name: str, cluster: GangCluster, *, placed: int = 0, evicted: int = 0
 
 def _large_gang(policy: str) -> GangCluster:
     cluster = GangCluster(resource=ASCEND_950)
-    for index in range(1000):
+    for index in range(GANG_PODS):
         cluster.add_node(f"n{index}", super_pod=index // 48, rack=index // 8)
     annotations = {POLICY_ANNOTATION: policy, "sp-block": "64", "ra-block": "32"}
-    cluster.add_job("train", 1000, annotations=annotations)
+    cluster.add_job("train", GANG_PODS, annotations=annotations)
     return cluster
 
 
@@ -62,8 +79,8 @@ def _gpu_cluster(nodes: int, queues: int) -> GangCluster:
 
 
 def _small_jobs() -> GangCluster:
-    cluster = _gpu_cluster(100, 4)
-    for index in range(500):
+    cluster = _gpu_cluster(SMALL_JOBS // 5, 4)
+    for index in range(SMALL_JOBS):
         cluster.add_job(f"job{index}", chips=1, queue=f"q{index % 4}")
     return cluster
 
@@ -72,16 +89,18 @@ def _multilevel() -> GangCluster:
     widths = {"leaf": 48, "spine": 384, "core": 3072}
     levels = (ResourceLevel("leaf", 2), ResourceLevel("spine"), ResourceLevel("core"))
     cluster = GangCluster(resource_levels={"default": levels})
-    for index in range(9216):
+    for index in range(MULTILEVEL_NODES):
         cluster.add_node(f"n{index}", labels={key: str(index // n) for key, n in widths.items()})
     blocks = {"huawei.com/affinity-config": "level1=8,level2=64,level3=1024"}
-    cluster.add_job("train", 4096, annotations={POLICY_ANNOTATION: "multilevel", **blocks})
+    cluster.add_job(
+        "train", MULTILEVEL_PODS, annotations={POLICY_ANNOTATION: "multilevel", **blocks}
+    )
     return cluster
 
 
 def _reclaim() -> GangCluster:
-    cluster = _gpu_cluster(500, 2)
-    for index in range(4000):
+    cluster = _gpu_cluster(RECLAIM_JOBS // 8, 2)
+    for index in range(RECLAIM_JOBS):
         cluster.add_job(f"old{index}", chips=1, queue="q0", spec={"nodeName": f"n{index // 8}"})
         cluster.add_job(f"new{index}", chips=1, queue="q1")
     return cluster

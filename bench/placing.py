@@ -1,6 +1,12 @@
-"""Sequential placement throughput: filter, score, device allocation and ledger update.
+"""How many pods with shared GPUs the placement engine places in a second.
 
-Nodes have 8 cards and four pods each; pods of mixed classes go to the best node.
+The cluster has 5,000 nodes of eight cards, with four pods for each node. Then 10,000 more pods go
+to the best node, one after another. The pods are of 100 or 1,000 *classes*, which differ in their
+requests. The last scenario has 100 classes and 20,000 nodes.
+
+The time is CPU time on one thread, without decoding. It covers filtering and scoring the nodes,
+choosing the devices, and recording the result. HAMi's scheduler placed 3 to 6 pods a second on
+5,000 such nodes in a separate run.
 """
 
 import gc
@@ -10,6 +16,7 @@ from itertools import count
 
 from bench.clusters import CARDS
 from bench.figure import Figure, cpu_s
+from bench.size import sized
 from springtide.base.quantity import parse
 from springtide.engine.placement.best_fit import best_fit
 from springtide.engine.placement.classes import PodClassifier
@@ -24,26 +31,22 @@ from springtide.state.registry import PlacementPolicies, build_families
 
 FAMILIES = build_families(None, PlacementPolicies())
 NAMES = frozenset(name for family in FAMILIES.values() for name in family.resource_names())
-PEER = 6
-"""Pods per second of HAMi's scheduler at 5,000 nodes, measured separately."""
-MEASURED = 10_000
+NODES = sized(5_000, tiny=100)
+MEASURED = sized(10_000, tiny=200)
 
 
 def measure() -> Iterator[Figure]:
-    fixture = PlacementFixture(5_000, classes=100)
+    fixture = PlacementFixture(NODES, classes=100)
     rate_s = fixture.place(MEASURED)
-    note = (
-        f"5,000 nodes x 8, 100 classes; {1 / rate_s / PEER:,.0f} times HAMi's stored figure, {PEER}"
-    )
-    yield Figure("100 classes", 1 / rate_s, "pods/s", note)
+    yield Figure("100 classes", 1 / rate_s, "pods/s", f"on {NODES:,} nodes")
     del fixture
     gc.collect()
-    many_s = PlacementFixture(5_000, classes=1_000).place(MEASURED)
-    yield Figure("1,000 classes", 1 / many_s, "pods/s", "exceeds the table cache")
+    many_s = PlacementFixture(NODES, classes=1_000).place(MEASURED)
+    yield Figure("1,000 classes", 1 / many_s, "pods/s", "more classes than the cache holds")
     gc.collect()
-    large = PlacementFixture(20_000, classes=100)
+    large = PlacementFixture(4 * NODES, classes=100)
     large_s = large.place(MEASURED)
-    note = f"{large_s * 1e6:.0f} us per pod vs {rate_s * 1e6:.0f} us"
+    note = f"{large_s * 1e3:.2f} ms against {rate_s * 1e3:.2f} ms for a pod"
     yield Figure("20,000 nodes vs 5,000", large_s / rate_s, "times", note)
 
 

@@ -1,6 +1,15 @@
-"""`plan --optimize cost`: distance from the optimum, saving on a public trace, time and memory.
+"""How close `plan --optimize cost` comes to the cheapest nodes, and its time and memory.
 
-Prices are illustrative. The exact optimum comes from a program that shares no code with the product.
+Prices are illustrative. The *greedy plan* is what `plan` gives without `--optimize`. The *gap* is
+the distance from the lower bound that the command reports. The scenarios are:
+
+- Twelve random fleets have 8 instance types and 5 pod shapes each. Their exact optimum comes from
+  an integer program that shares no code with Springtide.
+- Twelve more fleets have pods that request so much CPU that it limits the pods on a node. Their
+  optimum is unknown, so the figure is the gap.
+- The first 1,000 GPU pods of Alibaba's openb trace (Weng et al., USENIX ATC 2023) get nodes of the
+  trace's shapes, which are priced by their resources.
+- The whole command, with default flags, plans 2,000 pods of 40 shapes on 20 groups.
 """
 
 import json
@@ -18,12 +27,15 @@ import highspy
 import numpy as np
 
 from bench.figure import Figure
+from bench.size import sized
 from springtide.wire.trace.openb import read_nodes, read_pods
 from tests.support.builders.fleets import SLOTS, InstanceType, Shape, group_documents, pending_pods
 from tests.support.builders.gpu_clusters import GPU, stored
 from tests.support.builders.scale_down import report_of
 
-FLEETS = 12
+FLEETS = sized(12, tiny=1)
+TRACE_PODS = sized(1000, tiny=20)
+LARGE_SHAPES, LARGE_PODS_PER_SHAPE = sized((40, 50), tiny=(4, 5))
 OPTIMIZE = ("--optimize", "cost")
 TRACE = Path(__file__).parents[1] / "tests" / "recorded" / "openb"
 CARD_PRICES = {15360: 0.5, 23028: 0.9, 40960: 2.0, 46068: 1.9, 81920: 3.6}
@@ -35,12 +47,14 @@ def measure() -> Iterator[Figure]:
     excess = [100 * (report["price"] / best - 1) for report, best in pairs]
     greedy = [100 * (report["optimization"]["greedyPrice"] / best - 1) for report, best in pairs]
     assert all(report["optimization"]["lowerBound"] <= best + 1e-6 for report, best in pairs)
-    note = f"{FLEETS} fleets of 8 types and 5 shapes"
-    yield Figure("above optimum, mean", mean(excess), "%", f"{note}; greedy {mean(greedy):.1f}%")
-    yield Figure("above optimum, worst", max(excess), "%", f"greedy {max(greedy):.1f}%")
+    note = f"of {FLEETS} fleets; the greedy plan is {mean(greedy):.1f}% above"
+    yield Figure("above optimum, mean", mean(excess), "%", note)
+    note = f"the greedy plan is up to {max(greedy):.1f}% above"
+    yield Figure("above optimum, worst", max(excess), "%", note)
     tight = (_plan(documents(*fleet(seed, cpu_milli_max=6000))) for seed in range(FLEETS))
     gaps = [100 * report["optimization"]["gap"] for report in tight]
-    yield Figure("gap when CPU binds, mean", mean(gaps), "%", f"worst {max(gaps):.1f}%")
+    note = f"to the lower bound; the worst is {max(gaps):.1f}%"
+    yield Figure("gap when CPU binds, mean", mean(gaps), "%", note)
     yield _saving("saving on openb", _plan(openb()))
     yield from _large()
 
@@ -108,7 +122,7 @@ def openb():
                 "nvidia.com/gpumem": pod.gpu_milli,
             },
         )
-        for pod in [pod for pod in pods if pod.gpus][:1000]
+        for pod in [pod for pod in pods if pod.gpus][:TRACE_PODS]
     ]
 
 
@@ -120,12 +134,13 @@ def _plan(objects):
 
 def _saving(name, report):
     search = report["optimization"]
-    note = f"{report['pending']:,} pods; gap {search['gap']:.1%}"
+    note = f"over the greedy plan; within {search['gap']:.1%} of the lower bound"
     return Figure(name, 100 * (1 - report["price"] / search["greedyPrice"]), "%", note)
 
 
 def _large() -> Iterator[Figure]:
-    objects = documents(*fleet(0, types=20, shapes=40, pods=(50, 50), cpu_milli_max=6000))
+    pods = LARGE_PODS_PER_SHAPE, LARGE_PODS_PER_SHAPE
+    objects = documents(*fleet(0, types=20, shapes=LARGE_SHAPES, pods=pods, cpu_milli_max=6000))
     command = [sys.executable, "-m", "springtide", "plan", "-", "-o", "json", *OPTIMIZE]
     started_s = time.perf_counter()
     pipe = subprocess.PIPE
@@ -134,9 +149,7 @@ def _large() -> Iterator[Figure]:
             process.stdin.write(json.dumps(objects).encode())
         report = json.load(process.stdout)
         usage = os.wait4(process.pid, 0)[2]
-    note = (
-        f"the whole command, 40 shapes on 20 groups; {usage.ru_utime + usage.ru_stime:.1f} s of CPU"
-    )
+    note = f"wall time of the whole command; {usage.ru_utime + usage.ru_stime:.1f} s of CPU"
     yield Figure("2,000 pods", time.perf_counter() - started_s, "s", note)
-    yield Figure("2,000 pods, memory", usage.ru_maxrss / 1024, "MiB", "peak resident set")
+    yield Figure("2,000 pods, memory", usage.ru_maxrss / 1024, "MiB", "peak")
     yield _saving("2,000 pods, saving", report)

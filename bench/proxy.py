@@ -1,6 +1,19 @@
-"""What the proxy of `replicas inject --proxy` adds to a request, and its memory under streams."""
+"""What the proxy of `replicas inject --proxy` adds to a request, and the proxy's memory.
+
+The proxy is a real HAProxy: the one in `HAPROXY_HOME`, or else the one that `make haproxy` builds.
+It stands before an HTTP or a gRPC server in Python, on loopback. For each protocol, 3,000 direct
+and 3,000 proxied requests alternate, and the figure compares their median times to the first byte.
+
+Memory is the proportional set size of all the proxy's processes, with 200 open streams. It is
+measured again after the reload with which a drain begins.
+
+The last scenario echoes a gRPC message of 3 MB through a relay that adds a round trip of 50 ms, and
+takes the median of nine calls. The proxy's HTTP/2 window is 1 MiB, so a proxied call needs more
+round trips than a direct one.
+"""
 
 import asyncio
+import sys
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager, suppress
@@ -12,17 +25,18 @@ import aiohttp
 import grpc
 
 from bench.figure import Figure, process_cpu_s
+from bench.size import sized
 from springtide.replicas.apps.sidecar.proxy_socket import ProxySocket
 from tests.e2e.support.local_proxy import LocalProxy, local_proxy
 from tests.e2e.support.proxied_servers import counter_of, grpc_server, http_server, open_call
 from tools import servers
 
-REQUESTS = 3000
-STREAMS = 200
-STREAMS_S = 5
+REQUESTS = sized(3000, tiny=30)
+STREAMS = sized(200, tiny=10)
+STREAMS_S = sized(5, tiny=1)
 PROMPT = b"a" * 2000
 LARGE_MESSAGE = bytes(3_000_000)
-LARGE_CALLS = 9
+LARGE_CALLS = sized(9, tiny=1)
 ROUND_TRIP_S = 0.05
 
 FirstByte = Callable[[], Awaitable[float]]
@@ -30,8 +44,7 @@ FirstByte = Callable[[], Awaitable[float]]
 
 def measure() -> Iterator[Figure]:
     if servers.find_server("haproxy") is None:
-        print(f"proxy: skipped. {servers.missing('haproxy')}")
-        return
+        sys.exit(f"proxy: {servers.missing('haproxy')}")
     for run in (_http, _grpc, _large_calls):
         with local_proxy() as proxy:
             yield from asyncio.run(run(proxy))
@@ -150,7 +163,7 @@ async def _memory(
     note = f"{_memory_mib(proxy):.1f} MiB after the reload of a drain"
     end.set()
     await streams
-    return Figure(f"{name}, {STREAMS} streams", serving_mib, "MiB", note)
+    return Figure(f"{name}, 200 streams", serving_mib, "MiB", note)
 
 
 def _memory_mib(proxy: LocalProxy) -> float:

@@ -1,10 +1,17 @@
-"""CPU of the reports and of the autoscaler on production-like clusters, against only loading them.
+"""The CPU time of the reports and of the autoscaler on a production-like cluster of 1,000 nodes.
 
-    python -m bench.realistic [--nodes N] [--seed N ...] [--repeat N]
+The cluster is a generated EKS cluster with nine node groups in three zones, whole and shared GPUs,
+Kueue queues, gangs, spread rules and disruption budgets. `bench/realistic_cluster.py` says which of
+its proportions are public and which are guesses. `consolidate` gets the cluster at night, and the
+others get it at the daily peak.
 
-`realistic_cluster.py` describes the clusters. `consolidate` gets them at night, and all others at the
-daily peak. A figure is the median of the seeds; `why`, `ui` and the autoscaler get only the last one.
-The budgets are for the default number of nodes.
+Each command is compared with *loading*: a process that only decodes the same dump and builds the
+cluster state. `why -f job` explains one new Job. `why` without a name covers all pending pods, the
+verdicts of 100 jobs, and the causes of all jobs. `plan --optimize` is `plan --optimize cost`. The
+autoscaler's figure is for its first loop, with a filled cache.
+
+Each command runs once, on one cluster. Clusters from other seeds differ by up to a half, and a
+machine's speed varies by a third or more, so close figures cannot be ranked.
 """
 
 import argparse
@@ -29,9 +36,11 @@ from bench.figure import Figure
 from bench.large_cluster import LOAD
 from bench.realistic_cluster import ZONE, Json, Work
 from bench.run import print_figures
+from bench.size import sized
 from bench.subprocesses import run_command
 
-NODES, SMALL_NODES, SEEDS, REPEAT = 1000, 100, (1, 2, 3, 7, 11), 2
+NODES, SMALL_NODES = sized((1000, 100), tiny=(20, 20))
+SEEDS, REPEAT = (11,), 1
 GROUP = "eks.amazonaws.com/nodegroup"
 ResultT = TypeVar("ResultT")
 
@@ -81,29 +90,37 @@ def figures(nodes: int, seeds: Sequence[int], repeat: int) -> Iterator[Figure]:
         for label, own in runs.items():
             yield _ratio(name if label == "current" else f"{name}, {label},", own[name])
     gaps = [100 * run.summary["gap"] for run in runs["current"]["plan --optimize"]]
-    yield Figure("plan --optimize, gap", median(gaps), "%", _by_seed(gaps))
+    yield Figure("plan --optimize, gap", median(gaps), "%", f"to the lower bound{_by_seed(gaps)}")
     current = [run for own in runs["current"].values() for run in own]
-    yield Figure("memory", max(run.peak_mib for run in current), "MiB", "peak RSS of any command")
+    yield Figure(
+        "memory", max(run.peak_mib for run in current), "MiB", "the highest peak of any command"
+    )
     incomplete = sum(run.summary["incomplete"] for run in current)
-    yield Figure("incomplete", incomplete, "reports", "or timed out; skipped work is no speed")
+    yield Figure("incomplete", incomplete, "reports", "that skipped work or timed out")
     load_s, cpu_s, added = map(min, zip(*loops, strict=True))
-    note = f"{cpu_s:.1f} s / {load_s:.1f} s of CPU; {added} nodes requested"
+    note = f"{cpu_s:.1f} s against {load_s:.1f} s of CPU; requests {added} nodes"
     yield Figure("autoscaler loop vs load", cpu_s / load_s, "times", note)
 
 
 def _ratio(name: str, runs: Sequence[Run]) -> Figure:
     ratios = [run.cpu_s / run.load_s for run in runs]
-    notes = [_by_seed(ratios), f"load {median(run.load_s for run in runs):.1f} s"]
-    notes += (
-        " ".join((key, *(f"{run.summary[key]:g}" for run in runs)))
-        for key in ("price", "orders", "held", "removable")
-        if any(run.summary[key] for run in runs)
-    )
-    return Figure(f"{name} vs load", median(ratios), "times", "; ".join(notes))
+    cpu_s, load_s = median(run.cpu_s for run in runs), median(run.load_s for run in runs)
+    note = f"{cpu_s:.1f} s against {load_s:.1f} s of CPU{_by_seed(ratios)}"
+    # A change that gains speed by giving a worse answer shows here.
+    summary = runs[-1].summary
+    if summary["price"]:
+        note += f"; the plan's price is {summary['price']:,.2f}"
+    if summary["orders"]:
+        note += f"; it holds in {summary['held']:.0%} of {summary['orders']} orders"
+    if summary["removable"]:
+        note += f"; {summary['removable']} nodes are removable"
+    return Figure(f"{name} vs load", median(ratios), "times", note)
 
 
 def _by_seed(values: Sequence[float]) -> str:
-    return "by seed " + " ".join(f"{value:.2f}" for value in values)
+    if len(values) == 1:
+        return ""
+    return "; by seed " + " ".join(f"{value:.2f}" for value in values)
 
 
 def _run(arguments: Sequence[str], dump: Path, repeat: int) -> dict[str, Run]:
@@ -188,7 +205,11 @@ def _loop(dump: Path) -> tuple[float, int]:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(
+        description="Measure the reports and the autoscaler on production-like clusters.",
+        epilog="With several seeds, a figure is their median, but `why`, `ui` and the autoscaler "
+        "get only the last. The budgets are for the default number of nodes.",
+    )
     parser.add_argument("--nodes", type=int, default=NODES, help="default: %(default)s")
     parser.add_argument("--seed", type=int, nargs="+", default=SEEDS, help="default: %(default)s")
     parser.add_argument("--repeat", type=int, default=REPEAT, help="default: %(default)s")

@@ -1,11 +1,13 @@
-"""Time for a status change to reach 1,000 members through a real etcd.
+"""The time for a change of a stateful workload's status to reach all of its 1,000 members.
 
-Each member has its own store and watch, but they share a few processes. Timing starts after the
-initial sync.
+The members watch a real etcd on the same machine. Each member has its own store and watch, but the
+members share four processes. Once all have read the first status, the status changes five times.
+A time runs from the write until the last member has the change.
 """
 
 import asyncio
 import multiprocessing
+import sys
 import tempfile
 import time
 from collections.abc import Iterator
@@ -14,6 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from bench.figure import Figure
+from bench.size import sized
 from springtide.edge.machine import SeededRng
 from springtide.replicas.model.status import ScalingStatus
 from springtide.replicas.model.workload import WorkloadIdentity
@@ -24,9 +27,9 @@ from springtide.replicas.wire.etcd_keys import KeyScope, workload_keys
 from springtide.replicas.wire.status import write_status
 from tests.support.harness.etcd import MISSING, Etcd, program, running_etcd
 
-MEMBERS: Final = 1_000
-PROCESSES: Final = 4
-CHANGES: Final = 5
+MEMBERS: Final = sized(1_000, tiny=20)
+PROCESSES: Final = sized(4, tiny=2)
+CHANGES: Final = sized(5, tiny=2)
 START_TIMEOUT_S: Final = 120.0
 CHANGE_TIMEOUT_S: Final = 60.0
 START_DELAY_S: Final = 0.02
@@ -37,13 +40,12 @@ FIRST: Final = 1
 
 def measure() -> Iterator[Figure]:
     if program() is None:
-        print(MISSING)
-        return
+        sys.exit(f"replica_fanout: {MISSING}.")
     with tempfile.TemporaryDirectory() as folder:
         took = sorted(asyncio.run(_measure(Path(folder))))
-    note = f"{MEMBERS:,} members in {PROCESSES} processes, the slowest of {CHANGES} changes"
+    note = f"the slowest of {CHANGES} changes"
     yield Figure("propagation, max", took[-1], "s", note)
-    yield Figure("propagation, p50", took[len(took) // 2], "s", f"{CHANGES} changes")
+    yield Figure("propagation, p50", took[len(took) // 2], "s", f"the median of {CHANGES} changes")
 
 
 async def _measure(folder: Path) -> list[float]:

@@ -1,11 +1,18 @@
-"""Resource usage of idle members, label propagation time and leader failover time.
+"""What an idle sidecar of a stateful workload costs, and how quickly the sidecars react.
 
-Members are real processes with a real etcd and Prometheus and production intervals. Idle members
-are followers that are scraped every 15 s. So is the sidecar in light mode, which has a real API server.
+In the full mode, four sidecars, the *members*, run as processes with a real etcd, a real Prometheus
+and production intervals. One member is the leader. The other three are idle for a minute, while
+Prometheus scrapes them every 15 s. Then the number of replicas is overridden five times, and
+*label propagation* is the time until a member's application is told. At last the leader is killed,
+and *failover* is the time until another member leads. The leader's lease lasts 15 s.
+
+In the light mode, one sidecar runs for a minute on a real API server, and is scraped every 15 s
+too. Its application's metrics page has one line.
 """
 
 import json
 import os
+import sys
 import tempfile
 import time
 from collections.abc import Iterator
@@ -55,7 +62,7 @@ def measure() -> Iterator[Figure]:
                 yield from _measure(backends)
             yield from _light(Path(folder, "light"))
         except pytest.skip.Exception as error:
-            print(error)
+            sys.exit(f"replica_members: {error}")
 
 
 def _measure(backends: SharedBackends) -> Iterator[Figure]:
@@ -114,7 +121,10 @@ def _light(folder: Path) -> Iterator[Figure]:
             share = (_cpu_s(process_id) - took_s) / elapsed_s * 100
             rate = (audit.read_text().count("\n") - requests) / elapsed_s
             yield Figure(
-                "CPU of a light sidecar", share, "% of a core", "idle, with a page of one line"
+                "CPU of a light sidecar",
+                share,
+                "% of a core",
+                "idle, with a metrics page of one line",
             )
             yield Figure("requests of a light sidecar", rate, "/s", "to the API server")
             yield Figure("memory of a light sidecar", _rss_mib(process_id), "MiB", "resident")

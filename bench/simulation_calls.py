@@ -1,7 +1,15 @@
-"""Simulation latency over HTTP with mTLS, and its effect on live filter calls.
+"""The latency and memory of the simulation service, and its effect on the extender's live calls.
 
-Server and client are separate processes; times are wall times. The live filter is measured with and
-without a client that continuously simulates 5,000 nodes.
+The server and its clients are separate processes on one machine, and use mutual TLS. Times are wall
+times. The scenarios are:
+
+- One client places 20,000 pods in a session of 1,000 nodes, in one batch after another.
+- One client, and then 16 at once, send `/filter-simulation` calls with 5,000 nodes. A node has only
+  its name and its cards, or is a *full* Node object of 15 kB. HAMi took 324 ms for 5,000 nodes in a
+  separate run, without HTTP.
+- An extender with 1,000 nodes answers 2,000 live `/filter` calls: first alone, and then while a
+  client simulates 5,000 nodes without a pause. The simulations run at a lower priority, as in an
+  extender's subprocess. About 1% of the live calls share their core with a simulation.
 """
 
 import asyncio
@@ -22,6 +30,7 @@ import msgspec
 from bench import calls
 from bench.clusters import node
 from bench.figure import Figure, process_peak_mib
+from bench.size import sized
 from springtide.client import Client, Server
 from springtide.client.calls import ApiCall
 from springtide.wire.simulation.responses import PlaceAnswer
@@ -31,11 +40,12 @@ GROUPS: Final = 4
 IMAGES: Final = 62
 """Images per node; makes 5,000 nodes 75 MB."""
 CALLERS: Final = 16
-CALLS_PER_CALLER: Final = 4
-BATCH: Final = 500
-BATCHES: Final = 40
-NODES: Final = 1_000
-LIVE_CALLS: Final = 2_000
+CALLS_PER_CALLER: Final = sized(4, tiny=1)
+BATCH: Final = sized(500, tiny=20)
+BATCHES: Final = sized(40, tiny=2)
+NODES: Final = sized(1_000, tiny=50)
+SIMULATED_NODES: Final = sized(5_000, tiny=50)
+LIVE_CALLS: Final = sized(2_000, tiny=20)
 TIMEOUT_S: Final = 120.0
 NICENESS: Final = 15
 
@@ -51,10 +61,10 @@ def measure() -> Iterator[Figure]:
         pki = SimulationPki(Path(folder))
         with serving(pki) as (server, _):
             yield _measure_place(server)
-        nodes = [bare_node(index) for index in range(5_000)]
+        nodes = [bare_node(index) for index in range(SIMULATED_NODES)]
         with serving(pki) as (server, process):
             yield from _concurrent("5,000 nodes", nodes, server, process)
-        full = [node(index, GROUPS, images=IMAGES) for index in range(5_000)]
+        full = [node(index, GROUPS, images=IMAGES) for index in range(SIMULATED_NODES)]
         with serving(pki) as (server, process):
             yield from _concurrent("5,000 full nodes", full, server, process)
         yield from _interference(pki, nodes)
@@ -133,7 +143,7 @@ def _measure_place(server: Server) -> Figure:
             )
             assert all(result.placed for result in response.results)
         took_s = time.perf_counter() - started_s
-    note = f"{NODES:,} nodes, batches of {BATCH}, sequential"
+    note = f"on {NODES:,} nodes, in batches of {BATCH}"
     return Figure("pods placed over HTTP", BATCH * BATCHES / took_s, "pods/s", note)
 
 
@@ -155,12 +165,16 @@ def _concurrent(name: str, nodes: list[Json], server: Server, process: int) -> I
         )
         took_s = time.perf_counter() - started_s
     size = f"{len(body) / 1e6:.0f} MB"
-    yield Figure(f"{name}, 1 client", min(alone) * 1e3, "ms", f"{size}, the best")
-    note = f"{size}, {len(latencies)} calls, {len(latencies) / took_s:.1f} per second"
+    yield Figure(
+        f"{name}, 1 client", min(alone) * 1e3, "ms", f"the best of {len(alone)} calls of {size}"
+    )
+    note = f"{len(latencies)} calls, at {len(latencies) / took_s:.1f} a second"
     yield Figure(
         f"{name}, {CALLERS} clients, p50", latencies[len(latencies) // 2] * 1e3, "ms", note
     )
-    yield Figure(f"{name}, {CALLERS} clients, memory", process_peak_mib(process), "MiB", "peak RSS")
+    yield Figure(
+        f"{name}, {CALLERS} clients, memory", process_peak_mib(process), "MiB", "the server's peak"
+    )
 
 
 def _timed(client: Client, call: ApiCall[IgnoredResponse]) -> float:
@@ -181,7 +195,7 @@ def _interference(pki: SimulationPki, nodes: list[Json]) -> Iterator[Figure]:
         loaded = asyncio.run(calls.time_filter_calls(fixture, bodies))[calls.WARM_CALLS :]
     for name, latencies in (("without simulations", alone), ("with simulations", loaded)):
         latencies.sort()
-        note = f"{LIVE_CALLS:,} live calls, {NODES:,} nodes, p50 {latencies[len(latencies) // 2] * 1e3:.2f} ms"
+        note = f"of {LIVE_CALLS:,} calls; p50 is {latencies[len(latencies) // 2] * 1e3:.2f} ms"
         yield Figure(
             f"live filter {name}, p99", latencies[len(latencies) * 99 // 100] * 1e3, "ms", note
         )

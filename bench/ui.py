@@ -1,4 +1,15 @@
-"""`springtide ui` in Chromium, with 40,000 devices: live on a fake API server, and exported."""
+"""The speed of `springtide ui` in Chromium, with 5,000 nodes and 40,000 devices.
+
+The cluster is unevenly loaded, and has some unhealthy devices, cordoned nodes and pending pods.
+
+First the overview is open on a fake API server. The server's CPU is measured with and without
+HAMi's handshakes, which change each node every 30 s. Then a node fails. The page first updates its
+counts, and later the results of its simulations. Five more nodes fail while simulations run.
+
+Then `ui --export` writes the same cluster to a file, which Chromium opens. The time of each
+interaction with that page is the median of five tries. Single runs of this benchmark differ by up
+to a half.
+"""
 
 import json
 import random
@@ -13,17 +24,19 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from anyio.from_thread import BlockingPortal, start_blocking_portal
-from playwright.sync_api import Page, sync_playwright
+from playwright.sync_api import Browser, Page, Playwright, sync_playwright
 
 from bench import clusters
 from bench.figure import Figure, cpu_s, process_cpu_s
+from bench.size import sized
 from springtide.cli.main import run
 from tests.support.fakes.kube_api import KubeApi, serve_api
 from tests.support.fakes.list_server import kubeconfig
 from tests.support.fakes.object_store import KINDS, ObjectStore
 
-NODES, GROUPS, SHAPES, ROUNDS = 5000, 4, 30, 5
-IDLE_S, HANDSHAKE_S, TIMEOUT_MS = 10, 30, 300_000
+NODES, ROUNDS, IDLE_S = sized((5000, 5, 10), tiny=(40, 1, 1))
+GROUPS, SHAPES = 4, 30
+HANDSHAKE_S, TIMEOUT_MS = 30, 300_000
 INTERACTIONS = {
     "select a device": "view=devices&node=gpu-l4-00002&device=3",
     "color by cores": "view=devices&color=cores",
@@ -91,7 +104,9 @@ def measure() -> Iterator[Figure]:
         yield from measure_live(Path(folder))
         report = Path(folder, "report.html")
         seconds = cpu_s(lambda: run(["ui", folder, "--export", str(report)]))
-        yield Figure("export", seconds, "s", f"CPU; {report.stat().st_size / 1e6:.1f} MB")
+        yield Figure(
+            "export", seconds, "s", f"CPU; the file has {report.stat().st_size / 1e6:.1f} MB"
+        )
         yield from measure_page(report)
 
 
@@ -123,13 +138,19 @@ def live_page(
         command = [sys.executable, "-m", "springtide", "ui", "-A", "--kubeconfig", config, *flags]
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
             try:
-                browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
-                page = browser.new_page()
+                page = _launch_chromium(playwright).new_page()
                 page.set_default_timeout(TIMEOUT_MS)
                 page.goto(server.stdout.readline().strip())
                 yield page, store, portal, server.pid
             finally:
                 server.kill()
+
+
+def _launch_chromium(playwright: Playwright) -> Browser:
+    program = shutil.which("chromium") or playwright.chromium.executable_path
+    if not Path(program).exists():
+        sys.exit("There is no chromium on the path: install Chromium.")
+    return playwright.chromium.launch(executable_path=program)
 
 
 def measure_changes(
@@ -169,13 +190,17 @@ def measure_changes(
     yield Figure("change to simulations", time.monotonic() - started_s, "s", note)
     yield Figure("change to counts", first_s, "s", f"a node fails; {counted_s:.2f} s of CPU")
     slowest_s = max(delay_s(node) for node in nodes[1 : 1 + ROUNDS])
-    yield Figure("change to counts, busy", slowest_s, "s", f"slowest of {ROUNDS}, while simulating")
+    yield Figure(
+        "change to counts, busy",
+        slowest_s,
+        "s",
+        f"the slowest of {ROUNDS} failures, while simulations run",
+    )
 
 
 def measure_page(report: Path) -> Iterator[Figure]:
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
-        page = browser.new_page(viewport={"width": 1920, "height": 1080})
+        page = _launch_chromium(playwright).new_page(viewport={"width": 1920, "height": 1080})
         profiler = page.context.new_cdp_session(page)
         profiler.send("Performance.enable", {"timeDomain": "threadTicks"})
 
@@ -186,7 +211,7 @@ def measure_page(report: Path) -> Iterator[Figure]:
         page.add_init_script(FIRST_PAINT)
         page.goto(report.as_uri())
         wall = page.evaluate("window.firstPaint")
-        yield Figure("first paint", wall, "ms", f"from navigation; {cpu_ms():.0f} ms CPU")
+        yield Figure("first paint", wall, "ms", f"of the export; {cpu_ms():.0f} ms of CPU")
         assert page.locator(".findings li").count() > 0
         page.evaluate(NAVIGATE, "view=devices&color=memory")
         slowest = 0.0
@@ -198,5 +223,5 @@ def measure_page(report: Path) -> Iterator[Figure]:
                 samples.append((page.evaluate(NAVIGATE, fragment), cpu_ms() - before))
             wall, cpu = map(statistics.median, zip(*samples, strict=True))
             slowest = max(slowest, wall)
-            yield Figure(name, wall, "ms", f"median until painted; {cpu:.0f} ms CPU")
+            yield Figure(name, wall, "ms", f"until painted; {cpu:.0f} ms of CPU")
         yield Figure("slowest interaction", slowest, "ms", "of the above")

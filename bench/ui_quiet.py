@@ -1,17 +1,19 @@
-"""What the open overview costs on a production-like cluster at its peak, in which nothing changes.
+"""What the open overview of `springtide ui` costs while nothing changes in the cluster.
 
-Kubelets and HAMi send their heartbeats, the autoscaler rewrites its status, and running pods get events.
+The cluster is the production-like one of `realistic`, with 1,000 nodes at the daily peak, on a fake
+API server. Chromium keeps the overview open for two minutes after its first simulations. The only
+writes are the heartbeats of kubelets and of HAMi, the autoscaler's status, and events on running
+pods. The server keeps each object's JSON, so larger objects take more memory.
 """
 
 import json
-import re
 import time
 from collections.abc import Iterator
-from pathlib import Path
 from unittest.mock import patch
 
 from bench import realistic_cluster
-from bench.figure import Figure, process_cpu_s
+from bench.figure import Figure, process_cpu_s, process_peak_mib
+from bench.size import sized
 from bench.ui import HANDSHAKE_S, live_page
 from springtide.base.timestamps import format_timestamp
 from springtide.edge.machine import MachineWallClock
@@ -19,7 +21,8 @@ from springtide.wire.k8s.api_resources import planning_resources
 from tests.support.builders.statuses import warning
 from tests.support.fakes.object_store import KINDS, ObjectStore
 
-NODES, QUIET_S, KUBELET_S, STATUS_S = 1000, 300, 300, 10
+NODES, QUIET_S, STATUS_S = sized((1000, 120, 10), tiny=(20, 3, 1))
+KUBELET_S = 300
 STATUS = ("", "configmaps"), "kube-system", "cluster-autoscaler-status"
 
 
@@ -38,9 +41,9 @@ def measure() -> Iterator[Figure]:
             time.sleep(max(0, started_s + second - time.monotonic()))
         load = 100 * (process_cpu_s(pid) - used_s) / (time.monotonic() - started_s)
         assert not page.get_by_role("alert").inner_text()
-        peak_kib = re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[1]
+        peak_mib = process_peak_mib(pid)
     yield Figure("CPU of the server", load, "%", f"of a core; {NODES:,} nodes, over {QUIET_S} s")
-    yield Figure("memory of the server", int(peak_kib) / 1024, "MiB", "peak")
+    yield Figure("memory of the server", peak_mib, "MiB", "peak")
 
 
 def write_routine(store: ObjectStore, nodes: list[dict], pods: list[dict], second: int) -> None:

@@ -1,8 +1,13 @@
 """What five minutes of `springtide why --wait` cost on a real API server with 1,000 nodes.
 
-No scheduler runs, so the job stays pending and the cluster has to be evaluated throughout. Meanwhile
-other pods come and go, also in its namespace, and the nodes report their status. Then the only
-node with room for the job is cordoned and released in turn, which changes its cause.
+The cluster has 10,000 pods, of which 445 are pending. No scheduler runs, so the job stays pending
+and the command evaluates the cluster throughout. Five pods come and go each second, one of them in
+the job's namespace, and the nodes report their status. The job asks for HAMi's cards, so the pods
+that wait for CPU nodes are not planned with it.
+
+After the five minutes, the only node with room for the job is cordoned and released in turn. Each
+of these six changes gives the job a new cause, for which the command prints a line. At last, the
+job's pod is bound and becomes ready, and the command exits.
 """
 
 import mmap
@@ -35,8 +40,7 @@ _RUNNING = {"status": {"phase": "Running", "conditions": [{"type": "Ready", "sta
 
 def measure() -> Iterator[Figure]:
     if (programs := assets()) is None:
-        print(f"wait: skipped. {MISSING}.")
-        return
+        sys.exit(f"wait: {MISSING}.")
     with tempfile.TemporaryDirectory() as name, control_plane(programs, Path(name)) as plane:
         populate(plane, NODES)
         plane.create(_PODS, _pod(POD, {"nvidia.com/gpu": "8", "nvidia.com/gpucores": "100"}))
@@ -80,7 +84,9 @@ def _follow(
         sizes.append(_resident_mib(process.pid))
     load = 100 * (process_cpu_s(process.pid) - first_s) / (time.monotonic() - started_s)
     yield Figure("CPU", load, "%", f"of a core, after {first_s:.1f} s of CPU for the first answer")
-    yield Figure("later lists", _lists(requests) - first_lists, "", f"after {first_lists} requests")
+    yield Figure(
+        "later lists", _lists(requests) - first_lists, "", f"after the first {first_lists} requests"
+    )
     # The first evaluation has left memory to the allocator, which later ones reuse.
     early, late = median(sizes[60:120]), median(sizes[-60:])
     note = f"{late:.0f} against {early:.0f} MiB; the peak is {process_peak_mib(process.pid):.0f}"
