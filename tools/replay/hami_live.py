@@ -483,7 +483,7 @@ class SchedulerReplay:
             if bind and outcome is not None:
                 queue += self.live.outcome(bind, outcome, now_s=NOW_S)
 
-    def _execute(self, command: Command) -> CommandResult | None:  # noqa: PLR0911 - one each
+    def _execute(self, command: Command) -> CommandResult | None:
         match command:
             case AnswerBind():
                 self.bind_errors[command.uid] = command.error

@@ -249,7 +249,7 @@ class ReportBuilder:
         """Return the age of each job. It is a section of its own, as it changes while the jobs do not."""
         return {job.job: short_age(job.created, now_s) for job in jobs}
 
-    def simulate(  # noqa: PLR0911 - one case for each simulation
+    def simulate(
         self, name: str, decoded: DecodedInput, counted: CountedUsage | None = None
     ) -> object:
         """Return one of `SIMULATED`. The verdicts reuse the plan of the same input.

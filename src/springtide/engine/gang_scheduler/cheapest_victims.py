@@ -165,38 +165,81 @@ def _is_enough(needs: Iterable[_Need], victims: Collection[Victim]) -> bool:
     return all(need.after(victims).lacking <= 0 for need in needs)
 
 
+class _Item(NamedTuple):
+    """A victim, the work that it loses, and its `share` of the largest need, in pods."""
+
+    victim: Victim
+    work: int
+    share: float
+
+
+class _Branch(NamedTuple):
+    """A choice among the first items. The fields are in the order by which the heap ranks them.
+
+    `bound` is the least work that any completion loses. Among equal bounds, the branch with the
+    fewest `undecided` items goes on. `taken` has the positions of the chosen items.
+    """
+
+    bound: int
+    undecided: int
+    taken: tuple[int, ...]
+    work: int
+    lacking: float
+
+
+class _Knapsack:
+    """The victims that help with any need, by rising work per pod of the largest need."""
+
+    def __init__(self, needs: Sequence[_Need], victims: Sequence[Victim]) -> None:
+        self.need = max(needs, key=lambda need: need.lacking * need.size)
+        self.items: list[_Item] = []
+        for victim in victims:
+            if any(need.share(victim) for need in needs):
+                share = self.need.share(victim) or ROUNDING
+                self.items.append(_Item(victim, max(victim.cost.work, 1), share))
+        self.items.sort(key=lambda item: item.work / item.share)
+        self._work_before = list(accumulate((item.work for item in self.items), initial=0))
+        self._share_before = list(accumulate((item.share for item in self.items), initial=0.0))
+
+    def least_work(self, first: int, lacking: float) -> float:
+        """Return what the items from `first` on would lose if victims could be evicted in part."""
+        if lacking <= ROUNDING:
+            return 0
+        target = self._share_before[first] + lacking
+        end = bisect_left(self._share_before, target - ROUNDING, lo=first + 1)
+        if end > len(self.items):
+            return inf
+        last = self.items[end - 1]
+        surplus = self._share_before[end] - target
+        return self._work_before[end] - self._work_before[first] - surplus * last.work / last.share
+
+
 def _covers(
     needs: Sequence[_Need], victims: Sequence[Victim], work_max: float
 ) -> Iterator[tuple[Victim, ...]]:
     """Yield the sets of victims that may free enough and lose less than `work_max`, cheapest first."""
-    need = max(needs, key=lambda need: need.lacking * need.size)
-    useful = (victim for victim in victims if any(other.share(victim) for other in needs))
-    items = [(max(v.cost.work, 1), need.share(v) or ROUNDING, v) for v in useful]
-    items.sort(key=lambda item: item[0] / item[1])
-    works = list(accumulate((work for work, _, _ in items), initial=0))
-    shares = list(accumulate((share for _, share, _ in items), initial=0.0))
-
-    def least_work(first: int, lacking: float) -> float:
-        """Return the cost of the rest if victims could be evicted in part."""
-        if lacking <= ROUNDING:
-            return 0
-        target = shares[first] + lacking
-        if (end := bisect_left(shares, target - ROUNDING, lo=first + 1)) > len(items):
-            return inf
-        work, share, _ = items[end - 1]
-        return works[end] - works[first] - (shares[end] - target) * work / share
-
-    # A branch has decided on the items before `first`. Among equals, the deepest goes on.
-    heap: list[tuple[float, int, tuple[int, ...], int, float]] = [(0, 0, (), 0, need.lacking)]
+    knapsack = _Knapsack(needs, victims)
+    items = knapsack.items
+    heap = [_Branch(bound=0, undecided=len(items), taken=(), work=0, lacking=knapsack.need.lacking)]
     for _ in range(_BRANCHES_MAX):
         if not heap:
             return
-        _, depth, taken, work, lacking = heapq.heappop(heap)
-        first = -depth
-        if lacking <= ROUNDING and (not first or first - 1 in taken):
-            yield tuple(items[index][2] for index in taken)
-        if first < len(items):
-            more = (*taken, first), work + items[first][0], lacking - items[first][1]
-            for branch in (more, (taken, work, lacking)):
-                if (bound := branch[1] + least_work(first + 1, branch[2])) < work_max:
-                    heapq.heappush(heap, (round(bound), depth - 1, *branch))
+        branch = heapq.heappop(heap)
+        position = len(items) - branch.undecided
+        # A branch that has just left an item out has the same victims as its parent.
+        is_new = position == 0 or position - 1 in branch.taken
+        if is_new and branch.lacking <= ROUNDING:
+            yield tuple(items[index].victim for index in branch.taken)
+        if not branch.undecided:
+            continue
+        item = items[position]
+        with_item = branch._replace(
+            taken=(*branch.taken, position),
+            work=branch.work + item.work,
+            lacking=branch.lacking - item.share,
+        )
+        for child in (with_item, branch):
+            bound = child.work + knapsack.least_work(position + 1, child.lacking)
+            if bound < work_max:
+                undecided = branch.undecided - 1
+                heapq.heappush(heap, child._replace(bound=round(bound), undecided=undecided))

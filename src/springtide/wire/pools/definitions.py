@@ -75,7 +75,7 @@ class PoolDefinitions:
                 )
                 self.problems.append(problem)
 
-    def _read(self, kind: str, value: object, origin: Origin) -> None:  # noqa: C901 - a case per kind
+    def _read(self, kind: str, value: object, origin: Origin) -> None:
         match kind:
             case "ConfigMap":
                 for status in read_status(value, origin):

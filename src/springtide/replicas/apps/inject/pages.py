@@ -114,27 +114,54 @@ def _doubt(server: ServerContainer, number: str, used: list[str]) -> str:
 def _choose_port(
     server: ServerContainer, probed: list[str], targeted: set[str], declared: set[str]
 ) -> str:
-    known, settings = server.known, _port_settings(server)
-    default, seen = str(known.port), {*probed, *targeted} or declared
+    """Return the server's port, or an empty string if the manifest leaves it open.
+
+    The evidence is the ports that probes ask, that Services target and that the container declares.
+    """
+    default = str(server.known.port)
+    settings = _port_settings(server)
+    may_have_moved = bool(settings) or server.has_unseen_settings
+
     # 1. The server's own setting decides. Two of them belong to two servers.
-    if (override := seen & {*server.values(known.port_override)}) and not seen & settings:
-        return override.pop()
-    if len(settings) > 1 or any(map(str.isdecimal, settings)):
+    in_use = {*probed, *targeted} or declared
+    overrides = in_use.intersection(server.values(server.known.port_override))
+    if overrides and not in_use & settings:
+        return overrides.pop()
+    if len(settings) > 1 or any(setting.isdecimal() for setting in settings):
         return _only(settings)
+
     # 2. A probe must pass in a pod that works, but may have a port of its own or go through a proxy.
-    may_differ = bool(settings) or server.has_unseen_settings
     if probed:
-        is_aside = default in targeted and probed[0] not in targeted
-        is_proxied = server.commands and probed[0] in _other_ports(server)
-        return default if (is_aside or is_proxied) and not may_differ else probed[0]
+        port = probed[0]
+        if may_have_moved:
+            return port
+        has_own_port = default in targeted and port not in targeted
+        is_proxied = bool(server.commands) and port in _other_ports(server)
+        if has_own_port or is_proxied:
+            return default
+        return port
+
     # 3. Nothing but a setting moves a server whose arguments are known.
-    is_known = server.commands or (server.container.args and not declared)
-    if not may_differ and (is_known or default in targeted | declared):
-        return default
+    if not may_have_moved:
+        has_known_arguments = server.commands or (server.container.args and not declared)
+        if has_known_arguments or default in targeted or default in declared:
+            return default
+
     # 4. An image's script or an unseen setting may have moved it to where its clients go.
-    if candidates := targeted & declared or targeted or (declared if may_differ else set()):
-        return default if default in candidates and not settings else _only(candidates)
-    return "" if declared or settings else default
+    candidates = targeted & declared
+    if not candidates:
+        candidates = targeted
+    if not candidates and may_have_moved:
+        candidates = declared
+    if default in candidates and not settings:
+        return default
+    if candidates:
+        return _only(candidates)
+
+    # 5. Without such a port, the default holds only if nothing speaks against it.
+    if declared or settings:
+        return ""
+    return default
 
 
 def _port_settings(server: ServerContainer) -> set[str]:
