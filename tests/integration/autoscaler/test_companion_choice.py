@@ -4,6 +4,7 @@ import pytest
 
 from springtide.model.node import HOSTNAME_LABEL
 from springtide.model.node_labels import AKS_POOL, GKE_POOL, KARPENTER_POOL
+from springtide.wire.catalog.prices import list_price
 from springtide.wire.priorities import CONFIG_MAP
 from tests.support.builders.pools import GPU, added, gke, node_groups
 from tests.support.harness.companion import CONFIG_MAPS, HAMI_PLUGIN, SYSTEM, ScalingGroup
@@ -120,6 +121,16 @@ async def test_group_that_a_file_gives_no_price_is_compared_by_list_prices():
     cluster.submit(4, share(13_000))
 
     assert await cluster.purchases(AKS_POOL) == ["t4"]
+
+
+async def test_type_without_a_price_costs_the_dearest_known_rate():
+    # At the T4's rate for a core and a GiB, the unlisted machine would cost less than the H100.
+    kinds = "g4dn.16xlarge", "p5.48xlarge", "p5e.48xlarge"
+    cluster = Purchases.beside_karpenter(pool(*kinds, labels=HAMI))
+    cluster.submit(1, share(70_000))
+
+    assert list_price("p5e.48xlarge") is None
+    assert await cluster.purchases() == ["p5.48xlarge"]
 
 
 async def test_priorities_match_the_instance_group_of_an_empty_gke_pool():

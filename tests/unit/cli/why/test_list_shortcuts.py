@@ -67,6 +67,19 @@ def test_rows_agree_with_a_report_that_skips_nothing(reports, monkeypatch, seed)
 
 
 @pytest.mark.parametrize(
+    ("owner", "verdict"),
+    [(DAEMON, Verdict.NEVER), (None, Verdict.WAITS_FOR_NODES)],
+    ids=["daemon", "job"],
+)
+def test_job_does_not_wait_for_the_devices_of_a_daemon_set(reports, owner, verdict):
+    holder, job = pod("holder", owner, 2, "n0"), pod("large", None, 8)
+
+    _, report = reports.json("why", [*life.nodes(1), gpu_pool(1), holder, job])
+
+    assert [job["verdict"] for job in report["waiting"]["jobs"]] == [verdict]
+
+
+@pytest.mark.parametrize(
     ("max_size", "used", "is_replayed"), [(6, 8, False), (5, 8, True), (6, 4, True)]
 )
 def test_list_replays_the_scheduler_unless_only_the_number_of_nodes_is_open(

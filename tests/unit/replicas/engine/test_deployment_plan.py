@@ -186,6 +186,15 @@ def test_victim_is_released_only_on_the_word_of_its_member(fields, count):
     assert outcome([A, B, *pods], (3, 2, "c")) == (count, 2, "c")
 
 
+@pytest.mark.parametrize(
+    ("stage", "count"), [(PodStage.RUNNING, 3), (PodStage.PENDING, 2), (PodStage.UNSCHEDULED, 2)]
+)
+def test_unready_victim_without_a_member_may_hold_state_once_it_runs(stage, count):
+    pods = counted_pods([], [WorkloadPod(name="c", stage=stage, deletion_cost=-1000)])
+
+    assert outcome([A, B, *pods], (3, 2, "c")) == (count, 2, "c")
+
+
 def test_only_a_rise_from_outside_raises_the_desired_count():
     pods = [A, B, draining(C), PENDING]
 
