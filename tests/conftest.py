@@ -16,10 +16,12 @@ from hypothesis import HealthCheck, settings
 
 from springtide.runtime import virtual_time
 from tests.support.fakes.written_keys import UNLISTED
+from tests.support.peers import PEERS, unset_variables
 from tests.support.sampling import STRIDE, Sample, exhaustive
 
 HERE = Path(__file__).parent
 NOT_APPLICABLE = "not applicable:"
+"""Starts the reason for a skip that no installed program or privilege could avoid."""
 CLEAN_UP_S = 30
 TIERS = ("e2e", "soak")
 ASYNC_RUNNERS = {"virtual_time": virtual_time.run, "real_time": asyncio.run}
@@ -80,13 +82,20 @@ def pytest_configure(config):
     config.addinivalue_line(
         "markers", "linux: needs Linux, for example its /proc or namespaces; skipped elsewhere"
     )
+    config.addinivalue_line("markers", "peer: needs any program of tests/support/peers.py")
+    for peer, variables in PEERS.items():
+        config.addinivalue_line("markers", f"{peer}: needs the peer in {', '.join(variables)}")
 
 
 def pytest_itemcollected(item):
-    """Mark the tests in tests/e2e and tests/soak with their tier, and apply the `linux` marker."""
+    """Mark the tests in tests/e2e and tests/soak with their tier, and skip what cannot run."""
     folder = item.path.relative_to(HERE).parts[0]
     if folder in TIERS and item.get_closest_marker("soak") is None:
         item.add_marker(folder)
+    for peer in PEERS.keys() & {mark.name for mark in item.iter_markers()}:
+        item.add_marker("peer")
+        if unset := unset_variables(peer):
+            item.add_marker(pytest.mark.skip(reason=f"Set {', '.join(unset)}."))
     if item.get_closest_marker("linux") and sys.platform != "linux":
         # The first `skipif` gives the reason. One about a missing program would fail the test
         # under --fail-on-skip, although installing the program cannot help.

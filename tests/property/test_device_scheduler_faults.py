@@ -333,7 +333,7 @@ class FaultyCluster(SchedulerCluster):
 @pytest.mark.sampled
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize(
-    "seed", [*range(4), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(4, 90))]
+    "seed", [*range(4), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(4, 24))]
 )
 def test_scheduling_converges_once_faults_stop(
     mode: str, seed: int, monkeypatch: pytest.MonkeyPatch

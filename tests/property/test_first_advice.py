@@ -69,7 +69,7 @@ class Cluster:
         pools = [groups | {"groups": list(self.groups.values())}] * bool(self.groups)
         return [*self.nodes.values(), *self.pods.values(), *pools, self.job]
 
-    def follow(self, advice, verdict):  # noqa: C901, PLR0912 - one branch for each kind
+    def follow(self, advice, verdict):
         kind, text = advice["kind"], advice["text"]
         if kind in {"RaiseMaxSize", "LargerGroup"}:
             pool, size = re.search(r"group (\w) from \d+ to (\d+)", text).groups()

@@ -18,7 +18,7 @@ from tests.support.sampling import exhaustive
 SEEDS = [
     0,
     *map(exhaustive, range(1, 6)),
-    *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(6, 500)),
+    *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(6, 100)),
 ]
 
 

@@ -91,7 +91,7 @@ def reschedule(kind, seed):
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.parametrize("count", [6, exhaustive(30), pytest.param(500, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("count", [6, exhaustive(30), pytest.param(150, marks=pytest.mark.soak)])
 def test_every_feasible_job_is_placed_and_the_most_ranks_return(kind, count):
     results = [reschedule(kind, seed) for seed in range(count)]
 

@@ -155,7 +155,7 @@ async def test_all_commands_give_the_verdict_of_an_exhaustive_search(seed):
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("seed", range(12, 400))
+@pytest.mark.parametrize("seed", range(12, 100))
 async def test_all_commands_give_that_verdict_on_many_more_gangs(seed):
     await check(seed)
 

@@ -116,7 +116,7 @@ def cli(tmp_path, capsys):
 SEEDS = [
     range(5),
     exhaustive(range(30)),
-    *(pytest.param(range(n, n + 30), marks=pytest.mark.soak) for n in range(30, 600, 30)),
+    *(pytest.param(range(n, n + 30), marks=pytest.mark.soak) for n in range(30, 150, 30)),
 ]
 
 

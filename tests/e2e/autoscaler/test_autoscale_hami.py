@@ -4,12 +4,10 @@ Springtide has the chart's permissions, no DeviceProfile and no hand-written gro
 because Cluster Autoscaler does nothing until the oldest pending GPU pod is 30 s old.
 """
 
-import os
-
 import pytest
 
 from tests.e2e.support.autoscaler.aks import AGENT_POOL, Pool, running_aks
-from tests.e2e.support.autoscaler.cluster_autoscaler import NAME, VARIABLE
+from tests.e2e.support.autoscaler.cluster_autoscaler import NAME
 from tests.e2e.support.autoscaler.requests import ZONE
 from tests.e2e.support.autoscaler.t4_cluster import (
     FOUR_CARDS,
@@ -21,14 +19,9 @@ from tests.e2e.support.autoscaler.t4_cluster import (
     Case,
     pod_spec,
 )
-from tests.e2e.support.hami import needs_hami
 from tests.support.harness.polling import consistently, eventually
 
-pytestmark = [
-    pytest.mark.timeout(900),
-    needs_hami,
-    pytest.mark.skipif(not os.environ.get(VARIABLE), reason=f"not applicable: no {VARIABLE}"),
-]
+pytestmark = [pytest.mark.timeout(900), pytest.mark.hami, pytest.mark.cluster_autoscaler]
 
 REFUSAL = ("NotTriggerScaleUp", NAME)
 HOLD_S = 45

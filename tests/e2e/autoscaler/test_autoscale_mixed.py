@@ -1,6 +1,5 @@
 """A mixed burst beside HAMi's scheduler and Cluster Autoscaler, with default timers and slow cards."""
 
-import os
 import time
 from collections import Counter
 
@@ -9,16 +8,10 @@ import pytest
 from springtide.model.node_labels import INSTANCE_TYPE
 from tests.e2e.support.autoscaler.addons import by_name
 from tests.e2e.support.autoscaler.aks import AGENT_POOL, Pool, running_aks
-from tests.e2e.support.autoscaler.cluster_autoscaler import VARIABLE
 from tests.e2e.support.autoscaler.t4_cluster import CARDS
-from tests.e2e.support.hami import needs_hami
 from tests.e2e.support.objects import PODS
 
-pytestmark = [
-    pytest.mark.timeout(900),
-    needs_hami,
-    pytest.mark.skipif(not os.environ.get(VARIABLE), reason=f"not applicable: no {VARIABLE}"),
-]
+pytestmark = [pytest.mark.timeout(900), pytest.mark.hami, pytest.mark.cluster_autoscaler]
 
 CARD_DELAY_S = 90
 WAVE_S = 40

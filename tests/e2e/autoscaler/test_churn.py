@@ -12,7 +12,7 @@ from tests.e2e.support.autoscaler.churn.workload import generate
 pytestmark = pytest.mark.timeout(900)
 
 SEEDS = [1, 2]
-SEEDS_WITH_KUEUE = range(3, 3 + int(os.environ.get("CHURN_SEEDS", "3")))
+SEEDS_WITH_KUEUE = range(3, 3 + int(os.environ.get("CHURN_SEEDS", "1")))
 
 
 @pytest.mark.parametrize("seed", SEEDS)

@@ -43,6 +43,7 @@ def page_events(sandbox):
             process.terminate()
 
 
+@pytest.mark.cluster_autoscaler
 def test_the_autoscaler_acts_only_after_cluster_autoscaler_has_stopped(sandbox):
     with running_cluster_autoscaler(sandbox.plane, {"pool": "cpu"}, "--leader-elect=true"):
         start(sandbox, *CHART_FLAGS)

@@ -1,6 +1,5 @@
 """The real Cluster Autoscaler counts a filler only while it takes the anchor's node for upcoming."""
 
-import os
 import time
 
 import msgspec
@@ -18,16 +17,13 @@ from springtide.model.node_group import NodeGroup
 from springtide.wire.providers.config import PlaceholderConfig
 from tests.e2e.support.autoscaler.addons import by_name
 from tests.e2e.support.autoscaler.cluster_autoscaler import (
-    VARIABLE,
     register_nodes_like_a_kubelet,
     start_cluster_autoscaler,
 )
 from tests.e2e.support.autoscaler.sandbox import running_sandbox
 from tests.support.harness.polling import eventually
 
-pytestmark = pytest.mark.skipif(
-    not os.environ.get(VARIABLE), reason=f"not applicable: no {VARIABLE}"
-)
+pytestmark = pytest.mark.cluster_autoscaler
 
 OWN_PODS = "/api/v1/namespaces/kube-system/pods"
 GROUP = CompanionGroup(NodeGroup(name="gpu", max_size=9), {"pool": "gpu"})

@@ -5,7 +5,6 @@ directory of the CRDs.
 """
 
 import json
-import os
 import subprocess
 from pathlib import Path
 
@@ -18,7 +17,6 @@ from tests.e2e.support.objects import PODS
 from tests.e2e.support.volcano_cluster import (
     CRDS,
     JOBS,
-    VARIABLES,
     start_volcano_controllers,
     start_volcano_scheduler,
 )
@@ -26,14 +24,7 @@ from tests.support.builders.node_groups import node_group, node_groups
 from tests.support.builders.queued_jobs import GPU, VOLCANO, batch_job, queue, volcano_job
 from tests.support.harness.polling import consistently, eventually
 
-pytestmark = [
-    pytest.mark.soak,
-    pytest.mark.timeout(600),
-    pytest.mark.skipif(
-        not all(map(os.environ.get, VARIABLES)),
-        reason=f"not applicable: {', '.join(VARIABLES)} are not all set",
-    ),
-]
+pytestmark = [pytest.mark.soak, pytest.mark.timeout(600), pytest.mark.volcano]
 QUEUES = f"/apis/{VOLCANO}/queues"
 SETTLE_S, WAIT_S = 4, 45
 CONFIG = {

@@ -15,11 +15,7 @@ from tests.support.harness.polling import eventually
 from tools.chart import CHART
 
 FOLDER = os.environ.get("CERT_MANAGER")
-pytestmark = [
-    pytest.mark.e2e,
-    pytest.mark.timeout(900),
-    pytest.mark.skipif(not FOLDER, reason="not applicable: needs CERT_MANAGER"),
-]
+pytestmark = [pytest.mark.timeout(900), pytest.mark.cert_manager]
 
 
 def test_the_webhook_works_with_an_issued_certificate(planes):

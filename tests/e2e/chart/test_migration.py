@@ -7,7 +7,7 @@ import pytest
 
 from tests.e2e.support.allocations import usage_from_annotations
 from tests.e2e.support.extender_process import shared_gpu_pod
-from tests.e2e.support.hami import CHART, HAMI, NAME, issue_certificate, needs_hami
+from tests.e2e.support.hami import CHART, HAMI, NAME, issue_certificate
 from tests.e2e.support.helm_cluster import (
     CORE,
     DEPLOYMENTS,
@@ -20,7 +20,7 @@ from tests.e2e.support.objects import PODS, phases
 from tests.support.fakes.kubernetes.live_fleet import gpu_node
 from tests.support.harness.polling import consistently, eventually
 
-pytestmark = [pytest.mark.e2e, pytest.mark.timeout(1200), needs_hami]
+pytestmark = [pytest.mark.timeout(1200), pytest.mark.hami]
 IMAGE = {"registry": "registry.invalid", "repository": "springtide", "tag": "1"}
 CAPACITY = 64
 """Four nodes with eight cards, each for two pods."""

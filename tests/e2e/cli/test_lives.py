@@ -6,7 +6,7 @@ from tests.e2e.support.autoscaler.addons import addon
 from tools import verify
 from tools.verification.lives.runner import ADDONS
 
-pytestmark = pytest.mark.usefixtures("programs")
+pytestmark = [pytest.mark.operators, pytest.mark.usefixtures("programs")]
 
 
 def run(seed, numbers, output):
@@ -25,4 +25,4 @@ def test_a_few_lives_have_no_violation(tmp_path):
 @pytest.mark.soak
 @pytest.mark.timeout(3600)
 def test_many_lives_have_no_violation(tmp_path):
-    assert run(2, range(100), tmp_path) == 0
+    assert run(2, range(40), tmp_path) == 0

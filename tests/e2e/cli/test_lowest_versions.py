@@ -28,7 +28,7 @@ pytestmark = [
     pytest.mark.timeout(900),
     pytest.mark.skipif(
         sys.version_info >= (3, 14),
-        reason="not applicable: some of the lowest versions have no wheel for this Python",
+        reason="Some of the lowest versions have no wheel for this Python: use 3.13 or older.",
     ),
 ]
 PROJECT = ROOT / "pyproject.toml"

@@ -190,7 +190,7 @@ def mixed_workloads(rng):
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", SEEDS[::2])
 def test_a_large_plan_with_zonal_spread_leaves_no_pod_pending(plane, plan, seed):
     rng, groups = random.Random(seed), [gpu_group(zone, 8) for zone in "abc"]
     for group in groups:

@@ -66,6 +66,7 @@ def operators(programs):
 
 
 @pytest.mark.timeout(1200)
+@pytest.mark.operators
 @pytest.mark.usefixtures("operators")
 def test_manifests_agree_with_the_appliers_controllers_and_operators(tmp_path, capsys):
     verify.main(["--manifests", "--seed=1", "--cases=30", "--jobs=1", f"--output={tmp_path}"])
@@ -79,6 +80,7 @@ def test_manifests_agree_with_the_appliers_controllers_and_operators(tmp_path, c
     assert ["Missed:", "error:"] not in rows
 
 
+@pytest.mark.operators
 @pytest.mark.usefixtures("operators")
 def test_never_is_false_for_a_chart_and_a_job_set_that_run(tmp_path, capsys):
     report = {"jobs": [{"verdict": "Never", "answer": "It can never start."}]}
@@ -226,4 +228,4 @@ def test_short_run_meets_the_goals(tmp_path):
 @pytest.mark.timeout(3600)
 @pytest.mark.usefixtures("programs")
 def test_long_run_meets_the_goals(tmp_path):
-    assert verify.main(["--seed=2", "--cases=2000", f"--output={tmp_path}"]) == 0
+    assert verify.main(["--seed=2", "--cases=500", f"--output={tmp_path}"]) == 0

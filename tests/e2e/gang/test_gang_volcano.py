@@ -5,7 +5,6 @@ directory of the CRDs.
 """
 
 import json
-import os
 from itertools import count
 from urllib.error import HTTPError
 from urllib.request import urlopen
@@ -16,17 +15,10 @@ from tests.e2e.support.bulk import NODE_GRACE_S, metrics
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import control_plane
 from tests.e2e.support.npu_cluster import PODS
-from tests.e2e.support.volcano_cluster import GPU, PARTIAL_GANG_S, USERS, VARIABLES, VolcanoCluster
+from tests.e2e.support.volcano_cluster import GPU, PARTIAL_GANG_S, USERS, VolcanoCluster
 from tests.support.harness.polling import consistently, eventually
 
-pytestmark = [
-    pytest.mark.e2e,
-    pytest.mark.timeout(400),
-    pytest.mark.skipif(
-        not all(map(os.environ.get, VARIABLES)),
-        reason=f"not applicable: {', '.join(VARIABLES)} are not all set",
-    ),
-]
+pytestmark = [pytest.mark.timeout(400), pytest.mark.volcano]
 INDEPENDENT = {"huawei.com/schedule_minAvailable": "1"}
 QUEUE = "scheduling.volcano.sh/queue-name"
 FAULTS = "/api/v1/namespaces/volcano-system/configmaps/vcjob-fault-npu-cm"

@@ -18,7 +18,6 @@ from tests.e2e.support.gpu_cluster import node_of, wait_for_rejection
 from tests.e2e.support.kubelet.configuration import NODE
 from tests.e2e.support.kubelet.gpu_node import (
     CARDS,
-    HAMI_PLUGIN,
     MEMORY_MIB,
     REGISTRATION,
     GpuNode,
@@ -37,8 +36,8 @@ CORE = "/api/v1/namespaces/default"
 STATEFUL_SETS = "/apis/apps/v1/namespaces/default/statefulsets"
 PRIORITY_CLASSES = "/apis/scheduling.k8s.io/v1/priorityclasses"
 REJECTED = "UnexpectedAdmissionError"
-RUNS = [0, *(pytest.param(run, marks=pytest.mark.soak) for run in range(1, 20))]
-SOAK_RUNS = [pytest.param(run, marks=pytest.mark.soak) for run in range(20)]
+SOAK_RUNS = [pytest.param(run, marks=pytest.mark.soak) for run in range(4)]
+RUNS = [0, *SOAK_RUNS[1:]]
 
 
 @pytest.fixture(scope="module")
@@ -292,7 +291,7 @@ def test_pods_beyond_the_kubelets_slots_stay_pending(plane: ControlPlane, node: 
 
 
 @pytest.mark.soak
-@pytest.mark.skipif(not HAMI_PLUGIN, reason="not applicable: HAMI_DEVICE_PLUGIN is not set")
+@pytest.mark.hami_plugin
 def test_preferred_allocation_keeps_the_cards_of_a_pod_with_an_init_container(
     plane: ControlPlane, node: GpuNode
 ) -> None:

@@ -187,10 +187,7 @@ def test_kueue_starts_the_jobs_that_plan_predicts(programs, tmp_path, judge):
 
 
 @pytest.mark.soak
-@pytest.mark.skipif(
-    not (volcano_cluster.SCHEDULER and volcano_cluster.CRDS),
-    reason="VOLCANO_SCHEDULER and VOLCANO_CRDS are not set",
-)
+@pytest.mark.volcano
 def test_volcano_starts_the_pod_groups_that_plan_predicts(programs, tmp_path, judge):
     cases = [topology_cases.volcano_case(seed) for seed in range(50)]
     queues = "/apis/scheduling.volcano.sh/v1beta1/queues"

@@ -20,14 +20,7 @@ from tests.support.harness.busy_answers import NO_GROUPS
 from tests.support.harness.polling import eventually
 from tests.support.reference.volcano_cases import DEFAULT, PRIORITIES, VOLCANO, VolcanoCase
 
-pytestmark = [
-    pytest.mark.soak,
-    pytest.mark.timeout(1800),
-    pytest.mark.skipif(
-        not all(getattr(volcano_cluster, n) for n in ("SCHEDULER", "CONTROLLER_MANAGER", "CRDS")),
-        reason=f"{', '.join(volcano_cluster.VARIABLES)} are not set",
-    ),
-]
+pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800), pytest.mark.volcano]
 
 CLUSTERS, JOBS_PER_CLUSTER = 10, 10
 AGREEMENT_MIN = 0.95

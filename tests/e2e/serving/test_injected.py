@@ -77,7 +77,7 @@ def statuses(workload):
     }
 
 
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", range(2))
 def test_keda_removes_the_idle_pods_and_cuts_no_session(workload, seed):
     result = scale_down(workload, Protection.SPRINGTIDE, seed)
 

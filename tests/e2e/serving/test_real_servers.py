@@ -30,10 +30,9 @@ from tests.support.harness.polling import consistently, eventually
 
 pytestmark = [pytest.mark.linux, pytest.mark.timeout(900)]
 
-SERVERS = [
-    pytest.param(LLAMA_SERVER, id="llama", marks=pytest.mark.soak),
-    pytest.param(HAPROXY, id="haproxy"),
-]
+# Most scenarios do not depend on the server, so they run only with HAProxy.
+WITH_LLAMA = pytest.param(LLAMA_SERVER, id="llama", marks=pytest.mark.soak)
+WITH_HAPROXY = pytest.param(HAPROXY, id="haproxy")
 # Of three pods, a StatefulSet deletes one before it has a replacement. A Deployment surges first.
 ENDPOINTS_IN_UPDATE = {"StatefulSet": 2, "Deployment": 3}
 # No result may depend on the pods' random names. Members are sorted by name, and pods whose
@@ -53,7 +52,7 @@ deployment = pytest.mark.parametrize("kind", ["Deployment"])
 stateful_set = pytest.mark.parametrize("kind", ["StatefulSet"])
 
 
-@pytest.fixture(scope="module", params=SERVERS)
+@pytest.fixture(scope="module", params=[WITH_HAPROXY])
 def cluster(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[ServingCluster]:
@@ -124,6 +123,7 @@ def test_adoption_keeps_two_of_three_endpoints_if_the_service_changes_last(workl
 
 
 @both_kinds
+@pytest.mark.parametrize("cluster", [WITH_LLAMA, WITH_HAPROXY], indirect=True)
 def test_count_follows_the_load_up_and_down_without_a_cut(workload) -> None:
     start(workload, 1)
 
@@ -253,7 +253,7 @@ def test_pod_added_by_hand_becomes_an_endpoint_while_nothing_is_scraped(workload
 
 
 @both_kinds
-@pytest.mark.parametrize("cluster", SERVERS[:1], indirect=True)
+@pytest.mark.parametrize("cluster", [WITH_LLAMA], indirect=True)
 def test_pod_busy_with_long_prompts_stays_an_endpoint_and_a_second_starts(workload) -> None:
     (busy,) = start(workload, 1)
     workload.clients.keep(0)
@@ -289,7 +289,6 @@ def released_sidecar(cluster: ServingCluster, commit: str) -> dict:
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("cluster", SERVERS[1:], indirect=True)
 @pytest.mark.parametrize(
     ("kind", "replicas", "endpoints_min"),
     [("Deployment", 1, 1), ("Deployment", 3, 3), ("StatefulSet", 3, 2)],
@@ -312,7 +311,6 @@ def test_upgrade_from_members_with_ranks_keeps_the_endpoints(workload, replicas,
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("cluster", SERVERS[1:], indirect=True)
 @both_kinds
 def test_upgrade_in_the_middle_of_a_released_scale_down_cuts_no_session(workload):
     workload.extra_patch = released_sidecar(workload.cluster, RELEASE_WITH_VICTIMS)

@@ -3,7 +3,6 @@
 CLUSTER_AUTOSCALER_WITH_EXTENDERS names the build that the guide does, with the kwok provider.
 """
 
-import os
 import re
 import shutil
 import signal
@@ -38,10 +37,7 @@ from tests.support.harness.simulation_server import SimulationPki
 VARIABLE = "CLUSTER_AUTOSCALER_WITH_EXTENDERS"
 GUIDE = Path(__file__).parents[3] / "docs" / "guides" / "simulation-service.md"
 CARD_MIB, LARGE_MIB = 24_000, 20_000
-pytestmark = [
-    pytest.mark.timeout(900),
-    pytest.mark.skipif(VARIABLE not in os.environ, reason=f"not applicable: no {VARIABLE}"),
-]
+pytestmark = [pytest.mark.timeout(900), pytest.mark.patched_autoscaler]
 
 
 def guide_config(folder, port):

@@ -3,18 +3,12 @@
 import base64
 import os
 
-import pytest
-
 from tests.e2e.support.extender_process import shared_gpu_pod
 from tests.e2e.support.objects import PODS
 from tests.support.harness.polling import eventually
 
 HAMI, CHART = os.environ.get("HAMI_SCHEDULER"), os.environ.get("HAMI_CHART")
 NAME = "hami-scheduler"
-
-needs_hami = pytest.mark.skipif(
-    not (HAMI and CHART), reason="not applicable: needs HAMI_SCHEDULER and HAMI_CHART"
-)
 
 
 def install_hami(cluster):

@@ -11,8 +11,11 @@ from tests.e2e.support.tide.scenario import Scenario, generate
 
 pytestmark = [pytest.mark.linux, pytest.mark.timeout(900)]
 
-MORE_SEEDS = range(2, 1 + int(os.environ.get("TIDE_SEEDS", "5")))
-SEEDS = [1, *(pytest.param(seed, marks=pytest.mark.soak) for seed in MORE_SEEDS)]
+# The two pools take these in turn.
+MORE_SEEDS = [
+    pytest.param(seed, marks=pytest.mark.soak)
+    for seed in range(2, 1 + int(os.environ.get("TIDE_SEEDS", "5")))
+]
 
 
 def broken_promises(scenario, folder):
@@ -27,11 +30,11 @@ def test_example_evicts_training_at_the_peak_and_returns_it(tmp_path):
     assert broken_promises(Scenario(can_buy=False), tmp_path) == {}
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [1, *MORE_SEEDS[0::2]])
 def test_full_pool_evicts_training_once_and_keeps_its_nodes(seed, tmp_path):
     assert broken_promises(generate(seed, can_buy=False), tmp_path) == {}
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [1, *MORE_SEEDS[1::2]])
 def test_pool_with_room_buys_nodes_and_evicts_nothing(seed, tmp_path):
     assert broken_promises(generate(seed, can_buy=True), tmp_path) == {}

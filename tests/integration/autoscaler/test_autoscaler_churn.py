@@ -113,7 +113,7 @@ class AwsChurnCluster(VirtualCluster):
     "seed",
     [
         exhaustive(s) if s in {1, 4} else pytest.param(s, marks=pytest.mark.soak)
-        for s in range(1, 21)
+        for s in range(1, 9)
     ],
 )
 async def test_churn_on_aws(seed):

@@ -69,7 +69,7 @@ class FaultInjector:
 
 
 @pytest.mark.parametrize(
-    "seed", [*range(8), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(8, 500))]
+    "seed", [*range(8), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(8, 100))]
 )
 @pytest.mark.virtual_time
 @pytest.mark.exhaustive

@@ -6,8 +6,6 @@ import signal
 import urllib.request
 from contextlib import contextmanager
 
-import pytest
-
 from tests.support.harness.polling import eventually
 from tests.support.harness.ports import free_port
 
@@ -35,7 +33,7 @@ def start_cluster_autoscaler(
     """Serve an empty group for each template, named by its `label`. `nodes` configures the provider."""
     address = f"127.0.0.1:{free_port()}"
     command = [
-        os.environ.get(variable) or pytest.skip(f"not applicable: no {variable}"),
+        os.environ[variable],
         "--cloud-provider=kwok",
         f"--kubeconfig={plane.kubeconfig('admin')}",
         f"--address={address}",
@@ -96,7 +94,7 @@ def running_grpc_server(plane, labels):
 
     It takes `--address`, and serves Cluster Autoscaler's kwok provider through its gRPC wrapper.
     """
-    program = os.environ.get(GRPC_VARIABLE) or pytest.skip(f"not applicable: no {GRPC_VARIABLE}")
+    program = os.environ[GRPC_VARIABLE]
     address = f"127.0.0.1:{free_port()}"
     environ = configure_kwok_provider(plane, [_template(labels)])
     plane.processes.start(NAME, [program, f"--address={address}"], environ=environ)

@@ -23,7 +23,7 @@ def start_karpenter(
     program, crds = addon("karpenter")
     isolated = [sys.executable, isolate.__file__, str(plane.layout.ports.api)]
     if subprocess.run([*isolated, sys.executable, "-Sc", ""], check=False).returncode:
-        pytest.skip("not applicable: this system does not allow network namespaces")
+        pytest.skip("This system does not allow network namespaces.")
     install_crds(plane, crds)
     plane.create(
         "/apis/karpenter.kwok.sh/v1alpha1/kwoknodeclasses",

@@ -72,7 +72,7 @@ class RealNode(msgspec.Struct, frozen=True, kw_only=True):
 def node_programs() -> Path:
     """Return the directory with the kubelet and the runtime, or skip the test."""
     if reason := unavailable():
-        pytest.skip(f"not applicable: {reason}")
+        pytest.skip(reason)
     return find_programs() or pytest.skip(MISSING)
 
 

@@ -55,7 +55,7 @@ class ServingCluster(msgspec.Struct, frozen=True, kw_only=True):
 def skip_reason(server: Server, *, has_keda: bool = False) -> str:
     """Return why this machine cannot run the cluster, or an empty string."""
     if reason := unavailable():
-        return f"not applicable: {reason}"
+        return reason
     for program, reason in (
         (all_programs(), MISSING),
         (kubelet.find_programs(), kubelet.MISSING),

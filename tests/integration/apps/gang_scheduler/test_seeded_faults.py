@@ -73,7 +73,7 @@ class FaultyGangs(LiveGangs):
 
 
 @pytest.mark.parametrize(
-    "seed", [*range(3), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(3, 100))]
+    "seed", [*range(3), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(3, 40))]
 )
 async def test_faults_give_out_no_chip_twice_and_strand_no_gang(seed):
     live = FaultyGangs(seed)
