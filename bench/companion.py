@@ -4,8 +4,10 @@ For one part or other seeds, run `python -m bench.companion bursts --seeds 40 80
 """
 
 import argparse
+import multiprocessing
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from statistics import mean
 from unittest.mock import patch
@@ -17,7 +19,8 @@ from tests.support.harness.mixed import workloads
 from tests.support.harness.mixed.workloads import Outcome, burst, day
 
 BURSTS, DAYS = sized((40, 2), tiny=(2, 1))
-DAY_MINUTES = sized(workloads.DAY_MINUTES, tiny=30)
+DAY_MINUTES = sized(workloads.DAY_MINUTES, tiny=15)
+PROCESSES = 2
 PARTS = {
     "bursts": (burst, range(BURSTS)),
     "days": (day, range(DAYS)),
@@ -26,10 +29,18 @@ PARTS = {
 
 
 def measure() -> Iterator[Figure]:
-    for part, (workload, seeds) in PARTS.items():
-        with patch.object(workloads, "DAY_MINUTES", DAY_MINUTES):
-            outcomes = [virtual_time.run(workload(seed)) for seed in seeds]
-        yield from figures(part, outcomes)
+    with ProcessPoolExecutor(PROCESSES, multiprocessing.get_context("spawn")) as pool:
+        runs = {}
+        for part, (_, seeds) in PARTS.items():
+            runs[part] = [pool.submit(_run, part, seed) for seed in seeds]
+        for part, futures in runs.items():
+            yield from figures(part, [future.result() for future in futures])
+
+
+def _run(part: str, seed: int) -> Outcome:
+    workload, _ = PARTS[part]
+    with patch.object(workloads, "DAY_MINUTES", DAY_MINUTES):
+        return virtual_time.run(workload(seed))
 
 
 def figures(part: str, outcomes: Sequence[Outcome]) -> Iterator[Figure]:
@@ -72,10 +83,10 @@ def main() -> None:
     parser.add_argument("--seeds", nargs=2, type=int, metavar=("START", "STOP"))
     parser.add_argument("--each", action="store_true", help="print each seed's pods and nodes")
     options = parser.parse_args()
-    workload, seeds = PARTS[options.part]
+    _, seeds = PARTS[options.part]
     outcomes = []
     for seed in range(*options.seeds) if options.seeds else seeds:
-        outcomes.append(virtual_time.run(workload(seed)))
+        outcomes.append(_run(options.part, seed))
         if options.each:
             print(f"seed {seed}: {_describe(outcomes[-1])}", flush=True)
     for name, value, unit, note in figures(options.part, outcomes):
