@@ -188,7 +188,7 @@ class SchedulerCluster:
             self._apply(command)
         return failure
 
-    def _apply(self, command: Command) -> CommandResult | None:  # noqa: PLR0911 - one each
+    def _apply(self, command: Command) -> CommandResult | None:
         match command:
             case AnswerBind(uid=uid, error=error):
                 self.bind_results[uid] = error

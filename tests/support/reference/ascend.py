@@ -95,9 +95,7 @@ def networks(picked: list[Card], count: int) -> list[Card]:
     return ordered[:count]
 
 
-def rejection(  # noqa: PLR0911 - one line a rule, in their order
-    pod_request: AscendPodRequest, request: ChipRequest, card: Card
-) -> str:
+def rejection(pod_request: AscendPodRequest, request: ChipRequest, card: Card) -> str:
     """Return why the chip does not serve this request."""
     device = card["device"]
     cores, total = min(request.cores, 100), 100 if pod_request.is_soft else device.cores

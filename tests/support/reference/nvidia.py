@@ -125,7 +125,7 @@ def early_rejection(pod_request: NvidiaPodRequest, card: Card) -> str:
     return ""
 
 
-def late_rejection(  # noqa: C901, PLR0911, PLR0912 - one line a rule, in their order
+def late_rejection(
     pod_request: NvidiaPodRequest,
     card: Card,
     memory: int,
