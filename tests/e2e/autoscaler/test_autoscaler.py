@@ -25,7 +25,6 @@ from tests.support.builders import capacity
 from tests.support.builders.node_groups import device_profile, node_group, node_groups
 from tests.support.fakes.list_server import kubeconfig
 from tests.support.harness.polling import consistently, eventually
-from tests.support.peers import PEERS
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -191,7 +190,7 @@ def case(provider, *values, marks=()):
     # Karpenter runs in a network namespace.
     if provider == "karpenter":
         marks = (*marks, pytest.mark.linux)
-    if provider in PEERS:
+    if provider in ("cluster_autoscaler", "externalgrpc"):
         marks = (*marks, getattr(pytest.mark, provider))
     return pytest.param(provider, *values, marks=marks)
 
