@@ -49,6 +49,9 @@ class CallCounter:
         calls = Counter[str]()
         for entry in self._profile.getstats():
             code = entry.code
+            # From Python 3.12 on, some built-in functions are listed too, by their names.
+            if isinstance(code, str):
+                continue
             if code.co_filename.startswith(PACKAGE) and code.co_name not in VERSION_DEPENDENT:
                 path = code.co_filename.removeprefix(PACKAGE)
                 calls[f"{path}:{code.co_firstlineno} {code.co_qualname}"] += entry.callcount

@@ -121,9 +121,10 @@ def _measure(request: Request) -> NoReturn:
     counter = CallCounter(request.calls_max, stop=_answer_and_exit)
     try:
         CASES[request.case].run(request.size, counter)
+        measurement = counter.measurement()
     except BaseException:  # noqa: BLE001 - the child must never return to the parent's loop
-        _answer_and_exit(Measurement(error=traceback.format_exc()))
-    _answer_and_exit(counter.measurement())
+        measurement = Measurement(error=traceback.format_exc())
+    _answer_and_exit(measurement)
 
 
 def _answer(measurement: Measurement) -> None:
