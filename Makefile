@@ -6,6 +6,7 @@ VENV ?= .venv
 ARGS ?=
 JOBS ?= auto
 E2E_JOBS ?= 2
+SINCE ?= origin/main
 MATRIX ?= 1.30 1.34
 IMAGE ?= springtide
 PLATFORM ?= linux/amd64
@@ -68,7 +69,11 @@ demo: $(INSTALLED) ## Install the runtime dependencies and take the tour, withou
 
 .PHONY: test
 test: setup ## Run the quick tests, in parallel (ARGS="tests/unit -k memory" selects some)
-	$(PYTEST) -n $(JOBS) -m "not e2e and not exhaustive and not soak" --ignore=tests/e2e $(ARGS)
+	$(PYTEST) -n $(JOBS) -m "not e2e and not exhaustive and not soak" --ignore=tests/e2e --ignore=tests/work $(ARGS)
+
+.PHONY: work
+work: setup ## Count the calls that each report and server makes, and fail if they have grown
+	$(PYTEST) -n $(JOBS) --dist=worksteal tests/work $(ARGS)
 
 .PHONY: exhaustive
 exhaustive: setup ## Run the slower tests that need no cluster, and all the cases of which `make test` runs a sample
@@ -93,7 +98,7 @@ format: setup ## Format the code and apply the safe fixes of the linter
 	$(BIN)/ruff format .
 
 .PHONY: bench
-bench: setup ## Run the benchmarks
+bench: setup ## Run the benchmarks that ARGS names
 	$(BIN)/python bench/run.py $(ARGS)
 
 .PHONY: golden
@@ -143,7 +148,7 @@ test-image: setup ## Build the image for the tests into build/image.tar, without
 	@$(BIN)/python -m tools.image
 
 .PHONY: pages
-pages: setup ## Regenerate the navigation and the CLI, configuration and metrics references
+pages: setup ## Regenerate the navigation, the references and the tables of speed and memory
 	$(BIN)/python -m tools.pages
 
 .PHONY: docs
@@ -217,10 +222,17 @@ compat: compat-system controlplane ## Check the compatibility with every release
 freeze: compat-system controlplane ## Record what a new release adds, for `make compat` (needs Linux, openssl and Go)
 	$(BIN)/python -m tests.compat.freezing
 
+.PHONY: changed
+changed: setup ## Run the slow checks that your changes touch (SINCE=commit; ARGS=--list only lists them)
+	@$(BIN)/python -m tools.parts --since=$(SINCE) $(ARGS)
+
+.PHONY: slow-checks
+slow-checks: setup ## Run all slow checks, or resume them; ARGS="e2e-gang soak" names some, ARGS=--list lists them
+	@$(BIN)/python -m tools.parts $(ARGS)
+
 .PHONY: nightly
-nightly: operators ## Run `make exhaustive` and `make e2e`, and fail if a program is missing (needs Go and micromamba)
-	@.ci/stage exhaustive $(MAKE) exhaustive ARGS="--fail-on-skip $(ARGS)"
-	@.ci/stage e2e $(MAKE) e2e ARGS="--fail-on-skip $(ARGS)"
+nightly: setup ## Run the slow checks whose turn it is today
+	@$(BIN)/python -m tools.parts --night=$$(date -u +%F) $(ARGS)
 
 .PHONY: e2e
 e2e: controlplane addons kubectl kubelet haproxy ## Run the tests against a real control plane, kubelet, etcd and Prometheus (needs Go)
@@ -237,12 +249,6 @@ e2e-matrix: controlplane $(MATRIX:%=$(CACHE)/kubernetes-%/bin/kube-apiserver) ##
 			$(PYTEST) --fail-on-skip tests/e2e/extender/test_matrix.py $(ARGS) || exit; \
 	done
 	$(PYTEST) --fail-on-skip tests/e2e/extender/test_matrix.py $(ARGS)
-
-.PHONY: soak
-soak: controlplane addons operators keda kubectl kubelet haproxy llama-server vllm ## Run the long tests that ARGS selects; all take hours, so CONTRIBUTING.md lists parts such as soak-upgrade
-	$(PYTEST) --hypothesis-profile=soak -m "soak or hypothesis" $(ARGS)
-
-include tests/soak/parts.mk
 
 .PHONY: lock
 lock: setup ## Compile requirements/*.txt from pyproject.toml (ARGS=--upgrade takes newer versions)

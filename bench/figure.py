@@ -1,4 +1,4 @@
-"""Benchmark results, their budgets, and timing helpers."""
+"""A measurement, and timing helpers."""
 
 import os
 import time
@@ -14,36 +14,6 @@ class Figure(NamedTuple):
     value: float
     unit: str
     note: str
-
-
-class Budget(NamedTuple):
-    """One entry of `budgets.toml`, with one bound.
-
-    A `calibrated` budget bounds a time from above or a rate from below, on the reference machine.
-    """
-
-    at_most: float | None = None
-    at_least: float | None = None
-    calibrated: bool = False
-
-    def verdict(self, value: float, slowdown: float) -> tuple[str, bool]:
-        """Return the text to print and whether `value` misses the budget.
-
-        `slowdown` is the calibration loop's time, divided by its time on the reference machine.
-        """
-        factor = slowdown if self.calibrated else 1.0
-        match self.at_most, self.at_least:
-            case bound, None if bound is not None:
-                value /= factor
-                text, is_met = f"at most {bound:,g}", value <= bound
-            case None, bound if bound is not None:
-                value *= factor
-                text, is_met = f"at least {bound:,g}", value >= bound
-            case _:
-                raise ValueError(f"{self}: set either at_most or at_least")
-        if self.calibrated:
-            text += f" (calibrated: {value:,.2f})"
-        return f"{'ok' if is_met else 'MISSED'}, {text}", not is_met
 
 
 def cpu_s(call: Callable[[], object], *, repeat: int = 1) -> float:

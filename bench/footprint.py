@@ -36,7 +36,7 @@ PUTS_PER_TRANSACTION = 100
 
 
 def measure() -> Iterator[Figure]:
-    # This needs what `make soak-image` needs.
+    # This needs what the part `soak-image` needs.
     programs = all_programs()
     if programs is None:
         sys.exit(f"footprint: {MISSING}.")

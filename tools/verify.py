@@ -9,7 +9,7 @@ With --karpenter, the real Karpenter of `make addons` decides on the scale-ups o
 --consolidation it consolidates the clusters on which `consolidate` has run.
 With --lives, real operators start workloads, and `why` is asked about each moment of their lives.
 Both that and --manifests need `make operators`.
-Needs `make controlplane kubectl`. docs/development/benchmarks.md describes the method.
+Needs `make controlplane kubectl`. docs/development/verification.md describes the method.
 """
 
 import argparse

@@ -44,9 +44,12 @@ jobs:
   nightly:
     if: github.ref_type == 'tag'
     uses: ./.github/workflows/nightly.yaml
+    with:
+      # A last guard. The whole list, with the peers and the benchmarks, runs before the tag is made.
+      parts: exhaustive e2e
 
   build:
-    # A release's files are built only if both suites pass. Without a tag, nightly is skipped.
+    # A release's files are built only if both jobs pass. Without a tag, nightly is skipped.
     needs: [test, nightly]
     if: ${{ !cancelled() && !failure() }}
     runs-on: ubuntu-24.04

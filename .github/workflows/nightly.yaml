@@ -6,6 +6,11 @@ on:
   workflow_dispatch:
   # The CI workflow calls it for a release's tag.
   workflow_call:
+    inputs:
+      parts:
+        description: Parts of tests/parts.toml to run in place of tonight's
+        type: string
+        required: true
 
 permissions:
   contents: read
@@ -14,13 +19,13 @@ jobs:
   nightly:
     runs-on: ubuntu-24.04
     # With an empty cache, more than half of this goes to Go builds.
-    timeout-minutes: 180
+    timeout-minutes: 300
     # The kubelet's tests need Debian's packages, root and namespaces of their own.
     container:
       image: golang:1.26-bookworm
       options: --privileged
     steps:
-      - run: apt-get update -qq && apt-get install -qq --yes python3-venv bzip2
+      - run: apt-get update -qq && apt-get install -qq --yes python3-venv bzip2 buildah debootstrap
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
@@ -34,3 +39,8 @@ jobs:
           key: nightly-programs-${{ hashFiles('tools/**/go.sum', 'tools/kube*.py') }}
       - run: .ci/install
       - run: make nightly
+        if: ${{ !inputs.parts }}
+      - run: make slow-checks ARGS="$PARTS"
+        if: ${{ inputs.parts }}
+        env:
+          PARTS: ${{ inputs.parts }}

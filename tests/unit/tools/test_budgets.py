@@ -1,11 +1,10 @@
 """How `bench/run.py` judges a figure."""
 
-import tomllib
-
 import pytest
 
-from bench.figure import Budget
-from bench.run import BENCHES, ROOT
+from bench import results, run, size
+from bench.budgets import BUDGETS, Budget
+from bench.figure import Figure
 
 
 @pytest.mark.parametrize(
@@ -31,11 +30,48 @@ def test_budget_without_exactly_one_bound_is_an_error(budget: Budget) -> None:
         budget.verdict(1, 1)
 
 
-def test_every_budget_belongs_to_a_benchmark_and_has_one_bound() -> None:
-    document = tomllib.loads((ROOT / "budgets.toml").read_text())
-    del document["reference_loop_ms"]
+def test_every_budget_belongs_to_a_benchmark_and_is_looser_than_its_goal() -> None:
+    assert set(BUDGETS) <= set(run.BENCHES)
+    for section in BUDGETS.values():
+        for budget in section.values():
+            assert budget.meets(budget.limit, budget.goal or budget.limit, slowdown=1)
 
-    assert set(document) <= set(BENCHES)
-    for section in document.values():
-        for fields in section.values():
-            assert set(fields) - {"calibrated"} in ({"at_most"}, {"at_least"})
+
+@pytest.fixture
+def judge(monkeypatch, tmp_path):
+    """Return a function that gives the exit status for some values, and the recorded values."""
+    monkeypatch.setitem(BUDGETS, "demo", {"time": Budget(at_most=2, goal=1)})
+    monkeypatch.setattr(results, "FOLDER", tmp_path)
+
+    def judge(name="demo", **values):
+        figures = (Figure(key, value, "s", "") for key, value in values.items())
+        code = run.print_figures(name, figures, records=True)
+        recorded = results.read_results().get(name)
+        return code, recorded and [figure.value for figure in recorded.figures]
+
+    return judge
+
+
+@pytest.mark.linux
+@pytest.mark.parametrize(("time", "code"), [(1.5, 0), (2.5, 1)])
+def test_only_a_missed_limit_fails_and_the_figure_is_recorded_either_way(judge, time, code):
+    assert judge(time=time) == (code, [time])
+
+
+@pytest.mark.parametrize("tiny", ["", "1"])
+def test_budget_that_was_not_measured_fails_at_any_size(judge, monkeypatch, capsys, tiny):
+    monkeypatch.setenv(size.VARIABLE, tiny)
+
+    assert judge(other=1) == (1, None)
+    assert "demo: time: NOT MEASURED" in capsys.readouterr().out
+
+
+def test_benchmark_without_budgets_fails_if_it_measures_nothing(judge):
+    assert judge("without_budgets") == (1, None)
+
+
+def test_tiny_size_has_no_limits(monkeypatch):
+    monkeypatch.setitem(BUDGETS, "demo", {"time": Budget(at_most=2)})
+    monkeypatch.setenv(size.VARIABLE, "1")
+
+    assert run.print_figures("demo", iter([Figure("time", 99, "s", "")])) == 0

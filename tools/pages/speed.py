@@ -1,0 +1,111 @@
+"""The page "Speed and memory": each benchmark's docstring, and its last recorded figures."""
+
+import ast
+from math import floor, log10
+
+from bench.budgets import BUDGETS
+from bench.results import ROOT, read_results
+from tools.pages.common import table
+
+SECTIONS = {
+    "Reports": {
+        "realistic": "A production-like cluster",
+        "large_cluster": "A large, uniform cluster",
+        "live_reports": "A live cluster",
+        "command": "Start-up",
+        "wait": "Waiting for a job",
+        "claims": "Devices from DRA",
+        "plan_cost": "Cost optimization",
+        "measured_use": "Measured use",
+        "ui": "Browser UI",
+        "ui_quiet": "Browser UI on a quiet cluster",
+    },
+    "Servers": {
+        "footprint": "The chart's containers",
+        "informers": "Watching a large cluster",
+        "autoscaler": "Node autoscaler",
+        "end_to_end": "Extender beside HAMi",
+        "calls": "Calls of the extender",
+        "placing": "Placement",
+        "families": "Device families",
+        "simulation_calls": "Simulation service",
+        "npu": "A cycle of the gang scheduler",
+        "gang_live": "Gang scheduler on a real API server",
+    },
+    "Stateful replicas": {
+        "replica_members": "Sidecars",
+        "replica_fanout": "Many members",
+        "proxy": "Proxy",
+        "adapter": "Metrics adapter",
+        "adapter_uncached": "Metrics adapter on a cache miss",
+    },
+}
+"""The benchmarks that the page shows, with their titles."""
+
+INTRODUCTION = """\
+Machines differ by a factor of two or more, and runs on one machine by a third, so close figures cannot
+be ranked. A *calibrated* value is scaled to a reference machine by the loop of `bench/calibration.py`.
+A benchmark fails if it misses a *limit*. A *goal* is a stricter aim. Both are in `bench/budgets.toml`.
+
+Repeat a benchmark on an idle machine with `make bench ARGS=NAME`. To check a change, add
+`--baseline COMMIT --rounds 3` to `ARGS`. [Benchmarks](benchmarks.md) has what Springtide achieves for a
+cluster, beside other set-ups."""
+
+
+def pages():
+    return {"development/speed.md": page(SECTIONS, read_results())}
+
+
+def page(sections, results):
+    newest = max(results.values(), key=lambda result: result.time)
+    blocks = [
+        "# Speed and memory",
+        f"These figures were measured on {_setting(newest)}, without accelerators.",
+        INTRODUCTION,
+    ]
+    for heading, titles in sections.items():
+        blocks.append(f"## {heading}")
+        for name, title in titles.items():
+            method = ast.get_docstring(ast.parse((ROOT / f"bench/{name}.py").read_bytes()))
+            blocks += [f"### {title}", f"`{name}`: {method}"]
+            blocks += _result_blocks(name, results.get(name), newest)
+    return blocks
+
+
+def _result_blocks(name, result, newest):
+    if result is None:
+        return ["**Not measured.**"]
+    blocks = []
+    if _setting(result) != _setting(newest):
+        blocks.append(f"**Not repeated.** These figures are of {_setting(result)}.")
+    rows = [_row(figure, BUDGETS.get(name, {}).get(figure.name)) for figure in result.figures]
+    return [*blocks, table(["Measurement", "Result", "Limit and goal", "Notes"], rows)]
+
+
+def _setting(result):
+    return f"release {result.release}, on {result.machine}"
+
+
+def _row(figure, budget):
+    result = f"{_number(figure.value)} {figure.unit}".replace(" %", "%")
+    if budget is None:
+        return [figure.name, result, "", figure.note]
+    if budget.calibrated:
+        result += f" (calibrated: {_number(budget.compared(figure.value, figure.slowdown))})"
+    bounds = budget.describe(budget.limit).capitalize()
+    if not budget.meets(budget.limit, figure.value, figure.slowdown):
+        bounds = f"**{bounds}: missed**"
+    if budget.goal is not None:
+        if budget.meets(budget.goal, figure.value, figure.slowdown):
+            bounds += f"; goal of {budget.goal:,g} met"
+        else:
+            bounds += f"; **goal of {budget.goal:,g} missed**"
+    return [figure.name, result, bounds, figure.note]
+
+
+def _number(value):
+    """Round to two significant digits, but keep every digit of a whole number."""
+    if value == round(value):
+        return f"{value:,.0f}"
+    decimals = max(0, 1 - floor(log10(abs(value))))
+    return f"{value:,.{decimals}f}"

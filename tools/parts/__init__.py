@@ -1,0 +1,1 @@
+"""Lists, chooses and runs the slow checks of tests/parts.toml."""
