@@ -1,11 +1,11 @@
 """The throughput and latency of the metrics adapter, and its load on Prometheus.
 
 The adapter serves two metrics for each of 1,000 workloads of ten members, with TLS and front-proxy
-authentication. One client sends 8,000 requests in turn on one connection. For comparison, 1,000
+authentication. One client sends 30,000 requests in turn on one connection. For comparison, 1,000
 HPAs with two metrics each send 133 requests a second.
 
-The API server and Prometheus are fakes. The adapter refreshes its cache at ten times the usual
-rate, so that the short run includes refreshes. The client and the fakes share the adapter's
+The API server and Prometheus are fakes. The adapter refreshes its cache every five seconds, as by
+default, and the run includes several refreshes. The client and the fakes share the adapter's
 process and its one core, so the adapter alone needs less CPU and memory than the figures say.
 """
 
@@ -37,9 +37,8 @@ from tests.support.harness.adapter import (
 
 WORKLOADS: Final = sized(1_000, tiny=20)
 MEMBERS: Final = 10
-REQUESTS: Final = sized(8_000, tiny=200)
-REFRESH_S: Final = 0.5
-"""Ten times the usual rate, so that a short run includes cache refreshes."""
+REQUESTS: Final = sized(30_000, tiny=200)
+REFRESH_S: Final = 5
 WARMUP_REQUESTS: Final = 200
 
 
