@@ -66,7 +66,13 @@ def measure() -> Iterator[Figure]:
 
 
 def _measure(backends: SharedBackends) -> Iterator[Figure]:
-    with member_group(backends, "idle", MEMBERS, overrides=AS_DEPLOYED) as fleet:
+    with member_group(backends, "idle", MEMBERS, autostart=False, overrides=AS_DEPLOYED) as fleet:
+        # The first member must lead, because the labels are measured on a follower, the last one.
+        fleet[1].start()
+        fleet.leader()
+        for member in fleet.members[1:]:
+            member.start()
+        fleet.wait()
         targets = [target for member in fleet.members for target in member.targets]
         backends.scrape(fleet.name, targets, interval="15s")
         yield from _idle(fleet)
@@ -134,9 +140,6 @@ def _labels(fleet: MemberGroup) -> Figure:
     """Measure the time from a manual override to the application's Target notification."""
     last, took_s = fleet[MEMBERS], []
     leader = fleet.leader()
-    if leader is last:
-        last.request("/v1/shutdown", {"inSeconds": 0})
-        leader = fleet.leader(excluding=last)
     for number in range(CHANGES):
         replicas = MEMBERS - 1 if number % 2 == 0 else MEMBERS
         before = len(last.application.events_of("target_changed"))

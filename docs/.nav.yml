@@ -110,6 +110,7 @@ nav:
       - reference/extender-api.md
   - Evidence:
       - development/benchmarks.md
+      - development/speed.md
       - development/verification.md
   - Development:
       - development/architecture.md
