@@ -2,7 +2,7 @@
 
 Gangs fill ten of twelve nodes. A service grows in steps, then shrinks one replica at a time.
 VOLCANO_SCHEDULER and VOLCANO_CONTROLLER_MANAGER name the binaries, and VOLCANO_CRDS the directory
-of the CRDs. A peak takes about a minute, so `make bench` leaves this out:
+of the CRDs. A peak takes about a minute. The part `bench-volcano` plays twelve; to play more:
 
     python -m bench.volcano_peaks run gangpreempt 0 23 > gangpreempt.jsonl
     python -m bench.volcano_peaks table *.jsonl
