@@ -31,6 +31,9 @@ nav:
       - guides/device-profiles.md
       - concepts/autoscaler.md
   - Schedule gangs:
+      - guides/first-gang.md
+      - guides/gang-volcano.md
+      - guides/tune-preemption.md
       - guides/share-a-cluster.md
       - guides/plan-gangs.md
       - concepts/return-to-node.md

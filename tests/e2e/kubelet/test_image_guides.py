@@ -2,7 +2,6 @@
 
 import json
 import re
-import shutil
 from pathlib import Path
 
 import pytest
@@ -45,7 +44,7 @@ def run_helm_commands(cluster: ImageCluster, folder: Path, guide: str, heading: 
     cluster.tag(f"{image.REPOSITORY}:{build.tag}", f"registry.invalid/springtide:{__version__}")
     text = (ROOT / "docs/guides" / guide).read_text("utf-8")
     section = text.split(f"# {heading}\n")[1].split("\n##")[0]
-    commands = "".join(HELM_COMMAND.findall(section)).replace("REGISTRY", "registry.invalid")
+    commands = re.sub(r"\$?REGISTRY", "registry.invalid", "".join(HELM_COMMAND.findall(section)))
     variables = {"KUBECONFIG": cluster.plane.kubeconfig("admin")}
     follow(f"```sh\n{commands}```", folder, programs=helm_path().parent, variables=variables)
 
@@ -108,9 +107,7 @@ def test_servers_of_the_shared_cluster_start_and_bind_pods(
 
 
 def test_gang_scheduler_on_its_own_binds_a_pod(cluster: ImageCluster, tmp_path: Path) -> None:
-    shutil.copy(ROOT / "examples/shared-cluster/volcano-scheduler.conf", tmp_path)
-
-    run_helm_commands(cluster, tmp_path, "share-a-cluster.md", "On its own")
+    run_helm_commands(cluster, tmp_path, "first-gang.md", "1. Install the scheduler")
     cluster.wait_for_rollout()
 
     run_gang_pod(cluster)
