@@ -43,7 +43,7 @@ class GangConfig(msgspec.Struct, frozen=True, kw_only=True):
     previous_node_ttl_s: float = 72 * 3600
     return_wait_s: float | None = None
     return_hold_s: float = 0
-    starvation_s: float = 0
+    starvation_s: float = 1800
     partial_gang_s: float = 60
     reservation_s: float = 300
     grace_s: int = 900
@@ -55,7 +55,7 @@ class GangConfig(msgspec.Struct, frozen=True, kw_only=True):
     resource_levels: Mapping[str, tuple[ResourceLevel, ...]] = {}
     pod_group_s: float = 120
     min_run_s: float = 0
-    steers_scale_in: bool = False
+    steers_scale_in: bool = True
     pre_pulls_max: int = 0
     return_tolerance_percent: int = 0
     bind_timeout_s: float = 600

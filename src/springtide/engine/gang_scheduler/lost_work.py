@@ -10,6 +10,8 @@ from springtide.model.gang_job import Job, Task
 
 RESTART_S: Final = 1800
 """What a restart costs even a pod that has just begun. It lets size decide between young jobs."""
+UNSTATED_S_MAX: Final = 1800
+"""A job that states no checkpoint is assumed to save every hour, and so to lose half of one."""
 STREAK_FREE: Final = 3
 """After so many evictions in a row, each further one doubles a job's cost."""
 _DOUBLINGS_MAX: Final = 32
@@ -22,8 +24,10 @@ def lost_work(session: Session, job: Job, tasks: Sequence[Task]) -> int:
         pod, unsaved_s = task.pod, 0.0
         if pod.started and not is_service(pod) and (started_s := parse_timestamp(pod.started)):
             unsaved_s = max(session.now_s - max(started_s, saved_s), 0)
+        if not job.checkpoints_s:
+            unsaved_s = min(unsaved_s, UNSTATED_S_MAX)
         work += task.count * (RESTART_S + int(unsaved_s))
-    # The last victim is the youngest job, so by its loss alone it would be the victim every time.
+    # By its loss alone, the smallest job would be the victim every time.
     if (record := session.history.cache.records.get(job.owner)) and record.streak > STREAK_FREE:
         work <<= min(record.streak - STREAK_FREE, _DOUBLINGS_MAX)
     return work

@@ -88,8 +88,21 @@ def test_a_victim_of_lower_priority_is_spared_once_a_higher_one_must_go():
     ("small_hours", "large_hours", "victim"),
     [(0, 0, "small"), (21, 21, "small"), (21, 1, "large"), (0.05, 0, "small"), (-9, 0, "small")],
 )
-def test_the_victim_loses_the_least_accelerator_time(small_hours, large_hours, victim):
-    assert two_gangs(small_hours, large_hours).peak(1) == [victim]
+def test_jobs_that_never_save_lose_the_time_since_their_start(small_hours, large_hours, victim):
+    cluster = two_gangs(small_hours, large_hours)
+    for group in cluster.groups.values():
+        group["metadata"]["annotations"][CHECKPOINT_ANNOTATION] = "2000-01-01T00:00:00Z"
+
+    assert cluster.peak(1) == [victim]
+
+
+@pytest.mark.parametrize(("large_hours", "victim"), [(0.1, "large"), (0.2, "small"), (9, "small")])
+def test_a_job_that_states_no_checkpoint_loses_half_an_hour_at_most(large_hours, victim):
+    cluster = PeakCluster(5)
+    cluster.train("large", range(3), hours=large_hours)
+    cluster.train("small", [3, 4], hours=21)
+
+    assert cluster.peak(1) == [victim]
 
 
 @pytest.mark.parametrize("place", ["group", "last pod"])
