@@ -14,9 +14,6 @@ gang:
         arguments:
           # Give the autoscaler time to request a node before training is evicted.
           eviction-delay: 1m
-          # Keep an evicted job's nodes, and the data on their disks. Remove this to let empty nodes go.
-          return-hold: 8h
-          starvation-timeout: 30m
 
 autoscaler:
   enabled: true

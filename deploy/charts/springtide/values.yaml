@@ -149,13 +149,8 @@ gang:
   faultRetries: false
   # Nodes that pull images in advance at a time. Above 0, the scheduler may create pods in every namespace.
   prePullLimit: 0
-  # The text of a volcano-scheduler.conf. Keep starvation-timeout in your own, or large jobs can wait for ever.
-  # Where training shares nodes with Deployments, we recommend adding steer-scale-in: "true".
-  # Add return-hold: 24h too, unless gangs queue for a busy cluster.
-  volcanoConfig: |
-    configurations:
-      - name: init-params
-        arguments: {starvation-timeout: 30m}
+  # The text of a volcano-scheduler.conf, whose init-params change the defaults. See docs/guides/tune-preemption.md.
+  volcanoConfig: ""
   resources:
     requests: {cpu: 100m, memory: 256Mi}
 

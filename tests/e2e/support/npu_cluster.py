@@ -73,7 +73,7 @@ class NpuCluster:
         self.plane, self.scheduler_name = plane, scheduler_name
         self.config = plane.layout.file(CONFIG.name)
         self.objects, self.ports, self.violations = GangCluster(), {}, []
-        self.configure({"return-hold": "0s"})
+        self.configure({})
         if crds is None:
             install_crd(plane, "scheduling.volcano.sh/v1beta1", "PodGroup", has_status=False)
             install_crd(plane, "scheduling.volcano.sh/v1beta1", "Queue", scope="Cluster")

@@ -64,7 +64,7 @@ class VolcanoCluster(NpuCluster):
         super().__init__(plane, scheduler_name=name, crds=Path(CRDS))
         self.mode, self.folder = mode, folder
         self.ports["gang"] = free_port()
-        self.configure({"partial-gang-timeout": f"{PARTIAL_GANG_S}s"})
+        self.configure({"partial-gang-timeout": f"{PARTIAL_GANG_S}s", "return-hold": "24h"})
 
     def configure(self, params):
         super().configure(params)

@@ -119,7 +119,7 @@ class Viewer:
 def test_page_shows_each_phase_within_ten_seconds(can_buy, page, browser, errors, tmp_path):
     phases = EVERY_TIDE | (POOL_WITH_ROOM if can_buy else FULL_POOL)
     with (
-        running_bed(Scenario(can_buy=can_buy), tmp_path) as bed,
+        running_bed(Scenario(can_buy=can_buy, has_hold=not can_buy), tmp_path) as bed,
         open_page(browser, errors) as gangs,
         page,
         ThreadPoolExecutor(1) as pool,

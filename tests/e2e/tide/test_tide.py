@@ -31,7 +31,7 @@ def test_example_evicts_training_at_the_peak_and_returns_it(tmp_path):
 
 
 @pytest.mark.parametrize("seed", [1, *MORE_SEEDS[0::2]])
-def test_full_pool_evicts_training_once_and_keeps_its_nodes(seed, tmp_path):
+def test_full_pool_with_a_hold_evicts_training_once_and_keeps_its_nodes(seed, tmp_path):
     assert broken_promises(generate(seed, can_buy=False), tmp_path) == {}
 
 

@@ -39,7 +39,10 @@ def overrides(scenario: Scenario, prometheus: str) -> Object:
     """Return the values that differ here: timers, addresses, the provider, and no standbys."""
     (values,) = _read(VALUES.name)
     gang = yaml.safe_load(values["gang"]["volcanoConfig"])
-    gang["configurations"][0]["arguments"]["eviction-delay"] = f"{scenario.eviction_delay_s}s"
+    settings = gang["configurations"][0]["arguments"]
+    settings["eviction-delay"] = f"{scenario.eviction_delay_s}s"
+    if scenario.has_hold:
+        settings["return-hold"] = "8h"
     groups, profile = _read("pools.yaml")
     groups["groups"][0]["maxSize"] = scenario.max_nodes
     source = {"prometheus": {"url": prometheus}}

@@ -111,11 +111,12 @@ class _Tide:
             # Its successor starts the delay again.
             end_s = time.monotonic() + FAILOVER_S + scenario.scale_down_delay_s + REMOVAL_S
 
-        # 3. The peak lasts until the autoscaler would have removed an empty node.
+        # 3. A long peak lasts until the autoscaler would have removed an empty node.
         self._try_scale_down()
         self._ask_doctor()
         self._predict_ebb()
-        time.sleep(max(0, end_s - time.monotonic()))
+        if scenario.outlasts_scale_down:
+            time.sleep(max(0, end_s - time.monotonic()))
 
     def ebb(self) -> None:
         self._history.add(Kind.PHASE, Phase.EBB, text="The ebb: only a few long streams are left.")

@@ -9,6 +9,7 @@ import msgspec
 EXECUTOR = "replicas-executor-llm"
 SERVERS = ("gang", "autoscaler", "extender", EXECUTOR, "replicas-guard")
 NODE_GPUS = 8
+DEFAULT_SCALE_DOWN_DELAY_S = 600
 FAILOVER_S = 25
 """A killed server's Lease expires, and its successor starts. Real timers are longer than that."""
 
@@ -24,6 +25,8 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True):
     """The defaults are the example's sizes. A rank takes a whole node."""
 
     can_buy: bool
+    has_hold: bool = False
+    """Whether `return-hold` is added to the example's settings."""
     ranks: int = 2
     replica_gpus: int = 4
     peak_replicas: int = 3
@@ -58,7 +61,14 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True):
         return self.eviction_delay_s + 4 if self.can_buy else 1
 
     @property
+    def outlasts_scale_down(self) -> bool:
+        """Without a hold, an evicted job keeps its empty nodes only through a short peak."""
+        return self.can_buy or self.has_hold
+
+    @property
     def scale_down_delay_s(self) -> int:
+        if not self.outlasts_scale_down:
+            return DEFAULT_SCALE_DOWN_DELAY_S
         delay_s = 8
         if not self.can_buy:
             # The Job controller's back-off cannot be shortened, and until it ends no pod holds a node.
@@ -76,6 +86,7 @@ def generate(seed: int, *, can_buy: bool) -> Scenario:
     ranks, replica_gpus, peak_replicas = rng.choice(sizes)
     return Scenario(
         can_buy=can_buy,
+        has_hold=not can_buy,
         ranks=ranks,
         replica_gpus=replica_gpus,
         peak_replicas=peak_replicas,
