@@ -16,7 +16,7 @@ import msgspec
 
 from springtide.apps.gang_scheduler.absent_workloads import AbsentWorkloads
 from springtide.apps.gang_scheduler.context import GangContext, ref_of
-from springtide.apps.gang_scheduler.deletion_costs import outdated_costs, write_costs
+from springtide.apps.gang_scheduler.deletion_costs import CostWriter
 from springtide.apps.gang_scheduler.fault_store import FaultStore
 from springtide.apps.gang_scheduler.owners import read_owner
 from springtide.apps.gang_scheduler.planner import Decisions, GangPlanner, PlannedBind
@@ -24,6 +24,7 @@ from springtide.apps.gang_scheduler.pre_pulls import PrePuller
 from springtide.apps.gang_scheduler.scale_up_events import ScaleUpEvents
 from springtide.apps.gang_scheduler.start_times import StartTimes
 from springtide.apps.gang_scheduler.state_store import StateStore
+from springtide.apps.gang_scheduler.succeeded_victims import SucceededVictims
 from springtide.edge.cluster import ClusterError, ConflictError, MetadataPatch, NotFoundError
 from springtide.edge.cluster.port import NO_GRACE
 from springtide.edge.json_log import log_exception
@@ -66,6 +67,8 @@ class GangController(ABC):
         )
         self._puller = PrePuller(context, self.planner.lookahead.limiter, self.record)
         self._start_times = StartTimes(context.settings.config.previous_node_ttl_s)
+        self._costs = CostWriter(context)
+        self._victims = SucceededVictims(context, self._record_event)
         self._group = asyncio.TaskGroup()
         self._running: set[Hashable] = set()
         self._evicted: set[tuple[str, bool]] = set()
@@ -90,6 +93,7 @@ class GangController(ABC):
     async def run(self) -> Never:
         """Schedule until cancelled."""
         context, clock = self.context, self.context.clock
+        context.informers.on_pod = self._victims.on_pod
         await self._store.restore_cache()
         await self._faults.restore()
         async with self._group:
@@ -146,7 +150,6 @@ class GangController(ABC):
 
     def record(self, job: Job, reason: str, message: str, *, is_warning: bool = True) -> None:
         """Log a decision, and record it as an event on the PodGroup or else on a pod."""
-        self.context.log("job", job=job.key, reason=reason, message=message)
         group = job.group if job.group and job.group.uid else None
         subject = group or (*job.pending, *job.tasks, *job.terminating, *job.failed)[0].pod
         event = RecordEvent(
@@ -161,6 +164,10 @@ class GangController(ABC):
             message=message,
             is_warning=is_warning,
         )
+        self._record_event(job.key, event)
+
+    def _record_event(self, job_key: str, event: RecordEvent) -> None:
+        self.context.log("job", job=job_key, reason=event.reason, message=event.message)
         if len(self._running) < BACKLOG_MAX:
             self.start("event", event, partial(self._recorder.record, event, lambda call: call))
 
@@ -209,6 +216,7 @@ class GangController(ABC):
         self.unconfirmed |= self.decisions.binds
         self._evicted &= {(e.task.pod.uid, e.is_forced) for e in result.evictions}
         self._start_times.note_evictions(result.evictions, self.decisions.jobs, now_s)
+        self._victims.follow(result.evictions)
         # 6. Mark the faulty pods that their own operator restarts, and unmark those of gangs that
         #    have started. Both modes do this alike.
         for task, fault in result.external_faults:
@@ -222,20 +230,24 @@ class GangController(ABC):
         self._publish()
         # 8. Evict, and bind the pods or offer their nodes to Volcano.
         await self.act()
-        # 9. Prepare the nodes of the gangs that still wait, and ask after those without pods.
+        # 9. Prepare the nodes of the gangs that still wait, and ask after those without pods
+        #    and those whose victims have succeeded.
         self._prepare_nodes()
         for owner, read in self._absent.reads(self.decisions.absent):
             self.start("read_owner", owner, read)
+        for victim, check in self._victims.checks():
+            self.start("read_owner", victim, check)
         return spent_s if version != cache.version else 0
 
     def _prepare_nodes(self) -> None:
-        if costs := outdated_costs(self.decisions):
-            self.start("deletion_cost", "", partial(write_costs, self.context, costs))
+        for name, work in self._costs.writes(self.decisions):
+            self.start("deletion_cost", name, work)
         for key, write in self._puller.writes(self.decisions):
             self.start("pre_pull", key, write)
 
     def _publish(self) -> None:
-        for key in self._store.changes(self.decisions, self._events.problems):
+        problems = (*self._events.problems, *self._costs.problems)
+        for key in self._store.changes(self.decisions, problems):
             self.start("config_map", key, partial(self._store.write, key))
         if self._faults.is_outdated:
             self.start("config_map", "faults", self._faults.write)
