@@ -57,7 +57,8 @@ class PodGroup(msgspec.Struct, frozen=True, kw_only=True):
 
     Without `minimum` the pods are scheduled independently. `task_minimums` are additional minimums
     by task name. `unevaluated_fields` lists only those that are set. `pending_reason` is what
-    the scheduler reports of a group that it has not started.
+    the scheduler reports of a group that it has not started. A group that `is_evicted_whole` has no
+    surplus pods, whatever its minimum.
     """
 
     api: str
@@ -80,6 +81,7 @@ class PodGroup(msgspec.Struct, frozen=True, kw_only=True):
     has_soft_topology: bool = False
     stages: tuple[GangStage, ...] = ()
     topology: GroupTopology | None = None
+    is_evicted_whole: bool = False
 
     @property
     def key(self) -> str:

@@ -10,12 +10,13 @@ from urllib.error import HTTPError
 from urllib.request import urlopen
 
 import pytest
+import yaml
 
 from tests.e2e.support.bulk import NODE_GRACE_S, metrics
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import control_plane
-from tests.e2e.support.npu_cluster import PODS
-from tests.e2e.support.volcano_cluster import GPU, PARTIAL_GANG_S, USERS, VolcanoCluster
+from tests.e2e.support.npu_cluster import EXAMPLE, PODS
+from tests.e2e.support.volcano_cluster import BATCH_JOBS, GPU, PARTIAL_GANG_S, USERS, VolcanoCluster
 from tests.support.harness.polling import consistently, eventually
 
 pytestmark = [pytest.mark.timeout(400), pytest.mark.volcano]
@@ -156,6 +157,38 @@ def test_a_pod_without_npus_evicts_a_gang_whole(cluster, job, nodes, gang, preem
 
     cluster.wait("infer", 1)
     cluster.wait(job, 0)
+
+
+def example_job(cluster, name):
+    manifest = yaml.safe_load((EXAMPLE / "training.yaml").read_text())
+    template = manifest["spec"]["template"]
+    manifest["metadata"]["name"] = template["metadata"]["labels"]["app"] = name
+    template["spec"]["schedulerName"] = cluster.scheduler_name
+    return manifest
+
+
+def test_the_job_of_the_example_is_evicted_whole_and_resumes(cluster, plane, job):
+    plane.create(BATCH_JOBS, example_job(cluster, job))
+    home = cluster.wait(job, 2)
+    assert "group-min-member" not in cluster.report("doctor")
+
+    cluster.deploy("infer", 1, requests={GPU: 8}, priority="inference")
+
+    cluster.wait("infer", 1)
+    cluster.wait(job, 0)
+    cluster.scale("infer", 0)
+    eventually(lambda: cluster.nodes_of(job), lambda nodes: nodes == home, timeout_s=120)
+
+
+def test_doctor_names_a_job_without_a_minimum_only_behind_volcano(cluster, plane, job):
+    manifest = example_job(cluster, job)
+    del manifest["metadata"]["annotations"]
+    plane.create(BATCH_JOBS, manifest)
+    cluster.wait(job, 2)
+
+    report = cluster.report("doctor")
+
+    assert ('group-min-member: "2"' in report) == (cluster.mode == "volcano")
 
 
 def test_pods_that_share_nodes_get_distinct_chips(cluster):

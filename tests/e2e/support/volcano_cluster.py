@@ -22,6 +22,7 @@ USERS = {
     "run": "run-token,system:serviceaccount:kube-system:springtide-gang,7",
 }
 JOBS = "/apis/batch.volcano.sh/v1alpha1/namespaces/default/jobs"
+BATCH_JOBS = "/apis/batch/v1/namespaces/default/jobs"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 GPU = "nvidia.com/gpu"
 PARTIAL_GANG_S = 2
@@ -165,6 +166,7 @@ class VolcanoCluster(NpuCluster):
         }
 
     def reset(self):
+        self.plane.request("DELETE", BATCH_JOBS, {"propagationPolicy": "Background"})
         for path in (JOBS, DEPLOYMENTS, DEPLOYMENTS.replace("deployments", "replicasets")):
             self.plane.request("DELETE", path)
         eventually(lambda: self.plane.request("DELETE", PODS)["items"], lambda pods: not pods)

@@ -15,7 +15,7 @@ from springtide.apps.doctor.probes import CORE_PERMISSIONS, HAMI_WEBHOOK, Cluste
 from springtide.apps.doctor.replicas_checks import check_members, check_metrics_apis
 from springtide.apps.doctor.report import DoctorReport, Finding
 from springtide.apps.doctor.scale_up_checks import check_scale_ups, check_status
-from springtide.apps.doctor.scheduler_checks import check_schedulers
+from springtide.apps.doctor.scheduler_checks import check_schedulers, check_split_jobs
 from springtide.apps.doctor.sidecar_checks import check_lingering, check_uncounted
 from springtide.apps.doctor.surge_checks import check_surges
 from springtide.base.clock import Clock
@@ -55,6 +55,7 @@ async def diagnose(
             probes.findings += check_plugin_pods(cluster, now_s, notes)
             probes.findings += check_scale_ups(cluster, deployments, now_s)
             probes.findings += check_schedulers(cluster)
+            probes.findings += check_split_jobs(cluster, notes)
             probes.findings += check_pending(cluster, now_s=now_s, clock=clock, notes=notes)
             probes.findings += check_surges(cluster, deployments, now_s)
         except (DocumentError, InvalidInputError) as invalid:

@@ -1,6 +1,6 @@
 """Runs one gang scheduling cycle on decoded input and reports its decisions."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain
 
@@ -37,6 +37,7 @@ from springtide.state.gang_evictions import published_entries
 from springtide.state.gang_policies.fatal_evictions import fatal_evictions
 from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.state.gang_policies.gang_settings import read_settings
+from springtide.state.gang_policies.split_jobs import indexed_jobs, split_jobs
 from springtide.state.queues.admission import AdmittedState
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import DecodedInput
@@ -83,6 +84,7 @@ def plan_gangs(
         placed += (*cycle.result.assignments, *cycle.reserved)
         evictions += cycle.result.evictions
         problems += gang_input.problems
+        problems += _split_warnings(decoded, gang_input.jobs, cycle.result.evictions)
         reports += _job_reports(gang_input, cycle, holds)
         evicts = any(eviction.preemptor for eviction in cycle.result.evictions)
         if name == GANG_SCHEDULER and settings.assumption and (evicts or decoded.is_live):
@@ -166,6 +168,21 @@ def _eviction_warnings(decoded: DecodedInput, evictions: Sequence[Eviction]) -> 
         )
         for name, text in fatal_evictions(pods, decoded.workloads)
     ]
+
+
+def _split_warnings(
+    decoded: DecodedInput, jobs: Sequence[Job], evictions: Sequence[Eviction]
+) -> Iterator[InputProblem]:
+    evicted = Counter(eviction.job for eviction in evictions if eviction.preemptor)
+    if not evicted:
+        return
+    for item in split_jobs(jobs, indexed_jobs(decoded.workloads)):
+        if 0 < evicted[item.job.key] < len(item.job.running):
+            yield InputProblem(
+                source=decoded.sources.get(item.label, ""),
+                object=item.label,
+                message=f"{item.message} {item.remedy}",
+            )
 
 
 def _job_report(

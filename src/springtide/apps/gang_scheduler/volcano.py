@@ -337,4 +337,6 @@ def _is_left_to_volcano(job: Job) -> bool:
 
 def _is_single(job: Job) -> bool:
     """Return whether each pod of a job can run without the others."""
+    if job.group and job.group.is_evicted_whole:
+        return False
     return job.minimum == 1 and not (job.role_minimums or job.error)

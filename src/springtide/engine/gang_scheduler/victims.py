@@ -1,6 +1,7 @@
 """Which pods may be evicted together, and in which order they are considered.
 
 A gang is evicted whole, except for the pods or blocks that it runs beyond its minimum.
+A PodGroup's `disruptionMode` can rule that exception out.
 What is kept for the `minResources` of a running job can also be taken without its pods.
 """
 
@@ -52,7 +53,7 @@ def collect_victims(session: Session, excluded: Container[str]) -> list[Victim]:
     victims = []
     for job in reversed(session.jobs.values()):
         for tasks, stops_job in _eviction_sets(session, job):
-            if any(task.pod.uid in excluded or _is_protected(job, task) for task in tasks):
+            if any(task.pod.uid in excluded or is_protected(job, task) for task in tasks):
                 continue
             rows = defaultdict(list)
             for task in tasks:
@@ -101,6 +102,9 @@ def _bundle_cost(bundle: Sequence[Victim]) -> tuple[int, ...]:
 def _eviction_sets(session: Session, job: Job) -> Iterator[tuple[Sequence[Task], bool]]:
     """Yield sets of tasks, and whether evicting one stops the job."""
     placed = [task for task in job.tasks if session.row_of(task) is not None]
+    if placed and job.group and job.group.is_evicted_whole:
+        yield placed, True
+        return
     size = _block_size(session, job) if len(placed) > 1 else 1
     if job.minimum == size == 1 and not job.role_minimums:
         yield from (((task,), len(placed) == 1) for task in reversed(placed))
@@ -121,7 +125,7 @@ def _eviction_sets(session: Session, job: Job) -> Iterator[tuple[Sequence[Task],
 
 def _placeholders(session: Session, job: Job, excluded: Container[str]) -> Iterator[Victim]:
     """Yield what is kept for a job. Its pods may be within the quota although the rest is not."""
-    if any(task.pod.uid in excluded or _is_protected(job, task) for task in job.tasks):
+    if any(task.pod.uid in excluded or is_protected(job, task) for task in job.tasks):
         return
     if rows := dict.fromkeys([holding.row for holding in kept(session, job)], ()):
         # A job cannot work without the pods that it still lacks, so this costs as much as its end.
@@ -137,7 +141,8 @@ def _block_size(session: Session, job: Job) -> int:
         return 1
 
 
-def _is_protected(job: Job, task: Task) -> bool:
+def is_protected(job: Job, task: Task) -> bool:
+    """Return whether a pod is never a victim."""
     pod = task.pod
     marks = (pod.annotations, pod.labels, job.annotations, job.labels)
     return (

@@ -75,8 +75,16 @@ def fatal_evictions(
 
 def _job_warning(entry: WorkloadEntry, pods: Sequence[Pod]) -> str:
     (policy,) = replacement_policies([entry]).values()
-    remedy = "add a podFailurePolicy that ignores the condition DisruptionTarget first."
+    # With a podFailurePolicy, an evicted pod that exits with 0 counts as complete.
+    remedy = (
+        "let a podFailurePolicy ignore the condition DisruptionTarget first, and make the pods "
+        "exit with a code other than 0 on SIGTERM."
+    )
     if policy.retries is not None and len(pods) > policy.retries:
+        job = entry.workload
+        # No limit helps against a rule that fails the Job.
+        if isinstance(job, schema.Job) and not is_present(job.spec.pod_failure_policy):
+            remedy = f"raise backoffLimit, or else {remedy}"
         return (
             f"evicting {pluralize(len(pods), 'pod')} fails the Job, whose backoffLimit and "
             f"podFailurePolicy allow {max(policy.retries, 0)} more; {remedy}"
@@ -84,7 +92,10 @@ def _job_warning(entry: WorkloadEntry, pods: Sequence[Pod]) -> str:
     counts = (pod.annotations.get(_INDEX_FAILURES, "") for pod in pods)
     failures = max(float(count) if count.isdecimal() else 0 for count in counts)
     if policy.retries_per_index is not None and failures >= policy.retries_per_index:
-        return f"the eviction fails an index that has reached backoffLimitPerIndex; {remedy}"
+        return (
+            "the eviction fails an index that has no retry left; "
+            f"raise backoffLimitPerIndex, or else {remedy}"
+        )
     return ""
 
 

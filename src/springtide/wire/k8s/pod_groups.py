@@ -38,6 +38,11 @@ class SchedulingPolicy(ApiStruct, frozen=True):
     gang: GangPolicy | None = None
 
 
+class DisruptionMode(ApiStruct, frozen=True):
+    single: dict[str, Any] | None = None
+    all: dict[str, Any] | None = None
+
+
 class PodGroupSpec(ApiStruct, frozen=True):
     """The union of the spec fields of the three APIs."""
 
@@ -48,6 +53,7 @@ class PodGroupSpec(ApiStruct, frozen=True):
     scheduling_policy: SchedulingPolicy | None = None
     scheduling_constraints: dict[str, Any] = msgspec.field(default_factory=dict)
     parent_composite_pod_group_name: str = ""
+    disruption_mode: DisruptionMode | str | None = None
     queue: str = ""
     priority_class_name: str = ""
     min_resources: dict[str, str | int | float | None] | None = None
@@ -166,7 +172,16 @@ def to_pod_group(group: PodGroup) -> gang.PodGroup:
             )
         ),
         topology=topology,
+        is_evicted_whole=api is GangApi.WORKLOAD and not _allows_single(spec.disruption_mode),
     )
+
+
+def _allows_single(mode: DisruptionMode | str | None) -> bool:
+    """Return whether pods may be evicted one by one. An unknown mode does not allow that."""
+    if isinstance(mode, DisruptionMode):
+        return mode.single is not None and mode.all is None
+    # v1alpha2 has the words Pod and PodGroup.
+    return mode in {None, "Pod"}
 
 
 def _min_resources(spec: PodGroupSpec) -> Iterator[tuple[str, int]]:
