@@ -3,6 +3,8 @@
 from datetime import UTC, datetime
 from functools import lru_cache
 
+_FIRST_S, _LAST_S = -62_135_596_800, 253_402_300_799
+
 
 def format_timestamp(unix_s: float) -> str:
     """Return the time in RFC 3339 format, in UTC and whole seconds."""
@@ -11,6 +13,8 @@ def format_timestamp(unix_s: float) -> str:
 
 @lru_cache(maxsize=8)
 def _format_second(unix_s: int) -> str:
+    # A time that is computed from stored data may have no year of four digits.
+    unix_s = min(max(unix_s, _FIRST_S), _LAST_S)
     return datetime.fromtimestamp(unix_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 

@@ -22,6 +22,7 @@ PULL_S_MAX: Final = 3600
 NO_RANK: Final = -1
 DEFAULT_QUEUE: Final = "default"
 EVICTED_FOR: Final = "evicted for "
+EVICTED_PODS_OF: Final = "the evicted pods of "
 CHECKPOINT_ANNOTATION: Final = "springtide.io/last-checkpoint"
 """When a job last saved its work, in RFC 3339, on any of its pods or on its pod group."""
 
@@ -252,6 +253,13 @@ class Waiting(msgspec.Struct, frozen=True, gc=False):
     message: str
 
 
+class Blocker(msgspec.Struct, frozen=True, gc=False):
+    """A reservation or a budget without which a job would start, and the way out. Both are clauses."""
+
+    text: str
+    remedy: str
+
+
 def after_eviction(waiting: Waiting, preemptor: str) -> Waiting:
     """Return the reason of an evicted job, which names the job that took its place."""
     return Waiting(waiting.reason, f"{EVICTED_FOR}{preemptor}; {waiting.message}")
@@ -279,3 +287,4 @@ class CycleResult(msgspec.Struct, frozen=True, kw_only=True):
     external_faults: tuple[tuple[Task, str], ...] = ()
     nominations: Mapping[str, str] = {}
     due_s: float = inf
+    blockers: Mapping[str, Blocker] = {}

@@ -1,9 +1,11 @@
 """What the gang scheduler knows of a workload, whether or not the workload has pods."""
 
+from math import inf
 from typing import Self
 
 import msgspec
 
+from springtide.base.timestamps import format_timestamp
 from springtide.model.gang_job import DEFAULT_QUEUE, Job
 
 
@@ -33,7 +35,8 @@ class Preemption(msgspec.Struct):
     """When a job was evicted, and for which other job and workload.
 
     An earlier leader did it if it `is_inherited`. The job `is_stopped` once none of its pods runs.
-    It `was_chosen` if a like job could have been the victim.
+    It `was_chosen` if a like job could have been the victim. Its `return-hold` has ended early if
+    it `is_released`.
     """
 
     at_s: float
@@ -42,6 +45,7 @@ class Preemption(msgspec.Struct):
     is_inherited: bool = False
     is_stopped: bool = False
     was_chosen: bool = False
+    is_released: bool = False
 
     @property
     def cause(self) -> str:
@@ -52,10 +56,11 @@ class WorkloadRecord(msgspec.Struct, kw_only=True):
     """`home` has the node on which each rank last ran, and `pending_s` when each last waited.
 
     `name` is the owner's namespace, kind and name. `preemption` is set until an evicted workload
-    runs again or ends, and `active_s` is when it last had a pod that was not finished.
+    runs again or ends, and `active_s` is when it last had its pods.
     `created` is the age of its job at its first eviction.
     `streak` counts how often it was chosen since another job was the victim in its place. That job
     is the `substitute` until it restarts, since a peak may yet evict both.
+    While a running gang lacks ranks, room for them is `kept_until_s`.
     """
 
     seen_s: float
@@ -68,12 +73,28 @@ class WorkloadRecord(msgspec.Struct, kw_only=True):
     created: str = ""
     streak: int = 0
     substitute: str = ""
+    kept_until_s: float = 0
 
 
 class Home(msgspec.Struct, frozen=True, kw_only=True):
-    """The nodes to which an evicted workload returns, by rank. It `is_held` within `return-hold`."""
+    """The nodes to which an evicted workload returns, by rank.
+
+    It `is_held` within `return-hold`, which `expires_s`. A report may not know that time.
+    """
 
     wanted: Wanted
     preemption: Preemption
     nodes: dict[int, str]
     is_held: bool
+    expires_s: float
+
+    @property
+    def expiry(self) -> str:
+        if self.expires_s == inf:
+            return "the hold expires"
+        return format_timestamp(self.expires_s)
+
+    @property
+    def reservation(self) -> str:
+        """Return why other jobs stay off the nodes."""
+        return f"reserved for the evicted job {self.wanted.job} until {self.expiry}"

@@ -1,14 +1,17 @@
 """Runs the cycle that the gang scheduler would run next, for `gang plan` and the other reports."""
 
-from collections.abc import Container, Sequence
+from collections.abc import Container, Mapping, Sequence
+from functools import partial
 from itertools import chain
 from math import inf
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from springtide.engine.gang_scheduler.blockers import find_blockers
 from springtide.engine.gang_scheduler.cycle import GangScheduler
 from springtide.engine.gang_scheduler.fair_share import FairShare
+from springtide.engine.gang_scheduler.lost_ranks import Loss
 from springtide.engine.gang_scheduler.session import Session
 from springtide.model.gang_job import Assignment, CycleResult, EvictionReason, GangInput
 from springtide.policies.gang.registry import policy_for
@@ -25,10 +28,14 @@ EARLIER_QUEUES: Final = Queues.KUEUE | Queues.VOLCANO_SCHEDULER
 
 
 class Cycle(NamedTuple):
-    """A cycle's decisions, and the places that are `reserved` until their victims have left."""
+    """A cycle's decisions, and the places that are `reserved` until their victims have left.
+
+    `losses` are those of the running gangs, by job.
+    """
 
     result: CycleResult
     reserved: tuple[Assignment, ...]
+    losses: Mapping[str, Loss]
 
 
 def split_nominations(decoded: DecodedInput) -> tuple[DecodedInput, dict[str, str]]:
@@ -70,7 +77,8 @@ def next_cycle(
     )
     allowed = action.evicts_for
     action.evicts_for = lambda job: () if job.key in without_victims else allowed(job)
-    scheduler = GangScheduler(policy_for, (occupy_taken, action))
+    explain = partial(find_blockers, starvation=action.starvation)
+    scheduler = GangScheduler(policy_for, (occupy_taken, action, explain))
     restore_entries(scheduler.history, records)
     if earlier:
         scheduler.history.observe(earlier, now_s)
@@ -82,4 +90,5 @@ def next_cycle(
         config = replace(config, return_hold_s=inf)
     gang_input = replace(gang_input, config=config)
     result = scheduler.run_cycle(gang_input, state.tables, state.classifier, now_s=now_s)
-    return Cycle(result, tuple(chain(*action.reservations.plans.values())))
+    reserved = tuple(chain(*action.reservations.plans.values()))
+    return Cycle(result, reserved, scheduler.history.lost_ranks.losses)

@@ -6,6 +6,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.model.gang import GANG_SCHEDULER, PROMISED_REASONS
+from springtide.model.gang_job import Blocker
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.state.pod_owners import workload_name
@@ -17,6 +18,7 @@ class PodForecast(msgspec.Struct, frozen=True, kw_only=True):
     """A pod is bound to a `node` now, starts after its job's `victims`, or has a reason to `wait`.
 
     One that `is_promised` its room would not use a new node. Another evicts after `delay_s`.
+    If its running gang has lost it, it gets the next free room `first_until_s`.
     """
 
     node: str = ""
@@ -25,6 +27,8 @@ class PodForecast(msgspec.Struct, frozen=True, kw_only=True):
     wait: str = ""
     is_promised: bool = False
     delay_s: float = 0
+    blocker: Blocker | None = None
+    first_until_s: float = 0
 
 
 class GangForecast(msgspec.Struct, frozen=True, kw_only=True):

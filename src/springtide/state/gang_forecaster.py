@@ -78,6 +78,8 @@ class _Forecaster:
         self._input = gang_input
         self._jobs = {job.key: job for job in gang_input.jobs}
         self._waiting = cycle.result.waiting
+        self._blockers = cycle.result.blockers
+        self._losses = cycle.losses
         self._nominated = cycle.result.nominations
         self._held = set(gang_input.nominations.values())
         self._promised = {pod.uid for pod in promised}
@@ -114,7 +116,14 @@ class _Forecaster:
                 yield pod.uid, PodForecast(victims=victims, delay_s=delay_s)
             elif waiting and waiting.reason in _ABOUT_ROOM:
                 is_promised = waiting.reason in PROMISED_REASONS and pod.uid in self._nominated
-                yield pod.uid, PodForecast(wait=waiting.message, is_promised=is_promised)
+                loss = self._losses.get(job.key)
+                forecast = PodForecast(
+                    wait=waiting.message,
+                    is_promised=is_promised,
+                    blocker=self._blockers.get(job.key),
+                    first_until_s=loss.until_s if loss else 0,
+                )
+                yield pod.uid, forecast
 
     def evicted(self) -> Iterator[tuple[str, str]]:
         """Yield the UID of each pod of an evicted job, and the name of the preemptor."""

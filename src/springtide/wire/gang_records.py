@@ -26,6 +26,7 @@ class StoredEviction(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """What an evicted `workload` wants, and the workload that it was evicted for.
 
     Its nodes in `held` are kept for it. `wait` says which of them it waits for, if any.
+    If it `is_released`, its hold has ended early.
     """
 
     version: Literal[1] = 1
@@ -41,13 +42,14 @@ class StoredEviction(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     created: str
     held: tuple[str, ...] = ()
     wait: str = ""
+    is_released: bool = False
 
 
 class CacheEntry(msgspec.Struct, frozen=True, omit_defaults=True):
     """The nodes of one owner by rank, the Unix time at which it was last seen, and its name.
 
     An owner that has not run since it was `evicted`, at that Unix time, has the key of its `preemptor`.
-    `streak` counts its evictions in a row.
+    `streak` counts its evictions in a row. Room for the ranks that it lacks is `kept` until that time.
     """
 
     owner: str
@@ -58,6 +60,7 @@ class CacheEntry(msgspec.Struct, frozen=True, omit_defaults=True):
     preemptor: str = ""
     eviction: StoredEviction | None = None
     streak: int = 0
+    kept: float = 0
 
 
 class PublishedRecords(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -79,13 +82,14 @@ def rounded(unix_s: float) -> float:
 
 def encode_cache(entries: Iterable[CacheEntry]) -> str:
     """Return the entries that fit into a ConfigMap."""
-    useful = (entry for entry in entries if entry.nodes or entry.eviction)
+    useful = (entry for entry in entries if entry.nodes or entry.eviction or entry.kept)
     return msgspec.json.encode(tuple(_fitting(useful, CACHE_BYTES_MAX))).decode()
 
 
 def encode_published(entries: Iterable[CacheEntry], scheduler: str, now_s: float) -> str:
-    """Return the entries of the workloads that are evicted, or were the last time."""
-    victims = tuple(_fitting((e for e in entries if e.eviction or e.streak), EVICTED_BYTES_MAX))
+    """Return the entries of the workloads that are evicted, were the last time, or lack ranks."""
+    useful = (entry for entry in entries if entry.eviction or entry.streak or entry.kept)
+    victims = tuple(_fitting(useful, EVICTED_BYTES_MAX))
     expires = rounded(now_s) + _ROUNDING_S if victims else 0
     return msgspec.json.encode(PublishedRecords(1, scheduler, expires, victims)).decode()
 

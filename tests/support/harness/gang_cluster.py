@@ -4,6 +4,7 @@ import json
 from collections import Counter
 from itertools import count
 
+from springtide.base.timestamps import format_timestamp
 from springtide.engine.gang_scheduler.cycle import GangScheduler
 from springtide.model.gang_job import GangConfig
 from springtide.model.npu import ASCEND_910
@@ -129,6 +130,11 @@ class GangCluster:
             if pod["spec"].get("nodeName")
             for chip in pod["metadata"]["annotations"][self.resource].split(",")
         )
+
+    def terminate(self, name, grace_s=30):
+        """Delete a pod, which stays until the test removes it."""
+        self.pods[name]["metadata"]["deletionTimestamp"] = format_timestamp(self.now_s + grace_s)
+        self.pods[name]["spec"]["terminationGracePeriodSeconds"] = grace_s
 
     def delete_pods(self, job):
         self.pods = {name: pod for name, pod in self.pods.items() if _job_of(name) != job}

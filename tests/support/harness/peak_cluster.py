@@ -1,10 +1,14 @@
 """Training gangs that have run for some time, and services that take their nodes."""
 
+import msgspec
+
 from springtide.base.timestamps import format_timestamp
 from springtide.engine.gang_scheduler.cycle import GangScheduler
 from springtide.engine.gang_scheduler.fair_share import FairShare
 from springtide.engine.gang_scheduler.lookahead import Lookahead
 from springtide.policies.gang.registry import policy_for
+from springtide.state.gang_policies.stored_records import restore_entries, stored_entries
+from springtide.wire.gang_records import CacheEntry, encode_cache
 from tests.support.harness.gang_cluster import GangCluster
 
 HOUR_S = 3600
@@ -23,6 +27,12 @@ class PeakCluster(GangCluster):
     def restart_scheduler(self):
         self.lookahead = Lookahead()
         self.scheduler = GangScheduler(policy_for, (FairShare(), self.lookahead))
+
+    def change_leader(self):
+        """Restart the scheduler with what it has stored."""
+        stored = encode_cache(stored_entries(self.scheduler.history, {}))
+        self.restart_scheduler()
+        restore_entries(self.scheduler.history, msgspec.json.decode(stored, type=list[CacheEntry]))
 
     def train(self, name, nodes, *, hours=0, gpus=8, **options):
         """Add a gang that has run for so many hours on the nodes with these numbers."""

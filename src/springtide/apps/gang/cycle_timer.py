@@ -27,8 +27,6 @@ class CycleTimer:
         self._note_expiries(result, now_s)
         if result.waiting:
             times.append(min(self._expiries_s, default=inf))
-        if result.waiting and any(job.terminating for job in jobs.values()):
-            times.append(now_s + self._config.reservation_s)
         self.due_s = ceil(min(at_s for at_s in times if at_s > now_s))
 
     def _timeouts_s(self, result: CycleResult, jobs: Mapping[str, Job], now_s: int) -> list[float]:

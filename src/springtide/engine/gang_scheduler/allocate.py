@@ -23,6 +23,7 @@ from springtide.model.gang_job import (
     Waiting,
     WaitReason,
 )
+from springtide.model.workload_record import Home
 
 UNEXPLAINED: Final = Waiting(WaitReason.RESOURCES, "")
 
@@ -147,8 +148,8 @@ def exceeds_tolerance(config: GangConfig, moved: int, total: int) -> bool:
     return 100 * moved > config.return_tolerance_percent * total
 
 
-def held_for_return(busy: Iterable[str]) -> Waiting:
-    message = f"previous node {min(busy)} is busy, and return-hold has not expired"
+def held_for_return(home: Home, busy: Iterable[str]) -> Waiting:
+    message = f"previous node {min(busy)} is busy, and return-hold waits for it until {home.expiry}"
     return Waiting(WaitReason.RETURN_WAIT, message)
 
 
@@ -194,11 +195,12 @@ def _attempt(
     session: Session, job: Job, preference: Preference
 ) -> tuple[tuple[Assignment, ...], str]:
     """Return the assignments, none if they miss the minimum, and the unmet constraint."""
-    constraint = _place(session, job, preference)
+    constraint = place_job(session, job, preference)
     return () if constraint else _assignments(session, job), constraint
 
 
-def _place(session: Session, job: Job, preference: Preference) -> str:
+def place_job(session: Session, job: Job, preference: Preference) -> str:
+    """Place the pending tasks that fit, even too few of them; return the unmet constraint."""
     policy = session.policy(job)
     # A standard topology constraint also holds for the pods without accelerators.
     if job.topology is not None:
@@ -233,7 +235,7 @@ def _search(
     session.fork()
     for task in job.pending:
         session.release(task.pod.uid)
-    search(session, job, lambda part: _place(session, part, preference))
+    search(session, job, lambda part: place_job(session, part, preference))
     if len(found := _assignments(session, job)) > len(placed):
         session.commit()
         return found
@@ -262,7 +264,7 @@ def _wait_for_previous_node(
     """Delay a placement that misses a busy node, as `return-hold` and `return-wait` allow."""
     busy = [item.previous_node for item in placed if item.miss is MissReason.NODE_BUSY]
     if job.key in session.history.evicted.holding and _is_worth_waiting(session, placed):
-        return held_for_return(busy)
+        return held_for_return(session.history.evicted.homes[job.key], busy)
     wait_s = session.config.return_wait_s or 0
     for other in session.jobs.values() if busy and wait_s else ():
         for task in other.terminating:

@@ -51,7 +51,8 @@ class Arrivals:
         due_s = min(last_s + QUIET_S, since_s + WAIT_S_MAX)
         if session.now_s >= due_s:
             return False
-        self._since_s, session.due_s = since_s, min(session.due_s, due_s)
+        self._since_s = since_s
+        session.wake_at(due_s)
         return True
 
 

@@ -92,9 +92,14 @@ class Candidates:
             counts = Counter(map(self.rejection, self._tables.candidates(pod_class).tolist()))
             for rejection, rows in self._tables.rejections(pod_class, below=ledger.count).items():
                 counts[rejection.text] += len(set(rows) - ledger.vacant)
+            # No filter shows why a node with room is closed, so such a reason is not cut off.
+            closed = set(self._closed.values())
+            order = sorted(
+                counts.items(), key=lambda item: (item[0] not in closed, -item[1], item[0])
+            )
             parts = [
                 f"{text} ({count} {'node' if count == 1 else 'nodes'})"
-                for text, count in sorted(counts.items(), key=lambda item: (-item[1], item[0]))
+                for text, count in order
                 if text and count
             ]
             self._summary = ledger.changes.position, join_truncated(parts) or "there are no nodes"

@@ -38,6 +38,7 @@ class GangScheduler:
                 external_faults=tuple(external_faults),
                 nominations=session.nominations,
                 due_s=session.due_s,
+                blockers=session.blockers,
             )
 
     @contextmanager

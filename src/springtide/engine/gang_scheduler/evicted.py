@@ -43,7 +43,8 @@ class EvictedWorkloads:
             wanted=wanted,
             preemption=preemption,
             nodes={rank: record.home[rank] for rank in ranks if rank in record.home},
-            is_held=wanted.minimum > 1 and is_recent,
+            is_held=wanted.minimum > 1 and is_recent and not preemption.is_released,
+            expires_s=preemption.at_s + self._config.return_hold_s,
         )
 
     def note(self, job: Job, preemptor: Job, now_s: float) -> None:
@@ -60,9 +61,11 @@ class EvictedWorkloads:
         self._evicting.add(job.owner)
 
     def release(self, owner: str) -> None:
-        """Give up the home of a workload that wants no pods, until it has some again."""
+        """Give up the home of a workload that wants no pods. If it comes back, it has no hold."""
         if record := self._cache.records.get(owner):
             record.active_s = -inf
+            if record.preemption:
+                record.preemption.is_released = True
 
     def observe(self, gang_input: GangInput, now_s: float) -> None:
         """Begin a cycle: bring all records up to date."""
@@ -126,19 +129,17 @@ class EvictedWorkloads:
         An evicted job keeps its place in the queue, although its pods are new.
         """
         holds = [
-            (home.wanted, frozenset(home.nodes.values()))
+            (home.wanted, frozenset(home.nodes.values()), home.reservation)
             for home in self.homes.values()
             if home.is_held
         ]
         for job in map(self._with_age, jobs) if self.homes else jobs:
-            held = [
-                (
-                    nodes.difference(self._cache.preferred(job.owner).values()),
-                    f"reserved for the evicted job {gang.job}",
-                )
-                for gang, nodes in (holds if job.pending and job.resource else ())
-                if gang.queue == job.queue and gang.priority >= job.priority
-            ]
+            held = []
+            if holds and job.resource and (job.pending or len(job.running) < job.minimum):
+                own = self._cache.preferred(job.owner).values()
+                for gang, nodes, reason in holds:
+                    if gang.queue == job.queue and gang.priority >= job.priority:
+                        held.append((nodes.difference(own), reason))
             yield replace(job, excluded=(*job.excluded, *held)) if held else job
 
     def _with_age(self, job: Job) -> Job:
@@ -155,7 +156,9 @@ class EvictedWorkloads:
                     record.streak, record.substitute = 0, ""
 
     def _follow(self, job: Job, record: WorkloadRecord, now_s: float) -> None:
-        if job.tasks or job.terminating:
+        # A gang that gets only some of its pods, as under a quota, is no nearer to its return.
+        has_its_pods = job.tasks and len(job.tasks) + job.succeeded >= job.minimum
+        if has_its_pods or job.running or job.terminating:
             record.active_s = now_s
         if job.running:
             is_leaving = record.preemption and _is_leaving(job, record.preemption)

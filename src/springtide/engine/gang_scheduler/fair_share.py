@@ -25,21 +25,29 @@ from springtide.engine.gang_scheduler.joint_plan import (
     Step,
     note_choices,
 )
-from springtide.engine.gang_scheduler.min_resources import Started, keep, start_job
+from springtide.engine.gang_scheduler.min_resources import (
+    Started,
+    describe_lost_ranks,
+    keep,
+    kept,
+    start_job,
+)
 from springtide.engine.gang_scheduler.min_run_time import MinRunTime
 from springtide.engine.gang_scheduler.node_wait import NodeWait
 from springtide.engine.gang_scheduler.preemption import PreemptionPlan
 from springtide.engine.gang_scheduler.pull_wait import wait_instead_of_pulling
 from springtide.engine.gang_scheduler.queues import QueueAccount, QueueShares
 from springtide.engine.gang_scheduler.reservations import Reservations, unplaced
-from springtide.engine.gang_scheduler.return_hold import nominate_previous_nodes
+from springtide.engine.gang_scheduler.return_hold import UnusableHolds, nominate_previous_nodes
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.starvation import Hold, Starvation, barred, behind
 from springtide.engine.gang_scheduler.victims import collect_victims
 from springtide.model.gang import VOLCANO_GENERATED_PREFIX
 from springtide.model.gang_job import (
+    EVICTED_PODS_OF,
     NODE_SHORTAGES,
     Assignment,
+    Blocker,
     Eviction,
     EvictionReason,
     Job,
@@ -70,6 +78,7 @@ class FairShare:
         self._min_run_time = MinRunTime()
         self._node_wait = NodeWait()
         self._arrivals = Arrivals()
+        self._unusable_holds = UnusableHolds()
         self._waits_for_pods = waits_for_pods
         self.accounts: Sequence[QueueAccount] = ()
 
@@ -90,6 +99,8 @@ class FairShare:
         cycle.allocate()
         cycle.free_capacity(self._min_run_time.protected)
         cycle.nominate()
+        cycle.explain_lost_ranks()
+        self._unusable_holds.update(session)
         self.accounts = cycle.shares.accounts[1:]
 
 
@@ -129,9 +140,9 @@ class _Cycle:
         for eviction in reservations.evictions.values():
             self._victims_on[eviction.task.pod.node_name].add(eviction.job)
         for job in session.jobs.values():
-            record = session.history.evicted.preemption(job) if job.terminating else None
-            for task in job.terminating if record and record.is_inherited else ():
-                self._victims_on[task.pod.node_name].add(job.key)
+            for task in job.terminating:
+                if task.pod.uid in reservations.inherited_victims:
+                    self._victims_on[task.pod.node_name].add(job.key)
         for eviction in session.evictions:
             if eviction.preemptor:
                 self.shares.charge(session.jobs[eviction.job], (eviction.task,), -1)
@@ -150,6 +161,14 @@ class _Cycle:
         # Whoever took these placements would bind only in the next cycle, and could lose them too.
         self._binding |= session.assignments.keys()
         self._keep_min_resources()
+        # A gang that can replace its lost ranks now goes before one that can only keep room.
+        losses = session.history.lost_ranks.losses
+        self._allocate_in_order([job for job in jobs if job.key in losses])
+        self._keep_lost_ranks()
+        self._allocate_in_order([job for job in jobs if job.key not in losses])
+
+    def _allocate_in_order(self, jobs: Sequence[Job]) -> None:
+        session = self._session
         for job in self.shares.in_order(jobs):
             if waiting := self._allocate(job):
                 session.waiting[job.key] = waiting
@@ -174,6 +193,7 @@ class _Cycle:
                     session.release(uid)
                 if reservations.leaving:
                     self._keep_min_resources()
+                    self._keep_lost_ranks()
                 self._evict(jobs, protected)
             for uid in self._withdrawn:
                 session.release(uid)
@@ -191,6 +211,23 @@ class _Cycle:
             if is_returning and (job := unplaced(session, session.jobs[key])).pending:
                 nominate_previous_nodes(session, job)
         self._starvation.nominate(session)
+
+    def explain_lost_ranks(self) -> None:
+        """Tell the jobs that lack room of placeholders, which look like pods to the filters."""
+        session, names = self._session, self._session.ledger.names
+        for key in session.history.lost_ranks.losses:
+            rows = {holding.row for holding in kept(session, session.jobs[key])}
+            for job in self._jobs if rows else ():
+                waiting = session.waiting.get(job.key)
+                if job.key == key or waiting is None or waiting.reason not in NODE_SHORTAGES:
+                    continue
+                kind = session.evaluate(job, job.pending[-1])
+                if nodes := [names[row] for row in rows if not kind.is_excluded(row)]:
+                    self._add_note(job.key, describe_lost_ranks(session, key, nodes))
+
+    def _add_note(self, key: str, note: str) -> None:
+        waiting = self._session.waiting[key]
+        self._session.waiting[key] = replace(waiting, message=f"{waiting.message}; {note}")
 
     def _allocate(self, job: Job) -> Waiting | None:
         if job.minimum > 1 and job.key in self._reservations.plans:
@@ -232,8 +269,17 @@ class _Cycle:
     def _keep_min_resources(self) -> None:
         preemptors = {eviction.preemptor for eviction in self._reservations.evictions.values()}
         for job in self._session.jobs.values():
+            if job.key in self._session.history.lost_ranks.losses:
+                continue
             if job.group and job.group.min_resources and job.queue in self.shares.by_name:
                 keep(self._session, self.shares, job, is_partial=job.key in preemptors)
+
+    def _keep_lost_ranks(self) -> None:
+        session = self._session
+        jobs = [session.jobs[key] for key in session.history.lost_ranks.losses]
+        for job in sorted(jobs, key=lambda job: job.sort_key):
+            if not self.shares.problem(job):
+                keep(session, self.shares, job)
 
     def _start_early(self, job: Job) -> None:
         """Trade a reservation for capacity that is free now, unless fewer ranks would return."""
@@ -269,7 +315,9 @@ class _Cycle:
         )
         victims = collect_victims(session, excluded | protected)
         unprotected = partial(collect_victims, session, excluded) if protected else None
-        plan = planner.plan(victims, unprotected)
+        plan = planner.plan(victims, unprotected, names_budgets=True)
+        for key, budgets in plan.budgets.items():
+            self._explain_budgets(key, budgets)
         for alike, blocked in plan.blocked:
             self._explain_protection(alike, blocked, protected)
         if self._arrivals.delays(session, plan):
@@ -303,9 +351,16 @@ class _Cycle:
             if any(task.pod.uid in protected for task in victim.tasks or victim.job.running):
                 young.add(victim.job.key)
         for job in jobs if young else ():
-            waiting = self._session.waiting[job.key]
             note = f"evictions wait for the minimum run time of {join_truncated(sorted(young))}"
-            self._session.waiting[job.key] = replace(waiting, message=f"{waiting.message}; {note}")
+            self._add_note(job.key, note)
+
+    def _explain_budgets(self, key: str, budgets: Iterable[str]) -> None:
+        name = f"PodDisruptionBudget {join_truncated(sorted(budgets))}"
+        blocker = self._session.blockers[key] = Blocker(
+            f"{name} forbids the eviction that would make room",
+            f"delete {name}, or let it allow the eviction of a whole job",
+        )
+        self._add_note(key, blocker.text)
 
     def _carry_out(self, step: Step) -> None:
         job = step.job
@@ -334,7 +389,7 @@ class _Cycle:
     def _wait_for(self, key: str, plan: Sequence[Assignment]) -> None:
         nodes = sorted({item.node for item in plan})
         victims = sorted({key for node in nodes for key in self._victims_on.get(node, ())})
-        pods = f"the evicted pods of {join_truncated(victims)}" if victims else "other pods"
+        pods = EVICTED_PODS_OF + join_truncated(victims) if victims else "other pods"
         message = f"waiting for {pods} to leave {join_truncated(nodes)}"
         is_held = (
             key in self._session.history.evicted.holding and key not in self._reservations.plans

@@ -6,6 +6,7 @@ import msgspec
 
 from springtide.engine.gang_scheduler.affinity_cache import AffinityCache
 from springtide.engine.gang_scheduler.evicted import ABSENT_S_MAX, EvictedWorkloads
+from springtide.engine.gang_scheduler.lost_ranks import LostRanks
 from springtide.engine.gang_scheduler.policy import NO_PREFERENCE, Preference
 from springtide.model.gang_job import GangConfig, GangInput, Job
 
@@ -44,6 +45,7 @@ class History:
         self.stored_retries: Mapping[tuple[str, str], int] = {}
         self.return_waits: dict[str, float] = {}
         self.evicted = EvictedWorkloads(self.cache)
+        self.lost_ranks = LostRanks(self.cache)
         self.seen_nodes: set[str] = set()
 
     def observe(self, gang_input: GangInput, now_s: float, nodes: Iterable[str] = ()) -> None:
@@ -62,6 +64,7 @@ class History:
             if key not in jobs or not jobs[key].pending:
                 del self.return_waits[key]
         self.evicted.observe(gang_input, now_s)
+        self.lost_ranks.observe(gang_input.jobs, now_s)
 
     def preference(self, job: Job, rows: Mapping[str, int], config: GangConfig) -> Preference:
         """Return a job's previous nodes. A recovering job has them even without the cache."""

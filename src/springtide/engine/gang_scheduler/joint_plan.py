@@ -12,6 +12,7 @@ from functools import partial
 import msgspec
 from msgspec.structs import replace
 
+from springtide.engine.gang_scheduler.min_resources import keeps_room
 from springtide.engine.gang_scheduler.preemption import PreemptionPlan, VictimSearch, required_count
 from springtide.engine.gang_scheduler.queues import QueueShares, share_resource
 from springtide.engine.gang_scheduler.reclaim import ReclaimRules
@@ -51,12 +52,14 @@ class JointPlan(msgspec.Struct, kw_only=True):
     """`usage` is that of the queues after the steps. The victims `passed_over` were not needed.
 
     `blocked` has like jobs that found no victims, with their plan if no victim were protected.
+    `budgets` has, by job, the disruption budgets without which it would have found some.
     """
 
     steps: list[Step] = []
     usage: Sequence[dict[str, int]] = ()
     passed_over: set[Victim] = set()
     blocked: list[tuple[list[Job], PreemptionPlan]] = []
+    budgets: dict[str, set[str]] = {}
 
     @property
     def victims(self) -> set[Victim]:
@@ -87,12 +90,16 @@ class EvictionPlanner(msgspec.Struct, frozen=True, kw_only=True):
     vacated: Collection[str]
 
     def plan(
-        self, victims: Sequence[Victim], unprotected: Callable[[], Sequence[Victim]] | None = None
+        self,
+        victims: Sequence[Victim],
+        unprotected: Callable[[], Sequence[Victim]] | None = None,
+        *,
+        names_budgets: bool = False,
     ) -> JointPlan:
         """Return the plan that takes only from these victims. Changes nothing."""
         usage = self.shares.usage()
         with self.session.trial():
-            plan = _Pass(self, victims).run(unprotected)
+            plan = _Pass(self, victims).run(unprotected, names_budgets=names_budgets)
         plan.usage = self.shares.usage()
         self.shares.restore(usage)
         # Whether a job could have evicted shows only while all the victims are there.
@@ -135,9 +142,12 @@ class _Pass:
         self._claimable: dict[Hashable, int] = {}
         rules = ReclaimRules(session, shares, planner.jobs)
         self._search_among = partial(VictimSearch, session, shares, rules, self._reservations)
+        self._victims = victims
         self._search = self._search_among(victims)
 
-    def run(self, unprotected: Callable[[], Sequence[Victim]] | None) -> JointPlan:
+    def run(
+        self, unprotected: Callable[[], Sequence[Victim]] | None, *, names_budgets: bool
+    ) -> JointPlan:
         joint, infeasible = JointPlan(), dict[Hashable, list[Job]]()
         for job in self._shares.in_order(self._planner.jobs):
             if job.key in self._displaced:
@@ -153,10 +163,20 @@ class _Pass:
                     infeasible[shape] = [job]
         if self._displaced:
             joint.passed_over = self._search.passed_over()
+        if names_budgets and infeasible and self._search.has_met_budget:
+            joint.budgets = self._forbidding_budgets(infeasible.values())
         if unprotected and infeasible:
             self._search = self._search_among(unprotected())
             joint.blocked = [(alike, self._plan(alike[0])) for alike in infeasible.values()]
         return joint
+
+    def _forbidding_budgets(self, infeasible: Collection[list[Job]]) -> dict[str, set[str]]:
+        strict, budgets = self._search, {}
+        self._search = self._search_among(self._victims, ignores_budgets=True)
+        for alike in infeasible:
+            if keys := strict.forbidding_budgets(self._plan(alike[0]).victims):
+                budgets.update({job.key: keys for job in alike})
+        return budgets
 
     def claimable(self, job: Job) -> int:
         """Return for how many of its pods a job would find victims if it came first."""
@@ -185,7 +205,7 @@ class _Pass:
 
     def _has_no_device(self, job: Job) -> bool:
         """Return whether all devices are taken, as between the steps of a large peak."""
-        if (job.group and job.group.min_resources) or not all(t.count for t in job.pending):
+        if keeps_room(self._session, job) or not all(t.count for t in job.pending):
             return False
         resources = self._session.ledger.resources
         index = resources.index(share_resource(job))

@@ -3,20 +3,27 @@
 What a group lacks is held in the ledger by placeholders and charged to its queue. They are placed
 again in every cycle, before any other job, so nothing has to be remembered. Accelerators are
 kept on nodes that fit the group's last accelerator pod, or on any nodes if it has none yet.
+
+A running gang that has lost ranks keeps room for them in the same way.
 """
 
 from collections import Counter
+from collections.abc import Iterable
 from functools import partial
 from itertools import count
 
 import numpy as np
+from msgspec.structs import replace
 
+from springtide.base.formatting import join_truncated
 from springtide.base.resource_names import CPU
+from springtide.base.timestamps import format_timestamp
 from springtide.engine.gang_scheduler.allocate import (
     UNEXPLAINED,
     allocate_job,
     explain_shortage,
     missing_pods,
+    place_job,
 )
 from springtide.engine.gang_scheduler.columns import NO_FIT
 from springtide.engine.gang_scheduler.policy import InvalidJobError
@@ -36,12 +43,18 @@ from springtide.model.resources import Amounts, format_amount
 Started = tuple[tuple[Assignment, ...], Waiting | None]
 
 
+def keeps_room(session: Session, job: Job) -> bool:
+    """Return whether a job may have placeholders."""
+    has_minimum = bool(job.group and job.group.min_resources)
+    return has_minimum or job.key in session.history.lost_ranks.losses
+
+
 def start_job(session: Session, shares: QueueShares, job: Job, *, explain: bool = True) -> Started:
     """Place the pods that the queue and the cluster allow, and return why the others wait.
 
     The caller charges the placed pods to the queue.
     """
-    if not (job.group and job.group.min_resources):
+    if not keeps_room(session, job):
         return _place(session, shares, job, explain=explain)
     session.fork()
     release_kept(session, shares, job)
@@ -69,6 +82,9 @@ def keep(
     """
     release_kept(session, shares, job)
     placed = [task for task in job.tasks if session.row_of(task) is not None]
+    if job.key in session.history.lost_ranks.losses and 0 < len(placed) < job.minimum:
+        _keep_lost_ranks(session, shares, replace(job, running=tuple(placed)))
+        return None
     # The minimum of a staged gang rises with the first pod of a role, before the others exist.
     is_short = len(job.tasks) < job.minimum and not (job.group and job.group.stages)
     if not placed or job.succeeded or job.error or is_short:
@@ -105,6 +121,51 @@ def release_kept(session: Session, shares: QueueShares, job: Job) -> None:
     for holding in kept(session, job):
         session.release(holding.uid)
         _charge(session, shares, job, dict(holding.amounts), -1)
+
+
+def describe_lost_ranks(session: Session, key: str, nodes: Iterable[str]) -> str:
+    until = format_timestamp(session.history.lost_ranks.losses[key].until_s)
+    return (
+        f"room on {join_truncated(sorted(nodes))} is reserved until {until} "
+        f"for the pods that the running job {key} has lost"
+    )
+
+
+def _keep_lost_ranks(session: Session, shares: QueueShares, job: Job) -> None:
+    """Hold the places that the job's own policy would give to the ranks that it lacks."""
+    session.wake_at(session.history.lost_ranks.losses[job.key].until_s)
+    pending = _stand_ins(session, job)
+    tasks = sorted((*job.running, *pending), key=lambda task: task.rank)
+    whole, _ = shares.admit(replace(job, tasks=tuple(tasks), pending=pending))
+    with session.trial():
+        # A rank can follow its terminating pod, and then needs no second place.
+        vacating = {(task.rank, session.row_of(task)) for task in job.terminating}
+        for task in job.terminating:
+            session.release(task.pod.uid)
+        try:
+            if not whole.pending or place_job(session, whole, session.preference(job)):
+                return
+        except InvalidJobError:
+            return
+        placed = filter(None, (session.assignments.get(task.pod.uid) for task in whole.pending))
+        places = [item for item in placed if (item.task.rank, item.holding.row) not in vacating]
+    for index, item in enumerate(places):
+        amounts = pod_requests(item.task.pod.spec)
+        holding = Holding(
+            uid=_uid(job, index), row=item.holding.row, amounts=tuple(amounts.items())
+        )
+        session.occupy(holding, item.grant)
+        _charge(session, shares, job, amounts, 1)
+
+
+def _stand_ins(session: Session, job: Job) -> tuple[Task, ...]:
+    """Return pending tasks for as many lost ranks as the job's minimum needs."""
+    ranks, tasks = {task.rank for task in job.running}, []
+    for task in session.history.lost_ranks.losses[job.key].tasks:
+        if task.rank not in ranks:
+            pod = replace(task.pod, uid=f"{job.key}/lost/{task.rank}", node_name="")
+            tasks.append(replace(task, pod=pod))
+    return tuple(tasks[: missing_pods(job, ())])
 
 
 def _place(session: Session, shares: QueueShares, job: Job, *, explain: bool) -> Started:

@@ -16,7 +16,13 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.engine.gang_scheduler.allocate import missing_pods, required_first
-from springtide.engine.gang_scheduler.min_resources import keep, kept, release_kept, start_job
+from springtide.engine.gang_scheduler.min_resources import (
+    keep,
+    keeps_room,
+    kept,
+    release_kept,
+    start_job,
+)
 from springtide.engine.gang_scheduler.queues import (
     QueueShares,
     requested,
@@ -70,8 +76,16 @@ def required_count(job: Job) -> int:
     return max(count, missing_pods(job, ()))
 
 
+def _may_be_preempted(victim: Victim, _: Loss) -> bool:
+    """No quota protects a leader within its queue, so it is never left without its workers."""
+    return bool(victim.tasks) or not victim.cost.is_running
+
+
 class VictimSearch:
-    """Plans evictions in a session from which terminating pods have been released."""
+    """Plans evictions in a session from which terminating pods have been released.
+
+    It `has_met_budget` once a disruption budget has ruled out a victim.
+    """
 
     def __init__(
         self,
@@ -80,6 +94,8 @@ class VictimSearch:
         rules: ReclaimRules,
         reservations: Reservations,
         victims: Sequence[Victim],
+        *,
+        ignores_budgets: bool = False,
     ) -> None:
         self._session = session
         self._shares = shares
@@ -92,9 +108,8 @@ class VictimSearch:
             for row in victim.rows:
                 self._on_row[row].append(victim)
         self._orders: dict[Hashable, dict[Victim, None]] = {}
-        self._budgets = EvictionBudgets()
-        for budget in session.input.budgets:
-            self._budgets.update(budget)
+        self._budgets = EvictionBudgets(() if ignores_budgets else session.input.budgets)
+        self.has_met_budget = False
         self._evicted: list[Pod] = []
 
     def plan(self, job: Job, reason: EvictionReason) -> PreemptionPlan:
@@ -113,12 +128,18 @@ class VictimSearch:
         """Return the victims that the plans so far could choose from, and did not take."""
         return set().union(*self._orders.values())
 
+    def forbidding_budgets(self, victims: Iterable[Victim]) -> set[str]:
+        """Return the keys of the disruption budgets that forbid evicting these victims too."""
+        pods = self._evicted + self._budgeted(self._placed(victims))
+        permitted = {pod.uid for pod in self._budgets.permitted(pods)}
+        denied = (pod for pod in pods if pod.uid not in permitted)
+        return {budget.key for pod in denied for budget in self._budgets.required_budgets(pod)}
+
     def _claims(self, job: Job, reason: EvictionReason) -> Iterable[Claim]:
         count = required_count(job)
         if reason is EvictionReason.RECLAIM:
             return self._rules.claims(job, count, self._queues)
-        # No quota protects a leader within its queue, so it is never left without its workers.
-        return [Claim(job, count, frozenset({job.queue}), lambda victim, _: bool(victim.tasks))]
+        return [Claim(job, count, frozenset({job.queue}), _may_be_preempted)]
 
     def attempt(self, job: Job, victims: Sequence[Victim] = ()) -> PreemptionPlan:
         """Return the placement that a job would get without these victims. Changes nothing."""
@@ -136,7 +157,7 @@ class VictimSearch:
             self._session.hold(assignment)
         tasks = [item.task for item in plan.assignments]
         self._shares.charge(job, tasks)
-        if job.group and job.group.min_resources:
+        if keeps_room(self._session, job):
             keep(self._session, self._shares, job)
         self._rules.update(job, tasks)
         for owner, task in released:
@@ -293,7 +314,9 @@ class VictimSearch:
         if not self._session.input.budgets or not (pods := self._budgeted(self._placed(victims))):
             return False
         pods = self._evicted + pods
-        return len(self._budgets.permitted(pods)) < len(pods)
+        is_exceeded = len(self._budgets.permitted(pods)) < len(pods)
+        self.has_met_budget |= is_exceeded
+        return is_exceeded
 
     def _budgeted(self, tasks: Iterable[tuple[Job, Task]]) -> list[Pod]:
         namespaces = {budget.namespace for budget in self._session.input.budgets}

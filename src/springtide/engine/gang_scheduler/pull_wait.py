@@ -40,7 +40,8 @@ def wait_instead_of_pulling(
         due_s = pulled_s - max(since_s - home.preemption.at_s, 0)
         if session.now_s >= due_s:
             return placed, None
-        plan, session.due_s = placed, min(session.due_s, due_s)
+        plan = placed
+        session.wake_at(due_s)
         message = (
             f"previous node {min(busy)} is busy, and the job waits as long as a pull "
             f"before it takes the nodes of {home.wanted.job}"

@@ -1,7 +1,8 @@
 """Keeps the capacity that evictions free for the job that caused them.
 
 A reservation is checked against the cluster in every cycle. It ends when its pods are bound or
-gone, or when they would no longer fit, which includes a victim that outstays the timeout.
+gone, or when they would no longer fit, which includes a victim that outstays its grace period
+and the timeout.
 
 An eviction should start a job. So a reservation is final in the cycle in which it can be bound, and
 until then it yields only to a job that puts its evictions to use.
@@ -10,15 +11,32 @@ until then it yields only to a job that puts its evictions to use.
 from collections import defaultdict
 from collections.abc import Collection, Sequence
 from copy import copy
-from typing import NamedTuple, Self
+from typing import Final, NamedTuple, Self
 
 from msgspec.structs import replace
 
+from springtide.base.timestamps import parse_timestamp
 from springtide.engine.gang_scheduler.allocate import allocate_job, missing_pods
 from springtide.engine.gang_scheduler.services import is_replica
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.victims import Victim, tasks_of
-from springtide.model.gang_job import Assignment, Eviction, Job, Task, Waiting, WaitReason
+from springtide.model.gang_job import (
+    EVICTED_PODS_OF,
+    Assignment,
+    Eviction,
+    Job,
+    Task,
+    Waiting,
+    WaitReason,
+)
+from springtide.model.pod import Pod
+
+NEAR_S: Final = 120
+"""A pod whose deadline is so near is worth waiting for: victims would need a grace period too."""
+PROMPT_EXIT_S: Final = 15
+"""Most pods exit long before their deadline, so even one with a long grace period gets this time."""
+_CLEANUP_S: Final = 60
+"""After its deadline, a pod is killed and its volumes are unmounted. Clocks may differ too."""
 
 
 class _Evicted(NamedTuple):
@@ -32,7 +50,7 @@ class Reservations:
     """`plans` are the reserved placements by job, and `evictions` their victims by uid.
 
     `leaving` has the uids of pods that are expected to free their capacity. `since_s` also has
-    those that are overdue.
+    those that are overdue or may stay for long. An earlier leader has evicted the `inherited_victims`.
     """
 
     def __init__(self) -> None:
@@ -41,6 +59,7 @@ class Reservations:
         self.leaving: list[str] = []
         self.since_s: dict[str, float] = {}
         self._broken: set[str] = set()
+        self.inherited_victims: set[str] = set()
         self._evicted_for: dict[str, set[_Evicted]] = {}
 
     def copy(self) -> Self:
@@ -54,10 +73,17 @@ class Reservations:
         """Begin a cycle: find the leaving pods, and repeat evictions that had no effect yet."""
         now_s, timeout_s = session.now_s, session.config.reservation_s
         self._cancel_needless(session)
-        before, self.since_s = self.since_s, {}
+        before, self.since_s, self.leaving = self.since_s, {}, []
+        self._inherit_victims(session)
+        updated = _updated_jobs(session)
         for job in session.jobs.values():
             for task in job.terminating:
-                self.since_s[task.pod.uid] = before.get(task.pod.uid, now_s)
+                uid = task.pod.uid
+                self.since_s[uid] = before[uid] if uid in before else _deleted_s(task.pod, now_s)
+                until_s = self._awaited_until_s(session, task.pod, is_updated=job.key in updated)
+                if now_s < until_s:
+                    self.leaving.append(uid)
+                    session.wake_at(until_s)
             for task in job.running if self.evictions else ():
                 uid = task.pod.uid
                 # A pod that could not be evicted is left alone for another timeout.
@@ -65,9 +91,37 @@ class Reservations:
                     continue
                 self.since_s[uid] = before[uid]
                 if now_s - before[uid] < timeout_s:
+                    self.leaving.append(uid)
                     self.evict(session, replace(self.evictions[uid], job=job.key, task=task))
         self.evictions = {uid: e for uid, e in self.evictions.items() if uid in self.since_s}
-        self.leaving = [uid for uid, at_s in self.since_s.items() if now_s - at_s < timeout_s]
+        self.inherited_victims.intersection_update(self.since_s)
+
+    def _awaited_until_s(self, session: Session, pod: Pod, *, is_updated: bool) -> float:
+        """Return until when jobs wait for a terminating pod, and neither evict nor ask for a node."""
+        since_s, timeout_s = self.since_s[pod.uid], session.config.reservation_s
+        deadline_s = parse_timestamp(pod.deleted)
+        is_victim = pod.uid in self.evictions or pod.uid in self.inherited_victims
+        if is_victim or deadline_s - session.now_s <= NEAR_S:
+            return max(since_s + timeout_s, deadline_s + min(_CLEANUP_S, timeout_s))
+        # An update stops an old pod to make room for a new one, which should evict no gang instead.
+        if is_updated:
+            return since_s + timeout_s
+        return since_s + min(PROMPT_EXIT_S, timeout_s)
+
+    def _inherit_victims(self, session: Session) -> None:
+        """Find an earlier leader's victims: in its records, or by the pods that wait for them."""
+        nominations, awaited = session.input.nominations, set()
+        for job in session.jobs.values() if nominations else ():
+            for task in job.pending:
+                if task.pod.uid in nominations and EVICTED_PODS_OF in task.pod.scheduled_message:
+                    awaited.add(nominations[task.pod.uid])
+        for job in session.jobs.values():
+            if not job.terminating:
+                continue
+            record = session.history.evicted.preemption(job)
+            is_awaited = any(task.pod.node_name in awaited for task in job.terminating)
+            if is_awaited or (record and record.is_inherited):
+                self.inherited_victims.update(task.pod.uid for task in job.terminating)
 
     def evict(self, session: Session, eviction: Eviction) -> None:
         """Evict a pod. Its job starts no pods while this one counts towards its minimum."""
@@ -186,6 +240,21 @@ class Reservations:
         for plan in self.plans.values():
             for assignment in plan:
                 session.hold(assignment)
+
+
+def _deleted_s(pod: Pod, now_s: float) -> float:
+    """Return when a pod was told to stop. The pod shows that, so a new leader restarts no timer."""
+    deadline_s = parse_timestamp(pod.deleted) or now_s
+    return min(deadline_s - (pod.grace_s or 0), now_s)
+
+
+def _updated_jobs(session: Session) -> set[str]:
+    """Return the ReplicaSets with terminating pods whose Deployment has another with pending pods."""
+    shrinking = [job for job in session.jobs.values() if job.terminating and job.owner]
+    if not shrinking:
+        return set()
+    growing = {job.owner: job.key for job in session.jobs.values() if job.pending}
+    return {job.key for job in shrinking if growing.get(job.owner, job.key) != job.key}
 
 
 def unplaced(session: Session, job: Job) -> Job:

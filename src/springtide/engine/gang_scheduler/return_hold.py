@@ -1,14 +1,18 @@
-"""Tells of the previous nodes for which a gang waits, by nominations if it has pods."""
+"""Tells of the previous nodes for which a gang waits, and ends a hold that it cannot use."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
 
 from springtide.base.formatting import join_truncated
 from springtide.engine.gang_scheduler.allocate import (
+    allocate_job,
     exceeds_tolerance,
     held_for_return,
     validate_job,
 )
+from springtide.engine.gang_scheduler.services import is_service
 from springtide.engine.gang_scheduler.session import Session
+from springtide.model.gang import PROMISED_REASONS
 from springtide.model.gang_job import (
     NODE_SHORTAGES,
     GangConfig,
@@ -20,6 +24,82 @@ from springtide.model.gang_job import (
 )
 from springtide.model.workload_record import Home
 
+UNUSABLE_S_MAX: Final = 30
+"""A hold outlasts a short obstacle, such as a gate that is about to be removed."""
+
+
+class UnusableHolds:
+    """Ends the hold of a gang that has its pods, and would not start even on an empty home.
+
+    The end is final, because other jobs then take the nodes, and the gang must not wait for those.
+    """
+
+    def __init__(self) -> None:
+        self._since_s: dict[str, float] = {}
+
+    def update(self, session: Session) -> None:
+        """End a cycle. The nodes are free from the next one on."""
+        before, self._since_s, evicted = self._since_s, {}, session.history.evicted
+        for key in evicted.holding:
+            job = session.jobs.get(key)
+            if job is None or _may_return(session, job):
+                continue
+            since_s = self._since_s[key] = before.get(key, session.now_s)
+            session.wake_at(since_s + UNUSABLE_S_MAX)
+            if session.now_s >= since_s + UNUSABLE_S_MAX:
+                evicted.homes[key].preemption.is_released = True
+
+
+def _may_return(session: Session, job: Job) -> bool:
+    # `ABSENT_S_MAX` limits the wait for its pods.
+    if job.running or job.terminating or len(job.tasks) + job.succeeded < job.minimum:
+        return True
+    if any(session.row_of(task) is not None for task in job.tasks):
+        return True  # It is being bound, or has a reservation.
+    if validate_job(session, job):
+        return False
+    rows = session.preference(job).rows
+    _, busy = _free_and_busy(session, job, _with_usable_node(session, job))
+    if not busy:
+        waiting = session.waiting.get(job.key)
+        return waiting is not None and waiting.reason in PROMISED_REASONS
+    busy_rows = {rows[task.rank] for task in busy}
+    in_the_way = [uid for uid, held in session.ledger.holdings.items() if held.row in busy_rows]
+    if _fits_without(session, job, in_the_way):
+        return True
+    # The peak is still on, and its end may free a substitute for a node that the gang has lost.
+    for other in session.jobs.values():
+        in_the_way += [task.pod.uid for task in other.terminating]
+        in_the_way += [task.pod.uid for task in other.tasks if is_service(task.pod)]
+    return _fits_without(session, job, in_the_way)
+
+
+def _fits_without(session: Session, job: Job, uids: Sequence[str]) -> bool:
+    with session.trial():
+        for uid in uids:
+            session.release(uid)
+        return not isinstance(allocate_job(session, job, explain=False), Waiting)
+
+
+def _with_usable_node(session: Session, job: Job) -> list[Task]:
+    """Return the pending tasks whose previous node is neither gone nor closed to them."""
+    rows = session.preference(job).rows
+    tasks = [task for task in job.pending if task.rank in rows]
+    return [task for task in tasks if not session.evaluate(job, task).is_excluded(rows[task.rank])]
+
+
+def _free_and_busy(
+    session: Session, job: Job, tasks: Sequence[Task]
+) -> tuple[list[Task], list[Task]]:
+    """Split tasks by whether their previous node has room for them."""
+    rows = session.preference(job).rows
+    free: list[Task] = []
+    busy: list[Task] = []
+    with session.trial():
+        for task in tasks:
+            (free if session.allocate(job, task, rows[task.rank]) else busy).append(task)
+    return free, busy
+
 
 def nominate_previous_nodes(session: Session, job: Job) -> None:
     """Nominate a waiting gang, and report the hold if a new node would not start it either."""
@@ -29,15 +109,12 @@ def nominate_previous_nodes(session: Session, job: Job) -> None:
     if problem and problem.reason is WaitReason.INVALID:
         return
     if problem is None:
-        tasks = [t for t in tasks if not session.evaluate(job, t).is_excluded(rows[t.rank])]
+        tasks = _with_usable_node(session, job)
     if session.waiting[job.key].reason in NODE_SHORTAGES:
-        free: list[Task] = []
-        busy: list[Task] = []
-        with session.trial():
-            for task in tasks:
-                (free if session.allocate(job, task, rows[task.rank]) else busy).append(task)
+        free, busy = _free_and_busy(session, job, tasks)
         if exceeds_tolerance(session.config, len(busy), len(job.pending)):
-            session.waiting[job.key] = held_for_return(names[rows[task.rank]] for task in busy)
+            home = session.history.evicted.homes[job.key]
+            session.waiting[job.key] = held_for_return(home, (names[rows[t.rank]] for t in busy))
         else:
             tasks = free  # The others may move, and stock autoscalers pass over nominated pods.
     session.nominations |= {task.pod.uid: names[rows[task.rank]] for task in tasks}
@@ -54,8 +131,9 @@ def absent_jobs(
         waiting = Waiting(WaitReason.NOT_ENOUGH_PODS, "its pods have not been created again yet")
         busy = [node for node in home.nodes.values() if node in used]
         if home.is_held and exceeds_tolerance(config, len(busy), len(home.nodes)):
-            waiting = held_for_return(busy)
+            waiting = held_for_return(home, busy)
         elif home.is_held and home.nodes:
             nodes = join_truncated(sorted(set(home.nodes.values())))
-            waiting = Waiting(waiting.reason, f"{waiting.message}, and return-hold keeps {nodes}")
+            note = f"return-hold keeps {nodes} until {home.expiry}"
+            waiting = Waiting(waiting.reason, f"{waiting.message}, and {note}")
         yield key, after_eviction(waiting, home.preemption.cause)

@@ -28,6 +28,7 @@ from springtide.model.columns import Bool, Float64, Rows
 from springtide.model.gang_job import (
     NO_RANK,
     Assignment,
+    Blocker,
     Eviction,
     GangConfig,
     GangInput,
@@ -103,6 +104,7 @@ class Session:
         self.evictions: list[Eviction] = []
         self.waiting: dict[str, Waiting] = {}
         self.nominations: dict[str, str] = {}
+        self.blockers: dict[str, Blocker] = {}
         self.due_s = inf
         self._grants: list[dict[str, ChipGrant]] = [{} for _ in ledger.names]
         for uid, grant in gang_input.grants.items():
@@ -117,6 +119,10 @@ class Session:
         self._undo: list[Callable[[], object]] = []
         self._marks: list[int] = []
         self._outside: Bool | None = None
+
+    def wake_at(self, at_s: float) -> None:
+        """Ask for a cycle at this time, even if nothing changes."""
+        self.due_s = min(self.due_s, at_s)
 
     def policy(self, job: Job) -> GangPolicy:
         """Return a job's policy, or raise `InvalidJobError`."""

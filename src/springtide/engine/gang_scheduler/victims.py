@@ -61,7 +61,9 @@ def collect_victims(session: Session, excluded: Container[str]) -> list[Victim]:
             is_running = any(task.pod.node_name for task in tasks)
             cost = EvictionCost(is_running, job.priority, stops_job, lost_work(session, job, tasks))
             victims.append(Victim(job=job, tasks=tasks, rows=rows, cost=cost))
-        if job.group and job.group.min_resources and job.running:
+        if job.key in session.history.lost_ranks.losses:
+            victims += _room_of_lost_ranks(session, job)
+        elif job.group and job.group.min_resources and job.running:
             victims += _placeholders(session, job, excluded)
     return sorted(victims, key=lambda victim: victim.cost)
 
@@ -83,6 +85,9 @@ def order_victims(
                 if free[row] >= amount:
                     free[row] -= amount
                     bundles.append(partial.pop(row))
+        # The room of lost ranks has no pods to count, and comes before any eviction.
+        if not (victim.tasks or victim.cost.is_running):
+            bundles.append([victim])
     bundles.sort(key=_bundle_cost)
     # The others may still be in the way through another resource, a port or anti-affinity.
     return list(dict.fromkeys([*(item for bundle in bundles for item in bundle), *victims]))
@@ -131,6 +136,13 @@ def _placeholders(session: Session, job: Job, excluded: Container[str]) -> Itera
         # A job cannot work without the pods that it still lacks, so this costs as much as its end.
         work = lost_work(session, job, job.tasks)
         cost = EvictionCost(is_running=True, priority=job.priority, stops_job=True, work=work)
+        yield Victim(job=job, tasks=(), rows=rows, cost=cost)
+
+
+def _room_of_lost_ranks(session: Session, job: Job) -> Iterator[Victim]:
+    """Yield that room as a placement that is not bound yet: taking it loses no work."""
+    if rows := dict.fromkeys([holding.row for holding in kept(session, job)], ()):
+        cost = EvictionCost(is_running=False, priority=job.priority, stops_job=True, work=0)
         yield Victim(job=job, tasks=(), rows=rows, cost=cost)
 
 

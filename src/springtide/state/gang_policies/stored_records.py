@@ -13,7 +13,12 @@ def stored_entries(history: History, waits: Mapping[str, str]) -> Iterator[Cache
     """Yield all records. `waits` says, by job, for which of its previous nodes it waits."""
     for owner, record in history.cache.records.items():
         entry = CacheEntry(
-            owner, rounded(record.seen_s), record.home, record.name or "", streak=record.streak
+            owner,
+            rounded(record.seen_s),
+            record.home,
+            record.name or "",
+            streak=record.streak,
+            kept=record.kept_until_s,
         )
         if preemption := record.preemption:
             entry = replace(entry, evicted=preemption.at_s, preemptor=preemption.preemptor)
@@ -32,6 +37,7 @@ def stored_entries(history: History, waits: Mapping[str, str]) -> Iterator[Cache
                 created=record.created,
                 held=tuple(sorted(set(home.nodes.values()))) if home.is_held else (),
                 wait=waits.get(wanted.job, ""),
+                is_released=preemption.is_released,
             )
             entry = replace(entry, eviction=eviction)
         yield entry
@@ -42,13 +48,14 @@ def restore_entries(history: History, entries: Iterable[CacheEntry]) -> None:
     for entry in entries:
         history.cache.restore(entry.owner, entry.nodes, last_seen_s=entry.seen, name=entry.name)
         record = history.cache.records[entry.owner]
-        record.streak = entry.streak
+        record.streak, record.kept_until_s = entry.streak, entry.kept
         if not entry.preemptor:
             continue
         record.preemption = Preemption(entry.evicted, entry.preemptor, is_inherited=True)
         if stored := entry.eviction:
             record.preemption.workload = stored.evicted_for
             record.preemption.is_stopped = stored.is_stopped
+            record.preemption.is_released = stored.is_released
             record.active_s, record.created = stored.active, stored.created
             record.wanted = Wanted(
                 job=stored.job,

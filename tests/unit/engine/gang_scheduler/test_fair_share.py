@@ -36,7 +36,7 @@ def evicted(result):
 
 def terminate(cluster, result):
     for name in evicted(result):
-        cluster.pods[name]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+        cluster.terminate(name)
 
 
 @pytest.mark.exhaustive

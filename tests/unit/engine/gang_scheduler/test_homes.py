@@ -6,8 +6,8 @@ import pytest
 from springtide.base.timestamps import format_timestamp
 from springtide.engine.gang_scheduler.evicted import ABSENT_S_MAX
 from springtide.model.gang_job import WaitReason
-from springtide.state.gang_policies.stored_records import restore_entries, stored_entries
-from springtide.wire.gang_records import CacheEntry, encode_cache
+from springtide.state.gang_policies.stored_records import restore_entries
+from springtide.wire.gang_records import CacheEntry
 from tests.support.harness.peak_cluster import HOUR_S, PeakCluster
 
 
@@ -19,18 +19,12 @@ def evicted_gang(**config):
     return cluster
 
 
-def restart(cluster):
-    stored = encode_cache(stored_entries(cluster.scheduler.history, {}))
-    cluster.restart_scheduler()
-    restore_entries(cluster.scheduler.history, msgspec.json.decode(stored, type=list[CacheEntry]))
-
-
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_held_home_is_kept_while_the_job_has_no_pods(restarts):
     cluster = evicted_gang(return_hold_s=24 * HOUR_S)
     cluster.delete_pods("chat")
     if restarts:
-        restart(cluster)
+        cluster.change_leader()
     cluster.add_job("new", 2)
     cluster.now_s += 600
 
@@ -131,7 +125,7 @@ def test_a_gang_waits_as_long_as_a_pull_before_it_takes_anothers_home(return_wai
 @pytest.mark.parametrize(("hours", "is_half_evicted"), [(2, True), (0, False)])
 def test_a_new_leader_does_not_take_a_restarted_gang_for_a_half_evicted_one(hours, is_half_evicted):
     cluster = evicted_gang()
-    restart(cluster)
+    cluster.change_leader()
     cluster.now_s += 60
     cluster.train("train", [1, 2], hours=hours, minMember=3)
     gang_input = cluster.snapshot()[0]
@@ -144,7 +138,7 @@ def test_a_new_leader_does_not_take_a_restarted_gang_for_a_half_evicted_one(hour
 
 def test_an_evicted_job_keeps_its_place_in_the_queue_although_its_pods_are_new():
     cluster = evicted_gang()
-    restart(cluster)
+    cluster.change_leader()
     cluster.delete_pods("chat")
     cluster.add_job("new", 3)
     cluster.add_job("train", 3)

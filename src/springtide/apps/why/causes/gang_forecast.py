@@ -6,7 +6,9 @@ from msgspec.structs import replace
 
 from springtide.apps.why.causes.base import Victims
 from springtide.apps.why.report import PodWhy
+from springtide.apps.why.wording.advice import sentence
 from springtide.apps.why.wording.victims import by_workload
+from springtide.base.timestamps import format_timestamp
 from springtide.engine.explain.changes import ChangeKind
 from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.pod import Pod
@@ -32,8 +34,24 @@ def describe_wait(message: str) -> str:
     return f'{GANG_SCHEDULER} says "{message.rstrip(".")}"'
 
 
+def way_out(wait: str) -> str:
+    """Return a clause on how to end a wait that the scheduler has worded, or ''."""
+    if "return-hold" not in wait:
+        return ""
+    return (
+        "wait, move the other pods off the job's previous nodes, or let jobs start elsewhere with "
+        'return-hold-tolerance: "100" in the gang scheduler\'s settings'
+    )
+
+
 def describe_eviction(pods: Sequence[Pod], forecast: GangForecast) -> str:
-    """Return a sentence on who took the place of these pods, or ''."""
+    """Return a sentence on how these pods lost their place, or ''."""
+    own = forecast.pods.get(pods[0].uid) if pods else None
+    if own and own.first_until_s:
+        return (
+            "Its gang has lost pods and is below its minimum, so room that becomes free is "
+            f"reserved for it until {format_timestamp(own.first_until_s)}."
+        )
     eviction = forecast.eviction_of(pods)
     marks = (forecast.evicted_for.get(pod.uid) for pod in pods)
     name = eviction.evicted_for if eviction else next(filter(None, marks), "")
@@ -67,9 +85,13 @@ def _answer(entry: PodWhy, forecast: PodForecast, victims: Victims | None) -> st
         return (
             f"It fits on {forecast.node}, whose reservation for another job does not apply to it."
         )
+    may_buy = any(change.kind is ChangeKind.ADD_NODE for change in entry.changes)
     if victims:
-        may_buy = any(change.kind is ChangeKind.ADD_NODE for change in entry.changes)
         return "" if may_buy and victims.delay_s else f"It {victims.describe_start()}."
+    if (blocker := forecast.blocker) and not may_buy:
+        return f"It waits for nodes: {blocker.text}. {sentence(blocker.remedy)}"
     if forecast.is_promised or entry.fits:
-        return f"It waits for nodes: {describe_wait(forecast.wait)}."
+        remedy = way_out(forecast.wait)
+        text = f"It waits for nodes: {describe_wait(forecast.wait)}."
+        return f"{text} {sentence(remedy)}" if remedy else text
     return ""

@@ -10,7 +10,7 @@ from springtide.apps.why.causes.arrivals import with_arrivals, with_own_pods
 from springtide.apps.why.causes.base import Cause, Victims
 from springtide.apps.why.causes.cluster import JobCluster
 from springtide.apps.why.causes.details import CauseDetails
-from springtide.apps.why.causes.gang_forecast import describe_wait, gang_victims
+from springtide.apps.why.causes.gang_forecast import describe_wait, gang_victims, way_out
 from springtide.apps.why.causes.idle_causes import never_cause
 from springtide.apps.why.causes.job_plan import JobPlan, JobPlanner
 from springtide.apps.why.causes.quota import NamespaceQuota, Queue
@@ -36,6 +36,7 @@ from springtide.model.capacity_request import (
     ProvisioningRequest,
 )
 from springtide.model.gang import GANG_SCHEDULER
+from springtide.model.gang_job import Blocker
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.timeline import quote
@@ -148,6 +149,10 @@ class JobCauses:
         return [by_uid[pod.uid] for pod in self.pending]
 
     @property
+    def _gang_blocker(self) -> Blocker | None:
+        return next((item.blocker for item in self.forecasts if item.blocker), None)
+
+    @property
     def _plan(self) -> JobPlan:
         assert self.planned is not None
         return self.planned
@@ -252,13 +257,14 @@ class JobCauses:
             return None
         if self._victims:
             return FoundCause(Preemption(victims=self._victims))
-        return FoundCause(NodesHeld(text=describe_wait(waiting[0].wait)))
+        return FoundCause(_nodes_held(waiting[0]))
 
     def _returns_home(self) -> FoundCause | None:
         """No pod tells of this wait behind Volcano, or before the job's controller creates one."""
         eviction = self._evaluation.gang_forecast.eviction_of(self.pending)
         if eviction and eviction.wait:
-            return FoundCause(NodesHeld(text=f'the gang scheduler says "{eviction.wait}"'))
+            text = f'the gang scheduler says "{eviction.wait}"'
+            return FoundCause(NodesHeld(text=text, remedy=way_out(eviction.wait)))
         return None
 
     def _gang_cycle(self) -> FoundCause | None:
@@ -271,7 +277,7 @@ class JobCauses:
         if not unserved:
             return FoundCause(Preemption(victims=self._victims)) if self._victims else None
         if self._fits_now:
-            return FoundCause(self._with_victims(NodesHeld(text=describe_wait(unserved[0].wait))))
+            return FoundCause(self._with_victims(_nodes_held(unserved[0])))
         return None
 
     def _has_rival(self) -> bool:
@@ -393,7 +399,11 @@ class JobCauses:
         if not self._unplaced:
             return None
         pod = self._unplaced[0]
-        cause = NodesInUse(left_out=self._plan.left_out(pod), preemption=self._details.outlook(pod))
+        cause = NodesInUse(
+            left_out=self._plan.left_out(pod),
+            preemption=self._details.outlook(pod),
+            blocker=self._gang_blocker,
+        )
         return self._left_out(self._details.nodes_in_use(cause))
 
     def _new_nodes(self) -> FoundCause:
@@ -408,6 +418,7 @@ class JobCauses:
         pods = self._plan.needing_scale_up(self.pending) or self.pending
         cause = ScaleUp(
             added=added,
+            blocker=self._gang_blocker,
             has_autoscaler=all(autoscalers.is_shown(pods[0], group) for group in added),
             coming=self._cluster.node_requests.uncounted(self.pending),
         )
@@ -458,6 +469,12 @@ class JobCauses:
                 failure = f"the autoscaler reports {quote(event.reason, event.message)}"
                 return ScaleUpFailed(failure=failure)
         return None
+
+
+def _nodes_held(forecast: PodForecast) -> NodesHeld:
+    if blocker := forecast.blocker:
+        return NodesHeld(text=blocker.text, remedy=blocker.remedy)
+    return NodesHeld(text=describe_wait(forecast.wait), remedy=way_out(forecast.wait))
 
 
 def _first(finders: Sequence[_Finder]) -> FoundCause:

@@ -17,6 +17,7 @@ from springtide.engine.explain.changes import ChangeKind
 from springtide.engine.scaleup.plan_types import ConstraintKind, GangResult
 from springtide.engine.scaleup.unschedulable import LIMIT, UnschedulablePods
 from springtide.engine.templates import launch
+from springtide.model.gang_job import Blocker
 from springtide.model.problem import InputProblem
 from springtide.model.rejection import Rejection
 from springtide.model.step import Step
@@ -80,10 +81,12 @@ class LacksRoom(Cause, frozen=True, kw_only=True):
     """`alone` explains one of the pods on the nodes as they are.
 
     Room that becomes free `is_contested` if the pending pods of another job may want it.
+    The gang scheduler would find room but for the `blocker`.
     """
 
     alone: PodWhy | None = None
     is_contested: bool = False
+    blocker: Blocker | None = None
     moves_may_help: ClassVar[bool] = True
 
     @property
@@ -98,6 +101,8 @@ class LacksRoom(Cause, frozen=True, kw_only=True):
 
     def shortage(self, job: Diagnosis, gang: GangResult | None = None) -> str:
         """Return what the existing nodes lack."""
+        if self.blocker:
+            return self.blocker.text
         if self.nearest:
             return self.nearest.text
         pending = len(job.pending)
@@ -120,7 +125,9 @@ class LacksRoom(Cause, frozen=True, kw_only=True):
 
     def advice(self, job: Diagnosis) -> Iterator[Advice]:
         yield from super().advice(job)
-        if self.alone:
+        if self.blocker:
+            yield Advice(kind="Advice", text=sentence(self.blocker.remedy))
+        elif self.alone:
             yield from pod_advice(
                 self.alone,
                 self.changes(job),
@@ -247,6 +254,8 @@ class NodesInUse(LacksRoom, frozen=True, kw_only=True):
         return f"waits for nodes: {self.reason(job)}"
 
     def reason(self, job: Diagnosis) -> str:
+        if self.blocker:
+            return self.blocker.text
         left_out = self.left_out
         gang, closest, rejection = left_out.gang, left_out.closest, left_out.rejection
         if gang and (gang.constraint or not left_out.obstacle):
@@ -291,6 +300,7 @@ class NodesHeld(Cause, frozen=True, kw_only=True):
 
     verdict: Verdict = Verdict.WAITS_FOR_NODES
     text: str
+    remedy: str = ""
     kind: ClassVar[str] = "NodesHeld"
     awaits_leaving_pods: ClassVar[bool] = True
     awaits_own_pods: ClassVar[bool] = True
@@ -300,6 +310,9 @@ class NodesHeld(Cause, frozen=True, kw_only=True):
 
     def reason(self, _job: Diagnosis) -> str:
         return self.text
+
+    def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
+        return quoted_remedy(self.remedy and sentence(self.remedy))
 
     def pod_prediction(self, _planned: PodPrediction) -> PodPrediction:
         return PodPrediction()

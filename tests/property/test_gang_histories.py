@@ -1,0 +1,96 @@
+"""No gang waits in vain, through drains, updates, long grace periods and changes of leader."""
+
+import json
+import random
+from math import ceil
+
+import msgspec
+import pytest
+
+from springtide.engine.gang_scheduler.cycle import GangScheduler
+from springtide.engine.gang_scheduler.fair_share import FairShare
+from springtide.model.gang_job import GangConfig
+from springtide.policies.gang.registry import policy_for
+from springtide.state.cluster_state import build_cluster_state
+from springtide.state.gang_policies.gang_input import build_gang_input
+from springtide.state.gang_policies.stored_records import restore_entries, stored_entries
+from springtide.wire.documents import decode
+from springtide.wire.gang_records import CacheEntry, encode_cache
+from springtide.wire.source import InputSource
+from tests.support.reference.gang_history import History
+from tests.support.reference.gang_laws import Laws
+from tests.support.sampling import exhaustive
+
+DEFAULTS = GangConfig()
+HOLD = GangConfig(return_hold_s=24 * 3600)
+HOLD_WITHOUT_WAITING = GangConfig(return_hold_s=24 * 3600, return_tolerance_percent=100)
+CONFIGS = (DEFAULTS, HOLD, DEFAULTS, HOLD_WITHOUT_WAITING)
+STEP_S_MAX = 60
+
+
+class Run:
+    def __init__(self, seed):
+        self.history = History(seed)
+        self.config = CONFIGS[seed % len(CONFIGS)]
+        self.laws = Laws(self.history, waits_for_home=self.config is HOLD)
+        self.scheduler = GangScheduler(policy_for, (FairShare(),))
+        self._restart_s = random.Random(seed).randrange(self.history.now_s, self.history.end_s)
+        self._objects = self._snapshot = None
+
+    def play(self):
+        """Return the broken laws. Cycles get rarer while nothing changes."""
+        history, step_s = self.history, 1
+        now_s = history.now_s
+        while now_s < history.end_s:
+            history.advance(now_s)
+            if now_s >= self._restart_s:
+                self._restart()
+            has_changed = self._read()
+            result = self._cycle()
+            is_busy = has_changed or result.assignments or result.evictions
+            step_s = 2 if is_busy else min(8 * step_s, STEP_S_MAX)
+            now_s = max(ceil(min(now_s + step_s, history.next_s, result.due_s)), now_s + 1)
+        return self.laws.broken
+
+    def _read(self):
+        objects = self.history.objects()
+        if objects == self._objects:
+            return False
+        dump = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
+        decoded = decode([InputSource("cluster.json", dump.encode())], with_preferences=True)
+        state = build_cluster_state(decoded, with_preferences=True)
+        gang_input = build_gang_input(decoded, state, config=self.config)
+        self._objects, self._snapshot = objects, (gang_input, state.tables, state.classifier)
+        return True
+
+    def _cycle(self):
+        self._forget_ended()
+        result = self.scheduler.run_cycle(*self._snapshot, now_s=self.history.now_s)
+        published = (entry.eviction for entry in stored_entries(self.scheduler.history, {}))
+        self.laws.check(
+            {item.task.pod.name: item.node for item in result.assignments},
+            [item.task.pod.name for item in result.evictions],
+            {item.job.partition("/")[2]: item.held for item in published if item and item.held},
+        )
+        return result
+
+    def _forget_ended(self):
+        """The server reads the owners of evicted jobs that have no pods."""
+        wanted = {f"default/{job.name}" for job in self.history.jobs if not job.is_suspended}
+        for owner, record in self.scheduler.cache.records.items():
+            if record.preemption and record.wanted.job not in wanted:
+                self.scheduler.history.evicted.release(owner)
+
+    def _restart(self):
+        self._restart_s = self.history.end_s
+        stored = encode_cache(stored_entries(self.scheduler.history, {}))
+        self.scheduler = GangScheduler(policy_for, (FairShare(),))
+        restore_entries(self.scheduler.history, msgspec.json.decode(stored, type=list[CacheEntry]))
+        self.history.note("the scheduler restarts")
+
+
+@pytest.mark.parametrize("seed", [*range(4), *map(exhaustive, range(4, 200))])
+def test_a_history_keeps_the_laws(seed):
+    broken = Run(seed).play()
+
+    assert not broken, next(iter(broken.values()))

@@ -1,0 +1,310 @@
+"""Hours in the life of a shared cluster: peaks, drains, updates, and jobs that come and go.
+
+Nothing here imports the product. `History` plays the users, the controllers and the kubelets.
+All pods of one history have the same size, so room can be counted in slots.
+"""
+
+import random
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from functools import partial
+from itertools import count
+
+GPU = "nvidia.com/gpu"
+START_S = 1_800_000_000
+PULL_S = 300
+_IMAGE_BYTES = PULL_S * 50_000_000
+_EVENTS = 16
+
+
+@dataclass(eq=False)
+class Workload:
+    """A Deployment if it `is_service`, and otherwise a Job whose pods form a gang.
+
+    A deleted pod leaves after `exit_s`. A Job replaces it `backoff_s` after that.
+    """
+
+    name: str
+    uid: str
+    size: int
+    created_s: int
+    grace_s: int
+    exit_s: int
+    backoff_s: int = 0
+    is_service: bool = False
+    is_suspended: bool = False
+    is_gated: bool = False
+    revision: int = 0
+    surge: int = 0
+    resumes_s: int = 0
+
+
+@dataclass(eq=False)
+class Pod:
+    workload: Workload
+    name: str
+    rank: int
+    revision: int
+    created_s: int
+    node: str = ""
+    started_s: int = 0
+    deleted_s: int = 0
+    is_victim: bool = False
+
+    @property
+    def is_running(self):
+        return bool(self.node) and not self.deleted_s
+
+    @property
+    def deadline_s(self):
+        return self.deleted_s + self.workload.grace_s
+
+
+@dataclass
+class Node:
+    is_cordoned: bool = False
+    images: set[str] = field(default_factory=set)
+
+
+class History:
+    """`log` has the events so far, for the message of a broken law."""
+
+    def __init__(self, seed):
+        self.rng = rng = random.Random(seed)
+        self.now_s, self.log = START_S, []
+        self.slots = rng.choice([1, 1, 2])
+        self.nodes, self.pods, self.jobs = {}, {}, []
+        self._ids, self._timers = count(), []
+        for _ in range(rng.randint(6, 9) // self.slots):
+            self._add_node()
+        self.services = [self._service("chat"), self._service("code")]
+        while sum(job.size for job in self.jobs) < self.slots * len(self.nodes):
+            self._submit()
+        events = [*[self._scale] * 5, self._drain, self._drain, self._replace, self._update]
+        events += [self._submit, self._submit, self._finish, self._suspend, self._resubmit]
+        delay_s = 60
+        for _ in range(_EVENTS):
+            self._after(delay_s, rng.choice(events))
+            delay_s += rng.choice([20, 100, 400, 700])
+        self.end_s = START_S + delay_s + 1800
+
+    @property
+    def next_s(self):
+        return min((at_s for at_s, _ in self._timers), default=self.end_s)
+
+    def advance(self, now_s):
+        self.now_s = now_s
+        due = [action for at_s, action in self._timers if at_s <= now_s]
+        self._timers = [timer for timer in self._timers if timer[0] > now_s]
+        for action in due:
+            action()
+        for job in self.jobs:
+            self._sync_job(job)
+        for service in self.services:
+            self._sync_service(service)
+
+    def pods_of(self, workload):
+        return [pod for pod in self.pods.values() if pod.workload is workload]
+
+    def bind(self, name, node):
+        pod = self.pods[name]
+        pod.node, pod.started_s = node, self.now_s
+        self.nodes[node].images.add(pod.workload.name)
+        self.note(f"{name} starts on {node}")
+
+    def evict(self, name):
+        self.pods[name].is_victim = True
+        self._delete(self.pods[name])
+        self.note(f"{name} is evicted")
+
+    def note(self, text):
+        self.log.append(f"{self.now_s - START_S:5} {text}")
+
+    def objects(self):
+        nodes = [_node(name, node) for name, node in self.nodes.items()]
+        pods = [_pod(pod, 8 // self.slots) for pod in self.pods.values()]
+        return [*nodes, *map(_group, self.jobs), *pods]
+
+    def _after(self, delay_s, action):
+        self._timers.append((self.now_s + delay_s, action))
+
+    def _clear_after(self, delay_s, subject, flag):
+        self._after(delay_s, lambda: setattr(subject, flag, False))
+
+    def _add_node(self):
+        self.nodes[f"n{next(self._ids)}"] = Node()
+
+    def _workload(self, name, size, grace_s, **fields):
+        exit_s = self.rng.choice([10, grace_s, grace_s])
+        uid = f"{name}-uid{next(self._ids)}"
+        return Workload(name, uid, size, self.now_s, grace_s, exit_s, **fields)
+
+    def _service(self, name):
+        rng = self.rng
+        return self._workload(name, rng.randint(0, 1), rng.choice([30, 3600]), is_service=True)
+
+    def _submit(self, name="", size=0):
+        rng = self.rng
+        name, size = name or f"job{next(self._ids):03}", size or rng.choice([1, 2, 2, 3, 4])
+        job = self._workload(name, size, rng.choice([30, 30, 900]))
+        job.backoff_s = rng.choice([10, 40, 320])
+        self.jobs.append(job)
+        self.note(f"{name} is submitted with {size} pods")
+        return job
+
+    def _finish(self):
+        if len(self.jobs) > 1:
+            self._remove(self.rng.choice(self.jobs))
+
+    def _remove(self, job):
+        self.jobs.remove(job)
+        for pod in self.pods_of(job):
+            del self.pods[pod.name]
+        self.note(f"{job.name} is removed")
+
+    def _waiting_job(self):
+        """Users mostly touch the jobs that do not run."""
+        running = {pod.workload for pod in self.pods.values() if pod.node}
+        return self.rng.choice([job for job in self.jobs if job not in running] or self.jobs)
+
+    def _resubmit(self):
+        old = self._waiting_job()
+        self._remove(old)
+        job = self._submit(old.name, self.rng.choice([2, old.size, old.size + 1, 12]))
+        job.is_gated = self.rng.random() < 0.3
+        self._clear_after(1500, job, "is_gated")
+
+    def _suspend(self):
+        job = self._waiting_job()
+        job.is_suspended = True
+        self._clear_after(self.rng.choice([100, 900]), job, "is_suspended")
+        self.note(f"{job.name} is suspended")
+
+    def _scale(self):
+        service = self.rng.choice(self.services)
+        service.size = self.rng.choice([0, 0, 1, 1, 2, 3, 5])
+        self.note(f"{service.name} is scaled to {service.size}")
+
+    def _update(self):
+        service = self.rng.choice(self.services)
+        service.revision += 1
+        service.surge = self.rng.randint(0, 1)
+        self.note(f"{service.name} is updated with a surge of {service.surge}")
+
+    def _drain(self):
+        node = self.nodes[self._empty_a_node()]
+        self._clear_after(self.rng.choice([60, 600, 3000]), node, "is_cordoned")
+
+    def _replace(self):
+        name = self._empty_a_node()
+        self._after(self.rng.choice([10, 300]), self._add_node)
+        self._after(400, partial(self._delete_node, name))
+
+    def _empty_a_node(self):
+        name = self.rng.choice(list(self.nodes))
+        self.nodes[name].is_cordoned = True
+        for pod in list(self.pods.values()):
+            if pod.node == name:
+                self._delete(pod)
+        self.note(f"{name} is drained")
+        return name
+
+    def _delete_node(self, name):
+        self.nodes.pop(name, None)
+        for pod in list(self.pods.values()):
+            if pod.node == name:
+                self._exit(pod)
+        self.note(f"{name} is deleted")
+
+    def _delete(self, pod):
+        if not pod.node:
+            del self.pods[pod.name]
+        elif not pod.deleted_s:
+            pod.deleted_s = self.now_s
+            self._after(pod.workload.exit_s, partial(self._exit, pod))
+
+    def _exit(self, pod):
+        if self.pods.pop(pod.name, None):
+            pod.workload.resumes_s = self.now_s + pod.workload.backoff_s
+            self._after(pod.workload.backoff_s, lambda: None)
+
+    def _create(self, workload, rank=0):
+        name = f"{workload.name}-{rank}-{next(self._ids)}"
+        self.pods[name] = Pod(workload, name, rank, workload.revision, self.now_s)
+
+    def _sync_job(self, job):
+        pods = self.pods_of(job)
+        if job.is_suspended:
+            for pod in pods:
+                self._delete(pod)
+        elif self.now_s >= job.resumes_s:
+            for rank in sorted(set(range(job.size)) - {pod.rank for pod in pods}):
+                self._create(job, rank)
+
+    def _sync_service(self, service):
+        """Roll one pod at a time. As in a ReplicaSet, terminating pods do not count."""
+        live = [pod for pod in self.pods_of(service) if not pod.deleted_s]
+        live.sort(key=lambda pod: not pod.node)
+        old = [pod for pod in live if pod.revision != service.revision]
+        new = [pod for pod in live if pod.revision == service.revision]
+        while len(new) > service.size:
+            self._delete(new.pop())
+        needed = service.size - 1 + service.surge - sum(pod.is_running for pod in new)
+        while old and (len(old) > needed or not old[-1].node):
+            self._delete(old.pop())
+        for _ in range(min(service.size + service.surge - len(old), service.size) - len(new)):
+            self._create(service)
+
+
+def _time(unix_s):
+    return datetime.fromtimestamp(unix_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def _node(name, node):
+    images = [{"names": [f"{image}:1"], "sizeBytes": _IMAGE_BYTES} for image in sorted(node.images)]
+    return {
+        "apiVersion": "v1",
+        "kind": "Node",
+        "metadata": {"name": name},
+        "spec": {"unschedulable": node.is_cordoned},
+        "status": {"allocatable": {"cpu": 96, "pods": 110, GPU: 8}, "images": images},
+    }
+
+
+def _group(job):
+    return {
+        "apiVersion": "scheduling.volcano.sh/v1beta1",
+        "kind": "PodGroup",
+        "metadata": {"name": job.name, "creationTimestamp": _time(job.created_s)},
+        "spec": {"minMember": job.size},
+    }
+
+
+def _pod(pod, gpus):
+    workload = pod.workload
+    metadata = {"name": pod.name, "uid": pod.name, "creationTimestamp": _time(pod.created_s)}
+    if workload.is_service:
+        name = f"{workload.name}-r{pod.revision}"
+        owner = {"kind": "ReplicaSet", "name": name, "uid": name}
+        metadata["labels"] = {"pod-template-hash": f"r{pod.revision}"}
+    else:
+        owner = {"kind": "Job", "name": workload.name, "uid": workload.uid}
+        metadata["annotations"] = {
+            "scheduling.k8s.io/group-name": workload.name,
+            "batch.kubernetes.io/job-completion-index": str(pod.rank),
+        }
+    metadata["ownerReferences"] = [owner | {"controller": True}]
+    if pod.deleted_s:
+        metadata["deletionTimestamp"] = _time(pod.deadline_s)
+        metadata["deletionGracePeriodSeconds"] = workload.grace_s
+    resources = {"requests": {GPU: gpus}, "limits": {GPU: gpus}}
+    spec = {
+        "containers": [{"name": "main", "image": f"{workload.name}:1", "resources": resources}],
+        "schedulerName": "springtide-gang",
+        "priority": 1000 if workload.is_service else 100,
+        "nodeName": pod.node,
+        "terminationGracePeriodSeconds": workload.grace_s,
+        "schedulingGates": [{"name": "example.com/data"}] if workload.is_gated else [],
+    }
+    status = {"phase": "Running", "startTime": _time(pod.started_s)} if pod.node else {}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec, "status": status}
