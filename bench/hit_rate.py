@@ -63,9 +63,9 @@ def several_gangs(workload: str) -> Iterator[Figure]:
 def _several_gangs_cases(workload: str) -> dict[str, Case]:
     name, again = Path(workload).stem, sized(workload, tiny=SMALLEST_WORKLOAD)
     return {
-        f"{name}, recommended": Case(workload, "recommended"),
+        f"{name}, default": Case(workload, "default"),
         f"{name}, hold": Case(again, "hold"),
-        f"{name}, default": Case(again, "default"),
+        f"{name}, reserve": Case(again, "reserve"),
         f"{name}, baseline": Case(again, "default", prefers=False),
     }
 
@@ -78,12 +78,12 @@ def _advice_cases() -> dict[str, Case]:
     """Return a case for each further choice, to compare with the rows of `several_gangs`."""
     cases = {}
     for label, settings, conditions in (
-        ("starvation-timeout", "starvation-timeout", "plain"),
-        ("steer-scale-in", "steer-scale-in", "plain"),
-        ("churn", "recommended", "churn"),
+        ("no starvation-timeout", "no-starvation-timeout", "plain"),
+        ("no steering", "no-steering", "plain"),
+        ("churn", "default", "churn"),
         ("churn and hold", "hold", "churn"),
-        ("large disks", "recommended", "large disks"),
-        ("pulls in advance", "recommended", "pulls in advance"),
+        ("large disks", "default", "large disks"),
+        ("pulls in advance", "default", "pulls in advance"),
     ):
         for name in ("tidal", "mixed"):
             workload = sized(name, tiny=SMALLEST_WORKLOAD)
@@ -95,11 +95,10 @@ def _design() -> Iterator[Figure]:
     """Yield the three cases for which return was designed: eviction, scaling and a fault."""
     pairs = {}
     for label, kind, workload, settings, conditions in (
-        ("eviction, default settings", "training", "one-gang", "default", "plain"),
-        ("eviction", "training", "one-gang", "recommended", "plain"),
-        ("eviction, churn", "training", "one-gang", "recommended", "churn"),
-        ("scaling", "inference", "services", "recommended", "plain"),
-        ("scaling, churn", "inference", "services", "recommended", "churn"),
+        ("eviction", "training", "one-gang", "default", "plain"),
+        ("eviction, churn", "training", "one-gang", "default", "churn"),
+        ("scaling", "inference", "services", "default", "plain"),
+        ("scaling, churn", "inference", "services", "default", "churn"),
     ):
         case = Case(workload, settings, conditions, DESIGN_SEEDS)
         pairs[label, kind] = case, case._replace(prefers=False)

@@ -22,14 +22,15 @@ from springtide.wire.source import InputSource
 
 ROOT = Path(__file__).parent
 WORKLOADS = ("large-job", "many-jobs", "racks", "spikes", "mixed", "small-pods", "queues", "tidal")
-SEEDS = (1, 100)
+SEEDS = (201, 202)
+"""Those of the published figures. Tune on others, such as 1 and 100."""
 OPTIONS = SimulationOptions(days=7, churn=0, seed=0, cached_images=3, pull_s=600)
 SETTINGS = {
     "default": (),
-    "starvation-timeout": ("starvation-timeout",),
-    "steer-scale-in": ("steer-scale-in",),
-    "recommended": ("steer-scale-in", "starvation-timeout"),
-    "hold": ("steer-scale-in", "starvation-timeout", "return-hold"),
+    "no-starvation-timeout": ("no-starvation-timeout",),
+    "no-steering": ("no-steering",),
+    "reserve": ("reserve",),
+    "hold": ("return-hold",),
 }
 """The files in `settings` that add to a workload's own configuration."""
 
@@ -59,8 +60,7 @@ def run(
 
 def _files(workload: str) -> list[Path]:
     if workload in {"tidal", "one-gang"}:
-        paths = sorted((ROOT.parent / "examples" / workload).glob("*.yaml"))
-        return [path for path in paths if path.name != "scheduler.yaml"]
+        return sorted((ROOT.parent / "examples" / workload).glob("*.yaml"))
     paths = [ROOT / f"workloads/{workload}.yaml", Path(workload)]
     return [path for path in paths if path.is_file()][:1]
 
@@ -93,7 +93,7 @@ def main(argv: Sequence[str] | None = None) -> None:
         "workloads", nargs="*", default=WORKLOADS, help="names, manifest files or folders of traces"
     )
     parser.add_argument("--seeds", nargs="+", type=int, default=SEEDS)
-    parser.add_argument("--settings", nargs="+", choices=SETTINGS, default=["recommended", "hold"])
+    parser.add_argument("--settings", nargs="+", choices=SETTINGS, default=["default"])
     parser.add_argument("--checkpoints", action="store_true", help="jobs state their checkpoints")
     flags = parser.parse_args(argv)
     for workload, settings, seed in product(flags.workloads, flags.settings, flags.seeds):

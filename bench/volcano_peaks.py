@@ -33,12 +33,12 @@ from tests.e2e.support.volcano_cluster import (
 
 CONTENDERS = {
     "gangpreempt": "Volcano alone, with `gangpreempt`",
-    "springtide": "Springtide behind Volcano, without the hold",
+    "springtide": "Springtide behind Volcano, with its defaults",
     "hold": "Springtide behind Volcano, with `return-hold: 24h`",
 }
-HOLDS = {"springtide": "0s", "hold": "24h"}
+SETTINGS = {"springtide": {}, "hold": {"return-hold": "24h"}}
 ALONE = Path(__file__).parent / "settings" / "gangpreempt.conf"
-SEEDS = 24
+SEEDS = 12
 NODES = 12
 BASE_REPLICAS = 2
 GANGS = ((4, 2, 2, 2), (4, 4, 2), (6, 2, 2), (8, 2), (5, 3, 2), (4, 3, 3))
@@ -94,8 +94,8 @@ class PeakCluster(VolcanoCluster):
         self.scale_up_to(NODES)
 
     def start_programs(self) -> None:
-        if self.contender in HOLDS:
-            self.configure({"return-hold": HOLDS[self.contender]})
+        if self.contender in SETTINGS:
+            self.configure(SETTINGS[self.contender])
             super().start_programs()
             return
         self.ports.clear()
@@ -128,7 +128,7 @@ class PeakCluster(VolcanoCluster):
 
     def _check_chips(self, pods: Iterable[Any]) -> None:
         # Volcano alone chooses no chips.
-        if self.contender in HOLDS:
+        if self.contender in SETTINGS:
             super()._check_chips(pods)
 
 

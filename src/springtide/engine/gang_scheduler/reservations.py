@@ -75,6 +75,7 @@ class Reservations:
         self._cancel_needless(session)
         before, self.since_s, self.leaving = self.since_s, {}, []
         self._inherit_victims(session)
+        self._yield_to_lost_ranks(session)
         updated = _updated_jobs(session)
         for job in session.jobs.values():
             for task in job.terminating:
@@ -191,6 +192,18 @@ class Reservations:
     def cancel(self, key: str) -> None:
         """End the reservation of a job."""
         del self.plans[key], self._evicted_for[key]
+
+    def _yield_to_lost_ranks(self, session: Session) -> None:
+        """Lost ranks go before a job that has only claimed the room of another job's victims.
+
+        That includes their own gang, whose placeholders a preemptor can take without an eviction.
+        """
+        for gang in map(session.jobs.__getitem__, session.history.lost_ranks.losses):
+            for key in list(self.plans):
+                job = session.jobs.get(key)
+                is_behind = job and job.queue == gang.queue and job.priority <= gang.priority
+                if is_behind and not self._evicted_for[key]:
+                    self.cancel(key)
 
     def _cancel_needless(self, session: Session) -> None:
         """Spare the victims of a job that no longer waits, unless their gang is already broken."""

@@ -6,4 +6,4 @@ data:
     configurations:
       - name: init-params
         arguments:
-          steer-scale-in: "true"
+          steer-scale-in: "false"

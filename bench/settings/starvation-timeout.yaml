@@ -1,9 +1,0 @@
-apiVersion: v1
-kind: ConfigMap
-metadata: {name: volcano-scheduler-configmap, namespace: volcano-system}
-data:
-  volcano-scheduler.conf: |
-    configurations:
-      - name: init-params
-        arguments:
-          starvation-timeout: 30m
