@@ -5,48 +5,24 @@ The test stands in for the nodes and for AWS. HAMi's chart is installed only if 
 
 import os
 import re
-import threading
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
 
 from tests.e2e.support.allocations import cards
-from tests.e2e.support.helm_cluster import EXECUTABLE, MERGE, doctor, helm_cluster
+from tests.e2e.support.helm_cluster import MERGE, doctor, helm_cluster
 from tests.e2e.support.node_fleet import running_fleet
 from tests.e2e.support.objects import NODES, PODS, phases
+from tests.e2e.support.recipes import run_recipe
 from tests.support.fakes.aws import fake_aws
 from tests.support.fakes.kubernetes.api_objects import FakeNode
 from tests.support.fakes.kubernetes.live_fleet import gpu_node
-from tests.support.harness.tutorials import ROOT, follow
-from tools.kubectl import find_kubectl, helm_path
+from tests.support.harness.tutorials import ROOT
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 HAMI_CHART = os.environ.get("HAMI_CHART")
 HAMI_INSTALL = re.compile(r"helm install hami hami --repo \S+ --version \S+")
-
-
-def run_recipe(cluster, text, folder, step, **variables):
-    """Follow the page, and call `step` meanwhile."""
-    assert "https://" not in text
-    programs = folder / "bin"
-    programs.mkdir()
-    for name, path in (
-        ("helm", helm_path()),
-        ("kubectl", find_kubectl()),
-        ("springtide", EXECUTABLE),
-    ):
-        (programs / name).symlink_to(path)
-    variables |= {"REGISTRY": "registry.invalid", "KUBECONFIG": cluster.plane.kubeconfig("admin")}
-    pool = ThreadPoolExecutor()
-    reader = pool.submit(follow, text, folder, programs=programs, variables=variables)
-    pool.shutdown(wait=False)
-    finished = threading.Event()
-    reader.add_done_callback(lambda _: finished.set())
-    while not finished.wait(0.3):
-        step()
-    reader.result()
 
 
 def page(name):

@@ -69,7 +69,7 @@ class HelmCluster:
             template, now = job["spec"]["template"], job["metadata"]["creationTimestamp"]
             template["metadata"]["name"] = "admitted"
             self.plane.create(f"{self.core}/pods?dryRun=All", template)
-            log = self._run_command("springtide-cleanup", template["spec"])
+            log = self.run_command("springtide-cleanup", template["spec"])
             done = [{"type": kind, "status": "True"} for kind in ("SuccessCriteriaMet", "Complete")]
             status = {"startTime": now, "completionTime": now, "succeeded": 1, "conditions": done}
             self.patch(f"{jobs}/springtide-cleanup/status", {"status": status})
@@ -128,7 +128,7 @@ class HelmCluster:
                 status = dict.fromkeys(COUNTS, count) | {"observedGeneration": 1}
                 self.patch(f"{self.deployments}/{name}/status", {"status": status})
         if (pod := pods.get("springtide-test")) and pod["status"]["phase"] == "Pending":
-            self._run_command("springtide-test", pod["spec"])
+            self.run_command("springtide-test", pod["spec"])
             status = {"status": {"phase": "Succeeded"}}
             self.patch(f"{self.core}/pods/springtide-test/status", status)
 
@@ -160,7 +160,8 @@ class HelmCluster:
                 return "127.0.0.1", local
         return None
 
-    def _run_command(self, pod, spec):
+    def run_command(self, pod, spec):
+        """Run a pod's only container to its successful end, and return its log."""
         (container,) = spec["containers"]
         self._run(pod, spec, container, {"springtide": [EXECUTABLE]})
         code = self.plane.processes.wait(container["name"], timeout_s=TIMEOUT_S)
