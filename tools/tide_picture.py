@@ -174,7 +174,8 @@ def draw(records: Records) -> Iterator[str]:
         yield _text("note", 16, y + ROW_PX / 2, f"node {number}")
     yield from _draw_bars(records, rows)
     yield from _draw_labels(records, rows, bottom)
-    for x, state in ((LEFT_PX, State.STARTING), (LEFT_PX + 74, State.IDLE)):
+    for offset_px, state in ((0, State.STARTING), (74, State.IDLE), (126, State.HELD)):
+        x = LEFT_PX + offset_px
         yield _rect(state.name.lower(), x, height - 22, 12, 12)
         yield _text("note", x + 17, height - 16, state)
     yield "</svg>"
