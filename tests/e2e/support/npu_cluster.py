@@ -36,6 +36,8 @@ NETWORK = {
     "reserve-nodes": "0",
     "resource-level-config": '{"default": {"level1": {"label": "leaf"}, "level2": {"label": "spine"}}}',
 }
+# These nodes list no images, so by default a gang would see no pull that is worth a wait.
+RETURN_WAIT = {"return-wait": "30s"}
 TERMINATION_S = 0.3
 
 
@@ -73,7 +75,7 @@ class NpuCluster:
         self.plane, self.scheduler_name = plane, scheduler_name
         self.config = plane.layout.file(CONFIG.name)
         self.objects, self.ports, self.violations = GangCluster(), {}, []
-        self.configure({})
+        self.configure(RETURN_WAIT)
         if crds is None:
             install_crd(plane, "scheduling.volcano.sh/v1beta1", "PodGroup", has_status=False)
             install_crd(plane, "scheduling.volcano.sh/v1beta1", "Queue", scope="Cluster")

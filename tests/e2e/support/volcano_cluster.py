@@ -8,7 +8,7 @@ from urllib.request import urlopen
 import yaml
 
 from tests.e2e.support.helm_cluster import helm
-from tests.e2e.support.npu_cluster import CONFIG, PODS, POLICIES, NpuCluster
+from tests.e2e.support.npu_cluster import CONFIG, PODS, POLICIES, RETURN_WAIT, NpuCluster
 from tests.e2e.support.rbac import grant
 from tests.support.harness.gang_cluster import GangCluster
 from tests.support.harness.polling import eventually
@@ -65,7 +65,9 @@ class VolcanoCluster(NpuCluster):
         super().__init__(plane, scheduler_name=name, crds=Path(CRDS))
         self.mode, self.folder = mode, folder
         self.ports["gang"] = free_port()
-        self.configure({"partial-gang-timeout": f"{PARTIAL_GANG_S}s", "return-hold": "24h"})
+        self.configure(
+            RETURN_WAIT | {"partial-gang-timeout": f"{PARTIAL_GANG_S}s", "return-hold": "24h"}
+        )
 
     def configure(self, params):
         super().configure(params)
