@@ -7,7 +7,10 @@ from statistics import mean
 import pytest
 
 from springtide.engine.gang_scheduler.lost_work import RESTART_S
+from springtide.model.gang_job import CHECKPOINT_ANNOTATION
 from tests.support.harness.peak_cluster import HOUR_S, PeakCluster, evicted_jobs
+
+NEVER_SAVES = {CHECKPOINT_ANNOTATION: "2000-01-01T00:00:00Z"}
 
 
 def fits(pods, free):
@@ -28,7 +31,7 @@ def excess(seed):
         rows = [row for row, room in enumerate(free) if room >= gpus]
         if rows := rng.sample(rows, min(rng.randint(1, 5), len(rows))):
             name = f"job{len(gangs)}"
-            cluster.train(name, rows, hours=hours, gpus=gpus)
+            cluster.train(name, rows, hours=hours, gpus=gpus, annotations=NEVER_SAVES)
             gangs[name] = [gpus * (row in rows) for row in range(len(free))]
             costs[name] = gpus * len(rows) * (hours * HOUR_S + RESTART_S)
             free = [room - used for room, used in zip(free, gangs[name], strict=True)]

@@ -268,4 +268,4 @@ def test_the_reports_name_the_deployment_for_which_a_job_was_evicted(cluster, jo
     )
     answer = cluster.report("why", f"vcjob/{job}")
     assert "It was evicted for Deployment default/chat." in answer
-    assert "return-hold has not expired" in answer
+    assert "return-hold waits for it until" in answer

@@ -17,7 +17,7 @@ from springtide.cli.tour.examples import CLUSTER, OVERSIZED_JOB, OVERSIZED_NAMES
 ROOT = Path(__file__).parents[3]
 STOCK, COMPANION = "Autoscaler alone", "With Springtide"
 FOUR_CARDS, FROM_ZERO = scale_up.CASES
-GANG_SET_UPS = ("Ordinary scheduler", "Springtide, tuned", "Also reserving nodes")
+GANG_SET_UPS = ("Ordinary scheduler", "Springtide's defaults", "Also reserving nodes")
 FULL_MODE = "Springtide's full mode, sessions move"
 
 
@@ -169,7 +169,7 @@ def test_the_ranks_of_several_jobs_add_up_to_the_totals(demo):
 
 @pytest.mark.exhaustive
 def test_without_steering_the_return_adds_no_work(demo, monkeypatch):
-    files = ("tidal/cluster.yaml", "tidal/inference.yaml", "tidal/training.yaml")
+    files = ("tidal", str(ROOT / "bench/settings/no-steering.yaml"))
     monkeypatch.setattr(return_to_node, "INPUT", files)
 
     output = demo("return")

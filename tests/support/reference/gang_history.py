@@ -21,7 +21,8 @@ _EVENTS = 16
 class Workload:
     """A Deployment if it `is_service`, and otherwise a Job whose pods form a gang.
 
-    A deleted pod leaves after `exit_s`. A Job replaces it `backoff_s` after that.
+    A deleted pod leaves after `exit_s`. A Job replaces it `backoff_s` after that, or after the
+    deletion if it `replaces_terminating` pods.
     """
 
     name: str
@@ -31,6 +32,7 @@ class Workload:
     grace_s: int
     exit_s: int
     backoff_s: int = 0
+    replaces_terminating: bool = False
     is_service: bool = False
     is_suspended: bool = False
     is_gated: bool = False
@@ -148,6 +150,7 @@ class History:
         name, size = name or f"job{next(self._ids):03}", size or rng.choice([1, 2, 2, 3, 4])
         job = self._workload(name, size, rng.choice([30, 30, 900]))
         job.backoff_s = rng.choice([10, 40, 320])
+        job.replaces_terminating = rng.random() < 0.5
         self.jobs.append(job)
         self.note(f"{name} is submitted with {size} pods")
         return job
@@ -222,11 +225,16 @@ class History:
         elif not pod.deleted_s:
             pod.deleted_s = self.now_s
             self._after(pod.workload.exit_s, partial(self._exit, pod))
+            if pod.workload.replaces_terminating:
+                self._back_off(pod.workload)
 
     def _exit(self, pod):
-        if self.pods.pop(pod.name, None):
-            pod.workload.resumes_s = self.now_s + pod.workload.backoff_s
-            self._after(pod.workload.backoff_s, lambda: None)
+        if self.pods.pop(pod.name, None) and not pod.workload.replaces_terminating:
+            self._back_off(pod.workload)
+
+    def _back_off(self, job):
+        job.resumes_s = self.now_s + job.backoff_s
+        self._after(job.backoff_s, lambda: None)
 
     def _create(self, workload, rank=0):
         name = f"{workload.name}-{rank}-{next(self._ids)}"
@@ -238,6 +246,8 @@ class History:
             for pod in pods:
                 self._delete(pod)
         elif self.now_s >= job.resumes_s:
+            if job.replaces_terminating:
+                pods = [pod for pod in pods if not pod.deleted_s]
             for rank in sorted(set(range(job.size)) - {pod.rank for pod in pods}):
                 self._create(job, rank)
 

@@ -33,7 +33,7 @@ def test_a_replayed_job_is_evicted_at_the_peak_and_runs_once(trace, capsys):
 def test_the_benchmark_leads_with_the_lost_work_of_both_seeds(trace):
     figure = next(several_gangs(str(trace)))
 
-    assert figure.name.endswith("recommended, lost work")
+    assert figure.name.endswith("default, lost work")
     assert figure.value == pytest.approx(2 * 264 / 6, abs=2)
 
 

@@ -22,7 +22,7 @@ from springtide.wire.documents import DecodedInput
 
 INPUT: Final = ("tidal",)
 OPTIONS: Final = SimulationOptions(days=3, churn=0, seed=1, cached_images=3, pull_s=600)
-"""Those of the first seed in `bench/tide_runs.py`, which runs for a week. The tour must be quick."""
+"""Those of `bench/tide_runs.py`, which runs for a week. The tour must be quick."""
 _HOLD_S: Final = DAY_HOURS * HOUR_S
 
 
@@ -41,7 +41,11 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
     baseline = _simulate(decoded, OPTIONS, prefers=False)
     ours = _simulate(decoded, OPTIONS, prefers=True)
     held = _simulate(decoded, replace(OPTIONS, return_hold_s=_HOLD_S), prefers=True)
-    runs = {"Ordinary scheduler": baseline, "Springtide, tuned": ours, "Also reserving nodes": held}
+    runs = {
+        "Ordinary scheduler": baseline,
+        "Springtide's defaults": ours,
+        "Also reserving nodes": held,
+    }
     outcome = []
     for name, run in runs.items():
         totals = run.totals
@@ -70,9 +74,9 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
         conclusion=f"The table sums {pluralize(OPTIONS.days, 'day')}, in which each set-up preempts "
         "different jobs. Training hours are summed over all devices. The ordinary scheduler is like "
         "kube-scheduler with gangs: it prefers a free node that has the image. When inference "
-        "shrinks, tuned Springtide removes the inference pods from the training nodes first, so "
-        "training resumes sooner. Reserving keeps other training jobs off those nodes: no job "
-        "pulls, but some nodes stand idle. Tuning and reserving are off by default.",
+        "shrinks, Springtide removes the inference pods from the training nodes first, so "
+        "training resumes sooner. Reserving is an option for jobs with local data: each job waits "
+        "for its own nodes, so some nodes stand idle.",
         needs="Springtide's scheduler, as a second scheduler or added to Volcano.",
         skip_if="your scheduler already handles gangs, every node has your images, and jobs keep "
         "no local data.",
@@ -85,8 +89,8 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
         simulated=f"{pluralize(OPTIONS.days, 'day')} on {pluralize(len(decoded.nodes), 'NPU node')}, "
         "with their controllers, kubelets and image pulls. When a job ends, another job follows. "
         "Springtide's real gang scheduler decides all three runs. As the ordinary scheduler, it "
-        "remembers no nodes and only prefers those that have the image, as Volcano can. The tuned "
-        "run sets steer-scale-in and starvation-timeout, and the last run adds return-hold. The "
+        "remembers no nodes and only prefers those that have the image, as Volcano can. The second "
+        "run has no settings, and the last run sets return-hold. The "
         "benchmarks have a run of the real Volcano, and more workloads, most of which gain less.",
         next_step='the guide "Share a cluster between inference and training" '
         "(docs/guides/share-a-cluster.md) installs the scheduler. To make this comparison for your "

@@ -64,25 +64,29 @@ def _blockers(
 ) -> Iterator[Blocker]:
     """Yield the reservations of other jobs on these nodes."""
     barred = {reason: names for names, reason in session.jobs[job.key].excluded}
-    for key, home in session.history.evicted.homes.items():
+    for home in session.history.evicted.homes.values():
         if held := nodes & barred.get(home.reservation, frozenset()):
             yield Blocker(
                 f"{_these_are(held)} {home.reservation}",
-                f"wait, suspend or delete {key}, {_OUTRANK}, or remove return-hold from the "
-                "gang scheduler's settings",
+                f"suspend or delete {_name(home.wanted.workload)}, {_OUTRANK}, or remove "
+                "return-hold from the gang scheduler's settings",
             )
     for key, names in kept_nodes.items():
         if key != job.key and (held := nodes & names):
             yield Blocker(
                 describe_lost_ranks(session, key, held),
-                f"wait, suspend or delete {key}, or {_OUTRANK}",
+                f"suspend or delete {_name(session.jobs[key].workload)}, or {_OUTRANK}",
             )
     for key, hold in starvation.holds.items():
         if key != job.key and (held := nodes & hold.nodes):
             yield Blocker(
                 f"{_these_are(held)} {hold.exclusion[1]} until that job starts",
-                f"wait, {_OUTRANK}, or raise starvation-timeout in the gang scheduler's settings",
+                f"{_OUTRANK}, or raise starvation-timeout in the gang scheduler's settings",
             )
+
+
+def _name(workload: str) -> str:
+    return workload.replace("/", " ", 1)
 
 
 def _these_are(nodes: Set[str]) -> str:

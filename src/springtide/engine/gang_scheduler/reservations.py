@@ -217,7 +217,7 @@ class Reservations:
         for uid, entry in list(self.evictions.items()):
             if uid in running and not (entry.preemptor in jobs and jobs[entry.preemptor].pending):
                 victim = jobs.get(entry.job)
-                if not (victim and victim.minimum > 1 and entry.job in self._broken):
+                if not (victim and _stops_together(victim) and entry.job in self._broken):
                     del self.evictions[uid]
 
     def inherit(self, session: Session, jobs: Sequence[Job]) -> None:
@@ -253,6 +253,10 @@ class Reservations:
         for plan in self.plans.values():
             for assignment in plan:
                 session.hold(assignment)
+
+
+def _stops_together(job: Job) -> bool:
+    return job.minimum > 1 or bool(job.group and job.group.is_evicted_whole)
 
 
 def _deleted_s(pod: Pod, now_s: float) -> float:

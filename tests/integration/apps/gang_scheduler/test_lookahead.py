@@ -63,11 +63,11 @@ async def test_costs_last_only_while_a_gang_waits(behind_volcano):
     assert costs(live) == [(None, None)] * 4
 
 
-async def test_a_process_without_the_option_removes_earlier_costs():
+async def test_a_process_with_steering_off_removes_earlier_costs():
     live = blocked_gang()
     async with live.running(config=STEERS):
         assert costs(live)[0][0]
-    async with live.running():
+    async with live.running(config=GangConfig(steers_scale_in=False)):
         assert costs(live) == [(None, None)] * 4
 
 

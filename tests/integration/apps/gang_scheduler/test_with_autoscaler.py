@@ -37,9 +37,11 @@ async def test_a_return_hold_keeps_its_nodes_and_buys_none(max_size):
     async with cluster.scheduler(return_hold_s=3600):
         await peak(cluster)
         assert cluster.nominations("train") == HOME
-        assert cluster.condition("train") == (
-            "WaitingForPreviousNode",
-            "evicted for PodGroup/default/chat; previous node a-1 is busy, and return-hold has not expired",
+        reason, message = cluster.condition("train")
+        assert reason == "WaitingForPreviousNode"
+        assert message.startswith(
+            "evicted for PodGroup/default/chat; previous node a-1 is busy, "
+            "and return-hold waits for it until "
         )
         assert "HeldForWaitingPod" in str(cluster.scaled.store.list_objects(("", "configmaps")))
         deleted = {"metadata": {"deletionTimestamp": "2030-01-01T00:00:00Z"}}

@@ -14,7 +14,7 @@ from tests.support.harness.gang_cluster import config_map
 from tests.support.harness.reports import Reports
 
 GANG = "springtide-gang"
-WAIT = "previous node a is busy, and return-hold has not expired"
+WAIT = "previous node a is busy, and return-hold waits for it until 2026-01-02T00:00:00Z"
 
 
 def status(*, scheduler=GANG, version=1, expires=20, **fields):
@@ -68,6 +68,7 @@ def test_why_names_the_preemptor_and_advises_no_node_for_a_held_job(say, schedul
 
     assert "It was evicted for Deployment default/chat." in answer
     assert WAIT in answer
+    assert 'return-hold-tolerance: "100"' in answer
     assert "new node" not in answer
 
 

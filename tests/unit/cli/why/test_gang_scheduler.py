@@ -348,3 +348,67 @@ def test_a_job_that_may_take_a_held_node_needs_one_new_node_less(tmp_path, capsy
     job = Reports(tmp_path, capsys).job(objects, "job/new")
 
     assert job["scaleUp"] == [{"group": "gpu", "nodes": nodes}]
+
+
+def say(reports, objects, subject):
+    return " ".join(reports.text("why", objects, subject)[1].split())
+
+
+@pytest.mark.parametrize(("subject", "max_size"), [("job/new", 2), ("job/new", 4), ("new-0", 2)])
+def test_why_names_the_holder_the_expiry_and_the_way_out(reports, subject, max_size):
+    objects = [*peak("ab", "ab", "WaitingForPreviousNode", max_size), pod("new-0", 8, 1)]
+    objects[-1]["metadata"]["creationTimestamp"] = at(30)
+    objects[-1]["status"]["conditions"][0]["lastTransitionTime"] = at(30)
+
+    answer = say(reports, objects, subject)
+
+    assert "node b is reserved for the evicted job default/train until " in answer
+    assert "remove return-hold" in answer
+    assert "Wait for other jobs to end" not in answer
+
+
+def test_a_hold_is_not_blamed_if_the_job_would_not_fit_without_it(reports):
+    new = batch_job("new", 2, 8, priority=1, schedulerName=GANG)
+    new["spec"] |= {"completionMode": "Indexed", "completions": 2}
+
+    answer = say(reports, [*peak("ab", "ab", "WaitingForPreviousNode"), new], "job/new")
+
+    assert "waits for nodes" in answer
+    assert "return-hold" not in answer
+
+
+def test_why_names_the_starved_job_that_a_later_one_waits_for(reports):
+    starved = train({"nominated": "a"}, {"nominated": "b"})
+    objects = [*NODES, gpu_pool(2), settings(), pod("old-0", 8, 1, node="a"), *starved]
+
+    answer = say(reports, [*objects, new_job(priority=1)], "job/new")
+
+    assert "node b is reserved for the starved job default/train until that job starts" in answer
+
+
+@pytest.mark.parametrize(
+    ("allowed", "priority", "is_named"), [(1, 9, True), (2, 9, False), (1, 1, False)]
+)
+def test_why_names_a_budget_only_if_it_forbids_an_eviction(reports, allowed, priority, is_named):
+    status = {"disruptionsAllowed": allowed}
+    budget = api_object("policy/v1", "PodDisruptionBudget", "calm", {"selector": {}}, status)
+
+    answer = say(reports, [*BUSY, gpu_pool(2), budget, new_job(priority)], "job/new")
+
+    assert ("PodDisruptionBudget default/calm forbids the eviction" in answer) is is_named
+
+
+def test_why_tells_both_jobs_of_the_room_for_lost_ranks(reports):
+    group, *pods = train({"node": "a"}, {}, {})
+    kept_s = parse_timestamp(at(20))
+    owner = pods[0]["metadata"]["ownerReferences"][0]["uid"]
+    entry = {"owner": owner, "seen": kept_s, "nodes": {0: "a", 1: "x", 2: "y"}, "kept": kept_s}
+    records = {"version": 1, "scheduler": GANG, "expires": kept_s, "entries": [entry]}
+    status = config_map("kube-system", f"{GANG}-status", {"evicted": json.dumps(records)})
+    other = [gpu_node("c"), pod("chat-0", 8, 9, node="c")]
+    objects = [*NODES, *other, gpu_pool(3), settings(), status, group, *pods]
+
+    later = say(reports, [*objects, new_job(priority=1)], "job/new")
+
+    assert f"room on b is reserved until {at(20)} for the pods that the running job" in later
+    assert "is below its minimum" in say(reports, objects, "job/train")

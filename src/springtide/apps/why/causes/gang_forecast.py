@@ -39,7 +39,7 @@ def way_out(wait: str) -> str:
     if "return-hold" not in wait:
         return ""
     return (
-        "wait, move the other pods off the job's previous nodes, or let jobs start elsewhere with "
+        "move the other pods off the job's previous nodes, or let jobs start elsewhere with "
         'return-hold-tolerance: "100" in the gang scheduler\'s settings'
     )
 

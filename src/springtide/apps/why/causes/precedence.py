@@ -257,7 +257,8 @@ class JobCauses:
             return None
         if self._victims:
             return FoundCause(Preemption(victims=self._victims))
-        return FoundCause(_nodes_held(waiting[0]))
+        # What the scheduler has published has the expiry, even if its settings were not read.
+        return self._returns_home() or FoundCause(_nodes_held(waiting[0]))
 
     def _returns_home(self) -> FoundCause | None:
         """No pod tells of this wait behind Volcano, or before the job's controller creates one."""
