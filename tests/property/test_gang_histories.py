@@ -6,10 +6,12 @@ from math import ceil
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
+from springtide.apps.gang_scheduler.conditions import pod_condition
 from springtide.engine.gang_scheduler.cycle import GangScheduler
 from springtide.engine.gang_scheduler.fair_share import FairShare
-from springtide.model.gang_job import GangConfig
+from springtide.model.gang_job import CycleResult, GangConfig
 from springtide.policies.gang.registry import policy_for
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_policies.gang_input import build_gang_input
@@ -36,6 +38,7 @@ class Run:
         self.scheduler = GangScheduler(policy_for, (FairShare(),))
         self._restart_s = random.Random(seed).randrange(self.history.now_s, self.history.end_s)
         self._objects = self._snapshot = None
+        self._result = CycleResult()
 
     def play(self):
         """Return the broken laws. Cycles get rarer while nothing changes."""
@@ -43,17 +46,16 @@ class Run:
         now_s = history.now_s
         while now_s < history.end_s:
             history.advance(now_s)
+            has_changed = self._read(history.objects())
             if now_s >= self._restart_s:
                 self._restart()
-            has_changed = self._read()
-            result = self._cycle()
+            result = self._result = self._cycle()
             is_busy = has_changed or result.assignments or result.evictions
             step_s = 2 if is_busy else min(8 * step_s, STEP_S_MAX)
             now_s = max(ceil(min(now_s + step_s, history.next_s, result.due_s)), now_s + 1)
         return self.laws.broken
 
-    def _read(self):
-        objects = self.history.objects()
+    def _read(self, objects):
         if objects == self._objects:
             return False
         dump = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
@@ -87,6 +89,21 @@ class Run:
         self.scheduler = GangScheduler(policy_for, (FairShare(),))
         restore_entries(self.scheduler.history, msgspec.json.decode(stored, type=list[CacheEntry]))
         self.history.note("the scheduler restarts")
+        self._read_nominations()
+
+    def _read_nominations(self):
+        """A first cycle sees what the previous leader has written on the pods."""
+        objects, nominations = self.history.objects(), self._result.nominations
+        jobs = {task.pod.uid: job.key for job in self._snapshot[0].jobs for task in job.pending}
+        for obj in objects:
+            if waiting := self._result.waiting.get(jobs.get(obj["metadata"].get("uid"))):
+                obj["status"]["conditions"] = [pod_condition(waiting)]
+        self._read(objects)
+        gang_input, *tables = self._snapshot
+        self._objects, self._snapshot = (
+            None,
+            (replace(gang_input, nominations=nominations), *tables),
+        )
 
 
 @pytest.mark.parametrize("seed", [*range(4), *map(exhaustive, range(4, 200))])

@@ -59,9 +59,9 @@ def test_the_tour_has_three_outcomes_and_the_answer_of_why_in_100_lines(demo, ca
     # The conclusions that the tour states must follow from these figures.
     baseline, ours, held = (row(output, name) for name in GANG_SET_UPS)
     assert [baseline[:2], ours[:2], held[:2]] == [
-        ["6 of 22", "6 of 9"],
-        ["12 of 20", "4 of 8"],
-        ["16 of 16", "0 of 6"],
+        ["5 of 22", "7 of 10"],
+        ["14 of 20", "4 of 9"],
+        ["16 of 16", "0 of 7"],
     ]
     assert number(ours[2]) > max(number(baseline[2]), number(held[2]))
     assert row(output, "Grace period of 30 seconds, sessions move") == ["19", "34"]

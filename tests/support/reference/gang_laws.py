@@ -122,7 +122,7 @@ class Laws:
         history, free = self._history, self._free()
         replicas = [pod for service in history.services for pod in history.pods_of(service)]
         room = history.slots * len(free) - sum(p.is_running and p.node in free for p in replicas)
-        return self._age_s("pending", job) >= STARVATION_S and job.size <= room
+        return self._age_s("pending", job.name) >= STARVATION_S and job.size <= room
 
     def _is_short(self, job):
         return 0 < self._running(job) < job.size

@@ -92,8 +92,8 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
         "remembers no nodes and only prefers those that have the image, as Volcano can. The second "
         "run has no settings, and the last run sets return-hold. The "
         "benchmarks have a run of the real Volcano, and more workloads, most of which gain less.",
-        next_step='the guide "Share a cluster between inference and training" '
-        "(docs/guides/share-a-cluster.md) installs the scheduler. To make this comparison for your "
+        next_step='the guide "Run a first gang" '
+        "(docs/guides/first-gang.md) installs the scheduler. To make this comparison for your "
         "own jobs first, see:",
         command="springtide gang simulate --help",
     )

@@ -5,15 +5,14 @@ sets of victims can therefore be compared, and each obeys the rules of queues an
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
+from collections.abc import Callable, Collection, Hashable, Sequence
 from copy import copy
 from functools import partial
 
 import msgspec
 from msgspec.structs import replace
 
-from springtide.engine.gang_scheduler.allocate import missing_pods
-from springtide.engine.gang_scheduler.min_resources import keeps_room, kept
+from springtide.engine.gang_scheduler.min_resources import keeps_room
 from springtide.engine.gang_scheduler.preemption import PreemptionPlan, VictimSearch, required_count
 from springtide.engine.gang_scheduler.queues import QueueShares, share_resource
 from springtide.engine.gang_scheduler.reclaim import ReclaimRules
@@ -150,7 +149,9 @@ class _Pass:
         self, unprotected: Callable[[], Sequence[Victim]] | None, *, names_budgets: bool
     ) -> JointPlan:
         joint, infeasible = JointPlan(), dict[Hashable, list[Job]]()
-        for job in self._in_order():
+        # A partial gang that went first could take the room of victims, and a preemptor would
+        # then evict again.
+        for job in self._shares.in_order(self._planner.jobs, partial_first=False):
             if job.key in self._displaced:
                 continue
             binding, _ = self._starvation.against(self._session, self._shares, job)
@@ -170,17 +171,6 @@ class _Pass:
             self._search = self._search_among(unprotected())
             joint.blocked = [(alike, self._plan(alike[0])) for alike in infeasible.values()]
         return joint
-
-    def _in_order(self) -> Iterator[Job]:
-        """A gang with room kept for all its lost ranks is last, so a preemptor can take that."""
-        losses, first, last = self._session.history.lost_ranks.losses, [], []
-        for job in self._planner.jobs:
-            if job.key in losses and len(kept(self._session, job)) >= missing_pods(job, ()):
-                last.append(job)
-            else:
-                first.append(job)
-        yield from self._shares.in_order(first)
-        yield from last
 
     def _forbidding_budgets(self, infeasible: Collection[list[Job]]) -> dict[str, set[str]]:
         strict, budgets = self._search, {}

@@ -143,11 +143,11 @@ class QueueShares:
         for account, used in zip(self.accounts, usage, strict=True):
             account.used = dict(used)
 
-    def in_order(self, jobs: Iterable[Job]) -> Iterator[Job]:
+    def in_order(self, jobs: Iterable[Job], *, partial_first: bool = True) -> Iterator[Job]:
         """Yield the next job of the neediest queue, given what was charged for earlier jobs."""
         queues: dict[str, deque[Job]] = defaultdict(deque)
         for job in jobs:
-            if job.running and missing_pods(job, ()):
+            if partial_first and job.running and missing_pods(job, ()):
                 yield job  # A partial gang holds devices that it cannot use yet.
             else:
                 queues[job.queue].append(job)

@@ -194,10 +194,7 @@ class Reservations:
         del self.plans[key], self._evicted_for[key]
 
     def _yield_to_lost_ranks(self, session: Session) -> None:
-        """Lost ranks go before a job that has only claimed the room of another job's victims.
-
-        That includes their own gang, whose placeholders a preemptor can take without an eviction.
-        """
+        """Lost ranks go before a job that has only claimed the room of another job's victims."""
         for gang in map(session.jobs.__getitem__, session.history.lost_ranks.losses):
             for key in list(self.plans):
                 job = session.jobs.get(key)

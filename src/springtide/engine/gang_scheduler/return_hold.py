@@ -52,7 +52,7 @@ class UnusableHolds:
 
 def _may_return(session: Session, job: Job) -> bool:
     # `ABSENT_S_MAX` limits the wait for its pods.
-    if job.running or job.terminating or len(job.tasks) + job.succeeded < job.minimum:
+    if job.running or len(job.tasks) + job.succeeded < job.minimum:
         return True
     if any(session.row_of(task) is not None for task in job.tasks):
         return True  # It is being bound, or has a reservation.

@@ -107,6 +107,9 @@ def _bundle_cost(bundle: Sequence[Victim]) -> tuple[int, ...]:
 def _eviction_sets(session: Session, job: Job) -> Iterator[tuple[Sequence[Task], bool]]:
     """Yield sets of tasks, and whether evicting one stops the job."""
     placed = [task for task in job.tasks if session.row_of(task) is not None]
+    # A gang below its minimum can give up the places of its new pods, and keep the others.
+    if 0 < len(job.running) < min(job.minimum, len(placed)):
+        yield [task for task in placed if not task.pod.node_name], False
     if placed and job.group and job.group.is_evicted_whole:
         yield placed, True
         return

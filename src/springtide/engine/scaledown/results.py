@@ -125,7 +125,10 @@ _MESSAGES: Final[dict[Rule, str]] = {
 }
 
 _SAFE: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict"
-_IGNORE_DISRUPTIONS: Final = "Give the Jobs a podFailurePolicy that ignores DisruptionTarget."
+_IGNORE_DISRUPTIONS: Final = (
+    "Give the Jobs a podFailurePolicy that ignores DisruptionTarget. "
+    "Their pods must not exit with 0 on SIGTERM."
+)
 REMEDIES: Final[dict[Rule, str]] = {
     UnremovableReason.DISABLED: "Remove the nodes' scale-down-disabled annotation.",
     UnremovableReason.DO_NOT_DISRUPT: "Remove the nodes' karpenter.sh/do-not-disrupt annotation.",
