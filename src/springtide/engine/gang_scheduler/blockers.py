@@ -7,7 +7,8 @@ from msgspec.structs import replace
 
 from springtide.base.formatting import join_truncated
 from springtide.engine.gang_scheduler.allocate import allocate_job
-from springtide.engine.gang_scheduler.min_resources import describe_lost_ranks, kept
+from springtide.engine.gang_scheduler.lost_rank_places import describe_lost_ranks
+from springtide.engine.gang_scheduler.min_resources import kept
 from springtide.engine.gang_scheduler.reservations import unplaced
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.starvation import Starvation

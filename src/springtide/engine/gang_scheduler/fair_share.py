@@ -5,7 +5,7 @@ once terminating pods have left, so that capacity which is already being freed c
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from functools import partial
 from typing import Final
 
@@ -25,11 +25,12 @@ from springtide.engine.gang_scheduler.joint_plan import (
     Step,
     note_choices,
 )
+from springtide.engine.gang_scheduler.lost_rank_places import describe_lost_ranks, may_take_room
 from springtide.engine.gang_scheduler.min_resources import (
     Started,
-    describe_lost_ranks,
     keep,
     kept,
+    release_kept,
     start_job,
 )
 from springtide.engine.gang_scheduler.min_run_time import MinRunTime
@@ -100,7 +101,7 @@ class FairShare:
         cycle.free_capacity(self._min_run_time.protected)
         cycle.nominate()
         cycle.explain_lost_ranks()
-        self._unusable_holds.update(session)
+        self._unusable_holds.update(session, cycle.shares)
         self.accounts = cycle.shares.accounts[1:]
 
 
@@ -136,6 +137,7 @@ class _Cycle:
             starvation.inherit(session, self.shares, self._jobs)
         starvation.observe([job for job in self._jobs if job.key not in reservations.plans])
         self._withdrawn: list[str] = []
+        self._keeping: list[Job] = []  # The gangs that have room for lost ranks.
         self._victims_on: dict[str, set[str]] = defaultdict(set)
         for eviction in reservations.evictions.values():
             self._victims_on[eviction.task.pod.node_name].add(eviction.job)
@@ -161,16 +163,12 @@ class _Cycle:
         # Whoever took these placements would bind only in the next cycle, and could lose them too.
         self._binding |= session.assignments.keys()
         self._keep_min_resources()
-        # A gang that can replace its lost ranks now goes before one that can only keep room.
-        losses = session.history.lost_ranks.losses
-        self._allocate_in_order([job for job in jobs if job.key in losses])
         self._keep_lost_ranks()
-        self._allocate_in_order([job for job in jobs if job.key not in losses])
-
-    def _allocate_in_order(self, jobs: Sequence[Job]) -> None:
-        session = self._session
         for job in self.shares.in_order(jobs):
-            if waiting := self._allocate(job):
+            waiting = self._allocate(job)
+            if waiting and waiting.reason in SHORTAGES and self._keeping:
+                waiting = self._allocate_on_kept_room(unplaced(session, job), waiting)
+            if waiting:
                 session.waiting[job.key] = waiting
                 if job.minimum > 1 and session.preference(job).rows:
                     lost = sum(not session.can_return(job, t) for t in job.pending if t.count)
@@ -215,15 +213,18 @@ class _Cycle:
     def explain_lost_ranks(self) -> None:
         """Tell the jobs that lack room of placeholders, which look like pods to the filters."""
         session, names = self._session, self._session.ledger.names
-        for key in session.history.lost_ranks.losses:
-            rows = {holding.row for holding in kept(session, session.jobs[key])}
-            for job in self._jobs if rows else ():
-                waiting = session.waiting.get(job.key)
-                if job.key == key or waiting is None or waiting.reason not in NODE_SHORTAGES:
+        rows = {gang.key: {item.row for item in kept(session, gang)} for gang in self._keeping}
+        for job in self._jobs:
+            waiting = session.waiting.get(job.key)
+            if not rows or waiting is None or waiting.reason not in NODE_SHORTAGES:
+                continue
+            kind = session.evaluate(job, job.pending[-1])
+            for gang in self._keeping:
+                if gang.key == job.key or may_take_room(session, self.shares, job, gang):
                     continue
-                kind = session.evaluate(job, job.pending[-1])
-                if nodes := [names[row] for row in rows if not kind.is_excluded(row)]:
-                    self._add_note(job.key, describe_lost_ranks(session, key, nodes))
+                if nodes := [names[row] for row in rows[gang.key] if not kind.is_excluded(row)]:
+                    self._add_note(job.key, describe_lost_ranks(session, gang.key, nodes))
+                    break
 
     def _add_note(self, key: str, note: str) -> None:
         waiting = self._session.waiting[key]
@@ -276,10 +277,29 @@ class _Cycle:
 
     def _keep_lost_ranks(self) -> None:
         session = self._session
-        jobs = [session.jobs[key] for key in session.history.lost_ranks.losses]
-        for job in sorted(jobs, key=lambda job: job.sort_key):
-            if not self.shares.problem(job):
-                keep(session, self.shares, job)
+        gangs = [session.jobs[key] for key in session.history.lost_ranks.losses]
+        gangs.sort(key=lambda gang: gang.sort_key)
+        for gang in gangs:
+            if not self.shares.problem(gang):
+                keep(session, self.shares, gang)
+        self._keeping = [gang for gang in gangs if kept(session, gang)]
+
+    def _allocate_on_kept_room(self, job: Job, waiting: Waiting) -> Waiting | None:
+        """Try again with the room of the lost ranks that the job goes before. That evicts nothing."""
+        session = self._session
+        gangs = [gang for gang in self._keeping if may_take_room(session, self.shares, job, gang)]
+        if not (gangs and job.pending):
+            return waiting
+        session.fork()
+        for gang in gangs:
+            release_kept(session, self.shares, gang)
+        still_waiting = self._allocate(job)
+        if unplaced(session, job) is job:
+            session.revert()
+            return waiting
+        session.commit()
+        self._keep_lost_ranks()
+        return still_waiting
 
     def _start_early(self, job: Job) -> None:
         """Trade a reservation for capacity that is free now, unless fewer ranks would return."""
@@ -354,13 +374,14 @@ class _Cycle:
             note = f"evictions wait for the minimum run time of {join_truncated(sorted(young))}"
             self._add_note(job.key, note)
 
-    def _explain_budgets(self, key: str, budgets: Iterable[str]) -> None:
+    def _explain_budgets(self, key: str, budgets: Collection[str]) -> None:
         name = f"PodDisruptionBudget {join_truncated(sorted(budgets))}"
-        blocker = self._session.blockers[key] = Blocker(
-            f"{name} forbids the eviction that would make room",
-            f"delete {name}, or let it allow the eviction of a whole job",
-        )
-        self._add_note(key, blocker.text)
+        text = f"{name} forbids the eviction that would make room"
+        remedy = f"delete {name}, or let it allow the eviction of a whole job"
+        if len(budgets) > 1:
+            remedy += ". Kubernetes never evicts a pod that two budgets select"
+        self._session.blockers[key] = Blocker(text, remedy)
+        self._add_note(key, text)
 
     def _carry_out(self, step: Step) -> None:
         job = step.job

@@ -4,6 +4,7 @@ Such a gang holds devices that it cannot use, and its controller may take minute
 So `min_resources.keep` holds room for the lost ranks, for a bounded time.
 """
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
@@ -36,8 +37,11 @@ class LostRanks:
         """Begin a cycle, once the records know of evictions."""
         before, self._whole, self.losses = self._whole, {}, {}
         short = set()
-        for job in jobs:
-            if job.minimum == 1 or not job.running:
+        gangs = [job for job in jobs if job.minimum > 1 and job.tasks]
+        owners = Counter([job.owner for job in gangs])
+        for job in gangs:
+            # In an update of a Deployment, the old gang shrinks to make room for the new one.
+            if not job.running or owners[job.owner] > 1:
                 continue
             if len(job.running) >= job.minimum:
                 self._whole[job.owner] = job

@@ -8,24 +8,21 @@ A running gang that has lost ranks keeps room for them in the same way.
 """
 
 from collections import Counter
-from collections.abc import Iterable
 from functools import partial
 from itertools import count
 
 import numpy as np
 from msgspec.structs import replace
 
-from springtide.base.formatting import join_truncated
 from springtide.base.resource_names import CPU
-from springtide.base.timestamps import format_timestamp
 from springtide.engine.gang_scheduler.allocate import (
     UNEXPLAINED,
     allocate_job,
     explain_shortage,
     missing_pods,
-    place_job,
 )
 from springtide.engine.gang_scheduler.columns import NO_FIT
+from springtide.engine.gang_scheduler.lost_rank_places import places_of_lost_ranks
 from springtide.engine.gang_scheduler.policy import InvalidJobError
 from springtide.engine.gang_scheduler.queues import (
     QueueShares,
@@ -123,49 +120,15 @@ def release_kept(session: Session, shares: QueueShares, job: Job) -> None:
         _charge(session, shares, job, dict(holding.amounts), -1)
 
 
-def describe_lost_ranks(session: Session, key: str, nodes: Iterable[str]) -> str:
-    until = format_timestamp(session.history.lost_ranks.losses[key].until_s)
-    return (
-        f"room on {join_truncated(sorted(nodes))} is reserved until {until} "
-        f"for the pods that the running job {key} has lost"
-    )
-
-
 def _keep_lost_ranks(session: Session, shares: QueueShares, job: Job) -> None:
-    """Hold the places that the job's own policy would give to the ranks that it lacks."""
     session.wake_at(session.history.lost_ranks.losses[job.key].until_s)
-    pending = _stand_ins(session, job)
-    tasks = sorted((*job.running, *pending), key=lambda task: task.rank)
-    whole, _ = shares.admit(replace(job, tasks=tuple(tasks), pending=pending))
-    with session.trial():
-        # A rank can follow its terminating pod, and then needs no second place.
-        vacating = {(task.rank, session.row_of(task)) for task in job.terminating}
-        for task in job.terminating:
-            session.release(task.pod.uid)
-        try:
-            if not whole.pending or place_job(session, whole, session.preference(job)):
-                return
-        except InvalidJobError:
-            return
-        placed = filter(None, (session.assignments.get(task.pod.uid) for task in whole.pending))
-        places = [item for item in placed if (item.task.rank, item.holding.row) not in vacating]
-    for index, item in enumerate(places):
+    for index, item in enumerate(places_of_lost_ranks(session, shares, job)):
         amounts = pod_requests(item.task.pod.spec)
         holding = Holding(
             uid=_uid(job, index), row=item.holding.row, amounts=tuple(amounts.items())
         )
         session.occupy(holding, item.grant)
         _charge(session, shares, job, amounts, 1)
-
-
-def _stand_ins(session: Session, job: Job) -> tuple[Task, ...]:
-    """Return pending tasks for as many lost ranks as the job's minimum needs."""
-    ranks, tasks = {task.rank for task in job.running}, []
-    for task in session.history.lost_ranks.losses[job.key].tasks:
-        if task.rank not in ranks:
-            pod = replace(task.pod, uid=f"{job.key}/lost/{task.rank}", node_name="")
-            tasks.append(replace(task, pod=pod))
-    return tuple(tasks[: missing_pods(job, ())])
 
 
 def _place(session: Session, shares: QueueShares, job: Job, *, explain: bool) -> Started:

@@ -112,7 +112,7 @@ class Reservations:
     def _inherit_victims(self, session: Session) -> None:
         """Find an earlier leader's victims: in its records, or by the pods that wait for them."""
         nominations, awaited = session.input.nominations, set()
-        for job in session.jobs.values() if nominations else ():
+        for job in session.jobs.values():
             for task in job.pending:
                 if task.pod.uid in nominations and EVICTED_PODS_OF in task.pod.scheduled_message:
                     awaited.add(nominations[task.pod.uid])

@@ -10,6 +10,12 @@ from springtide.engine.gang_scheduler.allocate import (
     held_for_return,
     validate_job,
 )
+from springtide.engine.gang_scheduler.queues import (
+    QueueShares,
+    next_tasks,
+    requested,
+    share_resource,
+)
 from springtide.engine.gang_scheduler.services import is_service
 from springtide.engine.gang_scheduler.session import Session
 from springtide.model.gang import PROMISED_REASONS
@@ -37,12 +43,12 @@ class UnusableHolds:
     def __init__(self) -> None:
         self._since_s: dict[str, float] = {}
 
-    def update(self, session: Session) -> None:
+    def update(self, session: Session, shares: QueueShares) -> None:
         """End a cycle. The nodes are free from the next one on."""
         before, self._since_s, evicted = self._since_s, {}, session.history.evicted
         for key in evicted.holding:
             job = session.jobs.get(key)
-            if job is None or _may_return(session, job):
+            if job is None or _may_return(session, shares, job):
                 continue
             since_s = self._since_s[key] = before.get(key, session.now_s)
             session.wake_at(since_s + UNUSABLE_S_MAX)
@@ -50,13 +56,13 @@ class UnusableHolds:
                 evicted.homes[key].preemption.is_released = True
 
 
-def _may_return(session: Session, job: Job) -> bool:
+def _may_return(session: Session, shares: QueueShares, job: Job) -> bool:
     # `ABSENT_S_MAX` limits the wait for its pods.
     if job.running or len(job.tasks) + job.succeeded < job.minimum:
         return True
     if any(session.row_of(task) is not None for task in job.tasks):
         return True  # It is being bound, or has a reservation.
-    if validate_job(session, job):
+    if validate_job(session, job) or _queue_refuses(shares, job):
         return False
     rows = session.preference(job).rows
     _, busy = _free_and_busy(session, job, _with_usable_node(session, job))
@@ -64,14 +70,34 @@ def _may_return(session: Session, job: Job) -> bool:
         waiting = session.waiting.get(job.key)
         return waiting is not None and waiting.reason in PROMISED_REASONS
     busy_rows = {rows[task.rank] for task in busy}
-    in_the_way = [uid for uid, held in session.ledger.holdings.items() if held.row in busy_rows]
+    in_the_way = _removable(session, busy_rows)
     if _fits_without(session, job, in_the_way):
         return True
     # The peak is still on, and its end may free a substitute for a node that the gang has lost.
     for other in session.jobs.values():
         in_the_way += [task.pod.uid for task in other.terminating]
-        in_the_way += [task.pod.uid for task in other.tasks if is_service(task.pod)]
+        in_the_way += [task.pod.uid for task in other.tasks if task.count and is_service(task.pod)]
     return _fits_without(session, job, in_the_way)
+
+
+def _queue_refuses(shares: QueueShares, job: Job) -> bool:
+    """Return whether a job's queue would not take it even if it had no other jobs."""
+    if shares.problem(job):
+        return True
+    resource = share_resource(job)
+    queue = shares.tree.tightest(job.queue, resource)
+    return queue is not None and requested(next_tasks(job), resource) > queue.capability[resource]
+
+
+def _removable(session: Session, rows: set[int]) -> list[str]:
+    """Return the uids of all that occupies these rows, except for the pods that belong to a node."""
+    fixed = set()
+    for row in rows:
+        for pod in session.input.node_pods.get(session.ledger.names[row], ()):
+            if pod.is_daemon or pod.is_mirror:
+                fixed.add(pod.uid)
+    holdings = session.ledger.holdings.items()
+    return [uid for uid, holding in holdings if holding.row in rows and uid not in fixed]
 
 
 def _fits_without(session: Session, job: Job, uids: Sequence[str]) -> bool:

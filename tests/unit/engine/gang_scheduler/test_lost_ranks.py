@@ -2,9 +2,13 @@
 
 import pytest
 
+from springtide.engine.gang_scheduler.cycle import GangScheduler
+from springtide.engine.gang_scheduler.fair_share import FairShare
 from springtide.engine.gang_scheduler.lost_ranks import KEPT_S
 from springtide.model.gang_job import WaitReason
+from springtide.policies.gang.registry import policy_for
 from tests.support.harness.peak_cluster import PeakCluster, evicted_jobs
+from tests.support.harness.topology_cluster import TopologyCluster, levels, racks, super_pods
 
 GPU = "nvidia.com/gpu"
 
@@ -78,7 +82,7 @@ def test_a_gang_that_can_be_whole_now_goes_before_one_that_cannot():
     assert cluster.nodes_of("b") == ["n3", "n1"]
 
 
-@pytest.mark.parametrize("config", [{}, {"min_run_s": 3600}])
+@pytest.mark.parametrize("config", [{}, {"min_run_s": 3600}, {"eviction_delay_s": 60}])
 def test_inference_takes_the_room_without_an_eviction(config):
     cluster = drained(**config)
 
@@ -138,3 +142,61 @@ def test_no_room_is_kept_for_a_gang_that_needs_none(case):
     cluster.cycle()
 
     assert all(cluster.nodes_of("next"))
+
+
+@pytest.mark.parametrize(("deserved", "node"), [(8, "new"), (0, None)])
+def test_another_queue_takes_the_room_only_within_its_quota(deserved, node):
+    cluster = drained()
+    cluster.add_queue("default", reclaimable=False)
+    cluster.add_queue("other", deserved={GPU: deserved})
+    cluster.add_job("next", 1, queue="other")
+
+    cluster.cycle()
+
+    assert cluster.nodes_of("next") == [node]
+
+
+def test_a_short_gang_of_lower_priority_does_not_take_the_room():
+    cluster = PeakCluster(4)
+    cluster.train("high", [0, 1], spec={"priority": 9})
+    cluster.train("low", [2, 3])
+    cluster.cycle()
+    del cluster.pods["high-1"], cluster.pods["low-1"], cluster.nodes["n3"]
+    cluster.add_job("low", 2)
+
+    assert not cluster.cycle().assignments
+
+
+@pytest.mark.parametrize("has_pods", [False, True])
+@pytest.mark.parametrize("minimum", [3, 4])
+@pytest.mark.parametrize("policy", [super_pods(2), levels(2), racks(2, 2)])
+def test_a_block_that_lacks_one_node_keeps_the_other(policy, minimum, has_pods):
+    cluster = TopologyCluster(2, 2)
+    cluster.scheduler = GangScheduler(policy_for, (FairShare(),))
+    cluster.place(4, policy, minMember=minimum)
+    cluster.cordon(cluster.nodes_of("job")[3])
+    del cluster.pods["job-2"], cluster.pods["job-3"]
+    if has_pods:
+        cluster.add_job("job", 4, annotations=policy, minMember=minimum)
+    cluster.add_job("next", 1)
+
+    assert "has lost" in cluster.cycle().waiting["default/next"].message
+
+
+def test_the_old_gang_of_a_deployment_keeps_no_room_against_the_new_one():
+    cluster = PeakCluster(3)
+
+    def adopt(name):
+        owner = {"kind": "ReplicaSet", "name": f"chat-{name}", "uid": name, "controller": True}
+        cluster.groups[name]["metadata"]["ownerReferences"] = [owner]
+        for rank in range(2):
+            cluster.pods[f"{name}-{rank}"]["metadata"]["labels"] = {"pod-template-hash": name}
+
+    cluster.train("old", [0, 1])
+    adopt("old")
+    cluster.cycle()
+    del cluster.pods["old-1"]
+    cluster.add_job("new", 2)
+    adopt("new")
+
+    assert len(cluster.cycle().assignments) == 2

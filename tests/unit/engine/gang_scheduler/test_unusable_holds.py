@@ -97,3 +97,24 @@ def test_a_job_that_was_suspended_does_not_wait_for_the_job_that_took_its_nodes(
     cluster.cycle()
 
     assert all(cluster.nodes_of("train"))
+
+
+@pytest.mark.parametrize(("gpus", "started"), [(16, {"default/next"}), (24, set())])
+def test_a_hold_ends_if_the_queue_can_never_take_the_gang(gpus, started):
+    cluster = evicted_gang()
+    cluster.add_job("train", 3)
+    cluster.add_queue("default", capability={cluster.resource: gpus})
+
+    assert started_after(cluster, UNUSABLE_S_MAX) == started
+
+
+@pytest.mark.parametrize(("cpu", "started"), [(192, {"default/next"}), (191, set())])
+def test_the_pods_of_a_daemon_set_are_not_expected_to_leave(cpu, started):
+    cluster = evicted_gang()
+    owner = {"kind": "DaemonSet", "name": "cache", "uid": "cache", "controller": True}
+    for node in cluster.nodes:
+        spec = {"nodeName": node, "priority": 1000}
+        cluster.add_pod(f"cache-{node}", {}, spec=spec, ownerReferences=[owner])
+    cluster.add_job("train", 3, {cluster.resource: 8, "cpu": cpu})
+
+    assert started_after(cluster, UNUSABLE_S_MAX) == started
