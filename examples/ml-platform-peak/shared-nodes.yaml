@@ -98,7 +98,7 @@ items:
     - type: PodScheduled
       status: "False"
       reason: WaitingForPreviousNode
-      message: evicted for StatefulSet/serving-prod/chat; previous node ip-10-42-5-31.ec2.internal is busy, and return-hold has not expired
+      message: evicted for StatefulSet/serving-prod/chat; previous node ip-10-42-5-31.ec2.internal is busy, and return-hold waits for it until 2026-12-27T17:05:00Z
       lastTransitionTime: "2026-12-27T09:05:30Z"
 - apiVersion: v1
   kind: Pod

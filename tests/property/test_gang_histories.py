@@ -111,3 +111,13 @@ def test_a_history_keeps_the_laws(seed):
     broken = Run(seed).play()
 
     assert not broken, next(iter(broken.values()))
+
+
+@pytest.mark.exhaustive
+def test_a_hold_that_nobody_asked_for_breaks_the_first_law():
+    def broken_laws(seed):
+        run = Run(seed)
+        run.config = HOLD
+        return run.play()
+
+    assert any("a gang that fits waits" in broken_laws(seed) for seed in range(0, 200, 2))
