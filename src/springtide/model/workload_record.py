@@ -36,7 +36,7 @@ class Preemption(msgspec.Struct):
 
     An earlier leader did it if it `is_inherited`. The job `is_stopped` once none of its pods runs.
     It `was_chosen` if a like job could have been the victim. Its `return-hold` has ended early if
-    it `is_released`.
+    it `is_released`. While it lacks its pods, a `job` like the evicted one would get the `places`.
     """
 
     at_s: float
@@ -46,6 +46,8 @@ class Preemption(msgspec.Struct):
     is_stopped: bool = False
     was_chosen: bool = False
     is_released: bool = False
+    job: Job | None = None
+    places: tuple[str, ...] = ()
 
     @property
     def cause(self) -> str:
@@ -87,6 +89,13 @@ class Home(msgspec.Struct, frozen=True, kw_only=True):
     nodes: dict[int, str]
     is_held: bool
     expires_s: float
+    created: str
+
+    @property
+    def sort_key(self) -> tuple[int, bool, str, str]:
+        return Job(
+            key=self.wanted.job, priority=self.wanted.priority, created=self.created
+        ).sort_key
 
     @property
     def expiry(self) -> str:
@@ -97,4 +106,5 @@ class Home(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def reservation(self) -> str:
         """Return why other jobs stay off the nodes."""
-        return f"reserved for the evicted job {self.wanted.job} until {self.expiry}"
+        end = self.expiry if self.is_held else "its pods are created again"
+        return f"reserved for the evicted job {self.wanted.job} until {end}"

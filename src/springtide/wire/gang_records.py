@@ -26,7 +26,7 @@ class StoredEviction(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """What an evicted `workload` wants, and the workload that it was evicted for.
 
     Its nodes in `held` are kept for it. `wait` says which of them it waits for, if any.
-    If it `is_released`, its hold has ended early.
+    If it `is_released`, its hold has ended early. Until it has its pods, later jobs stay off its `places`.
     """
 
     version: Literal[1] = 1
@@ -43,6 +43,7 @@ class StoredEviction(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     held: tuple[str, ...] = ()
     wait: str = ""
     is_released: bool = False
+    places: tuple[str, ...] = ()
 
 
 class CacheEntry(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -271,6 +271,18 @@ def checkpoints(sources):
         yield f"stored: {subject}", variants, eviction_count
 
 
+def stated_checkpoints(sources):
+    """Hold `checkpoints` for jobs that all state one, so that no assumption decides."""
+    anonymized = stored_objects(FIXTURES, "checkpoint.anonymised")
+    for subject, items in (("a dump", writers.checkpointed_jobs()), ("a snapshot", anonymized)):
+        for item in items:
+            if item["kind"] == "Pod":
+                annotations = item["metadata"].setdefault("annotations", {})
+                annotations.setdefault(CHECKPOINT, "2000-01-01T00:00:00Z")
+        variants = with_and_without("gang plan", sources.file, items, CHECKPOINT)
+        yield f"stored: {CHECKPOINT} of every job in {subject}", variants, eviction_count
+
+
 def failed_mig(sources):
     def is_named(done):
         return {"isNamed": MIG_STATE in json.dumps(report_of(done))}

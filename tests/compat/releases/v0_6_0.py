@@ -247,6 +247,7 @@ RELEASE = Release(
             job(inject_effects.effects_on_charts, "new account", "short own drain"),
             job(inject_effects.effects_on_outputs, FIXTURES, "short own drain"),
             job(commands_0_6_0.commands, commands_0_6_0.beside_corrections),
-        ]
+        ],
+        "checkpoints": [job(commands_0_6_0.commands, commands_0_6_0.stated_checkpoints)],
     },
 )

@@ -23,6 +23,7 @@ class Laws:
         self._history = history
         self._waits_for_home = waits_for_home
         self._since_s, self._before_s = {}, {}
+        self._evicted = set()
 
     def check(self, binds, evictions, held):
         """Carry out a cycle's decisions. `held` has the nodes of `return-hold`, by job name."""
@@ -39,6 +40,7 @@ class Laws:
             history.evict(name)
         for job in {history.pods[name].workload for name in evictions}:
             assert not self._running(job), f"{job.name} is split"
+            self._evicted.add(job.name)
         self._check_inference()
         self._check_holds(held)
         self._check_waits(short, held)
@@ -62,6 +64,7 @@ class Laws:
                 other.size <= self._room(other, held) + len(self._terminating()) for other in others
             )
             is_behind = any(other is not job for other in starved)
+            is_behind |= any(self._has_earlier_turn(other, job) for other in history.jobs)
             is_asked = self._waits_for_home and job.name in held
             if job.size <= room and not (is_promised or is_behind or is_asked):
                 self._limit("a gang that fits waits", job, PULL_S + REACTION_S)
@@ -114,6 +117,17 @@ class Laws:
         # With `maxSurge: 0`, the user has asked that the old pod go first.
         is_update = any(p.workload is pod.workload and p.revision != pod.revision for p in pending)
         return is_update and now_s - pod.deleted_s < UPDATE_S
+
+    def _has_earlier_turn(self, other, job):
+        """An older gang that was evicted would fit, and only waits for its Job's back-off."""
+        is_ahead = other.name in self._evicted and other.created_s <= job.created_s
+        lacks_pods = not self._running(other) and len(self._pending(other)) < other.size
+        return (
+            is_ahead
+            and lacks_pods
+            and not other.is_suspended
+            and other.size <= self._free().total()
+        )
 
     def _is_starved(self, job):
         """It has waited for long, and would fit if the other jobs ended."""

@@ -20,7 +20,8 @@ _OUTRANK: Final = "give this job a higher priority"
 def find_blockers(session: Session, starvation: Starvation) -> None:
     """Add a blocker for each waiting job that would fit if nothing were reserved."""
     evicted, losses = session.history.evicted, session.history.lost_ranks.losses
-    if not (evicted.holding or losses or starvation.holds):
+    has_places = any(home.preemption.places for home in evicted.homes.values())
+    if not (evicted.holding or has_places or losses or starvation.holds):
         return
     kept_nodes = {}
     with session.trial():
@@ -38,7 +39,7 @@ def find_blockers(session: Session, starvation: Starvation) -> None:
 
 def _places_without_holds(session: Session) -> Iterator[tuple[Job, Set[str]]]:
     evicted = session.history.evicted
-    reasons = {evicted.homes[key].reservation for key in evicted.holding}
+    reasons = {home.reservation for home in evicted.homes.values()}
     places: dict[Hashable, set[str]] = {}
     for key, waiting in session.waiting.items():
         job = unplaced(session, session.jobs[key])
@@ -67,11 +68,10 @@ def _blockers(
     barred = {reason: names for names, reason in session.jobs[job.key].excluded}
     for home in session.history.evicted.homes.values():
         if held := nodes & barred.get(home.reservation, frozenset()):
-            yield Blocker(
-                f"{_these_are(held)} {home.reservation}",
-                f"suspend or delete {_name(home.wanted.workload)}, {_OUTRANK}, or remove "
-                "return-hold from the gang scheduler's settings",
-            )
+            remedy = f"suspend or delete {_name(home.wanted.workload)}, or {_OUTRANK}"
+            if home.is_held:
+                remedy += ", or remove return-hold from the gang scheduler's settings"
+            yield Blocker(f"{_these_are(held)} {home.reservation}", remedy)
     for key, names in kept_nodes.items():
         if key != job.key and (held := nodes & names):
             yield Blocker(

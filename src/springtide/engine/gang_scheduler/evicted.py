@@ -45,6 +45,7 @@ class EvictedWorkloads:
             nodes={rank: record.home[rank] for rank in ranks if rank in record.home},
             is_held=wanted.minimum > 1 and is_recent and not preemption.is_released,
             expires_s=preemption.at_s + self._config.return_hold_s,
+            created=record.created,
         )
 
     def note(self, job: Job, preemptor: Job, now_s: float) -> None:
@@ -55,7 +56,7 @@ class EvictedWorkloads:
         if record.preemption is None:
             record.wanted, record.name = Wanted.of(job), record.name or name_of(job)
             record.created = record.created or job.created
-            record.preemption = Preemption(now_s, preemptor.key, preemptor.workload)
+            record.preemption = Preemption(now_s, preemptor.key, preemptor.workload, job=job)
         record.preemption.at_s = record.active_s = now_s
         record.substitute = ""
         self._evicting.add(job.owner)
@@ -167,6 +168,8 @@ class EvictedWorkloads:
         # Pods come in batches, and the first say too little of the workload's size.
         elif job.pending and (len(job.tasks) >= job.minimum or not record.wanted.job):
             record.wanted = Wanted.of(job)
+            if record.preemption:
+                record.preemption.job = None
 
     def _inherit_hold(self, job: Job, gang_input: GangInput, now_s: float) -> None:
         """Read a hold from its pods, for a report or a leader that lacks the stored records."""

@@ -17,6 +17,7 @@ from springtide.engine.gang_scheduler.allocate import (
     pending_jobs,
 )
 from springtide.engine.gang_scheduler.arrivals import WAITING_FOR_PODS, Arrivals
+from springtide.engine.gang_scheduler.back_off import behind_turns, keep_turns
 from springtide.engine.gang_scheduler.cheapest_victims import cheapest_plan
 from springtide.engine.gang_scheduler.joint_plan import (
     EvictionPlanner,
@@ -164,6 +165,10 @@ class _Cycle:
         self._binding |= session.assignments.keys()
         self._keep_min_resources()
         self._keep_lost_ranks()
+        if ahead := keep_turns(session, shares):
+            jobs = [behind_turns(session, job, ahead) for job in jobs]
+            self._jobs = [behind_turns(session, job, ahead) for job in self._jobs]
+            session.jobs |= {job.key: job for job in self._jobs}
         for job in self.shares.in_order(jobs):
             waiting = self._allocate(job)
             if waiting and waiting.reason in SHORTAGES and self._keeping:

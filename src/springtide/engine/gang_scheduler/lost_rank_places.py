@@ -71,16 +71,16 @@ def describe_lost_ranks(session: Session, key: str, nodes: Iterable[str]) -> str
 def _with_stand_ins(session: Session, job: Job) -> Job:
     ranks = {task.rank for task in job.running}
     lost = session.history.lost_ranks.losses[job.key].tasks
-    pending = tuple([_stand_in(job, task) for task in lost if task.rank not in ranks])
+    pending = tuple([stand_in(task) for task in lost if task.rank not in ranks])
     tasks = tuple(sorted((*job.running, *pending), key=lambda task: task.rank))
     # Policies are cached by key, and each is valid only for a job of one size.
     return replace(job, key=f"{job.key}/lost/{len(tasks)}", tasks=tasks, pending=pending)
 
 
-def _stand_in(job: Job, task: Task) -> Task:
+def stand_in(task: Task) -> Task:
     """Return a pending copy without the claims that come and go with a pod."""
     spec = task.pod.spec
     volumes = tuple([item for item in spec.volumes if not isinstance(item, EphemeralVolume)])
     spec = replace(spec, volumes=volumes, device_claims=())
-    pod = replace(task.pod, uid=f"{job.key}/lost/{task.rank}", node_name="", spec=spec)
+    pod = replace(task.pod, uid=f"{task.pod.uid}/stand-in/{task.rank}", node_name="", spec=spec)
     return replace(task, pod=pod)

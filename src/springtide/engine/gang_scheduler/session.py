@@ -113,6 +113,7 @@ class Session:
         self._candidates = CandidateCache(tables, classifier, self.npu, self._grants)
         self._evaluated: tuple[Job, Task, Candidates] | None = None
         self._policy_for = policy_for
+        self._owners: dict[str, str] = {}  # Also of the stand-in jobs that are not in `jobs`.
         self._policies: dict[str, GangPolicy] = {}
         self._preferences: dict[str, Preference] = {}
         self._overlay = Overlay(ledger)
@@ -295,7 +296,7 @@ class Session:
         holding = self._overlay.release(uid)
         self._undo.append(partial(self._take, holding, self._free(holding)))
         if (assignment := self.assignments.get(uid)) is not None:
-            owner = self.jobs[assignment.job].owner
+            owner = self._owners[assignment.job]
             self._unassign(owner, assignment)
             self._undo.append(partial(self._assign, owner, assignment))
 
@@ -341,6 +342,7 @@ class Session:
     def _assign(self, owner: str, assignment: Assignment) -> None:
         task = assignment.task
         self.assignments[task.pod.uid] = assignment
+        self._owners[assignment.job] = owner
         if owner and task.rank != NO_RANK and self.config.prefer_previous_node:
             self.history.cache.record(owner, task.rank, assignment.node)
 

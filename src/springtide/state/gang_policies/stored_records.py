@@ -38,6 +38,7 @@ def stored_entries(history: History, waits: Mapping[str, str]) -> Iterator[Cache
                 held=tuple(sorted(set(home.nodes.values()))) if home.is_held else (),
                 wait=waits.get(wanted.job, ""),
                 is_released=preemption.is_released,
+                places=preemption.places,
             )
             entry = replace(entry, eviction=eviction)
         yield entry
@@ -56,6 +57,7 @@ def restore_entries(history: History, entries: Iterable[CacheEntry]) -> None:
             record.preemption.workload = stored.evicted_for
             record.preemption.is_stopped = stored.is_stopped
             record.preemption.is_released = stored.is_released
+            record.preemption.places = stored.places
             record.active_s, record.created = stored.active, stored.created
             record.wanted = Wanted(
                 job=stored.job,

@@ -212,3 +212,42 @@ def test_a_hold_that_release_0_5_stored_applies_once_the_job_has_pods():
     cluster.add_job("new", 2)
 
     assert "the evicted job default/train" in cluster.cycle().waiting["default/new"].message
+
+
+def backing_off():
+    """A Job of three is evicted and has no pods. It would fit again, with the node `spare`."""
+    cluster = PeakCluster(3)
+    cluster.train("train", range(3), hours=1)
+    for pod in cluster.pods.values():
+        pod["metadata"]["ownerReferences"] = cluster.groups["train"]["metadata"]["ownerReferences"]
+    cluster.peak(1)
+    cluster.add_node("spare")
+    cluster.add_job("later", 2)
+    return cluster
+
+
+def test_a_gang_that_would_fit_keeps_its_turn_during_the_back_off():
+    cluster = backing_off()
+    assert "until its pods are created again" in cluster.cycle().waiting["default/later"].message
+    cluster.change_leader()
+    assert not cluster.cycle().assignments
+
+    cluster.add_job("train", 3)
+
+    assert {item.job for item in cluster.cycle().assignments} == {"default/train"}
+
+
+@pytest.mark.parametrize("case", ["no longer fits", "stays away", "is outranked", "is younger"])
+def test_a_gang_in_its_back_off_keeps_no_turn_that_is_not_its_own(case):
+    cluster = backing_off()
+    cluster.cycle()
+    if case == "no longer fits":
+        del cluster.nodes["spare"]
+    elif case == "stays away":
+        cluster.now_s += ABSENT_S_MAX
+    elif case == "is outranked":
+        cluster.pods["later-0"]["spec"]["priority"] = 1
+    else:
+        cluster.groups["later"]["metadata"]["creationTimestamp"] = "2020-01-01T00:00:00Z"
+
+    assert len(cluster.cycle().assignments) == 2
