@@ -20,7 +20,7 @@ from springtide.replicas.apps.sidecar import ApplicationClient, SidecarHandlers,
 from springtide.replicas.apps.sidecar.pod_marker import PodMarker
 from springtide.replicas.apps.sidecar.proxy_counter import ProxyCounter
 from springtide.replicas.apps.sidecar.proxy_socket import ProxySocket
-from springtide.replicas.apps.sidecar.requests import METRIC, RequestCounter
+from springtide.replicas.apps.sidecar.requests import RequestCounter
 from springtide.replicas.member.collector import build_registry
 from springtide.replicas.member.configuration import (
     MemberConfiguration,
@@ -29,6 +29,7 @@ from springtide.replicas.member.configuration import (
 )
 from springtide.replicas.member.factory import PodEnvironment, SystemServices, open_controller
 from springtide.replicas.member.pod_reader import pod_client
+from springtide.replicas.model.policy import LOAD_METRIC
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.wire.config.durations import parse_ms
 from springtide.runtime.service import open_listeners
@@ -146,7 +147,7 @@ def _registry(
     """Build the registry. Of its application's load, a sidecar knows only the requests."""
     observers = Observers(MachineClock())
     if requests is not None:
-        observers.add(METRIC, lambda: requests.load)
+        observers.add(LOAD_METRIC, lambda: requests.load)
     return build_registry(
         settings,
         controller.identity,

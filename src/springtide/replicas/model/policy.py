@@ -1,10 +1,14 @@
 """Scaling policies: a metric with its query, thresholds and validity rules."""
 
 from enum import StrEnum
+from typing import Final
 
 import msgspec
 
 from springtide._compat.members import deprecated_aliases
+
+LOAD_METRIC: Final = "hpa_inflight_requests"
+"""The load that a sidecar counts."""
 
 
 class MatchOperator(StrEnum):

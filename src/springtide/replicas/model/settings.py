@@ -40,7 +40,10 @@ class LabelSettings(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class ReplicaSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """`built_in` policies get default aggregation and lookback; `custom` ones do not."""
+    """`built_in` policies get default aggregation and lookback; `custom` ones do not.
+
+    If `leader_scales`, the leading sidecar reads its peers' loads and sets the count itself.
+    """
 
     workload: WorkloadIdentity
     is_enabled: bool = False
@@ -56,3 +59,4 @@ class ReplicaSettings(msgspec.Struct, frozen=True, kw_only=True):
     lease_ttl_ms: int = 15_000
     is_coordinated: bool = False
     unavailable_timeout_ms: int = 600_000
+    leader_scales: bool = False

@@ -1,4 +1,4 @@
-"""Builds the members' RBAC objects. Members get no permission to scale their workload."""
+"""Builds the members' RBAC objects. Only with `scaler: leader` may they scale their workload."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -6,6 +6,7 @@ from typing import Final
 from springtide.replicas.apps.manifests.options import Document, ManifestOptions, object_name
 from springtide.replicas.model.object_names import store_object_names
 from springtide.replicas.model.settings import ReplicaSettings
+from springtide.replicas.model.workload import WorkloadIdentity
 
 _GROUP: Final = "rbac.authorization.k8s.io"
 _PATCH_VERBS: Final = ("get", "list", "watch", "patch")
@@ -73,6 +74,17 @@ def _member_rules(settings: ReplicaSettings) -> list[Document]:
         ),
         # A pod that `minReplicas` keeps must not be drained.
         _rule("autoscaling", ["horizontalpodautoscalers"], ["get"], names=[workload.name]),
+        *(_scaling_rules(workload) if settings.leader_scales else []),
+    ]
+
+
+def _scaling_rules(workload: WorkloadIdentity) -> list[Document]:
+    return [
+        _rule("apps", [f"{workload.kind.lower()}s/scale"], ["patch"], names=[workload.name]),
+        # Another autoscaler, and a Service that ignores the labels, may have any name.
+        _rule("autoscaling", ["horizontalpodautoscalers"], ["list"]),
+        _rule("", ["services"], ["list"]),
+        _rule("", ["events"], ["create", "patch"]),
     ]
 
 

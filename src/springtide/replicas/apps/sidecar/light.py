@@ -22,10 +22,11 @@ from springtide.replicas.apps.sidecar.light_counter import LightCounter
 from springtide.replicas.apps.sidecar.pod_marker import PodMarker
 from springtide.replicas.apps.sidecar.proxy_counter import ProxyCounter
 from springtide.replicas.apps.sidecar.proxy_socket import ProxySocket
-from springtide.replicas.apps.sidecar.requests import METRIC, POLL_S
+from springtide.replicas.apps.sidecar.requests import POLL_S
 from springtide.replicas.member.pod_client import PodClient
 from springtide.replicas.member.prestop import PRESTOP_S, TIMED_OUT, PreStopHook
 from springtide.replicas.member.problems import ProblemLog
+from springtide.replicas.model.policy import LOAD_METRIC
 from springtide.replicas.wire.config.member import ApplicationEntry
 from springtide.replicas.wire.sidecar_pod import SidecarPod
 from springtide.runtime.health import VERSION_ROUTE, ReadinessChecks, metrics_route, probe_routes
@@ -104,7 +105,7 @@ class LightSidecar(Collector):
 
     def collect(self) -> Iterator[GaugeMetricFamily]:
         """The gauge has no sample while the load is unknown."""
-        yield GaugeMetricFamily(METRIC, "Running and queued requests.", self._requests.load)
+        yield GaugeMetricFamily(LOAD_METRIC, "Running and queued requests.", self._requests.load)
 
     async def follow_load(self) -> Never:
         """Keep the load and the deletion cost current until cancelled."""

@@ -36,7 +36,6 @@ from springtide.wire.origin import Origin
 if TYPE_CHECKING:
     from springtide.replicas import ReplicaController
 
-METRIC: Final = "hpa_inflight_requests"
 POLL_S: Final = 1.0
 PAGE_S_MAX: Final = 300.0
 """How much longer a late page is awaited before it is requested again."""

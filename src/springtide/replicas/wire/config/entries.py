@@ -287,6 +287,8 @@ class ReplicasDocument(Strict, frozen=True, kw_only=True):
     store: StoreEntry | None = None
     """Exactly one of `etcd` and `kubernetes`."""
     prometheus: PrometheusEntry | None = None
-    """Without it, every metric is unknown."""
+    """Without it or `scaler: leader`, every metric is unknown."""
     application: ApplicationEntry = ApplicationEntry()
     process: ProcessEntry = ProcessEntry()
+    scaler: Literal["external", "leader"] = "external"
+    """Who sets the count: an HPA, KEDA or an executor, or else the leading sidecar, which reads the load from its peers. `leader` has [other defaults](../replicas-leader.md#settings)."""

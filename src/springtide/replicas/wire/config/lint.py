@@ -8,7 +8,7 @@ import msgspec
 
 from springtide.replicas.model.policy import MetricKind, MetricPolicy
 from springtide.replicas.wire.config.durations import parse_ms
-from springtide.replicas.wire.config.entries import PolicyEntry, ReplicasDocument
+from springtide.replicas.wire.config.entries import PoliciesEntry, PolicyEntry, ReplicasDocument
 from springtide.replicas.wire.config.policies import (
     BUILT_IN,
     BuiltInMetric,
@@ -39,6 +39,7 @@ def lint(document: ReplicasDocument, *, origin: Origin) -> tuple[ConfigLintWarni
             *_lint_status_age(document, origin),
             *_lint_policies(document, origin),
             *_lint_coordination(document),
+            *_lint_source(document),
         )
     )
 
@@ -46,9 +47,18 @@ def lint(document: ReplicasDocument, *, origin: Origin) -> tuple[ConfigLintWarni
 def _lint_schedule(document: ReplicasDocument, origin: Origin) -> Iterator[tuple[FieldPath, str]]:
     period_ms = parse_ms(document.schedule.period, origin, ("schedule", "period"))
     min_ms = 2 * CLOCK_SKEW_MS + PROPAGATION_MS
-    if document.controller.enabled and 0 < period_ms < min_ms:
+    # With `scaler: leader`, each member times a round on its own clock.
+    if document.controller.enabled and document.scaler != "leader" and 0 < period_ms < min_ms:
         problem = "With clock skew, members may change labels before their peers notice"
         yield ("schedule", "period"), f"{problem}; use {min_ms // 1000}s or more."
+
+
+def _lint_source(document: ReplicasDocument) -> Iterator[tuple[FieldPath, str]]:
+    has_source = document.prometheus is not None or document.scaler == "leader"
+    # A file without a store is for a program that builds its controller, with any source.
+    if document.store is not None and document.policies != PoliciesEntry() and not has_source:
+        problem = "The load can never be known, so the policies never change the count"
+        yield ("prometheus",), f"{problem}; set its URL, or `scaler: leader`."
 
 
 def _lint_coordination(document: ReplicasDocument) -> Iterator[tuple[FieldPath, str]]:

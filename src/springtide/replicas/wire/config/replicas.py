@@ -35,6 +35,7 @@ from springtide.replicas.wire.config.entries import (
     PolicyEntry,
     ReplicasDocument,
 )
+from springtide.replicas.wire.config.leader import DEFAULTS, check_leader
 from springtide.replicas.wire.config.policies import (
     BUILT_IN,
     BuiltInMetric,
@@ -44,6 +45,7 @@ from springtide.replicas.wire.config.policies import (
     read_policy,
 )
 from springtide.wire import strict
+from springtide.wire.k8s.controllers.fields import merge
 from springtide.wire.origin import Origin
 from springtide.wire.validation import FieldPath
 
@@ -58,6 +60,8 @@ def read_replicas(value: object, *, origin: Origin) -> ReplicaSettings:
     """Return validated settings, or raise `InvalidDocumentError`."""
     document = read_document(value, origin=origin)
     _check_allocation(document, origin)
+    if document.scaler == "leader":
+        check_leader(document, origin)
     pull = _pull(document, origin)
     schedule, windows = _schedule(document, origin), _windows(document, origin)
     cancel = document.round_cancel_after
@@ -91,13 +95,16 @@ def read_replicas(value: object, *, origin: Origin) -> ReplicaSettings:
             min_ms=LEASE_MS_MIN,
         ),
         is_coordinated=_is_coordinated(document, origin),
+        leader_scales=document.scaler == "leader",
     )
 
 
 def read_document(value: object, *, origin: Origin) -> ReplicasDocument:
-    """Return the document as written, or raise InvalidDocumentError."""
+    """Return the document with the defaults of its scaler, or raise InvalidDocumentError."""
     if isinstance(value, Mapping) and value.get("kind") != KIND:
         raise origin.error(("kind",), f"expected a {KIND}; set `kind: {KIND}`.")
+    if isinstance(value, dict) and value.get("scaler") == "leader":
+        value = merge(DEFAULTS, value)
     return strict.read(value, ReplicasDocument, origin=origin)
 
 

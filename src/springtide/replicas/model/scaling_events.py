@@ -1,0 +1,40 @@
+"""The Kubernetes events of a leader that sets the count. `doctor` reads them."""
+
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+
+COMPONENT: Final = "springtide-replicas"
+BLOCK_S: Final = 60
+"""A block is reported once it has lasted this long, and again at this interval while it lasts."""
+
+
+class ScalingReason(StrEnum):
+    DECIDED = "DesiredCountChanged"
+    SCALED_UP = "ScaledUp"
+    SCALED_DOWN = "ScaledDown"
+    UNBLOCKED = "ScalingResumed"
+
+
+class BlockReason(StrEnum):
+    OTHER_AUTOSCALER = "OtherAutoscaler"
+    FAILED = "FailedScale"
+    LOAD_UNKNOWN = "LoadUnknown"
+    SERVICE_UNCHANGED = "ServiceUnchanged"
+    HELD = "ScaleDownBlocked"
+    WAITING = "ScaleDownWaiting"
+    DRAINING = "Draining"
+    AT_MAXIMUM = "AtMaximum"
+
+    @property
+    def is_fault(self) -> bool:
+        """Whether someone must act. A healthy workload meets the other blocks too."""
+        return self not in {BlockReason.WAITING, BlockReason.DRAINING, BlockReason.AT_MAXIMUM}
+
+
+class ScalingBlock(msgspec.Struct, frozen=True):
+    """Why the count differs from what the load needs, or would. A fault's message has its remedy."""
+
+    reason: BlockReason
+    message: str

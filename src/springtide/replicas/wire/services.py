@@ -1,0 +1,31 @@
+"""Whether a workload's Services let a pod drain."""
+
+import json
+from collections.abc import Iterable, Mapping
+
+from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL
+from springtide.replicas.wire.workload_schema import ServiceManifest
+
+
+def unchanged_services(services: Iterable[ServiceManifest], labels: Mapping[str, str]) -> list[str]:
+    """Return the Services that keep sending work to a draining pod with these labels.
+
+    A headless Service is taken to be for peers. Once one Service selects the Target label, the
+    others are taken to be for metrics, or for sessions that exist.
+    """
+    serving = {**labels, TARGET_LABEL: "1", READY_LABEL: "1"}
+    own = [
+        service
+        for service in services
+        if service.spec.selector and service.spec.selector.items() <= serving.items()
+    ]
+    if any(TARGET_LABEL in service.spec.selector for service in own):
+        return []
+    return sorted(service.metadata.name for service in own if service.spec.cluster_ip != "None")
+
+
+def patch_command(service: str, namespace: str) -> str:
+    """Return the command that makes a Service select the two labels. The names must be valid."""
+    patch = {"spec": {"selector": {TARGET_LABEL: "1", READY_LABEL: "1"}}}
+    scope = f" -n {namespace}" if namespace else ""
+    return f"kubectl patch service {service}{scope} -p '{json.dumps(patch, separators=(',', ':'))}'"
