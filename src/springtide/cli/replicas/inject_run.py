@@ -1,8 +1,9 @@
 """Implementation of `springtide replicas inject`."""
 
 import sys
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Mapping, Sequence
+from textwrap import TextWrapper
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -11,15 +12,19 @@ from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.output import formats
 from springtide.cli.output.stderr import write_error
 from springtide.cli.output.terminal import standard_output
-from springtide.cli.replicas.manifest_run import report, shared_options
+from springtide.cli.replicas.manifest_run import refuse_hpa_flags, report, shared_options
 from springtide.edge import files
-from springtide.replicas.apps.inject.inject import inject
+from springtide.replicas.apps.inject.inject import Injection, inject
 from springtide.replicas.apps.inject.request import InjectRequest
+from springtide.replicas.apps.inject.scaling_options import NO_FILE
 from springtide.replicas.apps.manifests import ManifestOutput
 from springtide.replicas.wire.workloads import Manifest, SourcedObject, read_manifests
 
+_WINDOW: Final = "--scale-down-window"
+_COLUMNS: Final = 80
 
-def run(flags: Mapping[str, Any]) -> None:
+
+def run(flags: Mapping[str, Any], given: Sequence[str]) -> None:
     """Print all objects, or none if there is an error."""
     for flag in ("namespace", "service_account"):
         if flags[flag] and not is_subdomain(flags[flag]):
@@ -36,12 +41,18 @@ def run(flags: Mapping[str, Any]) -> None:
         metrics_urls=flags["metrics_url"],
         gauges=flags["gauge"],
         drain_url=flags["drain_url"],
-        config=_read_configuration(flags["config"]) if flags["config"] else None,
+        config=_read_configuration(flags),
         options=shared_options(flags),
         writes_cost=not flags["no_deletion_cost"],
         has_proxy=flags["proxy"],
         patches=tuple(patches),
+        target_load=flags["target_load"],
+        replicas_min=flags["min"],
+        replicas_max=flags["max"],
+        down_window_s=flags["scale_down_window"] if _WINDOW in given else None,
     )
+    if request.leader_scales:
+        refuse_hpa_flags(flag for flag in given if flag != _WINDOW)
     manifests, warnings = read_manifests(files.read(flags["paths"], sys.stdin.buffer))
     result = inject(manifests, request)
     findings = [replace(f, is_fault=False) if flags["force"] else f for f in result.findings]
@@ -50,8 +61,24 @@ def run(flags: Mapping[str, Any]) -> None:
     standard_output().write(formats.as_documents(result.documents, flags["output"]))
     mode = "full" if request.config else "light"
     write_error(f"Added the sidecar to {result.workload}, in the {mode} mode.")
+    if result.steps:
+        _write_instructions(result)
+        return
     for note in result.notes:
         write_error(note)
+
+
+def _write_instructions(result: Injection) -> None:
+    """Wrap the text. Each command stays on one line, so that it can be pasted."""
+    wrapper = TextWrapper(_COLUMNS, break_long_words=False, break_on_hyphens=False)
+    for note in result.notes:
+        write_error(wrapper.fill(note))
+    write_error("\nOnce this is applied:")
+    wrapper.subsequent_indent = "   "
+    for number, step in enumerate(result.steps, start=1):
+        write_error(wrapper.fill(f"{number}. {step.text}"))
+        for command in step.commands:
+            write_error(f"   {command}")
 
 
 def _read_patches(path: str) -> tuple[list[Manifest], list[str]]:
@@ -65,8 +92,10 @@ def _read_patches(path: str) -> tuple[list[Manifest], list[str]]:
     return patches, warnings
 
 
-def _read_configuration(path: str) -> Manifest:
-    origin, value = files.read_one_document(path, sys.stdin.buffer)
+def _read_configuration(flags: Mapping[str, Any]) -> Manifest | None:
+    if not flags["config"]:
+        return NO_FILE if flags["target_load"] else None
+    origin, value = files.read_one_document(flags["config"], sys.stdin.buffer)
     if not isinstance(value, dict):
         raise origin.error((), "expected a ReplicasConfiguration, but the document is not a map.")
     return SourcedObject(value, origin)

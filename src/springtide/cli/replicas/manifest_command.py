@@ -3,6 +3,7 @@
 from typing import Any, Final
 
 import click
+from click.core import ParameterSource
 
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import SuggestingChoice, WholeSecondsParam
@@ -10,7 +11,8 @@ from springtide.cli.options import SuggestingChoice, WholeSecondsParam
 HELP: Final = """Generate a workload's Kubernetes objects from its ReplicasConfiguration.
 
 Prints an HPA (with scale-down disabled by default), RBAC objects, a PodMonitor, alerts and a
-PodDisruptionBudget. To add the sidecar to existing manifests too, use `replicas inject`.
+PodDisruptionBudget. With `scaler: leader`, it prints only the RBAC objects and the budget.
+To add the sidecar to existing manifests too, use `replicas inject`.
 
 \b
   springtide replicas manifest --config chat.yaml --workload statefulset.yaml | kubectl apply -f -
@@ -198,7 +200,8 @@ REPLICAS_MAX: Final = 2**31 - 1
     metavar="DIR",
     help="Write one file per object to DIR, and the workload patch to DIR/patch.",
 )
-def manifest(**flags: Any) -> None:
+@click.pass_context
+def manifest(context: click.Context, /, **flags: Any) -> None:
     if flags["patch"] and flags["check"]:
         raise click.UsageError("--patch and --check are mutually exclusive.")
     if flags["output_dir"] and (flags["patch"] or flags["check"]):
@@ -209,4 +212,13 @@ def manifest(**flags: Any) -> None:
     # Imported lazily to keep --help fast.
     from springtide.cli.replicas import manifest_run  # noqa: PLC0415
 
-    manifest_run.run(flags)
+    manifest_run.run(flags, given_flags(context))
+
+
+def given_flags(context: click.Context) -> list[str]:
+    """Return the options that the user passed, even with their default values."""
+    return [
+        option.opts[-1]
+        for option in context.command.params
+        if context.get_parameter_source(option.name or "") is not ParameterSource.DEFAULT
+    ]

@@ -27,7 +27,12 @@ from springtide.replicas.apps.manifests import (
     validate_settings,
 )
 from springtide.replicas.apps.manifests.chart import Chart, fit_options
-from springtide.replicas.apps.manifests.configuration import configure, read_input, read_selector
+from springtide.replicas.apps.manifests.configuration import (
+    configure,
+    read_input,
+    read_selector,
+    require_load,
+)
 from springtide.replicas.apps.manifests.lint_chart import check_unseen_account
 from springtide.replicas.apps.manifests.options import Document, KubernetesVersion
 from springtide.replicas.model.settings import ReplicaSettings
@@ -37,18 +42,34 @@ from springtide.wire.source import InputSource
 PATCHES: Final = "patch"
 _VERSION: Final = re.compile(r"v?1\.(?P<minor>\d{1,4})(?:[.+-].*)?")
 _PEM: Final = b"-----BEGIN CERTIFICATE-----"
+_HPA_FLAGS: Final = {
+    "--metrics-api": "omit it",
+    "--allow-scale-down": "omit it, since the leader always scales down",
+    "--scale-down-window": "set scaleDown.window in the file of --config",
+    "--scale-down-pods": "set scaleDown.stepMax in the file of --config",
+    "--scale-down-period": "set scaleDown.window in the file of --config",
+    "--floor": "omit it, since the leader removes no pod that holds state",
+    "--kubernetes-version": "omit it",
+    "--tolerance-fallback": "omit it",
+    "--monitor-label": "omit it, since no PodMonitor is printed",
+    "--ca-bundle": "omit it",
+}
+"""The options that do nothing with `scaler: leader`, each with its remedy."""
 
 
-def run(flags: Mapping[str, Any]) -> None:
+def run(flags: Mapping[str, Any], given: Sequence[str]) -> None:
     """Write the requested output, and print findings to standard error."""
     origin, value = files.read_one_document(flags["config"], sys.stdin.buffer)
     config = read_input(value, origin)
     settings, output = config.settings, _output_kind(flags)
+    if settings.leader_scales:
+        refuse_hpa_flags(given)
     paths = [flags[flag] for flag in ("workload", "hpa") if flags[flag]]
     manifests, warnings = read_manifests(files.read(list(dict.fromkeys(paths)), sys.stdin.buffer))
     objects = scaling_objects(manifests)
     target = find_workload(objects, settings, flags["namespace"]) if flags["workload"] else None
     chart = None if target is None else Chart(objects, target, flags["namespace"])
+    require_load(config, has_proxy=chart is not None and chart.pod.proxy is not None)
     choices = configure(_manifest_options(flags), config)
     if config.cluster and not choices.container and not (chart and chart.pod.sidecar):
         choices = replace(choices, container=config.cluster.container)
@@ -65,6 +86,13 @@ def run(flags: Mapping[str, Any]) -> None:
     report((*warnings, *config.warning_lines), findings, output)
     if not flags["check"]:
         _write(settings, options, flags)
+
+
+def refuse_hpa_flags(given: Iterable[str]) -> None:
+    for flag in given:
+        if remedy := _HPA_FLAGS.get(flag):
+            problem = f"{flag} is for scaling through an HPA, but the leader sets the count here"
+            raise CommandError(f"{problem}; {remedy}.", USAGE)
 
 
 def _output_kind(flags: Mapping[str, Any]) -> ManifestOutput:

@@ -83,6 +83,7 @@ class NamedEntry(ApiStruct, frozen=True):
 
 class WorkloadVolume(NamedEntry, frozen=True):
     config_map: object = None
+    projected: object = None
 
 
 class WorkloadPodSpec(ApiStruct, frozen=True):

@@ -18,7 +18,6 @@ _AUTOMOUNT: Final = "automountServiceAccountToken"
 _BOOKKEEPING: Final = re.compile(
     r"(kubectl\.kubernetes\.io|(meta\.)?helm\.sh|argocd\.argoproj\.io)/"
 )
-_DEFAULT_AS_USER: Final = re.compile(r"system:serviceaccount(s\b|:[\w-]+:default(?![\w-]))")
 _IDENTITY_MARKS: Final = (
     "gke-gcsfuse/volumes",
     "azure.workload.identity/use",
@@ -52,6 +51,8 @@ class AccountPlan:
         may_hide_token = self.name == self._our_name or written.get(_AUTOMOUNT) is False
         is_ours = may_hide_token and (self.is_created or _is_injected(written))
         self._hides_token = is_ours and not self._needs_default and not self._is_bound(self.name)
+        self._is_printed = self.is_created and "ServiceAccount" not in request.options.without
+        self.turns_token_off = request.leader_scales and self._has_unused_token()
 
     @property
     def is_private(self) -> bool:
@@ -80,8 +81,7 @@ class AccountPlan:
         return document | added | document | {"metadata": metadata}
 
     def findings(self) -> Iterator[LintFinding]:
-        is_printed = self.is_created and "ServiceAccount" not in self._request.options.without
-        if is_printed and self.name != self._our_name:
+        if self._is_printed and self.name != self._our_name:
             yield printed_account_warning(self._chart, self.name, "keep the printed one")
         has_nim = any(is_image_of(c.image, SERVERS["nim"]) for c in self._chart.pod.applications)
         if self._needs_default and self.has_role:
@@ -113,6 +113,11 @@ class AccountPlan:
     def notes(self) -> Iterator[str]:
         if self._leaves_default and not self._shows_pull_secrets:
             yield f"The pods now run as {self.name}, without the pull secrets of `default`."
+        if self.turns_token_off:
+            yield f"Set {_AUTOMOUNT}: false, so that only the sidecar may scale."
+        if self._request.leader_scales:
+            # A token that is still shared is an error of its own.
+            return
         writes = self._request.config is not None or self._chart.kind == "Deployment"
         is_shared = not self.is_private and not self._chart.turns_token_off(self.name)
         if self.has_role and writes and is_shared:
@@ -129,18 +134,34 @@ class AccountPlan:
         annotations = self._default["metadata"].get("annotations") or {}
         return {key: value for key, value in annotations.items() if not _BOOKKEEPING.match(key)}
 
-    def _relies_on_default(self) -> bool:
-        """A cloud's role trusts an account by its name, so a copy may not do."""
+    def _has_unused_token(self) -> bool:
+        """Return whether the application gets the token, and nothing suggests that it needs it."""
+        chart = self._chart
+        if chart.pod.automount_service_account_token is not None:
+            return False
+        if self._hides_token or chart.turns_token_off(self.name):
+            return False
+        # Only the cluster shows what such an account is for.
+        if self.name == "default" or not (self._is_printed or chart.find_account(self.name)):
+            return False
+        return not (self._has_grants(self.name) or self._needs_default or self._signs_in)
+
+    @property
+    def _signs_in(self) -> bool:
         chart = self._chart
         marks = {**chart.target.value.spec.template.metadata.annotations, **chart.labels}
+        return "true" in map(marks.get, _IDENTITY_MARKS)
+
+    def _has_grants(self, name: str) -> bool:
+        """An account may also be named as a user, or by its group."""
         kinds = (*_BINDINGS, "SecurityContextConstraints")
-        grants = str([m.value for m in chart.objects.manifests if m.value["kind"] in kinds])
-        return bool(
-            self._default_annotations
-            or self._is_bound("default")
-            or _DEFAULT_AS_USER.search(grants)
-            or "true" in map(marks.get, _IDENTITY_MARKS)
-        )
+        grants = str([m.value for m in self._chart.objects.manifests if m.value["kind"] in kinds])
+        as_user = rf"system:serviceaccount(s\b|:[\w-]+:{re.escape(name)}(?![\w-]))"
+        return self._is_bound(name) or bool(re.search(as_user, grants))
+
+    def _relies_on_default(self) -> bool:
+        """A cloud's role trusts an account by its name, so a copy may not do."""
+        return bool(self._default_annotations or self._has_grants("default") or self._signs_in)
 
     def _is_bound(self, name: str) -> bool:
         return any(self._subjects(m.value, name) for m in self._chart.objects.manifests)

@@ -13,6 +13,7 @@ from springtide.replicas.apps.inject.checks import check_injection
 from springtide.replicas.apps.inject.choice import choose_workload
 from springtide.replicas.apps.inject.mends import mend
 from springtide.replicas.apps.inject.modes import OBSERVING, SidecarSetup, full_mode, light_mode
+from springtide.replicas.apps.inject.next_steps import NextStep, next_steps
 from springtide.replicas.apps.inject.outages import check_outage
 from springtide.replicas.apps.inject.patches import apply_patches
 from springtide.replicas.apps.inject.port_names import with_named_targets
@@ -30,7 +31,7 @@ from springtide.replicas.apps.manifests.finding import (
 )
 from springtide.replicas.apps.manifests.keda import SCALED_OBJECT
 from springtide.replicas.apps.manifests.options import Document, ManifestOptions
-from springtide.replicas.wire.workloads import AUTOSCALER, Manifest
+from springtide.replicas.wire.workloads import AUTOSCALER, Manifest, SourcedObject, scaling_objects
 from springtide.wire import strict
 from springtide.wire.k8s.controllers.fields import merge, nest
 from springtide.wire.k8s.schema import ApiStruct, Metadata
@@ -39,6 +40,11 @@ from springtide.wire.validation import without_nulls
 _SYNC_WAVE: Final = "argocd.argoproj.io/sync-wave"
 _BEFORE_WORKLOAD: Final = ("ServiceAccount", "Role", "RoleBinding", "ConfigMap")
 """Its pods need these. An autoscaler comes after it, because KEDA's webhook looks for its target."""
+_EXPECTED: Final = (
+    (LintRule.SERVICE, ("spec", "selector")),
+    (LintRule.REPLICAS, ("spec", "replicas")),
+)
+"""Every first installation has these warnings. With `scaler: leader`, they are a step and a note."""
 
 
 class Injection(msgspec.Struct, frozen=True, kw_only=True):
@@ -49,6 +55,7 @@ class Injection(msgspec.Struct, frozen=True, kw_only=True):
     notes: tuple[str, ...]
     findings: tuple[LintFinding, ...]
     warnings: tuple[str, ...]
+    steps: tuple[NextStep, ...] = ()
 
 
 class _Header(ApiStruct, frozen=True):
@@ -80,18 +87,23 @@ def inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
     workload, options = _patch(workload, chart, setup, account, plan)
     if request.has_proxy:
         workload = proxy.add_proxy(workload, chart, proxied.ports)
-    # An account of an earlier run stays, since it may have been given a role or pull secrets.
-    added = [
+    earlier = [
         manifest.value
         for manifest, header in zip(manifests, headers, strict=True)
-        if _is_from_earlier_run(header, chart, account.name) and header.kind == "ServiceAccount"
+        if _is_from_earlier_run(header, chart, account.name)
     ]
+    # An account of an earlier run stays, since it may have been given a role or pull secrets.
+    added = [old for old in earlier if old["kind"] == "ServiceAccount"]
     added += [_adopt(new, chart) for new in (*compose(setup.settings, options), *setup.objects)]
     workload, *added = apply_patches(
         [workload, *map(account.adjust, added)], request.patches, options.container
     )
     # 3. Check what will be printed.
     result = chart.with_workload(workload)
+    steps: tuple[NextStep, ...] = ()
+    if request.leader_scales:
+        result = _with_objects(result, earlier, added)
+        steps = tuple(next_steps(result, setup.settings, earlier))
     findings = [
         *proxied.findings,
         *check_servers(chart, request),
@@ -125,7 +137,15 @@ def inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
         ),
         findings=tuple(findings),
         warnings=setup.warnings,
+        steps=steps,
     )
+
+
+def _with_objects(chart: Chart, earlier: Sequence[Document], added: Sequence[Document]) -> Chart:
+    """Return the chart with this run's objects in place of an earlier run's."""
+    manifests = [manifest for manifest in chart.objects.manifests if manifest.value not in earlier]
+    manifests += [SourcedObject(new, chart.target.origin) for new in added]
+    return Chart(scaling_objects(manifests), chart.target, chart.namespace)
 
 
 def _notes(chart: Chart, setup: SidecarSetup, request: InjectRequest) -> Iterator[str]:
@@ -133,6 +153,11 @@ def _notes(chart: Chart, setup: SidecarSetup, request: InjectRequest) -> Iterato
         yield from (f"It reads the load from {page}." for page in requests.urls)
     if setup.options.is_light and chart.kind == "StatefulSet":
         yield "A StatefulSet removes its highest pod, even if others are idle."
+    if request.leader_scales and (count := chart.target.value.spec.replicas):
+        yield (
+            f"Each apply resets the count to spec.replicas ({count}). Before the next one, see "
+            '"Keep the count" on the page "Injecting the sidecar".'
+        )
     if chart.pod.host_network:
         yield f"The sidecar takes the node's port {setup.options.metrics_number}."
 
@@ -156,6 +181,8 @@ def _lint(result: Chart, setup: SidecarSetup, options: ManifestOptions) -> Itera
     for finding in lint(
         result.objects, setup.settings, options, target=result.target, origin=setup.origin
     ):
+        if options.leader_scales and (finding.rule, finding.path) in _EXPECTED:
+            continue
         if not (options.autoscaler and finding.mended_by is ManifestOutput.OBJECTS):
             yield finding
 
@@ -221,6 +248,8 @@ def _patch(
         spec["template"]["spec"]["serviceAccount"] = account.name
     elif not account.name:
         del spec["template"]["spec"]["serviceAccountName"]
+    if account.turns_token_off:
+        spec["template"]["spec"]["automountServiceAccountToken"] = False
     workload = add_signals(merge(workload, {"spec": spec}), plan.signalled)
     return hooks.keep_times(workload, pod), options
 

@@ -12,9 +12,15 @@ from springtide.replicas.apps.inject.container_inputs import is_within
 from springtide.replicas.apps.inject.hooks import has_own_caller
 from springtide.replicas.apps.inject.pages import derive_application
 from springtide.replicas.apps.inject.request import InjectError, InjectRequest
+from springtide.replicas.apps.inject.scaling_options import naming_options, with_scaling_options
 from springtide.replicas.apps.inject.server_checks import has_sure_page
 from springtide.replicas.apps.manifests.chart import Chart, matcher
-from springtide.replicas.apps.manifests.configuration import ManifestInput, configure, read_input
+from springtide.replicas.apps.manifests.configuration import (
+    ManifestInput,
+    configure,
+    read_input,
+    require_load,
+)
 from springtide.replicas.apps.manifests.options import Document, ManifestOptions
 from springtide.replicas.apps.manifests.patch import ACCOUNT_FOLDER
 from springtide.replicas.apps.manifests.validation import validate_settings
@@ -65,7 +71,7 @@ def light_mode(chart: Chart, request: InjectRequest) -> SidecarSetup:
     if chart.pod.sidecar is not None and "--config" in chart.pod.sidecar.command_line:
         raise InjectError(
             f"{chart.name} has the sidecar in the full mode, whose labels a Service may select: "
-            "pass its --config, or remove that sidecar first."
+            "pass its --config or --target-load, or remove that sidecar first."
         )
     requests: Document = {"url": [], "gauges": []}
     if not request.has_proxy:
@@ -102,8 +108,11 @@ def full_mode(chart: Chart, request: InjectRequest, written: Manifest) -> Sideca
     if request.has_proxy and not has_sure_page(chart, request):
         request = replace(request, server="")
     value, origin = _complete(chart, request, written), written.origin
-    config = read_input(value, origin)
-    check_member(config.document, origin)
+    with naming_options(request):
+        value = with_scaling_options(value, request, origin)
+        config = read_input(value, origin)
+        check_member(config.document, origin)
+    require_load(config, has_proxy=request.has_proxy)
     options = configure(request.options, config)
     if request.has_proxy:
         options = replace(options, is_sidecar=True)
@@ -191,6 +200,9 @@ def _complete(chart: Chart, request: InjectRequest, written: Manifest) -> Docume
 
 def _checksum(config: Document) -> str:
     sections = [config.get(name) for name in _READ_AT_START]
+    # The default adds nothing, so that an unchanged configuration keeps its checksum and its pods.
+    if config.get("scaler") == "leader":
+        sections.append("leader")
     return f"v1/{sha256(msgspec.json.encode(sections, order='sorted')).hexdigest()[:16]}"
 
 

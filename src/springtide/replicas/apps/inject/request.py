@@ -31,6 +31,16 @@ class InjectRequest(msgspec.Struct, frozen=True, kw_only=True):
     writes_cost: bool = True
     has_proxy: bool = False
     patches: tuple[Manifest, ...] = ()
+    target_load: float | None = None
+    replicas_min: int | None = None
+    replicas_max: int | None = None
+    down_window_s: int | None = None
+
+    @property
+    def leader_scales(self) -> bool:
+        if self.config is None:
+            return False
+        return self.target_load is not None or self.config.value.get("scaler") == "leader"
 
     @property
     def names_page(self) -> bool:

@@ -106,10 +106,11 @@ def _doubts(server: ServerContainer, request: InjectRequest) -> Iterator[str]:
             "a request spans several pods here, and the gauges of one may not show it; check them "
             "under load, and confirm with --metrics-url."
         )
-    if request.config is None and server.has_any(known.key_settings):
-        yield (
-            "the metrics page needs the API key, which the light mode cannot send; pass --config, "
-            "with application.tokenFile."
-        )
+    if server.has_any(known.key_settings):
+        remedy = "pass --config, with application.tokenFile"
+        if request.config is None:
+            yield f"the metrics page needs the API key, which the light mode cannot send; {remedy}."
+        elif request.leader_scales and not request.configures("application", "tokenFile"):
+            yield f"the metrics page needs the API key; {remedy}."
     if any("$" in host for host in server.values("--host")):
         yield "the sidecar calls 127.0.0.1; unless the value of --host includes it, use --host 0.0.0.0."

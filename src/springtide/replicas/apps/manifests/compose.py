@@ -7,7 +7,7 @@ from typing import Final
 from springtide.replicas.apps.manifests.alerts import build_prometheus_rule
 from springtide.replicas.apps.manifests.hpa import build_hpa
 from springtide.replicas.apps.manifests.keda import build_scaled_object
-from springtide.replicas.apps.manifests.options import Document, ManifestOptions
+from springtide.replicas.apps.manifests.options import Document, ManifestOptions, object_name
 from springtide.replicas.apps.manifests.pod_monitor import build_pod_monitor
 from springtide.replicas.apps.manifests.rbac import (
     build_role,
@@ -53,6 +53,8 @@ def _documents(settings: ReplicaSettings, options: ManifestOptions) -> Iterator[
     if options.is_light:
         return
     yield build_disruption_budget(settings, options)
+    if settings.leader_scales:
+        return
     yield build_pod_monitor(settings, options)
     yield build_prometheus_rule(settings, options)
     if options.ca_bundle:
@@ -69,7 +71,7 @@ def build_disruption_budget(settings: ReplicaSettings, options: ManifestOptions)
     return {
         "apiVersion": "policy/v1",
         "kind": "PodDisruptionBudget",
-        "metadata": {"name": settings.workload.name, "namespace": options.namespace},
+        "metadata": object_name(settings.workload.name, options),
         "spec": {"maxUnavailable": 1, "selector": dict(options.selector)},
     }
 

@@ -60,7 +60,8 @@ def configure(choices: ManifestOptions, config: ManifestInput) -> ManifestOption
         uses_etcd=uses_etcd,
         uses_token=cluster is not None and not cluster.kubeconfig,
         reaches=store is None or process.prestop_on_metrics or bool(choices.prestop_port),
-        is_sidecar=bool(application.urls),
+        is_sidecar=bool(application.urls) or config.settings.leader_scales,
+        leader_scales=config.settings.leader_scales,
         needs_probe=bool(process.metrics_bind_address),
         has_ready_url=bool(application.ready),
         metrics_number=number,
@@ -68,6 +69,16 @@ def configure(choices: ManifestOptions, config: ManifestInput) -> ManifestOption
         grace_s_min=config.grace_s_min,
         prometheus=document.prometheus,
     )
+
+
+def require_load(config: ManifestInput, *, has_proxy: bool) -> None:
+    """Raise `InvalidDocumentError` if the leader would scale on a load that no sidecar counts."""
+    if config.settings.leader_scales and not (has_proxy or config.document.application.requests):
+        reason = (
+            "with `scaler: leader`, a sidecar must count the load; set this field, or pass "
+            "--server, --proxy, or --metrics-url and --gauge to `replicas inject`."
+        )
+        raise config.origin.error(("application", "requests"), reason)
 
 
 def read_selector(text: str, name: str) -> Document:

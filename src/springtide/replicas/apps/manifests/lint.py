@@ -12,6 +12,7 @@ from springtide.replicas.apps.manifests.finding import (
 from springtide.replicas.apps.manifests.lint_chart import lint_chart
 from springtide.replicas.apps.manifests.lint_hpa import check_hpa
 from springtide.replicas.apps.manifests.lint_keda import check_prometheus, check_scaled_object
+from springtide.replicas.apps.manifests.lint_leader import lint_leader
 from springtide.replicas.apps.manifests.lint_workload import lint_workload
 from springtide.replicas.apps.manifests.options import (
     NAMESPACE_LABEL,
@@ -85,7 +86,9 @@ def _findings(
     elif options.is_sidecar and not options.app_containers:
         reason = "the patch cannot add a preStop hook to the application; pass --workload or --app-container."
         yield lint_warning(origin, LintRule.PRESTOP, ("application",), reason)
-    if not options.is_light:
+    if settings.leader_scales:
+        yield from lint_leader(objects, settings, options, target, origin)
+    elif not options.is_light:
         yield from _lint_autoscalers(objects, settings, options)
 
 
@@ -110,10 +113,10 @@ def _lint_configuration(
     settings: ReplicaSettings, options: ManifestOptions, origin: Origin
 ) -> Iterator[LintFinding]:
     if settings.knobs.mode is ControllerMode.OBSERVE:
-        reason = (
-            "observe mode exports no desired count, so the HPA keeps its count; switch to active when you "
-            "are ready to scale."
-        )
+        effect = "exports no desired count, so the HPA keeps its count"
+        if settings.leader_scales:
+            effect = "never changes the count"
+        reason = f"observe mode {effect}; switch to active when you are ready to scale."
         yield lint_warning(origin, LintRule.OBSERVE, ("mode",), reason)
     for policy in (*settings.built_in, *settings.custom):
         if policy.query and "namespace" not in policy.query:
@@ -125,6 +128,8 @@ def _lint_configuration(
             "this to true."
         )
         yield lint_warning(origin, LintRule.REACH, ("process", "prestopOnMetrics"), reason)
+    if settings.leader_scales:
+        return
     has_hpa = options.fallback is not ToleranceFallback.EXECUTOR
     if not has_hpa and settings.is_coordinated:
         reason = (

@@ -14,12 +14,14 @@ from springtide.replicas.apps.manifests.finding import (
 )
 from springtide.replicas.apps.manifests.options import (
     DEFAULT_ACCOUNTS,
+    Document,
     ManifestOptions,
     container_of,
 )
 from springtide.replicas.apps.manifests.patch import STARTED
 from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL
-from springtide.replicas.wire.workload_schema import NetworkRules
+from springtide.replicas.wire.services import unchanged_services
+from springtide.replicas.wire.workload_schema import NetworkRules, is_tcp
 from springtide.wire.k8s.schema import LabelSelector
 from springtide.wire.origin import Origin
 
@@ -80,13 +82,16 @@ def _check_store_selector(
 
 
 def _check_services(chart: Chart, options: ManifestOptions) -> Iterator[LintFinding]:
+    services = (service.value for service in chart.services)
+    if options.leader_scales and not unchanged_services(services, chart.labels):
+        return
     for service in chart.services:
         spec, name = service.value.spec, service.value.metadata.name
         has_labels = TARGET_LABEL in spec.selector or READY_LABEL in spec.selector
         if options.is_light and has_labels:
             reason = (
                 f"the Service {name} selects labels that only the full mode sets, so it would be "
-                "empty; remove them, or pass --config."
+                "empty; remove them, or pass --target-load or --config."
             )
             yield lint_error(service.origin, LintRule.SERVICE, ("spec", "selector"), reason)
         elif has_labels or spec.cluster_ip == "None":
@@ -139,7 +144,13 @@ def _check_peer_names(chart: Chart) -> Iterator[LintFinding]:
 def _check_network(chart: Chart, options: ManifestOptions) -> Iterator[LintFinding]:
     """The peers' addresses are unknown, so only a rule for all traffic is known to allow them."""
     needs = {"egress": "the sidecar to reach the API server"} if options.uses_token else {}
-    if not options.is_light:
+    if options.leader_scales:
+        peers = f"each other on the port {options.metrics_number}"
+        needs = {
+            "egress": f"the pods to reach the API server, and {peers}",
+            "ingress": f"the pods to reach {peers}",
+        }
+    elif not options.is_light:
         needs = {
             "egress": "the member to reach its store and Prometheus",
             "ingress": f"Prometheus to reach the port {options.metrics_number or options.metrics_port}",
@@ -153,9 +164,27 @@ def _check_network(chart: Chart, options: ManifestOptions) -> Iterator[LintFindi
             and chart.may_be_selected(policy.value.spec.pod_selector)
         ]
         rules = [rule for policy in policies for rule in getattr(policy.value.spec, direction)]
+        is_for_peers = options.leader_scales and direction == "ingress"
+        if is_for_peers and any(_admits_peers(rule, chart, options) for rule in rules):
+            continue
         if policies and all(any(rule.values()) for rule in rules):
             reason = f"this NetworkPolicy restricts {chart.name}; check that it allows {need}."
             yield lint_warning(policies[0].origin, LintRule.NETWORK, ("spec", direction), reason)
+
+
+def _admits_peers(rule: Document, chart: Chart, options: ManifestOptions) -> bool:
+    """Return whether an ingress rule is known to open the sidecar's port to the workload's pods."""
+    try:
+        ports = msgspec.convert(rule.get("ports", []), list[Document])
+        peers = msgspec.convert(rule.get("from", []), list[dict[str, LabelSelector]])
+    except msgspec.ValidationError:
+        return False
+    ours = (None, options.metrics_number, options.metrics_port)
+    if ports and not any(is_tcp(p.get("protocol")) and p.get("port") in ours for p in ports):
+        return False
+    # The input shows neither the labels of the namespace nor the pods' addresses.
+    selectors = [peer["podSelector"] for peer in peers if peer.keys() == {"podSelector"}]
+    return not peers or any(map(chart.may_be_selected, selectors))
 
 
 def _restricts(policy: NetworkRules, direction: str) -> bool:

@@ -60,6 +60,8 @@ def lint_pods(
     yield from _check_hook(target, container, container_path)
     if not options.is_light:
         yield from _check_environment(target, container, (*container_path, "env"), options)
+    # The leader reaches its peers by the number of the port.
+    if not options.is_light and not settings.leader_scales:
         yield from _check_port(target, container, options)
     if options.is_sidecar and pod.sidecar is None and len(pod.long_running) == 1:
         reason = f"{container.name} does not seem to run `springtide replicas run`; {_ADD_SIDECAR}"

@@ -38,7 +38,13 @@ def _check_replicas(
     if replicas is None:
         return
     replicas_max = settings.limits.maximum
-    if replicas > replicas_max and options.floor is None:
+    if replicas > replicas_max and settings.leader_scales:
+        reason = (
+            f"{replicas} is above the maximum of {replicas_max}, so the leader will drain and "
+            "remove pods whatever their load; raise the maximum to keep them."
+        )
+        yield lint_warning(target.origin, LintRule.MAX, path, reason)
+    elif replicas > replicas_max and options.floor is None:
         yield lint_error(
             target.origin,
             LintRule.MAX,
@@ -50,7 +56,8 @@ def _check_replicas(
             ),
         )
     if replicas == 0:
-        reason = "0 replicas disables the HPA; scale to 1 or more once."
+        scaler = "leader" if settings.leader_scales else "HPA"
+        reason = f"0 replicas disables the {scaler}; scale to 1 or more once."
         yield lint_warning(target.origin, LintRule.ZERO, path, reason)
     elif not target.value.metadata.uid:
         yield lint_warning(

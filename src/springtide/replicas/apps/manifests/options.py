@@ -68,6 +68,7 @@ class ManifestOptions(msgspec.Struct, frozen=True, kw_only=True):
     - `without`: the kinds that are not printed.
     - `hook_queries`: further parameters of an application container's hook.
     - `has_private_token`: only the member's container has the account's token.
+    - `leader_scales`: the leading sidecar sets the count, without Prometheus or an autoscaler.
     """
 
     namespace: str = ""
@@ -110,12 +111,15 @@ class ManifestOptions(msgspec.Struct, frozen=True, kw_only=True):
     without: tuple[str, ...] = ()
     hook_queries: Mapping[str, str] = {}
     has_private_token: bool = False
+    leader_scales: bool = False
 
     @property
     def autoscaler(self) -> str:
         """The kind of the autoscaler that is printed, if any. It would conflict with an executor."""
         kind = "ScaledObject" if self.uses_keda else AUTOSCALER
-        has_other = self.is_light or self.fallback is ToleranceFallback.EXECUTOR
+        has_other = (
+            self.is_light or self.leader_scales or self.fallback is ToleranceFallback.EXECUTOR
+        )
         return "" if has_other or kind in self.without else kind
 
     @property
@@ -208,7 +212,7 @@ def _port_number(member: WorkloadContainer | None, port: str, default: int) -> i
 def _namespace(choices: ManifestOptions, manifest: WorkloadManifest, name: str) -> str:
     namespace = choices.namespace or manifest.metadata.namespace
     # Only queries and alerts must name it. Otherwise Helm or kubectl fills it in.
-    if not namespace and not choices.is_light:
+    if not namespace and not choices.is_light and not choices.leader_scales:
         raise MissingOptionError(
             f"The namespace of {name} is unknown: pass --namespace, or set it in the workload."
         )

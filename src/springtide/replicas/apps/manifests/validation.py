@@ -18,7 +18,7 @@ def validate_settings(
     _check_kind(settings, origin)
     _check_bounds(settings, origin)
     _check_floor(settings, choices, origin)
-    if not choices.has_tolerance and choices.fallback is None:
+    if not choices.has_tolerance and choices.fallback is None and not settings.leader_scales:
         raise MissingOptionError(
             f"Kubernetes {'.'.join(map(str, choices.kubernetes))} has no per-HPA tolerance, and "
             "the default of 10% ignores a change from 10 to 11 replicas. Set the cluster's "
