@@ -55,19 +55,26 @@ class ClusterProbes:
         request = ApiRequest(method="GET", path="/version")
         return (await self._send(request, installation.ServerVersion)).git_version
 
-    async def pages(self, resource: ApiResource) -> list[bytes] | None:
-        """Return the list pages, or None if an inessential resource is forbidden."""
+    async def pages(self, resource: ApiResource, *, is_required: bool = True) -> list[bytes] | None:
+        """Return the list pages, or None if an inessential resource is forbidden.
+
+        That is a finding if the resource `is_required`.
+        """
         listing = list_pages(self._transport.get, resource, backoff=self._backoff)
         if resource.is_essential:
             return await listing
-        with self._requiring(f"list {resource.name}"):
+        with self._requiring(f"list {resource.name}", is_required=is_required):
             return await listing
         return None
 
     async def items(
-        self, resource: ApiResource, page_type: type[installation.ListPage[T]]
+        self,
+        resource: ApiResource,
+        page_type: type[installation.ListPage[T]],
+        *,
+        is_required: bool = True,
     ) -> list[T] | None:
-        pages = await self.pages(resource)
+        pages = await self.pages(resource, is_required=is_required)
         if pages is None:
             return None
         return [item for page in pages for item in _decode(page, page_type).items or ()]
@@ -172,12 +179,14 @@ class ClusterProbes:
         return _decode(response.body, response_type)
 
     @contextmanager
-    def _requiring(self, permission: str) -> Iterator[None]:
+    def _requiring(self, permission: str, *, is_required: bool = True) -> Iterator[None]:
         try:
             yield
         except errors.UnauthorizedError:
             raise
         except errors.ForbiddenError:
+            if not is_required:
+                return
             message = "You lack this permission, so some checks were skipped."
             remedy = "Run the command as a user who has it for the whole cluster."
             self.findings.append(Finding("incomplete", permission, message, remedy))

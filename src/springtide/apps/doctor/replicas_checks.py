@@ -4,6 +4,8 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
+import msgspec
+
 from springtide.apps.doctor.installation_checks import check_certificate
 from springtide.apps.doctor.probes import ClusterProbes
 from springtide.apps.doctor.report import Finding
@@ -11,11 +13,11 @@ from springtide.base.annotations import REPLICA
 from springtide.base.timestamps import format_timestamp
 from springtide.model.pod import Pod
 from springtide.replicas.apps.manifests.alerts import NO_TARGET_S
+from springtide.replicas.apps.manifests.configuration import ManifestInput, read_input
 from springtide.replicas.model.behavior import ControllerMode
 from springtide.replicas.model.member import TARGET_LABEL
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.wire.config.entries import KIND
-from springtide.replicas.wire.config.replicas import read_replicas
 from springtide.wire import yaml
 from springtide.wire.errors import DocumentError
 from springtide.wire.k8s.installation import ApiService, Deployment, PodTemplate
@@ -30,6 +32,16 @@ USE_EXECUTOR: Final = (
 )
 _RELEASE: Final = "meta.helm.sh/release-name"
 _KEDA_IMAGE: Final = re.compile(r"(^|/)keda-(metrics-apiserver|adapter)(?![-\w])")
+
+
+class ConfiguredWorkload(msgspec.Struct, frozen=True, kw_only=True):
+    """A workload in the full mode. `pods` include those that have no member yet."""
+
+    label: str
+    namespace: str
+    pods: Sequence[Pod]
+    settings: ReplicaSettings
+    has_kubernetes_store: bool
 
 
 async def check_metrics_apis(
@@ -118,30 +130,56 @@ async def _has_upstream(probes: ClusterProbes, adapter: Deployment) -> bool:
 
 async def check_members(
     probes: ClusterProbes, pods: Sequence[Pod], now_s: float, notes: list[str]
-) -> None:
+) -> list[ConfiguredWorkload]:
     """Read each workload's configuration from the ConfigMaps of its newest member."""
     workloads: dict[str, list[Pod]] = {}
     for pod in sorted(pods, key=lambda pod: pod.created):
-        if REPLICA in pod.annotations and not pod.is_finished:
+        if not pod.is_finished:
             workloads.setdefault(workload_of(pod), []).append(pod)
     unchecked = []
-    for workload, members in sorted(workloads.items()):
+    configured: list[ConfiguredWorkload] = []
+    for workload, own_pods in sorted(workloads.items()):
+        members = [pod for pod in own_pods if REPLICA in pod.annotations]
+        if not members:
+            continue
         pod = members[-1]
         template = await probes.read(pod.namespace, "pods", pod.name, PodTemplate)
         files = await probes.mounted_files(pod.namespace, template) if template else []
-        configurations = list(_member_settings(files))
+        configurations = list(_member_configurations(files))
         if not configurations:
             unchecked.append(workload)
-        for label, settings in configurations:
-            probes.findings += _check_policies(label, settings)
+        for config in configurations:
+            probes.findings += _check_policies(config.origin.source, config.settings)
+            probes.findings += _check_load_source(config)
+        if found := _find_configured(workload, own_pods, configurations):
+            configured.append(found)
         if _lacks_target(members, now_s):
-            modes = {settings.knobs.mode for _, settings in configurations}
+            modes = {config.settings.knobs.mode for config in configurations}
             probes.findings += _report_no_target(workload, modes, notes)
     if unchecked:
         notes.append(
             f"No ConfigMap has a valid {KIND} for {', '.join(unchecked)}, so its policies were not "
             "checked. Run springtide replicas status in one of its pods."
         )
+    return configured
+
+
+def _find_configured(
+    label: str, pods: Sequence[Pod], configurations: Sequence[ManifestInput]
+) -> ConfiguredWorkload | None:
+    """A ConfigMap may hold the configurations of several workloads."""
+    namespace = pods[0].namespace
+    for config in configurations:
+        workload = config.settings.workload
+        if label == f"{workload.kind}/{namespace}/{workload.name}":
+            return ConfiguredWorkload(
+                label=label,
+                namespace=namespace,
+                pods=pods,
+                settings=config.settings,
+                has_kubernetes_store=config.cluster is not None,
+            )
+    return None
 
 
 def workload_of(pod: Pod) -> str:
@@ -189,12 +227,21 @@ def _check_policies(label: str, settings: ReplicaSettings) -> Iterator[Finding]:
             yield Finding("configuration", label, message, remedy)
 
 
-def _member_settings(
-    files: Sequence[tuple[str, str]],
-) -> Iterator[tuple[str, ReplicaSettings]]:
+def _check_load_source(config: ManifestInput) -> Iterator[Finding]:
+    lacks_source = any(warning.field == "prometheus" for warning in config.warnings)
+    if lacks_source and config.settings.is_enabled:
+        message = (
+            f"The load of {config.settings.workload.name} can never be known, so its policies "
+            "never change the count."
+        )
+        remedy = "Set prometheus.url, or run springtide replicas inject with --target-load."
+        yield Finding("configuration", config.origin.source, message, remedy)
+
+
+def _member_configurations(files: Sequence[tuple[str, str]]) -> Iterator[ManifestInput]:
     for label, document in _documents(files, KIND):
         try:
-            yield label, read_replicas(document, origin=Origin(source=label))
+            yield read_input(document, Origin(source=label))
         except DocumentError:
             continue  # It may be a template, or for a newer release.
 

@@ -15,6 +15,7 @@ from springtide.apps.doctor.probes import CORE_PERMISSIONS, HAMI_WEBHOOK, Cluste
 from springtide.apps.doctor.replicas_checks import check_members, check_metrics_apis
 from springtide.apps.doctor.report import DoctorReport, Finding
 from springtide.apps.doctor.scale_up_checks import check_scale_ups, check_status
+from springtide.apps.doctor.scaling_checks import check_scaling
 from springtide.apps.doctor.scheduler_checks import check_schedulers, check_split_jobs
 from springtide.apps.doctor.sidecar_checks import check_lingering, check_uncounted
 from springtide.apps.doctor.surge_checks import check_surges
@@ -74,10 +75,15 @@ async def diagnose(
     if isinstance(cluster, DecodedInput):
         findings += check_status(cluster, installed, now_s)
         await check_marks(probes, cluster, installed, now_s, notes)
+    workloads = await check_members(probes, decoded.pods, now_s, notes)
+    await check_scaling(probes, workloads, now_s, notes)
     services = await probes.items(api.API_SERVICES, api.ListPage[api.ApiService])
     if services is not None and listed is not None:
-        await check_metrics_apis(probes, services, deployments, now_s, outlook)
-    await check_members(probes, decoded.pods, now_s, notes)
+        advice: list[str] = []
+        await check_metrics_apis(probes, services, deployments, now_s, advice)
+        # A leader that sets the count needs neither the adapter nor an executor.
+        if not workloads or not all(workload.settings.leader_scales for workload in workloads):
+            outlook += advice
     findings += check_uncounted(decoded.pods, now_s, notes)
     findings += check_lingering(decoded.pods, decoded.nodes, now_s)
     for deployment in installed:

@@ -1,0 +1,122 @@
+"""Checks of what keeps a workload in the full mode from scaling: its Services and its leader's block."""
+
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.apps.doctor.probes import ClusterProbes
+from springtide.apps.doctor.replicas_checks import ConfiguredWorkload
+from springtide.apps.doctor.report import Finding
+from springtide.model.event import InputEvent
+from springtide.model.pod import Pod
+from springtide.replicas.model.behavior import ControllerMode
+from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL
+from springtide.replicas.model.scaling_events import BLOCK_S, COMPONENT, BlockReason, ScalingReason
+from springtide.replicas.wire.services import patch_command, unchanged_services
+from springtide.replicas.wire.workload_schema import ServiceManifest
+from springtide.wire.k8s.api_resources import ApiResource
+from springtide.wire.k8s.input_events import read_event
+from springtide.wire.k8s.installation import ListPage
+
+BLOCK_AGE_S_MAX: Final = 3 * BLOCK_S
+"""The leader repeats a block while it lasts. This allows for a lost event, or a new leader."""
+_SERVICES: Final = ApiResource(kind="Service", plural="services")
+_EVENTS: Final = ApiResource(kind="Event", plural="events", field_selector=f"source={COMPONENT}")
+_BLOCK_CHANGES: Final = frozenset({*BlockReason, ScalingReason.UNBLOCKED})
+_LABELS_OF_ONE_POD: Final = ("statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index")
+
+
+async def check_scaling(
+    probes: ClusterProbes, workloads: Sequence[ConfiguredWorkload], now_s: float, notes: list[str]
+) -> None:
+    for workload in workloads:
+        are_services_unknown = False
+        if _may_change_services(workload):
+            are_services_unknown = not await _check_services(probes, workload, notes)
+        if not workload.settings.leader_scales:
+            continue
+        block = await _current_block(probes, workload, now_s, notes)
+        if block is None:
+            continue
+        # The Services and the pods themselves are newer than an event about them.
+        if block.reason == BlockReason.SERVICE_UNCHANGED and not are_services_unknown:
+            continue
+        if BlockReason(block.reason).is_fault:
+            probes.findings.append(_block_finding(workload, block))
+        else:
+            notes.append(f"{workload.label}: {block.reason}: {block.message}.")
+
+
+def _may_change_services(workload: ConfiguredWorkload) -> bool:
+    """A Service that selects the labels drops each pod without them, as in the first rollout."""
+    settings = workload.settings
+    is_active = settings.is_enabled and settings.knobs.mode is ControllerMode.ACTIVE
+    if not is_active or not workload.has_kubernetes_store:
+        return False
+    states = {(pod.labels.get(TARGET_LABEL), pod.labels.get(READY_LABEL)) for pod in workload.pods}
+    return ("1", "1") in states and all(None not in state for state in states)
+
+
+async def _check_services(
+    probes: ClusterProbes, workload: ConfiguredWorkload, notes: list[str]
+) -> bool:
+    """Return whether the Services could be read.
+
+    Through an HPA, all this is only noted: scripts rely on the exit code for such workloads.
+    """
+    is_fault = workload.settings.leader_scales
+    resource = replace(_SERVICES, namespace=workload.namespace)
+    services = await probes.items(resource, ListPage[ServiceManifest], is_required=is_fault)
+    if services is None:
+        notes.append(f"The Services of {workload.label} were not checked: you may not list them.")
+        return False
+    for name in unchanged_services(services, _shared_labels(workload.pods)):
+        message = f"The Service {name} keeps sending new work to a pod that should drain."
+        remedy = f"Run: {patch_command(name, workload.namespace)}"
+        if is_fault:
+            probes.findings.append(Finding("configuration", workload.label, message, remedy))
+        else:
+            notes.append(f"{workload.label}: {message} {remedy}")
+    return True
+
+
+def _shared_labels(pods: Sequence[Pod]) -> dict[str, str]:
+    """A Service for one pod carries the sessions that the pod has, so it must stay as it is."""
+    return {
+        key: value
+        for key, value in pods[0].labels.items()
+        if key not in _LABELS_OF_ONE_POD and all(pod.labels.get(key) == value for pod in pods)
+    }
+
+
+async def _current_block(
+    probes: ClusterProbes, workload: ConfiguredWorkload, now_s: float, notes: list[str]
+) -> InputEvent | None:
+    resource = replace(_EVENTS, namespace=workload.namespace)
+    listed = await probes.items(resource, ListPage[msgspec.Raw])
+    if listed is None:
+        notes.append(f"The scaling of {workload.label} was not checked: you may not list events.")
+        return None
+    changes = []
+    for label, event in filter(None, map(read_event, listed)):
+        is_own = label == workload.label and event.component == COMPONENT
+        if is_own and event.reason in _BLOCK_CHANGES and now_s - event.seen_s <= BLOCK_AGE_S_MAX:
+            changes.append(event)
+    # A new block is recorded only once it has lasted, so an end in the same second came after it.
+    changes.sort(key=lambda event: (event.seen_s, event.reason == ScalingReason.UNBLOCKED))
+    if not changes or changes[-1].reason == ScalingReason.UNBLOCKED:
+        return None
+    return changes[-1]
+
+
+def _block_finding(workload: ConfiguredWorkload, block: InputEvent) -> Finding:
+    """The event's message gives the cause, and ends with the remedy."""
+    remedy = block.message
+    # This one ends with a command, of whose last argument a full stop would become a part.
+    if block.reason != BlockReason.SERVICE_UNCHANGED:
+        remedy += "."
+    return Finding(
+        "autoscaler", workload.label, f"Its scaling is blocked ({block.reason}).", remedy
+    )
