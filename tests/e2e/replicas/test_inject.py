@@ -196,3 +196,23 @@ def test_service_selects_a_pod_after_every_command_of_the_full_mode(plane, shell
 
     # The next release keeps the two labels.
     assert sizes == [1, 1, 1, 3, 3, 1, 1]
+
+
+def test_target_load_applies_and_its_printed_command_changes_the_service(shell):
+    shell.run(
+        "helm template chat ./chart --set autoscaling.enabled=false | springtide replicas inject "
+        "-f - --image springtide:1 --server vllm --target-load 24 --max 8 2>steps | kubectl apply -f -"
+    )
+    steps = (shell.folder / "steps").read_text()
+
+    shell.run(steps.splitlines()[-1])
+
+    assert "Warning" not in steps
+    assert "hpa_scaling_target" in shell.run(
+        "kubectl get service chat -o jsonpath={.spec.selector}"
+    )
+    may_scale = (
+        "kubectl auth can-i --as system:serviceaccount:default:chat --subresource scale patch"
+    )
+    assert shell.run(f"{may_scale} deployment/chat").strip() == "yes"
+    assert shell.run(f"{may_scale} deployment/web || true").strip() == "no"

@@ -32,6 +32,7 @@ spec:
             httpGet: {path: /health, port: http}
           resources:
             limits: {nvidia.com/gpu: 1}
+{{- if .Values.autoscaling.enabled }}
 ---
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
@@ -46,3 +47,4 @@ spec:
         serverAddress: http://prometheus.monitoring:9090
         query: sum(vllm:num_requests_running{service="chat"})
         threshold: "24"
+{{- end }}

@@ -103,7 +103,7 @@ def inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
     steps: tuple[NextStep, ...] = ()
     if request.leader_scales:
         result = _with_objects(result, earlier, added)
-        steps = tuple(next_steps(result, setup.settings, earlier))
+        steps = tuple(next_steps(result, earlier))
     findings = [
         *proxied.findings,
         *check_servers(chart, request),

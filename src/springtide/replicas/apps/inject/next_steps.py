@@ -6,9 +6,7 @@ from typing import Final, NamedTuple
 from springtide.base.labels import is_subdomain
 from springtide.replicas.apps.manifests.chart import Chart
 from springtide.replicas.apps.manifests.options import Document
-from springtide.replicas.model.behavior import ControllerMode
 from springtide.replicas.model.member import TARGET_LABEL
-from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.wire.services import patch_command, unchanged_services
 
 _HPA_PATH: Final = ("HorizontalPodAutoscaler", "ScaledObject", "PodMonitor", "PrometheusRule")
@@ -19,9 +17,7 @@ class NextStep(NamedTuple):
     commands: tuple[str, ...] = ()
 
 
-def next_steps(
-    chart: Chart, settings: ReplicaSettings, earlier: Sequence[Document]
-) -> Iterator[NextStep]:
+def next_steps(chart: Chart, earlier: Sequence[Document]) -> Iterator[NextStep]:
     """`earlier` are the objects that an earlier run added to the input."""
     namespace = _word(chart.namespace, "NAMESPACE") if chart.namespace else ""
     scope = f" -n {namespace}" if namespace else ""
@@ -40,8 +36,7 @@ def next_steps(
             "Wait until every pod has the sidecar:",
             (f"kubectl rollout status {_reference(chart.kind, chart.name)}{scope}",),
         )
-    if settings.knobs.mode is not ControllerMode.OBSERVE:
-        yield from _service_steps(chart, namespace)
+    yield from _service_steps(chart, namespace)
 
 
 def _service_steps(chart: Chart, namespace: str) -> Iterator[NextStep]:
