@@ -74,7 +74,7 @@ async def _check_services(
         return False
     for name in unchanged_services(services, _shared_labels(workload.pods)):
         message = f"The Service {name} keeps sending new work to a pod that should drain."
-        remedy = f"Run: {patch_command(name, workload.namespace)}"
+        remedy = f"Run `{patch_command(name, workload.namespace)}`."
         if is_fault:
             probes.findings.append(Finding("configuration", workload.label, message, remedy))
         else:
