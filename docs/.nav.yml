@@ -101,6 +101,7 @@ nav:
       - reference/replicas-light-mode.md
       - reference/replicas-full-mode.md
       - reference/replicas-scaling.md
+      - reference/replicas-leader.md
       - reference/replicas-servers.md
       - reference/replicas-proxy.md
       - reference/replicas-adapter.md

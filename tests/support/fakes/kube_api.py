@@ -250,6 +250,8 @@ class KubeApi:
             case "PATCH", "status":
                 status_patch = {key: body[key] for key in ("metadata", "status") if key in body}
                 result = store.merge(info.resource, info.namespace, info.name, status_patch)
+            case "PATCH", "scale":
+                result = _scale(store.merge(info.resource, info.namespace, info.name, _count(body)))
             case "DELETE", "":
                 conditions = body.get("preconditions", {})
                 result = store.delete(info.resource, info.namespace, info.name, conditions)
@@ -302,6 +304,10 @@ class KubeApi:
         api_version = "/".join(request.path.split("/")[2 : 4 if info.resource[0] else 3])
         kind = f"{KINDS[info.resource]}List"
         return {"kind": kind, "apiVersion": api_version, "metadata": metadata, "items": items}
+
+
+def _count(scale: Object) -> Object:
+    return {key: scale[key] for key in ("metadata", "spec")}
 
 
 def _scale(workload: Object) -> Object:

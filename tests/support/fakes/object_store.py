@@ -21,6 +21,7 @@ KINDS: Mapping[GroupResource, str] = {
     ("", "pods"): "Pod",
     ("", "resourcequotas"): "ResourceQuota",
     ("", "events"): "Event",
+    ("", "services"): "Service",
     ("", "configmaps"): "ConfigMap",
     ("", "persistentvolumes"): "PersistentVolume",
     ("", "persistentvolumeclaims"): "PersistentVolumeClaim",

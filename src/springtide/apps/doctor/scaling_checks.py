@@ -10,7 +10,6 @@ from springtide.apps.doctor.probes import ClusterProbes
 from springtide.apps.doctor.replicas_checks import ConfiguredWorkload
 from springtide.apps.doctor.report import Finding
 from springtide.model.event import InputEvent
-from springtide.model.pod import Pod
 from springtide.replicas.model.behavior import ControllerMode
 from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL
 from springtide.replicas.model.scaling_events import BLOCK_S, COMPONENT, BlockReason, ScalingReason
@@ -25,7 +24,6 @@ BLOCK_AGE_S_MAX: Final = 3 * BLOCK_S
 _SERVICES: Final = ApiResource(kind="Service", plural="services")
 _EVENTS: Final = ApiResource(kind="Event", plural="events", field_selector=f"source={COMPONENT}")
 _BLOCK_CHANGES: Final = frozenset({*BlockReason, ScalingReason.UNBLOCKED})
-_LABELS_OF_ONE_POD: Final = ("statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index")
 
 
 async def check_scaling(
@@ -72,7 +70,7 @@ async def _check_services(
     if services is None:
         notes.append(f"The Services of {workload.label} were not checked: you may not list them.")
         return False
-    for name in unchanged_services(services, _shared_labels(workload.pods)):
+    for name in unchanged_services(services, workload.pods[-1].labels):
         message = f"The Service {name} keeps sending new work to a pod that should drain."
         remedy = f"Run `{patch_command(name, workload.namespace)}`."
         if is_fault:
@@ -80,15 +78,6 @@ async def _check_services(
         else:
             notes.append(f"{workload.label}: {message} {remedy}")
     return True
-
-
-def _shared_labels(pods: Sequence[Pod]) -> dict[str, str]:
-    """A Service for one pod carries the sessions that the pod has, so it must stay as it is."""
-    return {
-        key: value
-        for key, value in pods[0].labels.items()
-        if key not in _LABELS_OF_ONE_POD and all(pod.labels.get(key) == value for pod in pods)
-    }
 
 
 async def _current_block(

@@ -72,6 +72,9 @@ async def _run(
     loaded.log_warnings(log)
     document, origin = loaded.document, loaded.origin
     entry = document.application
+    if loaded.settings.leader_scales and entry.requests is None and not proxy_socket:
+        reason = "with `scaler: leader`, each sidecar must count its load; set its page and gauges."
+        raise origin.error(("application", "requests"), reason)
     timeout_s = parse_ms(entry.timeout, origin, ("application", "timeout")) / 1000
     https_url = next((url for url in entry.urls if url.startswith("https")), "")
     tls = client_tls(https_url, entry.tls, ("application", "tls"), origin=origin)

@@ -117,6 +117,16 @@ def reschedule_round(status: ScalingStatus, wanted: RoundSchedule, *, now_ms: in
     )
 
 
+def shift_round(status: ScalingStatus, by_ms: int) -> ScalingStatus:
+    return replace(
+        status,
+        start_ms=status.start_ms + by_ms,
+        end_ms=status.end_ms + by_ms,
+        scaling_ms=status.scaling_ms + by_ms,
+        written_ms=status.written_ms + by_ms,
+    )
+
+
 def is_reached(at_ms: int, *, now_ms: int, is_strict: bool = False) -> bool:
     """Return whether `at_ms` has come; with the legacy `is_strict`, from the next second."""
     if is_strict:

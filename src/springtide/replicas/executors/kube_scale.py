@@ -4,6 +4,7 @@ The patch carries the observed resourceVersion, so a concurrent change fails it 
 decision.
 """
 
+from contextlib import suppress
 from typing import Final
 from urllib.parse import quote
 
@@ -13,6 +14,7 @@ from springtide.edge.cluster.errors import (
     ApiServerError,
     ClusterError,
     ClusterUnreachableError,
+    ConflictError,
     ForbiddenError,
 )
 from springtide.edge.kube.status_errors import object_error
@@ -30,6 +32,7 @@ from springtide.replicas.model.execution import (
 )
 
 _OK: Final = 200
+_APPLY_PATCH: Final = "application/apply-patch+yaml"
 
 
 class ScaleTargetRef(msgspec.Struct, frozen=True, kw_only=True):
@@ -49,6 +52,7 @@ class ScaleTargetRef(msgspec.Struct, frozen=True, kw_only=True):
 
 class _Metadata(msgspec.Struct, frozen=True, rename="camel"):
     resource_version: str = ""
+    uid: str = ""
 
 
 class _Count(msgspec.Struct, frozen=True):
@@ -91,9 +95,13 @@ class KubeScaleExecutor:
         self._target = place
         self._version = ""
         self._all_started_version = ""
+        self.uid = ""
 
-    async def observe(self) -> MemberObservation:
-        """Derive the members and their states from `spec.replicas` and `status.replicas`."""
+    async def read_count(self) -> int:
+        """Return `spec.replicas`. As after `observe`, the next write needs an unchanged workload."""
+        return (await self._read()).spec.replicas
+
+    async def _read(self) -> _Scale:
         try:
             response = await self._send(ApiRequest(method="GET", path=self._target.path))
             scale = _SCALE.decode(response.body)
@@ -103,7 +111,12 @@ class KubeScaleExecutor:
             raise ObservationError(
                 f"The scale of {self._target.name} cannot be read: {error}."
             ) from error
-        self._version = scale.metadata.resource_version
+        self._version, self.uid = scale.metadata.resource_version, scale.metadata.uid
+        return scale
+
+    async def observe(self) -> MemberObservation:
+        """Derive the members and their states from `spec.replicas` and `status.replicas`."""
+        scale = await self._read()
         desired, current = max(0, scale.spec.replicas), max(0, scale.status.replicas)
         nodes = tuple(
             MemberInstance(
@@ -153,6 +166,28 @@ class KubeScaleExecutor:
             raise OutcomeUnknownError(str(error)) from error
         except ClusterError as error:
             raise ActionFailedError(str(error)) from error
+
+    async def fence(self, replicas: int) -> None:
+        """Change the version that was read with this count, so that every earlier patch fails.
+
+        The API server drops a write that changes nothing, but stores a new manager of the field.
+        The next change of the count removes that manager. Raises `ClusterError`.
+        """
+        request = ApiRequest(
+            method="PATCH",
+            path=self._target.path,
+            query=(("fieldManager", f"springtide-{self._version}"),),
+            body={
+                "apiVersion": "autoscaling/v1",
+                "kind": "Scale",
+                "metadata": {"name": self._target.name, "resourceVersion": self._version},
+                "spec": {"replicas": replicas},
+            },
+            content_type=_APPLY_PATCH,
+        )
+        # After a conflict, the version has changed already.
+        with suppress(ConflictError):
+            await self._send(request)
 
     async def _send(self, request: ApiRequest) -> ApiResponse:
         response = await self._api.send(request)

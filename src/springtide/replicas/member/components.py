@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Final, Never
+from typing import TYPE_CHECKING, Final, Never
 
 from springtide.base.backoff import backoff_delays
 from springtide.edge.json_log import log_exception
@@ -15,9 +15,14 @@ from springtide.replicas.member.index_allocator import IndexAllocator
 from springtide.replicas.member.label_publisher import LabelPublisher
 from springtide.replicas.member.leader import LeaderLoop
 from springtide.replicas.member.metric_poller import MetricPoller, Metrics
+from springtide.replicas.member.peer_loads import PeerLoads, ReadPeer
+from springtide.replicas.member.scaler import LeaderScaler
 from springtide.replicas.member.snapshot_builder import SnapshotBuilder
 from springtide.replicas.member.store_watcher import StoreWatcher
 from springtide.replicas.model.behavior import ElectionMode
+
+if TYPE_CHECKING:
+    from springtide.replicas.member.workload_client import WorkloadClient
 
 RESTART_S_MIN: Final = 1.0
 RESTART_S_MAX: Final = 30.0
@@ -30,8 +35,10 @@ class ControllerComponents:
         self._context = context
         is_deterministic = context.settings.knobs.election is ElectionMode.DETERMINISTIC
         lock = DeterministicLock(is_in_use=is_deterministic)
-        self.poller = MetricPoller(context, metrics, random_permille=random_permille)
         self.labels = LabelPublisher(context)
+        self.peers = PeerLoads(context, self.labels, lambda: self.poller.members)
+        source = self.peers if context.settings.leader_scales else metrics
+        self.poller: MetricPoller = MetricPoller(context, source, random_permille=random_permille)
         self.runner = DecisionRunner(context)
         self.inputs = EvaluationInputs(
             context, poller=self.poller, labels=self.labels, runner=self.runner
@@ -64,6 +71,13 @@ class ControllerComponents:
             coordinator=self.inputs.coordinator,
         )
 
+    def connect_scaler(self, workload: "WorkloadClient", read_peer: ReadPeer) -> None:
+        """Give a member with `scaler: leader` its ways to the workload and to its peers."""
+        self.peers.read_peer = read_peer
+        self.leader.scaler = LeaderScaler(
+            self._context, workload, self.peers, self.snapshots.snapshot
+        )
+
     async def run(self) -> None:
         loops = {
             "store": self.watcher.watch,
@@ -74,6 +88,8 @@ class ControllerComponents:
             "numbering": self.allocator.run,
             "discoveries": self.discoveries.run,
         }
+        if self.leader.scaler is not None:
+            loops["events"] = self.leader.scaler.reporter.run
         async with asyncio.TaskGroup() as group:
             for name, run in loops.items():
                 group.create_task(self._supervise(name, run))

@@ -110,6 +110,9 @@ def _without_restart(
     running: MemberConfiguration, desired: MemberConfiguration
 ) -> tuple[MemberConfiguration, list[str]]:
     """Return what a running member can use of `desired`, and the fields that need a restart."""
+    # The short timers of a leader that scales would not be safe with an HPA.
+    if desired.document.scaler != running.document.scaler:
+        return running, ["scaler, and with it all other fields,"]
     value, pending = deepcopy(desired.value), []
     inherited = ("metrics.pullTimeout",) if _inherits_timeout(running.value) else ()
     for field in (*_READ_AT_START, *inherited):

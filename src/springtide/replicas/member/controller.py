@@ -52,7 +52,7 @@ class ReplicaController:
     """Maintains one member's labels and takes part in deciding the replica count.
 
     Register the ready and stateful checks, start it in a running event loop, and migrate state when
-    Target changes. It never scales the workload itself. Getters are thread-safe and do not block.
+    Target changes. Only in the sidecar can it scale the workload itself. Getters are thread-safe and do not block.
     `overrides` has its `ManualOverrides`.
     """
 
@@ -78,6 +78,8 @@ class ReplicaController:
         )
         self.overrides = ManualOverrides(self._context, self._components)
         self.withdrawal = Withdrawal(self._context, self._components)
+        self.peers = self._components.peers
+        self.connect_scaler = self._components.connect_scaler
         self._hooks = _Hooks({}, {})
         self._task: asyncio.Task[None] | None = None
         self._drained = asyncio.Event()
@@ -221,6 +223,8 @@ class ReplicaController:
     async def start(self) -> None:
         """Register this member and start the background task."""
         assert self._task is None, "a controller starts once"
+        if self._context.settings.leader_scales and self._components.leader.scaler is None:
+            raise ValueError("Only the sidecar can use `scaler: leader`; remove that field.")
         await self._components.labels.register()
         self._task = asyncio.create_task(self._run(), name="springtide-replicas")
         self._context.is_running = True
@@ -249,6 +253,8 @@ class ReplicaController:
             raise ValueError(
                 "Observe mode cannot be switched by a reload; restart the member to change it."
             )
+        if settings.leader_scales != before.leader_scales:
+            raise ValueError("scaler cannot be reloaded; restart the member to change it.")
         self._call_hooks(self._hooks.cleanup)
         self._context.settings = settings
         self._components.poller.reload()

@@ -7,6 +7,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.replicas.engine.decision import Evaluated, Event, RunnerCommand
+from springtide.replicas.engine.phases import shift_round
 from springtide.replicas.engine.providers import CallProvider
 from springtide.replicas.engine.round_messages import (
     NotWritten,
@@ -47,6 +48,7 @@ class DecisionRunner:
         self.token: int | None = None
         self.must_read = False
         self._minimum = 0
+        self._shifted_revision = self._shift_ms = 0
         self.last_evaluation = LastEvaluation()
 
     async def perform(self, command: RunnerCommand) -> Event | None:
@@ -87,9 +89,13 @@ class DecisionRunner:
         if isinstance(update, StatusDamaged):
             return StatusUnreadable(why=update.why, revision=update.revision, cause="store")
         now_ms = self._context.clocks.now_ms()
-        return StatusSeen(
-            status=update.status, revision=update.revision, now_ms=now_ms, cause="store"
-        )
+        status = update.status
+        if status is not None and status.written_ms and self._context.settings.leader_scales:
+            # These rounds are shorter than clocks may differ, so each is timed from its arrival.
+            if update.revision > self._shifted_revision:
+                self._shifted_revision, self._shift_ms = update.revision, now_ms - status.written_ms
+            status = shift_round(status, self._shift_ms)
+        return StatusSeen(status=status, revision=update.revision, now_ms=now_ms, cause="store")
 
     async def replicas(self) -> int | None:
         """Return the workload's replica count, or None if it is unknown."""
@@ -126,6 +132,7 @@ class DecisionRunner:
         except (StoreFault, TimeoutError) as error:
             self._context.count_backend_error("put_status", str(error))
             return NotWritten(cause="fault")
+        self._shifted_revision, self._shift_ms = revision, 0
         self._context.log(
             "status_written",
             generation=status.generation,

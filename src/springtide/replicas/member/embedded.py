@@ -125,6 +125,9 @@ def _check_callbacks(
     config: MemberConfiguration, metrics: Mapping[str, Observe], callbacks: Mapping[str, object]
 ) -> None:
     """Raise InvalidDocumentError if a check or a metric would have no effect."""
+    if config.settings.leader_scales:
+        reason = "only the sidecar may set the count; remove this field, and set prometheus."
+        raise config.origin.error(("scaler",), reason)
     if config.document.application.requests is not None:
         reason = (
             "only the sidecar reads a server's metrics; pass stateful and metrics to start_member."

@@ -31,6 +31,8 @@ from springtide.replicas.model.query_result import QuerySucceeded
 from springtide.replicas.model.status import ScalingStatus
 
 OUTAGE_CAUSE: Final = "outage"
+SCALING_CHECK_MS: Final = 900
+"""A leader that is changing the count looks at each pass of its loop, which takes a second."""
 
 
 class OutageTracker:
@@ -99,7 +101,7 @@ class EvaluationInputs:
     async def collect(self, status: ScalingStatus | None) -> EvaluationDue:
         """Build the event for an evaluation now."""
         minimum = 0
-        if follows_workload(self._context.settings):
+        if follows_workload(self._context.settings) and not self._context.settings.leader_scales:
             minimum = await self._runner.autoscaler_minimum()
         if self._context.names_victims:
             self.coordinator.loads = await self._poller.member_loads()
@@ -169,6 +171,10 @@ class EvaluationInputs:
             )
             self.outages.record(OutageSource.METRICS, is_unavailable=is_unavailable)
 
+    def expire_workload(self) -> None:
+        """Let the next `check_workload` read the workload, however recent the last read is."""
+        self._checked_ms = None
+
     async def check_workload(
         self, status: ScalingStatus | None, *, is_leader: bool
     ) -> DeploymentView | StatefulSetView | None:
@@ -178,7 +184,10 @@ class EvaluationInputs:
         if not (is_following or self.coordinator.is_enabled):
             return None
         now_ms = context.clocks.monotonic_ms()
-        if self._checked_ms is not None and now_ms - self._checked_ms < CHECK_INTERVAL_MS:
+        is_changing = status is not None and status.workload_replicas != status.expect
+        is_scaling = is_following and context.settings.leader_scales and is_changing
+        interval_ms = SCALING_CHECK_MS if is_scaling else CHECK_INTERVAL_MS
+        if self._checked_ms is not None and now_ms - self._checked_ms < interval_ms:
             return None
         self._checked_ms = now_ms
         pods, is_current = self.coordinator.pods(), self._is_current()

@@ -4,7 +4,8 @@ import asyncio
 import socket
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
-from typing import Final
+from functools import partial
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -21,8 +22,12 @@ from springtide.replicas.prometheus.client import prometheus_config
 from springtide.replicas.store import Store, StoreUnreachableError
 from springtide.replicas.store.etcd.store import etcd_store
 from springtide.replicas.wire.config.entries import ReplicasDocument
+from springtide.replicas.wire.config.leader import peer_port
 from springtide.replicas.wire.config.member import KubernetesEntry
 from springtide.wire.origin import Origin
+
+if TYPE_CHECKING:
+    from springtide.replicas.member.workload_client import WorkloadClient
 
 STATEFUL_SET: Final = "StatefulSet"
 PERMILLES: Final = 1001
@@ -82,7 +87,7 @@ async def open_controller(
 ) -> AsyncIterator[ReplicaController]:
     """Yield a controller that is not yet started; raises `InvalidDocumentError` or StoreFault."""
     async with AsyncExitStack() as stack:
-        store, here = await _open_store(
+        store, here, workload = await _open_store(
             stack, document, settings, here, system=machine, origin=origin
         )
         identity = resolve_identity(document, here, log=machine.log)
@@ -90,7 +95,7 @@ async def open_controller(
         if document.prometheus is not None:
             config = prometheus_config(document.prometheus, origin=origin)
             metrics = await stack.enter_async_context(PrometheusClient(config))
-        yield ReplicaController(
+        controller = ReplicaController(
             settings,
             identity,
             store=store,
@@ -100,6 +105,11 @@ async def open_controller(
             metrics=metrics,
             drawn_permille=lambda: machine.rng.choice_index(PERMILLES),
         )
+        if workload is not None:
+            from springtide.replicas.member.peer_client import read_peer  # noqa: PLC0415
+
+            controller.connect_scaler(workload, partial(read_peer, peer_port(document)))
+        yield controller
 
 
 async def _open_store(
@@ -110,8 +120,8 @@ async def _open_store(
     *,
     system: SystemServices,
     origin: Origin,
-) -> tuple[Store, PodEnvironment]:
-    """Open the store, and complete the pod environment from it."""
+) -> tuple[Store, PodEnvironment, "WorkloadClient | None"]:
+    """Open the store, and complete the pod environment from it. A leader that scales needs a client."""
     entry = document.store
     assert entry is not None, "the document was checked"
     if entry.etcd is not None:
@@ -119,7 +129,7 @@ async def _open_store(
         store = etcd_store(
             entry.etcd, settings.workload, origin=origin, rng=system.rng, is_observing=is_observing
         )
-        return await stack.enter_async_context(store), pod
+        return await stack.enter_async_context(store), pod, None
     assert entry.kubernetes is not None, "the document was checked"
     return await _open_kubernetes_store(stack, entry.kubernetes, settings, pod, system=system)
 
@@ -131,9 +141,10 @@ async def _open_kubernetes_store(
     pod: PodEnvironment,
     *,
     system: SystemServices,
-) -> tuple[Store, PodEnvironment]:
+) -> tuple[Store, PodEnvironment, "WorkloadClient | None"]:
     # Imported late: members on etcd do not need it.
     from springtide.edge import kube  # noqa: PLC0415
+    from springtide.replicas.member.workload_client import WorkloadClient  # noqa: PLC0415
     from springtide.replicas.store.kubernetes import (  # noqa: PLC0415
         KubernetesStore,
         KubernetesStoreConfig,
@@ -160,7 +171,8 @@ async def _open_kubernetes_store(
     cluster = kube.KubeCluster(connection, waiting=informer_timing)
     store = KubernetesStore(cluster, config, pace=timing)
     start = await _wait_for_ordinals_start(store.ordinals_start, system)
-    return store, replace(pod, ordinals_start=start, namespace=config.namespace)
+    client = WorkloadClient(connection, cluster, store, config) if settings.leader_scales else None
+    return store, replace(pod, ordinals_start=start, namespace=config.namespace), client
 
 
 async def _wait_for_ordinals_start(

@@ -25,6 +25,7 @@ from springtide.replicas.member.election import MemberElector
 from springtide.replicas.member.evaluation_inputs import EvaluationInputs
 from springtide.replicas.member.events import LeaderChanged
 from springtide.replicas.member.metric_poller import MetricPoller
+from springtide.replicas.member.scaler import LeaderScaler
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.model.status import ScalingStatus
 from springtide.replicas.store import StatusDamaged, StatusRead
@@ -55,6 +56,7 @@ class LeaderLoop:
         self._wakeup = asyncio.Event()
         self.has_led = False
         self.elector: MemberElector | None = None
+        self.scaler: LeaderScaler | None = None
         self.next_evaluation_ms: int | None = None
         windows = initial_windows(context.settings, now_ms=context.clocks.monotonic_ms(), expect=1)
         self.state = DecisionState(windows=replace(windows, recommendations=()))
@@ -131,6 +133,8 @@ class LeaderLoop:
         # 1. Read the status before writing it: another leader, or a failed write, may have changed it.
         if self.is_leader and not self._has_begun:
             self._has_begun = True
+            if self.scaler is not None:
+                self.scaler.begin()
             await self._apply(LeadershipStarted(cause="lead"))
         elif self.is_leader and self._runner.must_read:
             await self._reread_status()
@@ -146,17 +150,55 @@ class LeaderLoop:
             self.elector.handle(Pulled(now_ms=now_ms, cause="pull"))
 
         # 3. Follow the pods every few seconds. A failure or a drain cannot wait for an evaluation.
-        view = await self._inputs.check_workload(self.status, is_leader=True)
-        if view is not None:
-            await self._apply(
-                WorkloadSeen(view=view, now_ms=self._context.clocks.now_ms(), cause="look")
-            )
+        if not await self._may_decide():
+            return
+        await self._follow_workload()
 
         # 4. Evaluate the load, once this leader has polled every policy.
         is_due = (self.next_evaluation_ms or 0) <= now_ms
-        if is_due and self.elector.state.stage is LeadershipStage.LEADING:
-            self.next_evaluation_ms = now_ms + self._context.settings.pull.interval_ms
-            await self._apply(await self._inputs.collect(self.status))
+        is_leading = self.elector.state.stage is LeadershipStage.LEADING
+        if is_due and is_leading and await self._may_decide():
+            await self._evaluate(now_ms)
+
+    async def _may_decide(self) -> bool:
+        """A decision may return a drained pod to service, so no lower count may be on its way."""
+        if self.scaler is None:
+            return True
+        has_status = self._has_begun and not self._runner.must_read
+        return has_status and await self.scaler.fence(self.status)
+
+    async def _follow_workload(self) -> None:
+        token = self._runner.token
+        view = await self._inputs.check_workload(self.status, is_leader=True)
+        if view is None:
+            return
+        await self._decide(
+            WorkloadSeen(view=view, now_ms=self._context.clocks.now_ms(), cause="look")
+        )
+        if self.scaler is None or token is None or self._runner.must_read:
+            return
+        if await self.scaler.apply(view, token):
+            # Store the new count now, to tell it from one that is set by hand next.
+            self._inputs.expire_workload()
+            self._wakeup.set()
+
+    async def _evaluate(self, now_ms: int) -> None:
+        self.next_evaluation_ms = now_ms + self._context.settings.pull.interval_ms
+        due = await self._inputs.collect(self.status)
+        if self.scaler is not None:
+            # The loads are only a moment old, unless the evaluations drift away from the polls.
+            self.next_evaluation_ms = self._poller.due_ms(is_leader=True)
+            due = await self.scaler.restrict(due, self.status)
+        await self._decide(due)
+
+    async def _decide(self, event: Event) -> None:
+        # A new term that began during this step has yet to fence.
+        if self.scaler is not None and not self._has_begun:
+            return
+        before = self.status
+        await self._apply(event)
+        if self.scaler is not None:
+            self.scaler.note_decision(before, self.status)
 
     async def _reread_status(self) -> None:
         event = await self._runner.read()

@@ -16,15 +16,13 @@ from msgspec.structs import replace
 
 from springtide.edge.json_log import Log
 from springtide.edge.serving import HttpRequest, HttpResponse, text_response
-from springtide.replicas.model.limits import DRAIN_S_MAX
+from springtide.replicas.model.limits import DRAIN_S_MAX, PROXY_DELAY_S
 from springtide.replicas.wire.sidecar_pod import SidecarPod
 
 if TYPE_CHECKING:
     from springtide.replicas.member.controller import ReplicaController
 
 PRESTOP_S: Final = 60.0
-PROXY_DELAY_S: Final = 5.0
-"""How long proxies may still send requests to a deleted pod."""
 REREAD_S: Final = 2.0
 RETURN_S: Final = 30.0
 """A pod stays if no SIGTERM follows its last hook within this time.

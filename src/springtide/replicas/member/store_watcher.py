@@ -108,7 +108,11 @@ class StoreWatcher:
         plan, status = self._labels.state.plan, self._leader.status
         is_desired = status is None or plan.index is None or plan.index <= status.expect
         # A victim may lead: if the other pods fail, only a leader can return it to service.
-        may_lead = self._context.names_victims or not self._context.settings.labels.is_led
+        # Without an HPA, the same goes for a StatefulSet whose other pods are cut off from the store.
+        settings = self._context.settings
+        may_lead = (
+            self._context.names_victims or settings.leader_scales or not settings.labels.is_led
+        )
         is_eligible = (
             self._context.settings.is_enabled
             and not plan.is_stopping

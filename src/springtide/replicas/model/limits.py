@@ -7,6 +7,8 @@ import msgspec
 from springtide._compat.members import deprecated_aliases
 
 DRAIN_S_MAX: Final = 24 * 3600.0
+PROXY_DELAY_S: Final = 5.0
+"""How long proxies may still send requests to a pod that has left its Service."""
 REPLICAS_MAX: Final = 2**31 - 1
 """The maximum of `spec.replicas`."""
 

@@ -19,8 +19,11 @@ class TimeSeries(msgspec.Struct, frozen=True):
 
 
 class QuerySucceeded(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+    """A source that knows the members sets `missing`: empty, or why the total lacks some."""
+
     series: tuple[TimeSeries, ...]
     warnings: tuple[str, ...] = ()
+    missing: str | None = None
 
 
 class QueryRejected(msgspec.Struct, frozen=True, kw_only=True, tag=True):

@@ -2,18 +2,23 @@
 
 import json
 from collections.abc import Iterable, Mapping
+from typing import Final
 
 from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL
+from springtide.replicas.model.ordinals import ORDINAL_LABEL
 from springtide.replicas.wire.workload_schema import ServiceManifest
+
+_LABELS_OF_ONE_POD: Final = ("statefulset.kubernetes.io/pod-name", ORDINAL_LABEL)
 
 
 def unchanged_services(services: Iterable[ServiceManifest], labels: Mapping[str, str]) -> list[str]:
     """Return the Services that keep sending work to a draining pod with these labels.
 
-    A headless Service is taken to be for peers. Once one Service selects the Target label, the
-    others are taken to be for metrics, or for sessions that exist.
+    A Service that is headless, or selects one pod, is taken to be for peers. Once one selects the
+    Target label, the others are taken to be for metrics, or for sessions that exist.
     """
-    serving = {**labels, TARGET_LABEL: "1", READY_LABEL: "1"}
+    serving = {key: value for key, value in labels.items() if key not in _LABELS_OF_ONE_POD}
+    serving |= {TARGET_LABEL: "1", READY_LABEL: "1"}
     own = [
         service
         for service in services

@@ -5,15 +5,24 @@ in the OpenAPI document.
 """
 
 from datetime import UTC, datetime, timedelta
-from typing import Final
+from typing import Annotated, Final
 
 import msgspec
 
+LOAD_PATH: Final = "/v1/load"
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class _Page(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """Base class with camelCase field names."""
+
+
+class LoadPage(_Page, frozen=True, kw_only=True):
+    """One process's load, or null if that is unknown. An empty member has no label and no state."""
+
+    boot: str
+    load: Annotated[float, msgspec.Meta(ge=0)] | None
+    is_empty: bool
 
 
 class RoundPage(_Page, frozen=True, kw_only=True):

@@ -111,7 +111,8 @@ class SessionLaw:
     """The autoscaler's scale-down deletes no pod that has a session.
 
     An HPA acts on the last scrape. If a Deployment's order of deletion has changed since then,
-    because an update began or the pod's sidecar died, only the preStop hook is left.
+    because an update began or the pod's sidecar died, only the preStop hook is left. A leader that
+    sets the count has no such excuse.
     """
 
     def __init__(self, workload):
@@ -120,7 +121,8 @@ class SessionLaw:
     def check(self, pod):
         workload = self._workload
         changed_s = max(workload.updated_s, pod.sidecar_killed_s)
-        if workload.kind == "Deployment" and workload.now_s - changed_s <= _lag_s(workload):
+        is_sample_old = workload.has_hpa and workload.now_s - changed_s <= _lag_s(workload)
+        if workload.kind == "Deployment" and is_sample_old:
             return
         assert not pod.sessions, (
             f"{pod.name} is deleted with a session\n{self._workload.describe()}"
@@ -144,7 +146,8 @@ class SurplusLaw:
 
     def check(self):
         workload = self._workload
-        if workload.replicas <= workload.plain_count or not workload.has_samples:
+        is_doubtful = not workload.has_samples or workload.is_partitioned
+        if workload.replicas <= workload.plain_count or is_doubtful:
             self.restart()
             return
         if self._situation != workload.plain_count:
@@ -177,7 +180,7 @@ class SurplusLaw:
         schedule, surplus = settings.schedule, workload.replicas - workload.plain_count
         decision_s = (settings.windows.down_ms + 2 * settings.pull.interval_ms) / 1000
         round_s = (schedule.start_delay_ms + schedule.period_ms + schedule.scaling_delay_ms) / 1000
-        hpa_s = settings.pull.scrape_interval_ms / 1000 + behavior.window_s
+        hpa_s = _lag_s(workload) - LOOK_S_MAX + behavior.window_s
         step_s = round_s + DECISION_S_MAX + hpa_s + workload.timers.hpa_period_s
         limit_s = LEADERLESS_S_MAX + decision_s + step_s + surplus * behavior.period_s
         if len({workload.revision, *(pod.revision for pod in workload.pods)}) > 1:
@@ -188,7 +191,8 @@ class SurplusLaw:
 
 
 def _lag_s(workload):
-    return workload.settings.pull.scrape_interval_ms / 1000 + LOOK_S_MAX
+    scrape_s = workload.settings.pull.scrape_interval_ms / 1000 if workload.has_hpa else 0
+    return scrape_s + LOOK_S_MAX
 
 
 def _is_busy(pod):

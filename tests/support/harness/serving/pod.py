@@ -10,6 +10,7 @@ from springtide.edge.kube import InformerTiming, KubeCluster
 from springtide.edge.machine import SeededRng
 from springtide.replicas import Identity, ReplicaController
 from springtide.replicas.member.prestop import PreStopHook
+from springtide.replicas.member.workload_client import WorkloadClient
 from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL
 from springtide.replicas.store.kubernetes import (
     KubernetesStore,
@@ -19,13 +20,15 @@ from springtide.replicas.store.kubernetes import (
 from springtide.replicas.wire.pods import COST
 from springtide.replicas.wire.sidecar_pod import SidecarPod
 from springtide.runtime.virtual_time import LoopClock
-from tests.support.fakes.kube_api import DirectTransport
 from tests.support.harness.members import LoopWallClock, MemberLog
+from tests.support.harness.serving.network import PodNetwork
 
 NAMESPACE: Final = "game"
 PODS: Final = ("", "pods")
 SIDECAR_START_S: Final = 2
 RESTART_S: Final = 10
+RECONNECT_S: Final = 30
+"""The longest back-off of a watch."""
 
 
 class ServerPod:
@@ -38,6 +41,8 @@ class ServerPod:
         self.has_gpu = False
         self.has_been_ready = False
         self.sidecar_killed_s = -math.inf
+        self.api_cut_until_s = self.peers_cut_until_s = -math.inf
+        self.skew_s = workload.rng.choice(workload.skews_s) if workload.skews_s else 0
         self.sessions = []
         self.is_terminating = False
         self.is_ready = False
@@ -70,7 +75,21 @@ class ServerPod:
     @property
     def is_healthy(self):
         """Whether it would be an endpoint without Springtide, and its sidecar runs."""
-        return self.is_loaded and not self.is_terminating and self.controller is not None
+        return self.is_loaded and not self.is_terminating and self.has_store
+
+    @property
+    def has_store(self):
+        """Whether its sidecar runs, and has had the time to notice that a partition has ended."""
+        is_back = self._workload.now_s >= self.api_cut_until_s + RECONNECT_S
+        return self.controller is not None and is_back
+
+    @property
+    def is_cut_from_api(self):
+        return self._workload.now_s < self.api_cut_until_s
+
+    @property
+    def is_cut_from_peers(self):
+        return self._workload.now_s < self.peers_cut_until_s
 
     @property
     def is_endpoint(self):
@@ -113,7 +132,8 @@ class ServerPod:
             controller.set_available(is_available=self.is_loaded)
         if not controller.snapshot().is_starting:
             self._has_passed_probe = True
-            if not (self.sessions or controller.is_target() or controller.is_ready()):
+            is_busy = self.sessions or controller.is_target() or controller.is_ready()
+            if self.has_store and not is_busy:
                 await controller.declare_recovered(holds_state=False)
 
     def delete(self):
@@ -158,7 +178,7 @@ class ServerPod:
             await self.controller.close()
 
     def _new_controller(self):
-        workload, clock, calendar = self._workload, LoopClock(), LoopWallClock()
+        workload, clock, calendar = self._workload, LoopClock(), LoopWallClock(self.skew_s)
         rng = SeededRng(1)
         config = KubernetesStoreConfig(
             namespace=NAMESPACE,
@@ -168,14 +188,14 @@ class ServerPod:
             selector="app=chat",
             ordinals_start=0,
         )
-        cluster = KubeCluster(
-            DirectTransport(workload.api), waiting=InformerTiming(clock=clock, rng=rng)
-        )
+        network = PodNetwork(workload, self)
+        cluster = KubeCluster(network, waiting=InformerTiming(clock=clock, rng=rng))
         timing = KubernetesStoreTiming(clock=clock, calendar=calendar, rng=rng)
+        store = KubernetesStore(cluster, config, pace=timing)
         controller = ReplicaController(
             workload.settings,
-            Identity(name=self.name, index=self.index, service="chat"),
-            store=KubernetesStore(cluster, config, pace=timing),
+            Identity(name=self.name, index=self.index, service="chat", address=self.name),
+            store=store,
             clock=clock,
             calendar=calendar,
             log=self.log,
@@ -183,8 +203,20 @@ class ServerPod:
             drawn_permille=lambda: 500,
         )
         controller.set_ready_check(lambda: self.is_loaded)
-        controller.set_stateful_check(lambda: bool(self.sessions))
+        controller.set_stateful_check(lambda: workload.checks_state and bool(self.sessions))
+        controller.peers.own_load = lambda: len(self.sessions) if workload.has_samples else None
+        if workload.settings.leader_scales:
+            client = WorkloadClient(network, cluster, store, config)
+            controller.connect_scaler(client, self._read_peer)
         return controller
+
+    async def _read_peer(self, address):
+        peer = next((pod for pod in self._workload.running if pod.name == address), None)
+        if peer is None:
+            return "Connection refused"
+        if self.is_cut_from_peers or peer.is_cut_from_peers:
+            await asyncio.Event().wait()
+        return peer.controller.peers.own_page()
 
     def _report_status(self):
         state = {} if self.controller is None else {"running": {}}

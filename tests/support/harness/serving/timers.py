@@ -10,6 +10,7 @@ from springtide.replicas.apps.manifests.hpa import PERIOD_S
 from springtide.replicas.apps.manifests.options import ScaleDownBehavior
 from springtide.replicas.model.behavior import SAFE, Publication
 from springtide.replicas.model.limits import RoundSchedule
+from springtide.replicas.model.policy import LOAD_METRIC
 from springtide.replicas.model.settings import (
     LabelSettings,
     PullSettings,
@@ -17,6 +18,7 @@ from springtide.replicas.model.settings import (
     WindowSettings,
 )
 from springtide.replicas.wire.config.replicas import read_replicas
+from springtide.wire.k8s.controllers.fields import merge
 from springtide.wire.origin import Origin
 from tests.support.harness.members import SETTINGS
 
@@ -31,17 +33,37 @@ class Timers(NamedTuple):
     grace_s: int = 900
 
 
-def _guide_settings():
+def _read_settings(document):
     derived = {
         "workload": {"name": "chat", "kind": "StatefulSet"},
         "controller": {"enabled": True},
+        "metrics": {"enabled": True},
     }
-    document = yaml.safe_load(_EXAMPLE.read_text()) | derived
-    document["metrics"]["enabled"] = True
-    return read_replicas(document, origin=Origin(source=_EXAMPLE.name))
+    return read_replicas(merge(document, derived), origin=Origin(source=_EXAMPLE.name))
 
 
-GUIDE: Final = Timers(_guide_settings(), PERIOD_S, ScaleDownBehavior(), session_s_max=240)
+def _leader_timers(*, session_s_max, **fields):
+    policy = {"metric": LOAD_METRIC, "thresholds": {"up": 1, "down": 1}}
+    document = {
+        "kind": "ReplicasConfiguration",
+        "scaler": "leader",
+        "replicas": {"max": 8},
+        "policies": {"custom": [policy]},
+    }
+    no_hpa = ScaleDownBehavior(window_s=0, period_s=0)
+    return Timers(_read_settings(document | fields), 0, no_hpa, session_s_max)
+
+
+GUIDE: Final = Timers(
+    _read_settings(yaml.safe_load(_EXAMPLE.read_text())),
+    PERIOD_S,
+    ScaleDownBehavior(),
+    session_s_max=240,
+)
+LEADER: Final = _leader_timers(session_s_max=240)
+LEADER_SHORT: Final = _leader_timers(
+    session_s_max=40, scaleDown={"window": "20s"}, unavailableTimeout="60s"
+)
 SHORT: Final = Timers(
     replace(
         SETTINGS,

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from springtide.replicas.model.limits import ReplicaLimits
 from springtide.replicas.model.query_result import QuerySucceeded, TimedSample, TimeSeries
-from tests.support.fakes.kube_api import KubeApi
+from tests.support.fakes.kube_api import DirectTransport, KubeApi
 from tests.support.fakes.object_store import ObjectStore
 from tests.support.harness.members import ROOMS, SETTINGS, LoopWallClock
 from tests.support.harness.serving.controllers import DeploymentController, StatefulSetController
@@ -41,7 +41,7 @@ def _settings(kind, timed):
 class ServedWorkload:
     """Clients keep `demand` sessions open. The laws are checked every second."""
 
-    def __init__(self, kind, replicas, *, seed, timers, **settings):
+    def __init__(self, kind, replicas, *, seed, timers, skews_s=(), **settings):
         self.kind = kind
         self.timers = timers
         self.settings = replace(_settings(kind, timers.settings), **settings)
@@ -53,6 +53,12 @@ class ServedWorkload:
         self.demand = replicas * SESSIONS_PER_POD
         self.has_samples = True
         self.has_keda = False
+        self.has_hpa = not self.settings.leader_scales
+        self.checks_state = True
+        self.skews_s = skews_s
+        self.holds_next_scale_down = False
+        self.held_requests = []
+        self.routing_lag_s = 0
         self.has_lost_state = False
         self.load_s = 5
         self.gpus = math.inf
@@ -65,16 +71,18 @@ class ServedWorkload:
         self.law = EndpointLaw(self)
         self.session_law = SessionLaw(self)
         self.surplus_law = SurplusLaw(self)
+        self._routed_s = {}
         self._hpa = Hpa(self)
         self._resource = ("apps", f"{kind.lower()}s")
         named = {"metadata": {"name": "chat"}}
         self.objects.create(self._resource, NAMESPACE, named)
-        target = {"scaleTargetRef": {"kind": kind, "name": "chat"}}
-        self.objects.create(HPAS, NAMESPACE, {**named, "spec": target})
+        if self.has_hpa:
+            self.create_hpa("chat")
         self.scale(replicas)
         self.set_minimum(1)
         is_deployment = kind == "Deployment"
         self.owner = DeploymentController(self) if is_deployment else StatefulSetController(self)
+        self.objects.listeners.append(self._on_change)
 
     @property
     def plain_count(self):
@@ -96,7 +104,32 @@ class ServedWorkload:
 
     @property
     def leader(self):
-        return next((pod for pod in self.running if pod.controller.is_leader()), None)
+        leaders = (pod for pod in self.running if pod.controller.is_leader())
+        return next((pod for pod in leaders if not pod.is_cut_from_api), None)
+
+    @property
+    def is_partitioned(self):
+        return any(pod.is_cut_from_peers or not pod.has_store for pod in self.running)
+
+    def events(self, reason):
+        events = self.objects.list_objects(("", "events"))
+        return [event for event in events if event["reason"] == reason]
+
+    def create_hpa(self, name, *, target="chat"):
+        spec = {"scaleTargetRef": {"kind": self.kind, "name": target}}
+        self.objects.create(HPAS, NAMESPACE, {"metadata": {"name": name}, "spec": spec})
+
+    async def deliver_held_requests(self):
+        """Return the API server's codes."""
+        requests, self.held_requests = self.held_requests, []
+        return [(await DirectTransport(self.api).send(request)).status for request in requests]
+
+    def _on_change(self, change):
+        """The controller watches its workload, so it follows the leader's count at once."""
+        if change.resource == self._resource and change.after["spec"]["replicas"] != self.replicas:
+            self.replicas = change.after["spec"]["replicas"]
+            self.counts.append(self.replicas)
+            self.owner.sync()
 
     def snapshot(self):
         return self.leader.controller.snapshot()
@@ -110,7 +143,8 @@ class ServedWorkload:
 
     def set_minimum(self, replicas):
         self.minimum = replicas
-        self.objects.merge(HPAS, NAMESPACE, "chat", {"spec": {"minReplicas": replicas}})
+        if self.has_hpa:
+            self.objects.merge(HPAS, NAMESPACE, "chat", {"spec": {"minReplicas": replicas}})
 
     def update(self, *, crashes=False):
         self.revision = max(self.revision, *self.broken_revisions, 0) + 1
@@ -128,11 +162,11 @@ class ServedWorkload:
             await asyncio.sleep(1)
             self.now_s += 1
             self.pods = [pod for pod in self.pods if await pod.tick()]
-            self._hpa.tick()
+            if self.has_hpa:
+                self._hpa.tick()
             self.owner.sync()
             self._schedule()
-            status = {"status": {"replicas": len(self.active)}}
-            self.objects.merge(self._resource, NAMESPACE, "chat", status)
+            self._report_status()
             self._open_sessions()
             self.endpoint_counts.append(len(self.endpoints))
             self.law.check()
@@ -175,8 +209,24 @@ class ServedWorkload:
         ]
         return QuerySucceeded(series=tuple(series))
 
+    def _report_status(self):
+        """Only a change gives the workload a new version."""
+        status = {
+            "replicas": len(self.active),
+            "readyReplicas": sum(pod.is_ready for pod in self.active),
+            "observedGeneration": self.revision,
+        }
+        if self.objects.read(self._resource, NAMESPACE, "chat").get("status") != status:
+            self.objects.merge(self._resource, NAMESPACE, "chat", {"status": status})
+
     def _open_sessions(self):
-        endpoints = self.endpoints
+        self._routed_s |= dict.fromkeys(self.endpoints, self.now_s)
+        since_s = self.now_s - self.routing_lag_s
+        endpoints = [
+            pod
+            for pod in self.pods
+            if pod.is_loaded and self._routed_s.get(pod, -math.inf) >= since_s
+        ]
         if endpoints:
             for _ in range(self.demand - sum(len(pod.sessions) for pod in self.pods)):
                 end_s = self.now_s + self.rng.randint(5, self.timers.session_s_max)

@@ -90,9 +90,10 @@ class ApplicationClient:
     def register(self, controller: ReplicaController, *, timeout_s: float) -> None:
         """Register the application's checks and event listeners with the controller."""
         timeout_s += CHECK_MARGIN_S
-        if self.requests is not None:
+        if (requests := self.requests) is not None:
+            controller.peers.own_load = lambda: requests.load
             controller.set_ready_check(self._has_loaded, timeout_s=timeout_s)
-            has_requests = BackgroundCheck(self.requests.has_requests, meanwhile=True)
+            has_requests = BackgroundCheck(requests.has_requests, meanwhile=True)
             controller.set_stateful_check(has_requests, timeout_s=timeout_s)
         elif self._entry.ready:
             controller.set_ready_check(self._check(self._entry.ready), timeout_s=timeout_s)

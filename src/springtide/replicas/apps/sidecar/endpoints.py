@@ -5,6 +5,8 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from springtide.replicas.wire.sidecar_api import (
+    LOAD_PATH,
+    LoadPage,
     MemberPage,
     OrderAsked,
     RecoveredAsked,
@@ -111,6 +113,13 @@ STARTED: Final = Endpoint(
     },
     is_public=True,
 )
+LOAD: Final = Endpoint(
+    method="GET",
+    path=LOAD_PATH,
+    summary="Get this member's load, as a leader that sets the count does",
+    responses={200: Content(body_type=LoadPage)},
+    is_public=True,
+)
 REPLICAS: Final = _override_endpoint(
     "/v1/replicas", "Override the desired replica count", OrderAsked
 )
@@ -141,6 +150,7 @@ ENDPOINTS: Final = (
     CONFIGURATION,
     PRESTOP,
     STARTED,
+    LOAD,
     REPLICAS,
     SCHEDULE,
     SHUTDOWN,

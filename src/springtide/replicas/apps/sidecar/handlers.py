@@ -114,6 +114,7 @@ class SidecarHandlers:
         return (
             *probe_routes(self._checks),
             Route(endpoint=endpoints.STARTED, answer=self._started),
+            Route(endpoint=endpoints.LOAD, answer=self._load),
             VERSION_ROUTE,
             metrics_route(self.registry),
             Route(endpoint=OPENAPI, answer=json_handler(endpoints.openapi)),
@@ -138,6 +139,9 @@ class SidecarHandlers:
 
     async def _status(self, _request: HttpRequest) -> HttpResponse:
         return HttpResponse(body=msgspec.json.encode(to_status_page(self._controller.snapshot())))
+
+    async def _load(self, _request: HttpRequest) -> HttpResponse:
+        return HttpResponse(body=msgspec.json.encode(self._controller.peers.own_page()))
 
     async def _members(self, request: HttpRequest) -> HttpResponse:
         mode, service = (

@@ -20,7 +20,7 @@ from springtide.replicas.apps.sidecar.requests import (
     UnhealthyServerError,
     is_refused,
 )
-from springtide.replicas.member.prestop import PROXY_DELAY_S
+from springtide.replicas.model.limits import PROXY_DELAY_S
 from springtide.replicas.wire.config.member import RequestsEntry
 from springtide.replicas.wire.haproxy import ProxyWorker
 

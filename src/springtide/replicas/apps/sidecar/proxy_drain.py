@@ -11,8 +11,8 @@ from typing import Final
 
 from springtide.edge.json_log import Log
 from springtide.replicas.apps.sidecar.proxy_socket import ProxySocket
-from springtide.replicas.member.prestop import PROXY_DELAY_S
 from springtide.replicas.member.problems import ProblemLog
+from springtide.replicas.model.limits import PROXY_DELAY_S
 from springtide.replicas.wire.haproxy import ProxyWorker
 
 QUIET_S: Final = 2.0

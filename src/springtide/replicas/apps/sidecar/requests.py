@@ -28,7 +28,7 @@ from springtide.replicas.apps.sidecar.page_samples import (
 )
 from springtide.replicas.apps.sidecar.request_meter import PageReading, RequestMeter
 from springtide.replicas.apps.sidecar.slow_calls import LatePageError, MetricsPage
-from springtide.replicas.member.prestop import PROXY_DELAY_S
+from springtide.replicas.model.limits import PROXY_DELAY_S
 from springtide.replicas.store.errors import StoreFault
 from springtide.replicas.wire.config.member import RequestsEntry, parse_gauge
 from springtide.wire.origin import Origin

@@ -96,7 +96,7 @@ def plan_deployment(
     lowest = status.expect
     if now_ms < status.scaling_ms or view.is_stale:
         lowest = status.current
-    safe = _safe_count(view, status, is_returning=bool(waiting))
+    safe = safe_count(view, status, is_returning=bool(waiting))
     status = replace(status, current=max(lowest, safe))
 
     # 7. Put the drained victims first in the order of deletion. Step 6 trusts only the costs that
@@ -261,7 +261,7 @@ def _still_released(
     return returning[: max(0, uncovered)]
 
 
-def _safe_count(view: DeploymentView, status: ScalingStatus, *, is_returning: bool) -> int:
+def safe_count(view: DeploymentView, status: ScalingStatus, *, is_returning: bool) -> int:
     """Return the lowest count that keeps the desired pods, and deletes only drained victims."""
     victims = set(status.victims)
     if not view.is_updating:

@@ -36,15 +36,13 @@ from springtide.wire.k8s.scales import decode_ordinals_start
 
 _ORDINALS_START = TypedResource(STATEFUL_SETS, decode_ordinals_start)
 _HPA_DECODER = msgspec.json.Decoder(HorizontalPodAutoscaler)
-_HPA = TypedResource(
-    ApiResource(
-        kind="HorizontalPodAutoscaler",
-        plural="horizontalpodautoscalers",
-        group="autoscaling",
-        versions=("v2",),
-    ),
-    lambda data: decode_typed(data, _HPA_DECODER),
+HPAS = ApiResource(
+    kind="HorizontalPodAutoscaler",
+    plural="horizontalpodautoscalers",
+    group="autoscaling",
+    versions=("v2",),
 )
+_HPA = TypedResource(HPAS, lambda data: decode_typed(data, _HPA_DECODER))
 
 
 class KubernetesStore:
@@ -192,9 +190,9 @@ class KubernetesStore:
         """
         with translate_errors():
             pod = await self._objects.own_pod.read()
-        return replace(unannotated_member(pod, await self._indexing()), boot=boot)
+        return replace(unannotated_member(pod, await self.indexing()), boot=boot)
 
-    async def _indexing(self) -> PodIndexing:
+    async def indexing(self) -> PodIndexing:
         config = self._config
         return PodIndexing(
             target=config.workload,
@@ -208,7 +206,7 @@ class KubernetesStore:
         is_reported = False
         while True:
             try:
-                return await self._indexing()
+                return await self.indexing()
             except StoreFault as error:
                 if not is_reported:
                     is_reported = True
