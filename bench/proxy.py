@@ -7,9 +7,13 @@ and 3,000 proxied requests alternate, and the figure compares their median times
 Memory is the proportional set size of all the proxy's processes, with 200 open streams. It is
 measured again after the reload with which a drain begins.
 
-The last scenario echoes a gRPC message of 3 MB through a relay that adds a round trip of 50 ms, and
+One scenario echoes a gRPC message of 3 MB through a relay that adds a round trip of 50 ms, and
 takes the median of nine calls. The proxy's HTTP/2 window is 1 MiB, so a proxied call needs more
 round trips than a direct one.
+
+In a scale-up, 200 clients each keep a connection to one pod, and a relay then gives new connections
+to either of two pods at random. Requests take 5 to 10 s, and the figure is the smaller pod's share
+of those in flight 20 s later. Connections are counted with 10 clients whose requests take up to 50 ms.
 """
 
 import asyncio
@@ -29,6 +33,13 @@ from bench.size import sized
 from springtide.replicas.apps.sidecar.proxy_socket import ProxySocket
 from tests.e2e.support.local_proxy import LocalProxy, local_proxy
 from tests.e2e.support.proxied_servers import counter_of, grpc_server, http_server, open_call
+from tests.e2e.support.proxy_scale_up import (
+    grpc_stream,
+    grpc_unary,
+    http_plain,
+    http_stream,
+    scale_up,
+)
 from tools import servers
 
 REQUESTS = sized(3000, tiny=30)
@@ -38,8 +49,11 @@ PROMPT = b"a" * 2000
 LARGE_MESSAGE = bytes(3_000_000)
 LARGE_CALLS = sized(9, tiny=1)
 ROUND_TRIP_S = 0.05
+CLIENTS = sized(200, tiny=10)
+LONGEST_S = sized(10, tiny=1)
 
 FirstByte = Callable[[], Awaitable[float]]
+Request = Callable[..., Awaitable[None]]
 
 
 def measure() -> Iterator[Figure]:
@@ -48,6 +62,34 @@ def measure() -> Iterator[Figure]:
     for run in (_http, _grpc, _large_calls):
         with local_proxy() as proxy:
             yield from asyncio.run(run(proxy))
+    yield from asyncio.run(_shares())
+    yield from asyncio.run(_connections())
+
+
+async def _shares() -> list[Figure]:
+    async def share(name: str, request: Request) -> Figure:
+        result = await scale_up(
+            request, clients=CLIENTS, longest_s=LONGEST_S, watch_s=2 * LONGEST_S
+        )
+        old, new = result.loads[-1]
+        note = f"{old} requests on the old pod, and {new} on the new one"
+        return Figure(
+            f"{name}, smaller share after a scale-up", 100 * result.smaller_share, "%", note
+        )
+
+    requests = {"Streamed HTTP": http_stream, "Slow HTTP": http_plain, "gRPC": grpc_stream}
+    return await asyncio.gather(*(share(name, request) for name, request in requests.items()))
+
+
+async def _connections() -> list[Figure]:
+    async def count(name: str, request: Request) -> Figure:
+        result = await scale_up(request, clients=10, longest_s=0.05, watch_s=2 * LONGEST_S)
+        rate = 1000 * result.connections / result.requests
+        note = f"{result.connections} for {result.requests:,} requests"
+        return Figure(f"{name}, 1,000 short requests", rate, "connections", note)
+
+    requests = {"HTTP": http_plain, "Streamed HTTP": http_stream, "gRPC": grpc_unary}
+    return await asyncio.gather(*(count(name, request) for name, request in requests.items()))
 
 
 async def _http(proxy: LocalProxy) -> list[Figure]:

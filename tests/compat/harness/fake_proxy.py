@@ -31,6 +31,8 @@ def fake_proxy(workspace, configuration, sessions):
                 if value == "1":
                     tables.add(name)
                 return "\n"
+            case [_, "set", "maxconn", "global", _]:
+                return "\n"
         return "Unknown command.\n"
 
     class Handler(socketserver.StreamRequestHandler):

@@ -22,7 +22,10 @@ async def until(is_met):
 
 
 class HttpServer:
-    """A request with `?hold` waits for `release` before its response, and one with `?stream` in it."""
+    """A request with `?hold` waits for `release` before its response, and one with `?stream` in it.
+
+    With `?seconds=N`, it waits that long instead.
+    """
 
     def __init__(self):
         self.release = asyncio.Event()
@@ -51,7 +54,7 @@ class HttpServer:
             return web.Response()
         size = sum([len(chunk) async for chunk in request.content.iter_any()])
         if "hold" in request.query:
-            await self.release.wait()
+            await self._wait(request)
         if "stream" not in request.query:
             # A repeated header means the same as one with commas.
             headers = {name: ", ".join(request.headers.getall(name)) for name in request.headers}
@@ -62,9 +65,15 @@ class HttpServer:
         while "tokens" in request.query and not self.release.is_set():
             await response.write(b"a" * 250)
             await asyncio.sleep(0.05)
-        await self.release.wait()
+        await self._wait(request)
         await response.write(b"last\n")
         return response
+
+    async def _wait(self, request):
+        if "seconds" in request.query:
+            await asyncio.sleep(float(request.query["seconds"]))
+        else:
+            await self.release.wait()
 
 
 @asynccontextmanager
@@ -90,6 +99,8 @@ class _Echo(grpc.GenericRpcHandler):
     def service(self, handler_call_details):
         async def echo(messages, _context):
             async for message in messages:
+                if handler_call_details.method.endswith("Sleep"):
+                    await asyncio.sleep(float(message))
                 yield message
                 while handler_call_details.method.endswith("Flood"):
                     yield bytes(1 << 20)
@@ -123,7 +134,7 @@ def counter_of(proxy, log=None):
 
 
 @asynccontextmanager
-async def polling(proxy, log=None):
+async def polling(proxy, log=None, poll_s=0.1):
     """Yield a counter whose `load` stays current."""
     counter = counter_of(proxy, log)
 
@@ -133,7 +144,7 @@ async def polling(proxy, log=None):
                 counter.load, _ = await counter.count()
             except HttpError:
                 counter.load = None
-            await asyncio.sleep(0.1)
+            await asyncio.sleep(poll_s)
 
     task = asyncio.create_task(poll())
     try:

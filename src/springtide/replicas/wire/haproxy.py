@@ -15,6 +15,7 @@ SHOW_WORKERS: Final = "show proc"
 SHOW_STATS: Final = "show stat -1 3 -1"
 """Frontends and backends, without servers."""
 SHOW_PORTS: Final = "get var proc.server_ports"
+SHOW_GOAWAY_SAFE: Final = "get var proc.goaway_safe"
 _FRONTEND: Final = "springtide-v1"
 _COUNTED: Final = ("kept", "closed", "http2")
 
@@ -40,7 +41,10 @@ global
   .if version_atleast(2.9)
     tune.disable-zero-copy-forwarding
   .endif
+  # Newer releases would end a worker after 50 reloads, and so cut its streams.
+  mworker-max-reloads 2000000000
   set-var proc.server_ports str({server_ports})
+  set-var proc.goaway_safe int(1)
 
 defaults
   mode http
@@ -69,12 +73,27 @@ frontend {frontend}
   acl checker path_beg /v1/health/ /v2/health/
   acl grpc_check path_beg /grpc.health.v1.Health/
   acl grpc_check path /inference.GRPCInferenceService/ServerLive /inference.GRPCInferenceService/ServerReady
+  # Some HTTP/2 clients, such as httpx and grpclib, fail their running requests at a GOAWAY.
+  acl takes_goaway req.fhdr(content-type) -m beg application/grpc
+  acl takes_goaway req.fhdr(user-agent) -m beg Go-http-client/
+  acl grpclib req.fhdr(user-agent) -m sub grpclib
+  http-request set-var(proc.goaway_safe) int(0) if http2 !takes_goaway !checker || http2 grpclib
+  http-request set-var(txn.began_ms) date(0,ms)
+  http-request set-var(sess.began_ms,ifnotset) date(0,ms)
   use_backend http2-checks if http2 grpc_check || http2 METH_GET checker
   use_backend http2 if http2
   use_backend checks if METH_GET checker
   use_backend closed if closing || {{ req.hdr(upgrade) -i websocket }}
   default_backend kept
   http-after-response set-header connection close if closing !http2 {{ status ge 200 }}
+  # A Service chooses a pod only for a new connection, so a new pod needs connections to end.
+  # Many short responses have no length either, so a stream does not end a young connection.
+  acl expired date(0,ms),sub(sess.began_ms) -m int ge 10000
+  acl expired date(0,ms),sub(txn.began_ms) -m int ge 1000
+  acl young date(0,ms),sub(sess.began_ms) -m int lt 1000
+  acl stream res.hdr(transfer-encoding) -m found
+  http-after-response set-header connection close if expired !http2 {{ status ge 200 }}
+  http-after-response set-header connection close if stream !young !http2 {{ status ge 200 }}
 
 # 0.0.0.0:0 is the address that the client called, so the server does not take it for localhost.
 # No connection to the server is shared: its idle timeout could end a request, and one stream that
@@ -113,6 +132,7 @@ class ProxyWorker(msgspec.Struct, frozen=True, kw_only=True):
     requests_total: int = 0
     kept: int = 0
     kept_total: int = 0
+    http2: int = 0
     http2_total: int = 0
     http2_refused_total: int = 0
 
@@ -139,6 +159,11 @@ def closing_command(*, is_closing: bool) -> str:
     return f"set table {_FRONTEND} key 1 data.gpt0 {int(is_closing)}"
 
 
+def pausing_command(*, is_paused: bool) -> str:
+    """A worker with a connection has reached a limit of 1, and 0 restores its original limit."""
+    return f"set maxconn global {int(is_paused)}"
+
+
 def read_pids(answer: str) -> list[int]:
     """Return the current worker, and then those from before a reload. Raises ValueError."""
     # The headings do not tell: after a failed reload, even the current worker is listed as old.
@@ -157,6 +182,11 @@ def read_server_ports(answer: str) -> list[int]:
     return [int(port) for port in found[1].split("-")]
 
 
+def read_goaway_safe(answer: str) -> bool:
+    """The configuration of 0.6.0 lacks the variable, so nothing is known of its clients."""
+    return "value=<1>" in answer
+
+
 def read_worker(pid: int, answer: str) -> ProxyWorker:
     """Raises ValueError, also for an answer that was cut short."""
     try:
@@ -169,6 +199,7 @@ def read_worker(pid: int, answer: str) -> ProxyWorker:
             requests_total=sum(int(rows[name]["stot"]) for name in _COUNTED),
             kept=int(rows["kept"]["scur"]),
             kept_total=int(rows["kept"]["stot"]),
+            http2=int(rows["http2"]["scur"]),
             http2_total=int(rows["http2"]["stot"]),
             http2_refused_total=int(rows["http2"]["econ"]),
         )

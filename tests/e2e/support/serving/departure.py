@@ -68,13 +68,14 @@ def wait_until_connections_are_kept(
     Streams that began then would make its drain look shorter than it is.
     """
 
-    def connections() -> Mapping[str, int]:
+    def reuses_a_connection() -> bool:
         with pooled(workload, [client], pool, pod=pod) as clients:
             eventually(lambda: len(clients.whole), lambda count: count >= 3)
             assert failures([clients]) == []
-            return clients.service.opened
+            opened = clients.service.opened
+            return set(opened) == {pod} and opened[pod] < len(clients.whole)
 
-    eventually(connections, lambda opened: opened == {pod: 1}, timeout_s=10)
+    eventually(reuses_a_connection, bool, timeout_s=10)
 
 
 def wait_for_departure(

@@ -38,6 +38,9 @@ class FakeProxy:
     async def set_closing(self, *, is_closing):
         self.is_closing = is_closing
 
+    async def set_paused(self, *, is_paused):
+        assert not is_paused
+
     async def reload(self):
         self.all.insert(0, ProxyWorker(pid=len(self.all) + 1))
         self.is_closing = False

@@ -8,11 +8,13 @@ from msgspec.structs import replace
 
 from springtide.edge.http import CallbackClient, HttpError
 from springtide.edge.json_log import Log
+from springtide.edge.machine import MachineWallClock
 from springtide.replicas.apps.sidecar.arrivals import ArrivalWatch
 from springtide.replicas.apps.sidecar.listener_watch import has_listener
 from springtide.replicas.apps.sidecar.page_samples import EndedRequests
 from springtide.replicas.apps.sidecar.proxy_drain import ProxyDrain
 from springtide.replicas.apps.sidecar.proxy_socket import ProxyError, ProxySocket
+from springtide.replicas.apps.sidecar.proxy_spread import ProxySpread
 from springtide.replicas.apps.sidecar.request_meter import PageReading
 from springtide.replicas.apps.sidecar.requests import (
     Remedies,
@@ -43,6 +45,7 @@ class ProxyCounter(RequestCounter):
         self._socket = socket
         self._log = log
         self._drain = ProxyDrain(socket, log=log)
+        self._spread = ProxySpread(socket, MachineWallClock())
         self._server_ports: list[int] = []
         self._totals: dict[int, int] = {}
         self._begun = 0
@@ -65,6 +68,10 @@ class ProxyCounter(RequestCounter):
         except ProxyError:
             return False
 
+    def close(self) -> None:
+        super().close()
+        self._spread.close()
+
     async def _is_server_listening(self) -> bool:
         if not self._server_ports:
             self._server_ports = await self._socket.server_ports()
@@ -78,10 +85,12 @@ class ProxyCounter(RequestCounter):
         return is_refused(failure)
 
     async def _fetch(self, url: str) -> float:
-        """All readers share this call, so no reading meets one of our reloads."""
+        """All readers share this call. With the lock, no reading meets one of our reloads."""
         try:
-            workers = await self._socket.workers()
-            await self._drain.update(workers, is_draining=self.is_draining())
+            async with self._spread.lock:
+                workers = await self._socket.workers()
+                await self._drain.update(workers, is_draining=self.is_draining())
+                await self._spread.update(workers, is_closing=self._drain.is_closing)
         except ProxyError:
             self._drain.is_pending = False
             raise

@@ -39,6 +39,10 @@ class ProxyDrain:
         self._closing_s = self._refused_s = self._reload_due_s = -math.inf
         self.is_pending = False
 
+    @property
+    def is_closing(self) -> bool:
+        return bool(self._is_closing)
+
     async def update(self, workers: list[ProxyWorker], *, is_draining: bool) -> None:
         """Act on a reading. Raises ProxyError."""
         now_s, current = asyncio.get_running_loop().time(), workers[0]
