@@ -1,39 +1,35 @@
-"""The simulated service with a real member in each replica, and stand-ins for its store and Prometheus."""
+"""The simulated service with a real member in each replica, and stand-ins for Kubernetes."""
 
 import asyncio
-from decimal import Decimal
 from functools import partial
 from typing import Final
 
 from springtide.apps.demo.sessions import SERVICE, PlainService, Replica, SessionScenario
-from springtide.replicas.apps.manifests.options import ScaleDownBehavior
-from springtide.replicas.engine.queries import AGE_ROW, COUNT_ROW, ROW_LABEL, VALUE_ROW
 from springtide.replicas.member.context import Identity
 from springtide.replicas.member.controller import ReplicaController
 from springtide.replicas.member.events import ReadyChanged, TargetChanged
-from springtide.replicas.model.limits import ReplicaLimits, RoundSchedule
-from springtide.replicas.model.policy import Aggregation, AggregationOperator, MetricPolicy
-from springtide.replicas.model.query_result import (
-    QueryResult,
-    QuerySucceeded,
-    TimedSample,
-    TimeSeries,
+from springtide.replicas.model.execution import ScaleRequest
+from springtide.replicas.model.member import Member
+from springtide.replicas.model.pod import PodStage, WorkloadPod
+from springtide.replicas.model.policy import (
+    LOAD_METRIC,
 )
-from springtide.replicas.model.settings import PullSettings, ReplicaSettings, WindowSettings
-from springtide.replicas.model.workload import WorkloadIdentity
+from springtide.replicas.model.scaling_events import ScalingEvent
+from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.store.memory import MemoryStore
 from springtide.replicas.store.memory_backend import MemoryBackend
+from springtide.replicas.wire.config.entries import KIND
+from springtide.replicas.wire.config.replicas import read_replicas
+from springtide.replicas.wire.sidecar_api import LoadPage
 from springtide.runtime.virtual_time import LoopClock
+from springtide.wire.origin import Origin
 
 _EPOCH_S: Final = 1_800_000_000
 _START_S_MAX: Final = 600
 
 
 class ProtectedService(PlainService):
-    """The HPA scales on what the members export, and only Target members get new sessions."""
-
-    hpa_window_s = ScaleDownBehavior().window_s
-    """As in the HPA that `replicas manifest` writes. The members have their own delays."""
+    """The leader sets the count, and only Target members get new sessions."""
 
     def __init__(self, scenario: SessionScenario) -> None:
         super().__init__(scenario)
@@ -65,24 +61,26 @@ class ProtectedService(PlainService):
         member = self._members[replica.name]
         return super().accepts_sessions(replica) and member.is_target() and member.is_ready()
 
-    def recommend(self) -> int:
-        snapshots = [member.snapshot() for member in self._members.values()]
-        counts = [snapshot.expected for snapshot in snapshots if snapshot.expected is not None]
-        floor = max(snapshot.stateful_index or 0 for snapshot in snapshots)
-        # An HPA does not scale down while one of its metrics is missing.
-        return max(floor, max(counts, default=len(self.replicas)))
+    def run_hpa(self) -> None:
+        """There is none."""
 
     def _new_member(self, replica: Replica) -> ReplicaController:
-        return ReplicaController(
+        name = replica.name
+        member = ReplicaController(
             _settings(self.scenario, replicas_max=len(self.replicas)),
-            Identity(name=replica.name, index=replica.ordinal + 1, service=SERVICE),
-            store=MemoryStore(self._backend, replicas=lambda: len(self.replicas)),
+            Identity(name=name, index=replica.ordinal + 1, service=SERVICE, address=name),
+            store=MemoryStore(self._backend, replicas=lambda: self.count),
             clock=self._clock,
             calendar=self._clock,
             log=_discard_log,
-            metrics=_Prometheus(self, self._clock),
-            drawn_permille=lambda: 0,
         )
+        member.peers.own_load = lambda: len(replica.session_ends_s)
+        member.connect_scaler(_StatefulSet(self, member), self._read_peer)
+        return member
+
+    async def _read_peer(self, address: str) -> LoadPage | str:
+        peer = self._members.get(address)
+        return "it has exited" if peer is None else peer.peers.own_page()
 
     def _on_target(self, replica: Replica, event: TargetChanged) -> None:
         change = "accepts sessions again" if event.is_target else "stops accepting sessions"
@@ -97,44 +95,49 @@ class _Clock(LoopClock):
         return _EPOCH_S + self.monotonic_s()
 
 
-class _Prometheus:
-    """Answers the leader's only query with the open sessions, as just scraped from all replicas."""
+class _StatefulSet:
+    """The workload as one member sees it. Its Service selects the labels, and no write is delayed."""
 
-    def __init__(self, service: PlainService, clock: _Clock) -> None:
+    def __init__(self, service: PlainService, member: ReplicaController) -> None:
         self._service = service
-        self._clock = clock
+        self._member = member
 
-    async def answer(self, text: str) -> QueryResult:
-        at_ms = int(self._clock.unix_s() * 1000)
-        rows = {
-            VALUE_ROW: self._service.open_sessions,
-            COUNT_ROW: len(self._service.replicas),
-            AGE_ROW: 0,
-        }
-        series = [
-            TimeSeries({ROW_LABEL: row}, (TimedSample(at_ms, Decimal(value)),))
-            for row, value in rows.items()
-        ]
-        return QuerySucceeded(series=tuple(series))
+    async def read_count(self) -> int:
+        return self._service.count
+
+    async def scale(self, order: ScaleRequest) -> None:
+        self._service.count = order.desired
+
+    async def fence(self, replicas: int) -> None:
+        pass
+
+    async def autoscalers(self) -> list[str]:
+        return []
+
+    async def unchanged_services(self) -> list[str]:
+        return []
+
+    async def pods(self) -> tuple[list[Member], list[WorkloadPod]]:
+        members = list(self._member.all_members())
+        return members, [WorkloadPod(name=member.name, stage=PodStage.READY) for member in members]
+
+    async def record(self, event: ScalingEvent) -> None:
+        """The demo shows the members' events instead."""
 
 
 def _settings(scenario: SessionScenario, *, replicas_max: int) -> ReplicaSettings:
-    """Return settings with the timers of `deploy/replicas/configuration.yaml`."""
-    sessions = MetricPolicy(
-        name="sessions",
-        aggregation=Aggregation(operator=AggregationOperator.SUM),
-        up_per_replica=scenario.sessions_per_replica,
-        down_per_replica=scenario.sessions_per_replica,
-    )
-    return ReplicaSettings(
-        workload=WorkloadIdentity(name=SERVICE, kind="StatefulSet", api_version="apps/v1"),
-        is_enabled=True,
-        limits=ReplicaLimits(replicas_min=scenario.replicas_min, replicas_max=replicas_max),
-        schedule=RoundSchedule(start_delay_ms=60_000, period_ms=65_000, scaling_delay_ms=60_000),
-        windows=WindowSettings(up_ms=60_000, down_ms=60_000),
-        pull=PullSettings(interval_ms=20_000, retry_ms=5_000),
-        custom=(sessions,),
-    )
+    """Return the settings of `replicas inject --target-load`."""
+    load = scenario.sessions_per_replica
+    document = {
+        "kind": KIND,
+        "scaler": "leader",
+        "workload": {"name": SERVICE},
+        "controller": {"enabled": True},
+        "metrics": {"enabled": True},
+        "replicas": {"min": scenario.replicas_min, "max": replicas_max},
+        "policies": {"custom": [{"metric": LOAD_METRIC, "thresholds": {"up": load, "down": load}}]},
+    }
+    return read_replicas(document, origin=Origin(source="demo"))
 
 
 def _discard_log(event: str, *, is_fault: bool = False, **fields: object) -> None:

@@ -82,15 +82,17 @@ class PlainService:
         self.scenario = scenario
         self.replicas: list[Replica] = []
         self._rng = random.Random(0)  # noqa: S311 - every run gets the same users
+        self.count = 0
+        self._recommendations: deque[int] = deque(maxlen=self.hpa_window_s // PERIOD_S + 1)
         self._now_s = 0
         self._lost = 0
         self._events: list[ReplicaEvent] = []
 
     async def run(self) -> SessionOutcome:
         self._begin_at_peak()
+        self.count = replicas_before = len(self.replicas)
+        self._recommendations.append(self.count)
         await self.start()
-        count = replicas_before = len(self.replicas)
-        recommendations = deque([count], maxlen=self.hpa_window_s // PERIOD_S + 1)
         surplus_seconds = 0
         while surplus := len(self.replicas) - self.scenario.replicas_min:
             assert self._now_s < self.scenario.run_s_max, "the scale-down does not end"
@@ -99,10 +101,8 @@ class PlainService:
             surplus_seconds += surplus
             self._serve()
             self._move_sessions()
-            if self._now_s % PERIOD_S == 0:
-                recommendations.append(self.recommend())
-                count = min(count, max(recommendations))
-            await self._scale_down(count)
+            self.run_hpa()
+            await self._scale_down(self.count)
         outcome = SessionOutcome(
             lost=self._lost,
             replicas_before=replicas_before,
@@ -134,9 +134,10 @@ class PlainService:
     def accepts_sessions(self, replica: Replica) -> bool:
         return replica.killed_at_s is None
 
-    def recommend(self) -> int:
-        """Return the count that the HPA's metrics ask for."""
-        return self._count_for(self.open_sessions)
+    def run_hpa(self) -> None:
+        if self._now_s % PERIOD_S == 0:
+            self._recommendations.append(self._count_for(self.open_sessions))
+            self.count = min(self.count, max(self._recommendations))
 
     # The users and Kubernetes
 

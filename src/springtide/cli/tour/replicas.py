@@ -33,9 +33,9 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
         f"more than the grace period of {short}:"
     )
     with_us = (
-        "With Springtide, a surplus replica first stops accepting sessions, and learns which "
-        "replicas can take the ones that it has. The HPA can delete the replica only after the "
-        "last session has moved or ended:"
+        "With Springtide, the sidecars set the count, and by default wait just as long. A surplus "
+        "replica first stops accepting sessions, and learns which replicas can take the ones that "
+        "it has. The replica is deleted only after the last session has moved or ended:"
     )
     difference = (
         "A replica that waits in this way has no deadline, and serves again if the load returns. "
@@ -61,7 +61,7 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
         "also has a light mode, not shown here, which frees GPUs sooner by deleting idle replicas "
         "first.",
         needs="a sidecar in each pod. The light mode keeps your HPA or KEDA rules. The full mode "
-        "replaces them, and needs Prometheus.",
+        "replaces them, and needs nothing else installed.",
         skip_if="requests take seconds: a preStop hook is enough. Skip the full mode if sessions "
         "end or move within a grace period that you can afford.",
         details=[
@@ -71,7 +71,7 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
             _events(ours, style),
             paragraph(difference, width=style.width),
         ],
-        simulated="the users, the server, the StatefulSet, the HPA and Prometheus, on a faster "
+        simulated="the users, the server, the StatefulSet and the HPA, on a faster "
         f"clock. A replica moves one session in {format_age(SCENARIO.move_s or 0)}. Each replica "
         "runs the real code of Springtide's sidecar and library. The sidecars coordinate in memory "
         "instead of through Kubernetes.",

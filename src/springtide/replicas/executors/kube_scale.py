@@ -95,7 +95,7 @@ class KubeScaleExecutor:
         self._target = place
         self._version = ""
         self._all_started_version = ""
-        self.uid = ""
+        self._uid = ""
 
     async def read_count(self) -> int:
         """Return `spec.replicas`. As after `observe`, the next write needs an unchanged workload."""
@@ -111,7 +111,7 @@ class KubeScaleExecutor:
             raise ObservationError(
                 f"The scale of {self._target.name} cannot be read: {error}."
             ) from error
-        self._version, self.uid = scale.metadata.resource_version, scale.metadata.uid
+        self._version, self._uid = scale.metadata.resource_version, scale.metadata.uid
         return scale
 
     async def observe(self) -> MemberObservation:

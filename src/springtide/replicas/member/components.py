@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, Final, Never
+from typing import Final, Never
 
 from springtide.base.backoff import backoff_delays
 from springtide.edge.json_log import log_exception
@@ -16,13 +16,11 @@ from springtide.replicas.member.label_publisher import LabelPublisher
 from springtide.replicas.member.leader import LeaderLoop
 from springtide.replicas.member.metric_poller import MetricPoller, Metrics
 from springtide.replicas.member.peer_loads import PeerLoads, ReadPeer
+from springtide.replicas.member.scaled_workload import ScaledWorkload
 from springtide.replicas.member.scaler import LeaderScaler
 from springtide.replicas.member.snapshot_builder import SnapshotBuilder
 from springtide.replicas.member.store_watcher import StoreWatcher
 from springtide.replicas.model.behavior import ElectionMode
-
-if TYPE_CHECKING:
-    from springtide.replicas.member.workload_client import WorkloadClient
 
 RESTART_S_MIN: Final = 1.0
 RESTART_S_MAX: Final = 30.0
@@ -71,7 +69,7 @@ class ControllerComponents:
             coordinator=self.inputs.coordinator,
         )
 
-    def connect_scaler(self, workload: "WorkloadClient", read_peer: ReadPeer) -> None:
+    def connect_scaler(self, workload: ScaledWorkload, read_peer: ReadPeer) -> None:
         """Give a member with `scaler: leader` its ways to the workload and to its peers."""
         self.peers.read_peer = read_peer
         self.leader.scaler = LeaderScaler(

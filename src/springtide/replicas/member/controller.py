@@ -52,8 +52,8 @@ class ReplicaController:
     """Maintains one member's labels and takes part in deciding the replica count.
 
     Register the ready and stateful checks, start it in a running event loop, and migrate state when
-    Target changes. Only in the sidecar can it scale the workload itself. Getters are thread-safe and do not block.
-    `overrides` has its `ManualOverrides`.
+    Target changes. Outside the sidecar, it never scales the workload itself. Getters are
+    thread-safe and do not block. `overrides` has its `ManualOverrides`.
     """
 
     def __init__(

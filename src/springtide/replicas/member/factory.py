@@ -5,7 +5,7 @@ import socket
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -14,6 +14,7 @@ from springtide.base.clock import Clock, Rng, WallClock
 from springtide.edge.json_log import Log
 from springtide.replicas.member.context import Identity
 from springtide.replicas.member.controller import ReplicaController
+from springtide.replicas.member.scaled_workload import ScaledWorkload
 from springtide.replicas.model.behavior import ControllerMode
 from springtide.replicas.model.ordinals import pod_index
 from springtide.replicas.model.settings import ReplicaSettings
@@ -25,9 +26,6 @@ from springtide.replicas.wire.config.entries import ReplicasDocument
 from springtide.replicas.wire.config.leader import peer_port
 from springtide.replicas.wire.config.member import KubernetesEntry
 from springtide.wire.origin import Origin
-
-if TYPE_CHECKING:
-    from springtide.replicas.member.workload_client import WorkloadClient
 
 STATEFUL_SET: Final = "StatefulSet"
 PERMILLES: Final = 1001
@@ -120,7 +118,7 @@ async def _open_store(
     *,
     system: SystemServices,
     origin: Origin,
-) -> tuple[Store, PodEnvironment, "WorkloadClient | None"]:
+) -> tuple[Store, PodEnvironment, ScaledWorkload | None]:
     """Open the store, and complete the pod environment from it. A leader that scales needs a client."""
     entry = document.store
     assert entry is not None, "the document was checked"
@@ -141,7 +139,7 @@ async def _open_kubernetes_store(
     pod: PodEnvironment,
     *,
     system: SystemServices,
-) -> tuple[Store, PodEnvironment, "WorkloadClient | None"]:
+) -> tuple[Store, PodEnvironment, ScaledWorkload | None]:
     # Imported late: members on etcd do not need it.
     from springtide.edge import kube  # noqa: PLC0415
     from springtide.replicas.member.workload_client import WorkloadClient  # noqa: PLC0415
@@ -171,7 +169,9 @@ async def _open_kubernetes_store(
     cluster = kube.KubeCluster(connection, waiting=informer_timing)
     store = KubernetesStore(cluster, config, pace=timing)
     start = await _wait_for_ordinals_start(store.ordinals_start, system)
-    client = WorkloadClient(connection, cluster, store, config) if settings.leader_scales else None
+    client = None
+    if settings.leader_scales:
+        client = WorkloadClient(connection, cluster, store, config, system.calendar)
     return store, replace(pod, ordinals_start=start, namespace=config.namespace), client
 
 

@@ -4,12 +4,10 @@ It runs in the leader's loop, so that no decision returns a pod to service while
 its way.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -24,15 +22,13 @@ from springtide.replicas.executors.errors import OutcomeUnknownError
 from springtide.replicas.member.context import TIMED_OUT, MemberContext
 from springtide.replicas.member.decision_runner import STORE_S_MAX
 from springtide.replicas.member.peer_loads import PeerLoads
+from springtide.replicas.member.scaled_workload import ScaledWorkload
 from springtide.replicas.member.scaling_blocks import Obstacles, find_block
 from springtide.replicas.member.scaling_reporter import ScalingReporter
 from springtide.replicas.member.snapshot import Snapshot
 from springtide.replicas.model.execution import ScaleRequest
 from springtide.replicas.model.limits import PROXY_DELAY_S
 from springtide.replicas.model.status import ScalingStatus
-
-if TYPE_CHECKING:
-    from springtide.replicas.member.workload_client import WorkloadClient
 
 NAMESPACE_CHECK_S: Final = 30
 """How often the namespace's HPAs and Services are listed while the count stays."""
@@ -47,13 +43,12 @@ class LeaderScaler:
     def __init__(
         self,
         context: MemberContext,
-        workload: WorkloadClient,
+        workload: ScaledWorkload,
         peers: PeerLoads,
         snapshot: Callable[[], Snapshot],
     ) -> None:
         self._context = context
         self._workload = workload
-        self._executor = workload.executor
         self._peers = peers
         self._snapshot = snapshot
         self._now_s = context.clocks.clock.monotonic_s
@@ -77,9 +72,9 @@ class LeaderScaler:
         if self._in_doubt_since_s is None or not follows_workload(self._context.settings):
             return True
         async with self._calling("fence"):
-            replicas = await self._executor.read_count()
+            replicas = await self._workload.read_count()
             if status is not None and replicas > status.expect:
-                await self._executor.fence(replicas)
+                await self._workload.fence(replicas)
             self._in_doubt_since_s = None
         self._report_block()
         since_s = self._in_doubt_since_s
@@ -149,7 +144,7 @@ class LeaderScaler:
         self, view: DeploymentView | StatefulSetView, status: ScalingStatus, count: int, token: int
     ) -> bool:
         # 1. The write fails if the workload changes after this read.
-        if await self._executor.read_count() != view.replicas:
+        if await self._workload.read_count() != view.replicas:
             return False
         self._obstacles.autoscalers = await self._workload.autoscalers()
         if self._obstacles.autoscalers:
@@ -161,7 +156,7 @@ class LeaderScaler:
         await self._context.store.renew(token)
         order = ScaleRequest(generation=status.generation, desired=count, current=view.replicas)
         try:
-            await self._executor.scale(order)
+            await self._workload.scale(order)
         except (OutcomeUnknownError, asyncio.CancelledError):
             if count < view.replicas:
                 self._in_doubt_since_s = self._now_s()
@@ -189,7 +184,7 @@ class LeaderScaler:
         settings, peers = self._context.settings, self._peers
         if follows_workload(settings):
             self._obstacles.unknown_load, self._obstacles.absent = peers.fault, peers.absent
-            namespace = self._workload.namespace
+            namespace = self._context.identity.namespace
             self.reporter.blocked(
                 find_block(self._obstacles, self._snapshot(), settings, namespace)
             )

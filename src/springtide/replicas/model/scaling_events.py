@@ -38,3 +38,12 @@ class ScalingBlock(msgspec.Struct, frozen=True):
 
     reason: BlockReason
     message: str
+
+
+class ScalingEvent(msgspec.Struct, frozen=True):
+    reason: ScalingReason | BlockReason
+    message: str
+
+    @property
+    def is_warning(self) -> bool:
+        return isinstance(self.reason, BlockReason) and self.reason.is_fault

@@ -21,6 +21,7 @@ class PodNetwork(DirectTransport):
         if workload.holds_next_scale_down and request.body["spec"]["replicas"] < workload.replicas:
             workload.holds_next_scale_down = False
             workload.held_requests.append(request)
+            workload.on_held()
             raise ClusterTimeoutError("The request is held back.")
         return await super().send(request)
 

@@ -206,7 +206,7 @@ class ServerPod:
         controller.set_stateful_check(lambda: workload.checks_state and bool(self.sessions))
         controller.peers.own_load = lambda: len(self.sessions) if workload.has_samples else None
         if workload.settings.leader_scales:
-            client = WorkloadClient(network, cluster, store, config)
+            client = WorkloadClient(network, cluster, store, config, calendar)
             controller.connect_scaler(client, self._read_peer)
         return controller
 

@@ -58,6 +58,7 @@ class ServedWorkload:
         self.skews_s = skews_s
         self.holds_next_scale_down = False
         self.held_requests = []
+        self.on_held = lambda: None
         self.routing_lag_s = 0
         self.has_lost_state = False
         self.load_s = 5
