@@ -8,6 +8,9 @@ and *failover* is the time until another member leads. The leader's lease lasts 
 
 In the light mode, one sidecar runs for a minute on a real API server, and is scraped every 15 s
 too. Its application's metrics page has one line.
+
+A leader that sets the count itself runs for a minute on a real API server too. It asks 100 peers
+for their loads every 5 s, and one stand-in server answers for them all.
 """
 
 import json
@@ -25,6 +28,7 @@ from bench.figure import Figure
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import MISSING, assets, control_plane
 from tests.e2e.support.replicas.backends import SharedBackends, shared_backends
+from tests.e2e.support.replicas.leader_process import leader_process
 from tests.e2e.support.replicas.light_process import (
     USER,
     USERS,
@@ -39,6 +43,7 @@ MEMBERS: Final = 4
 SETTLE_S: Final = 5.0
 IDLE_S: Final = 60.0
 SCRAPES: Final = 4
+PEERS: Final = 100
 CHANGES: Final = 5
 AS_DEPLOYED: Final[Object] = {
     "controller": {"enabled": True, "leaseTtl": "15s"},
@@ -61,6 +66,7 @@ def measure() -> Iterator[Figure]:
             with shared_backends(Path(folder)) as backends:
                 yield from _measure(backends)
             yield from _light(Path(folder, "light"))
+            yield _scaling_leader(Path(folder, "leader"))
         except pytest.skip.Exception as error:
             sys.exit(f"replica_members: {error}")
 
@@ -134,6 +140,21 @@ def _light(folder: Path) -> Iterator[Figure]:
             )
             yield Figure("requests of a light sidecar", rate, "/s", "to the API server")
             yield Figure("memory of a light sidecar", _rss_mib(process_id), "MiB", "resident")
+
+
+def _scaling_leader(folder: Path) -> Figure:
+    folder.mkdir()
+    with (
+        control_plane(assets(), folder, PlaneOptions(users=USERS)) as plane,
+        leader_process(plane, folder, peer_count=PEERS) as (process, peers),
+    ):
+        time.sleep(SETTLE_S)
+        started_s, took_s, calls = time.monotonic(), _cpu_s(process.pid), peers.calls
+        time.sleep(IDLE_S)
+        share = (_cpu_s(process.pid) - took_s) / (time.monotonic() - started_s) * 100
+        calls = peers.calls - calls
+    assert calls >= 10 * PEERS, "the leader has not asked its peers"
+    return Figure(f"CPU of a leader with {PEERS} peers", share, "% of a core", f"{calls} calls")
 
 
 def _labels(fleet: MemberGroup) -> Figure:

@@ -167,6 +167,10 @@ async def test_laws_hold_when_the_leader_sets_the_count(kind, seed):
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet"])
-async def test_a_history_loses_a_session_without_the_stateful_check(kind):
+async def test_the_histories_lose_a_session_without_the_stateful_check(kind):
+    async def play_all():
+        for seed in range(SEEDS):
+            await play_without_an_hpa(kind, seed, checks_state=False)
+
     with pytest.raises(AssertionError, match="is deleted with a session"):
-        await play_without_an_hpa(kind, 2, checks_state=False)
+        await play_all()

@@ -1,6 +1,11 @@
 """Kubernetes Event records."""
 
+from typing import Final
+
 import msgspec
+
+REPLICAS_COMPONENT: Final = "springtide-replicas"
+"""The source of the events of a sidecar that sets its workload's count."""
 
 
 class ObjectReference(msgspec.Struct, frozen=True, kw_only=True):

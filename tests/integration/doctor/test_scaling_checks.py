@@ -7,7 +7,8 @@ import pytest
 from springtide.base.annotations import REPLICA
 from springtide.base.timestamps import format_timestamp
 from springtide.edge.kube import ApiResponse
-from springtide.replicas.model.scaling_events import COMPONENT, BlockReason
+from springtide.model.event import REPLICAS_COMPONENT
+from springtide.replicas.model.scaling_events import BlockReason
 from springtide.replicas.wire.services import patch_command
 from tests.integration.doctor.test_doctor import EXTERNAL, NOW, Cluster, register
 from tests.support.builders.charts import CONFIG, LABELS, service
@@ -41,7 +42,7 @@ class ScaledCluster(Cluster):
         spec = {"nodeName": "a", "containers": [{"name": "c"}], "volumes": [volume]}
         self.pods.append({"metadata": metadata, "spec": spec, "status": {"phase": "Running"}})
 
-    def record(self, reason, age_s=0, name="chat", component=COMPONENT):
+    def record(self, reason, age_s=0, name="chat", component=REPLICAS_COMPONENT):
         self.events.append({
             "involvedObject": {"kind": "StatefulSet", "namespace": "game", "name": name},
             "source": {"component": component},

@@ -75,6 +75,7 @@ class ProtectedService(PlainService):
             log=_discard_log,
         )
         member.peers.own_load = lambda: len(replica.session_ends_s)
+        member.peers.is_idle = lambda: not self.holds_state(replica)
         member.connect_scaler(_StatefulSet(self, member), self._read_peer)
         return member
 

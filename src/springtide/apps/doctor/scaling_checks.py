@@ -9,10 +9,10 @@ from msgspec.structs import replace
 from springtide.apps.doctor.probes import ClusterProbes
 from springtide.apps.doctor.replicas_checks import ConfiguredWorkload
 from springtide.apps.doctor.report import Finding
-from springtide.model.event import InputEvent
+from springtide.model.event import REPLICAS_COMPONENT, InputEvent
 from springtide.replicas.model.behavior import ControllerMode
 from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL
-from springtide.replicas.model.scaling_events import BLOCK_S, COMPONENT, BlockReason, ScalingReason
+from springtide.replicas.model.scaling_events import BLOCK_S, BlockReason, ScalingReason
 from springtide.replicas.wire.services import patch_command, unchanged_services
 from springtide.replicas.wire.workload_schema import ServiceManifest
 from springtide.wire.k8s.api_resources import ApiResource
@@ -22,7 +22,9 @@ from springtide.wire.k8s.installation import ListPage
 BLOCK_AGE_S_MAX: Final = 3 * BLOCK_S
 """The leader repeats a block while it lasts. This allows for a lost event, or a new leader."""
 _SERVICES: Final = ApiResource(kind="Service", plural="services")
-_EVENTS: Final = ApiResource(kind="Event", plural="events", field_selector=f"source={COMPONENT}")
+_EVENTS: Final = ApiResource(
+    kind="Event", plural="events", field_selector=f"source={REPLICAS_COMPONENT}"
+)
 _BLOCK_CHANGES: Final = frozenset({*BlockReason, ScalingReason.UNBLOCKED})
 
 
@@ -90,7 +92,7 @@ async def _current_block(
         return None
     changes = []
     for label, event in filter(None, map(read_event, listed)):
-        is_own = label == workload.label and event.component == COMPONENT
+        is_own = label == workload.label and event.component == REPLICAS_COMPONENT
         if is_own and event.reason in _BLOCK_CHANGES and now_s - event.seen_s <= BLOCK_AGE_S_MAX:
             changes.append(event)
     # A new block is recorded only once it has lasted, so an end in the same second came after it.

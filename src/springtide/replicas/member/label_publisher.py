@@ -40,8 +40,6 @@ RETRY_S_MAX: Final = 5.0
 LEAVING_S_MAX: Final = 10.0
 """How long a store outage may delay notifying the application of a lost label."""
 STEPS_PER_WAKEUP_MAX: Final = 8
-EMPTY_MS_MAX: Final = 3_000
-"""How long a stateful check without state counts."""
 UNPROTECTED: Final = (
     "No stateful check is set, so this member stops serving even if it holds state. Set one with "
     "set_stateful_check."
@@ -72,7 +70,6 @@ class LabelPublisher:
         self._has_ready = False
         self.has_served = False
         self._may_hold_state = True
-        self._empty_until_ms: int | None = None
         self._unready_ms = context.clocks.monotonic_ms()
         self.on_change: Callable[[], object] = _noop
         """Called after a label changes and before the application is notified."""
@@ -95,13 +92,6 @@ class LabelPublisher:
         if self.has_served:
             return False
         return self.state.plan.index is None or should_serve(self._rules(), self.state.plan)
-
-    @property
-    def is_empty(self) -> bool:
-        """Whether this member has neither label, and its application has just reported no state."""
-        if self.state.is_target or self.state.is_ready or self._empty_until_ms is None:
-            return False
-        return self._context.clocks.monotonic_ms() < self._empty_until_ms
 
     def _rules(self) -> LabelRules:
         return label_rules(self._context.settings, has_ordinals=self._context.identity.has_ordinal)
@@ -203,7 +193,6 @@ class LabelPublisher:
         if state.is_ready and not state.is_target and checks.has_stateful:
             stateful = await checks.stateful()
         await self._check_earlier_state()
-        await self._check_late_state()
         while checks.unreported:
             await self._context.report(checks.unreported.pop(0))
         now_ms = self._context.clocks.now_ms()
@@ -226,17 +215,6 @@ class LabelPublisher:
             return
         self._may_hold_state = False
         await self.register()
-
-    async def _check_late_state(self) -> None:
-        """A slow proxy can bring state after Ready has gone, and the leader asks before it deletes."""
-        context = self._context
-        if self.state.is_target or self.state.is_ready or not context.settings.leader_scales:
-            self._empty_until_ms = None
-            return
-        result = await context.checks.stateful()
-        # A server that is still loading cannot answer. Its record protects any earlier state.
-        has_state = result is CheckResult.YES or (result is CheckResult.UNKNOWN and self.has_served)
-        self._empty_until_ms = None if has_state else context.clocks.monotonic_ms() + EMPTY_MS_MAX
 
     async def _perform_all(self) -> None:
         while self._pending:

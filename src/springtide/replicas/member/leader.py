@@ -234,6 +234,10 @@ class LeaderLoop:
 
     def _config(self) -> DecisionConfig:
         settings = self._context.settings
+        if self.scaler is not None and self.is_leader:
+            # The maximum must not drain pods that the leader cannot remove.
+            maximum = max(settings.limits.maximum, self.scaler.kept_count(self.status))
+            settings = replace(settings, limits=replace(settings.limits, replicas_max=maximum))
         return DecisionConfig(
             policies=tuple(pull.policy for pull in self._poller.pulls.values()),
             rounds=round_config(settings),

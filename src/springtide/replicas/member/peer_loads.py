@@ -20,7 +20,7 @@ ReadPeer: TypeAlias = Callable[[str], Awaitable[LoadPage | str]]
 
 
 class PeerLoads:
-    """The sidecar sets `own_load`, and the factory `read_peer`.
+    """The sidecar sets `own_load` and `is_idle`, and the factory `read_peer`.
 
     After a poll, `fault` says which running sidecars gave no load, and `absent` which pods have no
     running sidecar. Both are empty if the total is complete.
@@ -39,6 +39,7 @@ class PeerLoads:
         self._members = members
         self._last: dict[str, tuple[int, float]] = {}
         self.own_load: Callable[[], float | None] = lambda: None
+        self.is_idle: Callable[[], bool] = lambda: False
         self.fault = ""
         self.absent = ""
 
@@ -47,9 +48,10 @@ class PeerLoads:
         return sum(load for _, load in self._last.values())
 
     def own_page(self) -> LoadPage:
-        return LoadPage(
-            boot=self._context.boot, load=self.own_load(), is_empty=self._labels.is_empty
-        )
+        """A slow proxy can bring work after both labels have gone, so they do not prove enough."""
+        labels = self._labels.state
+        is_empty = not (labels.is_target or labels.is_ready) and self.is_idle()
+        return LoadPage(boot=self._context.boot, load=self.own_load(), is_empty=is_empty)
 
     async def answer(self, text: str) -> QuerySucceeded:
         """Answer the policy's two queries: for the total, and then for each member's part."""
@@ -111,7 +113,7 @@ class PeerLoads:
             self.fault = (
                 f"{self._context.identity.name} cannot reach {join_truncated(silent)} "
                 f"({answers[silent[0]]}), so the count does not fall, and may be too low. Check "
-                "that no NetworkPolicy or mesh keeps the pods from each other's sidecar port."
+                "their nodes, and that no NetworkPolicy or mesh closes the sidecar's port."
             )
         elif unknown:
             self.fault = (

@@ -17,6 +17,7 @@ from springtide.replicas.engine.config import follows_workload
 from springtide.replicas.engine.decision import EvaluationDue
 from springtide.replicas.engine.departures import departing_members
 from springtide.replicas.engine.deployment.view import DeploymentView
+from springtide.replicas.engine.status_checks import expect_max
 from springtide.replicas.engine.workload_changes import StatefulSetView
 from springtide.replicas.executors.errors import OutcomeUnknownError
 from springtide.replicas.member.context import TIMED_OUT, MemberContext
@@ -71,14 +72,22 @@ class LeaderScaler:
         """
         if self._in_doubt_since_s is None or not follows_workload(self._context.settings):
             return True
+        is_overdue = self._now_s() - self._in_doubt_since_s > FENCE_S_MAX
         async with self._calling("fence"):
             replicas = await self._workload.read_count()
-            if status is not None and replicas > status.expect:
+            # Without a surplus there was no lower count, unless pods have returned since.
+            if is_overdue or (status is not None and replicas > status.expect):
                 await self._workload.fence(replicas)
             self._in_doubt_since_s = None
         self._report_block()
-        since_s = self._in_doubt_since_s
-        return since_s is None or self._now_s() - since_s > FENCE_S_MAX
+        return self._in_doubt_since_s is None or is_overdue
+
+    def kept_count(self, status: ScalingStatus | None) -> int:
+        """Return how many pods must serve because the count is not ours to lower, or else 0."""
+        if status is None or not self._obstacles.keeps_count:
+            return 0
+        replicas = status.workload_replicas or status.current
+        return min(replicas, expect_max(self._context.settings.limits))
 
     async def restrict(self, due: EvaluationDue, status: ScalingStatus | None) -> EvaluationDue:
         """Keep every pod in service while the count is not ours to lower."""
@@ -96,7 +105,7 @@ class LeaderScaler:
         obstacles.holds = (*due.holds, *due.notes)
         if not obstacles.keeps_count:
             return due
-        floor = status.workload_replicas or status.current
+        floor = self.kept_count(status)
         return replace(due, floor=floor, notes=(obstacles.keeps_count, *due.notes))
 
     def note_decision(self, before: ScalingStatus | None, after: ScalingStatus | None) -> None:
@@ -132,13 +141,24 @@ class LeaderScaler:
         # which adopts pods that were added by hand.
         if replicas == 0 or replicas != status.workload_replicas:
             return replicas
-        # A pod whose record has outlived it is started again, so that it can end that record.
-        recorded = min(now.floor, self._context.settings.limits.maximum) if now.has_ordinal else 0
-        count = min(max(now.expected, now.workload_floor), max(replicas, status.expect, recorded))
+        count = min(
+            max(now.expected, now.workload_floor), max(replicas, self._justified(now, status))
+        )
         may_lower = self._in_doubt_since_s is None and not self._obstacles.services
         if self._obstacles.autoscalers or (count < replicas and not may_lower):
             return replicas
         return count
+
+    def _justified(self, now: Snapshot, status: ScalingStatus) -> int:
+        """Return the count up to which pods may be added.
+
+        After a count was lowered by hand, the desired one is the peak of a load that may be gone.
+        """
+        limits = self._context.settings.limits
+        needed = max(now.ordered or now.suggestion_up or 0, limits.minimum)
+        # A pod whose record has outlived it is started again, so that it can end that record.
+        recorded = now.floor if now.has_ordinal else 0
+        return min(max(min(needed, status.expect), recorded), limits.maximum)
 
     async def _scale(
         self, view: DeploymentView | StatefulSetView, status: ScalingStatus, count: int, token: int

@@ -8,11 +8,11 @@ from springtide.base.clock import WallClock
 from springtide.edge.cluster import PODS, TypedResource, WatchScope
 from springtide.edge.kube import KubeCluster
 from springtide.edge.kube.transport import ApiTransport
-from springtide.model.event import RecordEvent
+from springtide.model.event import REPLICAS_COMPONENT, RecordEvent
 from springtide.replicas.executors.kube_scale import KubeScaleExecutor, ScaleTargetRef
 from springtide.replicas.model.member import Member
 from springtide.replicas.model.pod import WorkloadPod
-from springtide.replicas.model.scaling_events import COMPONENT, ScalingEvent
+from springtide.replicas.model.scaling_events import ScalingEvent
 from springtide.replicas.store.kubernetes import KubernetesStore, KubernetesStoreConfig
 from springtide.replicas.store.kubernetes.store import HPAS
 from springtide.replicas.wire.pods import decode_replica_pod, member_of, workload_pod
@@ -90,7 +90,7 @@ class WorkloadClient(KubeScaleExecutor):
             is_warning=event.is_warning,
         )
         recorder = self._recorder or EventRecorder(
-            self._cluster, self._calendar, component=COMPONENT
+            self._cluster, self._calendar, component=REPLICAS_COMPONENT
         )
         # After a failure, this recorder would update an event that was never stored, or has expired.
         self._recorder = None

@@ -5,7 +5,6 @@ from typing import Final
 
 import msgspec
 
-COMPONENT: Final = "springtide-replicas"
 BLOCK_S: Final = 60
 """A block is reported once it has lasted this long, and again at this interval while it lasts."""
 

@@ -82,6 +82,7 @@ class ReplicaPod(msgspec.Struct, frozen=True, kw_only=True):
     annotation: str = ""
     revision: str = ""
     is_scheduled: bool = False
+    is_of_job: bool = False
 
     @property
     def is_active(self) -> bool:
@@ -103,12 +104,17 @@ class ReplicaPod(msgspec.Struct, frozen=True, kw_only=True):
         return f"[{self.ip}]:{port}" if ":" in self.ip else f"{self.ip}:{port}"
 
 
+class _Owner(msgspec.Struct, frozen=True):
+    kind: str = ""
+
+
 class _Metadata(msgspec.Struct, frozen=True, rename="camel"):
     name: str = ""
     uid: str = ""
     deletion_timestamp: str = ""
     labels: StringMap = {}
     annotations: StringMap = {}
+    owner_references: tuple[_Owner, ...] = ()
 
 
 class _State(msgspec.Struct, frozen=True):
@@ -175,14 +181,16 @@ def decode_replica_pod(data: bytes | msgspec.Raw, *, container: str = "") -> Rep
         annotation=metadata.annotations.get(ANNOTATION, ""),
         revision=metadata.labels.get(_REVISION_LABEL, ""),
         is_scheduled=bool(decoded.spec.node_name),
+        is_of_job=_Owner("Job") in metadata.owner_references,
     )
 
 
 def workload_pod(pod: ReplicaPod, indexing: PodIndexing) -> WorkloadPod | None:
     """Return the pod if the workload's controller counts it."""
-    # The selector may also match the members of other workloads.
+    # The selector may also match the members of other workloads, and a chart's Jobs.
     annotation = pod.member_annotation
-    if not pod.is_active or (annotation is not None and annotation.target != indexing.target):
+    is_foreign = pod.is_of_job if annotation is None else annotation.target != indexing.target
+    if not pod.is_active or is_foreign:
         return None
     if pod.is_ready:
         stage = PodStage.READY
@@ -203,7 +211,7 @@ def member_of(pod: ReplicaPod, indexing: PodIndexing) -> Member | None:
         annotation is not None and annotation.has_left and is_of_this_run
     ):
         return None
-    if pod.phase != _RUNNING and annotation is None:
+    if annotation is None and (pod.phase != _RUNNING or pod.is_of_job):
         return None
     # The annotation proves that the process runs, even if the pod phase lags.
     is_started = pod.phase == _RUNNING or (pod.phase == _PENDING and is_of_this_run)

@@ -11,7 +11,7 @@ import msgspec
 
 from springtide.base.patterns import lazy_pattern
 from springtide.base.timestamps import parse_timestamp
-from springtide.model.event import InputEvent
+from springtide.model.event import REPLICAS_COMPONENT, InputEvent
 from springtide.wire.k8s.schema import ApiStruct, Metadata
 
 MESSAGE_CHARS_MAX: Final = 1024
@@ -133,6 +133,9 @@ def add_event(events: Events, data: bytes | msgspec.Raw) -> None:
     if (labelled := read_event(data)) is None:
         return
     label, new = labelled
+    # These say why a workload has its count, and never why one of its pods waits.
+    if new.component == REPLICAS_COMPONENT:
+        return
     messages: dict[tuple[str, str], dict[str, InputEvent]] = defaultdict(dict)
     for event in sorted((*events.get(label, ()), new), key=_newest_first):
         messages[event.reason, event.component].setdefault(event.message, event)

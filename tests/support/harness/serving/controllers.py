@@ -42,8 +42,8 @@ class DeploymentController:
     def _sizes_at(self, replicas, by_age):
         """As `scale`: several ReplicaSets share a change in proportion, the largest first."""
         sizes = {revision: size for revision, size in self._sizes.items() if size}
-        if len(sizes) == 1:
-            return dict.fromkeys(sizes, replicas)
+        if len(sizes) <= 1:
+            return dict.fromkeys(sizes or [self._workload.revision], replicas)
         before, after = (count + max_surge(count) for count in (self._replicas, replicas))
         change = after - sum(sizes.values())
         limit, age = (min, -1) if change > 0 else (max, 1)

@@ -203,12 +203,16 @@ class ServerPod:
             drawn_permille=lambda: 500,
         )
         controller.set_ready_check(lambda: self.is_loaded)
-        controller.set_stateful_check(lambda: workload.checks_state and bool(self.sessions))
+        controller.set_stateful_check(self._has_state)
+        controller.peers.is_idle = lambda: not self._has_state()
         controller.peers.own_load = lambda: len(self.sessions) if workload.has_samples else None
         if workload.settings.leader_scales:
             client = WorkloadClient(network, cluster, store, config, calendar)
             controller.connect_scaler(client, self._read_peer)
         return controller
+
+    def _has_state(self):
+        return self._workload.checks_state and bool(self.sessions)
 
     async def _read_peer(self, address):
         peer = next((pod for pod in self._workload.running if pod.name == address), None)

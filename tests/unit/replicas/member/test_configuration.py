@@ -64,6 +64,31 @@ def test_a_reload_reports_what_needs_a_restart_and_shows_the_values_in_use(write
     assert "prometheus, application, controller.stopGrace were not applied" in problem["message"]
 
 
+def test_a_member_under_an_hpa_takes_nothing_from_a_file_for_the_leader(write):
+    path = write(prometheus={"url": URL})
+    initial, reloaded = read_configuration(path), []
+
+    async def work():
+        async with fleet(1, initial.settings) as group:
+            member = group.members["chat-0"]
+            write(
+                scaler="leader",
+                store={"kubernetes": {"selector": "app=chat"}},
+                **policy(metric="hpa_inflight_requests", thresholds={"up": 1}),
+            )
+            watch = watch_configuration(
+                path, initial, member.controller, on_reload=reloaded.append, log=member.log
+            )
+            with pytest.raises(TimeoutError):
+                await asyncio.wait_for(watch, 16)
+            return member.log
+
+    (problem,) = run(work()).named("complaint")
+
+    assert reloaded == [initial]
+    assert "scaler, and with it all other fields, were not applied" in problem["message"]
+
+
 @pytest.mark.parametrize(("fields", "timeout"), [({}, "10s"), ({"timeout": "3s"}, "3s")])
 def test_the_prometheus_timeout_defaults_to_the_pull_timeout(write, fields, timeout):
     config = read_configuration(write(prometheus={"url": URL, **fields}))

@@ -4,6 +4,7 @@ import math
 
 import pytest
 
+from springtide.replicas.model.limits import ReplicaLimits
 from tests.support.fakes.kube_api import ApiReply
 from tests.support.harness.serving.pod import NAMESPACE
 from tests.support.harness.serving.timers import LEADER_SHORT
@@ -283,3 +284,67 @@ async def test_a_load_above_the_maximum_is_noted():
             "The load needs more pods than the maximum of 8."
         ]
         assert workload.counts == [8]
+
+
+async def test_a_fence_that_was_refused_is_made_up_for():
+    async with scaled("StatefulSet", 3) as workload:
+        end_all_sessions(workload)
+        refusals = []
+        workload.holds_next_scale_down = True
+        workload.on_held = lambda: refusals.append(refuse_scale_writes(workload, 500))
+        await workload.until(lambda: refusals)
+        workload.demand = 3 * SESSIONS_PER_POD
+        await workload.until(lambda: len(workload.endpoints) == 3, timeout_s=90)
+
+        refusals.pop()()
+        await workload.run(3)
+
+        assert await workload.deliver_held_requests() == [409]
+
+
+@KINDS
+async def test_a_workload_that_returns_from_zero_gets_no_pods_for_its_former_load(kind):
+    async with scaled(kind, 4) as workload:
+        end_all_sessions(workload)
+        workload.scale(0)
+        await workload.until(lambda: not workload.pods)
+
+        workload.scale(1)
+        await workload.run(60)
+
+        assert workload.counts == [4, 0, 1]
+
+
+@KINDS
+async def test_a_count_that_is_lowered_by_hand_under_load_is_restored(kind):
+    async with scaled(kind, 4) as workload:
+        workload.scale(2)
+
+        await workload.until(lambda: workload.replicas == 4, timeout_s=15)
+
+
+@KINDS
+async def test_the_pods_of_another_autoscaler_serve_above_the_maximum(kind):
+    async with scaled(kind, 2, limits=ReplicaLimits(replicas_max=2)) as workload:
+        workload.create_hpa("cpu")
+        await workload.run(35)
+
+        workload.scale(4)
+        await run_blocked(workload, 60)
+
+        assert workload.has_settled_at(4)
+
+
+@KINDS
+async def test_a_job_with_the_same_labels_does_not_block_a_scale_down(kind):
+    async with scaled(kind, 2) as workload:
+        metadata = {
+            "name": "backup",
+            "labels": {"app": "chat"},
+            "ownerReferences": [{"kind": "Job"}],
+        }
+        pod = {"metadata": metadata, "status": {"phase": "Running"}}
+        workload.objects.create(("", "pods"), NAMESPACE, pod)
+        end_all_sessions(workload)
+
+        await workload.until(lambda: workload.replicas == 1, timeout_s=WINDOW_S + 20)

@@ -92,6 +92,7 @@ class ApplicationClient:
         timeout_s += CHECK_MARGIN_S
         if (requests := self.requests) is not None:
             controller.peers.own_load = lambda: requests.load
+            controller.peers.is_idle = requests.was_idle
             controller.set_ready_check(self._has_loaded, timeout_s=timeout_s)
             has_requests = BackgroundCheck(requests.has_requests, meanwhile=True)
             controller.set_stateful_check(has_requests, timeout_s=timeout_s)

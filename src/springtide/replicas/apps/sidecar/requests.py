@@ -92,6 +92,7 @@ class RequestCounter:
         self._meters = {url: RequestMeter() for url in entry.urls}
         self._arrivals: ArrivalWatch | None = None
         self._empty_since_s: float | None = None
+        self._is_loading = False
         self.load: float | None = None
         self.in_flight: int | None = None
 
@@ -128,6 +129,10 @@ class RequestCounter:
         """Return whether the server is busy, or was within the quiet time; raise HttpError if unknown."""
         await self.count()
         return not self._is_idle()
+
+    def was_idle(self) -> bool:
+        """Return whether the last poll found no work. This does not wait for a slow page."""
+        return self._is_loading or self._is_idle()
 
     def _is_idle(self) -> bool:
         since_s = self._empty_since_s
@@ -172,11 +177,12 @@ class RequestCounter:
         while True:
             try:
                 self.load, problem = await self.count()
+                self._is_loading = False
             except HttpError as error:
                 # Some servers respond with 503 while they load. Until the member is Ready it gets no
                 # traffic, so it must not make the total of the others unknown. Its record stays.
-                is_loading = is_unavailable(error) and not controller.is_ready()
-                self.load, problem = (0 if is_loading else None), str(error)
+                self._is_loading = is_unavailable(error) and not controller.is_ready()
+                self.load, problem = (0 if self._is_loading else None), str(error)
             if problem and problem != reported and not controller.snapshot().is_stopping:
                 await controller.report(f"The server's requests cannot be read: {problem}.")
             reported = problem

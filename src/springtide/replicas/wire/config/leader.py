@@ -37,7 +37,7 @@ def check_leader(document: ReplicasDocument, origin: Origin) -> None:
 def peer_port(document: ReplicasDocument) -> int:
     """Return the port on which the members serve their loads, or 0."""
     host, _, port = document.process.metrics_bind_address.rpartition(":")
-    is_public = host in {"", "0.0.0.0", "[::]"}  # noqa: S104 - nothing is bound here
+    is_public = host not in {"localhost", "127.0.0.1", "[::1]"}
     return int(port) if is_public and port.isdecimal() else 0
 
 
