@@ -42,6 +42,7 @@ nav:
       - guides/replicas-sessions.md
       - guides/replicas-helm.md
       - guides/replicas-state.md
+      - guides/replicas-hpa.md
       - guides/replicas-executors.md
       - concepts/replicas.md
   - Share GPUs:

@@ -21,7 +21,8 @@ pytestmark = pytest.mark.timeout(300)
 KINDS = "deployments,services,serviceaccounts,roles,rolebindings,secrets,scaledobjects"
 GUIDES = EXAMPLE.parents[1] / "docs/guides"
 LIGHT_MODE = GUIDES / "replicas-inference.md"
-FULL_MODE = GUIDES / "replicas-sessions.md"
+FULL_MODE = GUIDES / "replicas-hpa.md"
+TARGET_LOAD = GUIDES / "replicas-sessions.md"
 RELEASES = GUIDES / "replicas-helm.md"
 
 
@@ -42,7 +43,7 @@ def shell(plane, tmp_path):
 
 
 def section(guide, heading):
-    return guide.read_text().split(f"\n## {heading}\n")[1].partition("\n##")[0]
+    return guide.read_text().split(f"## {heading}\n")[1].partition("\n##")[0]
 
 
 def commands(guide, heading):
@@ -85,6 +86,21 @@ def test_the_guide_shows_what_its_command_prints(shell, heading):
     output = shell.run(f"({apply}) 2>&1")
 
     assert set(shown.splitlines()) <= set(output.splitlines())
+
+
+def test_sessions_guide_prints_what_it_shows_and_its_way_back_leaves_nothing(shell):
+    (apply,) = commands(TARGET_LOAD, "1. Add the sidecar")
+    (shown,) = re.findall(r"(?s)```text\n(.*?)```", section(TARGET_LOAD, "1. Add the sidecar"))
+
+    assert shown in shell.run(f"({apply}) 2>&1")
+
+    for heading in ("2. Change the Service", "Remove the sidecar"):
+        for command in commands(TARGET_LOAD, heading):
+            if "rollout status" not in command:
+                shell.run(command)
+    assert len(pod_spec(shell)["containers"]) == 1
+    left = shell.run(f"kubectl get {KINDS},configmaps -o wide")
+    assert not re.search("chat-replicas|hpa_scaling", left)
 
 
 @pytest.mark.parametrize("is_server_side", ["true", "false"])

@@ -1,9 +1,7 @@
-"""The room server goes through the rollout guide and back on a real kubelet, with live rooms."""
+"""The room server goes through the HPA's guide and back on a real kubelet, with live rooms."""
 
-import logging
 import time
 from collections import Counter
-from contextlib import contextmanager
 
 import pytest
 
@@ -11,16 +9,19 @@ from tests.e2e.support.serving.rooms import (
     STEP_S,
     RoomsWorkload,
     end_rooms,
+    moving,
     rooms_cluster,
     rooms_skip_reason,
 )
 from tests.support.harness.polling import eventually
-from tests.support.harness.rollout_guide import BLOCK, commands, guide
+from tests.support.harness.rollout_guide import BLOCK, HPA_GUIDE, commands, guide
 
 pytestmark = [pytest.mark.linux, pytest.mark.timeout(1800)]
 
 ROOMS_PER_POD = 9
 ROOMS_FOR_TWO_PODS = 12
+EARLY_S = 180
+"""Enough for the scale-up window and the polls, but not for a round as well."""
 
 
 @pytest.fixture
@@ -49,24 +50,6 @@ class Reader:
         if as_script:
             lines = ["\n".join(lines)]
         return "".join(map(self._workload.run, lines))
-
-
-@contextmanager
-def moving(workload, stage, *, rooms=None, pods, may_use_service=False):
-    """Check that these rooms, or else all, move in the block, and that none is lost."""
-    moves = {room: room.moves for room in rooms or workload.rooms if not room.has_ended}
-    service_calls, start_s = workload.service_calls, time.monotonic()
-    yield
-    workload.wait_for_pods(pods)
-    assert workload.losses() == [], stage
-    assert moves, stage
-    assert all(room.moves > before for room, before in moves.items()), stage
-    # The server's last resort would hide a sidecar that names no peers, or wrong ones.
-    assert may_use_service or workload.service_calls == service_calls, stage
-    assert all(state.ready for state in workload.endpoints.history if state.at_s > start_s), stage
-    logging.getLogger(__name__).info(
-        "%s: %d rooms moved in %.0f s", stage, len(moves), time.monotonic() - start_s
-    )
 
 
 def restart_empty_server(workload, name):
@@ -129,3 +112,29 @@ def test_rollout_scale_down_update_and_way_back_lose_no_room(workload):
     assert [len(pod["spec"]["containers"]) for pod in workload.pods().values()] == [1, 1]
     kinds = "sa,role,rolebinding,configmap,lease,hpa,podmonitor,prometheusrule"
     assert "chat" not in workload.kubectl("get", kinds, "-o=name")
+
+
+@pytest.mark.soak
+def test_change_from_the_hpa_to_a_target_load_and_back_loses_no_room(workload):
+    workload.run("kubectl apply -f service.yaml")
+    workload.route_service()
+    workload.follow(HPA_GUIDE, "Step 2")
+    workload.follow(HPA_GUIDE, "Step 4")
+    for pod in workload.wait_for_pods(2):
+        workload.open_rooms(pod, ROOMS_PER_POD)
+
+    with moving(workload, "to a target load", pods=2):
+        workload.follow(HPA_GUIDE, "From the HPA to a target load")
+    workload.open_rooms("chat-0", ROOMS_PER_POD)
+    workload.wait_for_pods(3)
+    assert workload.counts_set_by_leader() == [3]
+
+    with moving(workload, "to the HPA", pods=3):
+        workload.follow(HPA_GUIDE, "From a target load to the HPA")
+    workload.open_rooms("chat-0", ROOMS_PER_POD)
+    eventually(lambda: len(workload.pods()), lambda count: count == 4, timeout_s=EARLY_S)
+    workload.wait_for_pods(4)
+    assert workload.counts_set_by_leader() == [3]
+
+    end_rooms(workload.rooms)
+    assert workload.losses() == []

@@ -10,7 +10,7 @@ from springtide.cli.main import run
 from springtide.replicas.wire.config.executor import read_executor
 from springtide.wire import yaml
 from springtide.wire.origin import Origin
-from tests.support.harness.rollout_guide import FILES, ROOT, STATE_GUIDE, blocks, guide
+from tests.support.harness.rollout_guide import FILES, HPA_GUIDE, ROOT, STATE_GUIDE, blocks, guide
 
 ALERTS: Final = ROOT / "deploy" / "alerts" / "replicas.yaml"
 SUBCOMMAND: Final = re.compile(r"springtide replicas ([a-z-]+)")
@@ -52,10 +52,11 @@ def test_the_shared_cluster_leaves_the_injected_server_to_its_executor(capsys, m
     assert not {"HorizontalPodAutoscaler", "ScaledObject"} & objects.keys()
 
 
-def test_state_guide_quotes_the_configuration() -> None:
-    _, lines = blocks(STATE_GUIDE.read_text("utf-8"))[0]
+@pytest.mark.parametrize(("page", "file"), [(STATE_GUIDE, "events.yaml"), (HPA_GUIDE, "chat.yaml")])
+def test_guide_quotes_its_configuration(page: Path, file: str) -> None:
+    _, lines = blocks(page.read_text("utf-8"))[0]
 
-    assert "\n".join(lines) in (FILES / "chat.yaml").read_text()
+    assert "\n".join(lines) in (FILES / file).read_text()
 
 
 def test_files_of_the_guide_are_valid() -> None:
@@ -70,7 +71,8 @@ def test_every_command_in_the_guide_exists(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     executors = STATE_GUIDE.with_name("replicas-executors.md")
-    names = set(SUBCOMMAND.findall(STATE_GUIDE.read_text("utf-8") + executors.read_text("utf-8")))
+    text = "".join(page.read_text("utf-8") for page in (STATE_GUIDE, HPA_GUIDE, executors))
+    names = set(SUBCOMMAND.findall(text))
 
     assert {"inject", "manifest", "status", "members", "override", "execute", "resume"} <= names
     assert {name: run(["replicas", name, "--help"]) for name in names} == dict.fromkeys(names, 0)

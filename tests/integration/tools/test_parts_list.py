@@ -120,4 +120,4 @@ def test_any_five_nights_run_every_part_without_a_peer():
     assert {part for night in nights for part in night} == {p for p in PARTS if not p.peers}
     for night in nights:
         assert TINY in night
-        assert sum(part.minutes for part in night) <= choice.NIGHT_MINUTES + TINY.minutes
+        assert sum(part.minutes for part in night if not part.nightly) <= choice.NIGHT_MINUTES

@@ -1,4 +1,4 @@
-"""Extracts and runs the command blocks with which the state guide rolls replicas out."""
+"""Extracts and runs the command blocks with which the guides roll replicas out."""
 
 import re
 import shutil
@@ -15,6 +15,8 @@ from tools.kubectl import find_kubectl
 
 ROOT: Final = Path(__file__).resolve().parents[3]
 STATE_GUIDE: Final = ROOT / "docs" / "guides/replicas-state.md"
+SESSIONS_GUIDE: Final = ROOT / "docs" / "guides/replicas-sessions.md"
+HPA_GUIDE: Final = ROOT / "docs" / "guides/replicas-hpa.md"
 INJECT_REFERENCE: Final = ROOT / "docs" / "reference/replicas-inject.md"
 FILES: Final = ROOT / "examples" / "replicas-rollout"
 BLOCK: Final = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -22,8 +24,8 @@ COMMAND_S_MAX: Final = 60
 
 
 def guide() -> str:
-    """Return the sections that a reader follows to roll out and back, in their order."""
-    steps = [_section(STATE_GUIDE, title) for title in ("Roll out", "The way back", "Operations")]
+    """Return the sections that a reader follows to roll out with an HPA and back, in their order."""
+    steps = [_section(HPA_GUIDE, title) for title in ("Roll out", "The way back", "Operations")]
     return "".join(steps) + _section(INJECT_REFERENCE, "Keep the count")
 
 
@@ -39,12 +41,12 @@ def blocks(text: str) -> list[tuple[bool, list[str]]]:
 
 
 def commands(text: str, heading: str) -> list[str]:
-    """Return the lines of the command blocks between this heading and the next one."""
+    """Return the commands between this heading and the next one."""
     (section,) = [part for part in re.split(r"(?m)^#+ ", text) if part.startswith(heading)]
     lines = []
     for language, block in BLOCK.findall(section):
         if not language:
-            lines += block.splitlines()
+            lines += block.replace("\\\n", "").splitlines()
     return lines
 
 

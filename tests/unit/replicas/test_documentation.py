@@ -18,7 +18,7 @@ def test_the_library_guide_shows_the_example_that_is_tested():
 
 @pytest.mark.parametrize(
     ("page", "name"),
-    [("replicas-sessions.md", "replicas.yaml"), ("replicas-helm.md", "helm-plugin/plugin.yaml")],
+    [("replicas-hpa.md", "replicas.yaml"), ("replicas-helm.md", "helm-plugin/plugin.yaml")],
 )
 def test_a_guide_shows_the_inference_example_that_is_tested(page, name):
     example = (DOCS.parent / "examples/inference" / name).read_text(encoding="utf-8")

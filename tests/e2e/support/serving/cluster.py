@@ -50,9 +50,10 @@ class ServingCluster(msgspec.Struct, frozen=True, kw_only=True):
     host_loop: BackgroundLoop
     node_loop: BackgroundLoop
     has_keda: bool
+    has_prometheus: bool
 
 
-def skip_reason(server: Server, *, has_keda: bool = False) -> str:
+def skip_reason(server: Server, *, has_keda: bool = False, has_prometheus: bool = True) -> str:
     """Return why this machine cannot run the cluster, or an empty string."""
     if reason := unavailable():
         return reason
@@ -61,10 +62,11 @@ def skip_reason(server: Server, *, has_keda: bool = False) -> str:
         (kubelet.find_programs(), kubelet.MISSING),
         (kubectl.find_kubectl(), kubectl.MISSING),
         (servers.find_server(server.name), servers.missing(server.name)),
-        (shutil.which(prometheus.NAME), "There is no prometheus: install it."),
     ):
         if program is None:
             return reason
+    if has_prometheus and shutil.which(prometheus.NAME) is None:
+        return "There is no prometheus: install it."
     if has_keda and not keda.is_built():
         return keda.MISSING
     return ""
@@ -72,16 +74,19 @@ def skip_reason(server: Server, *, has_keda: bool = False) -> str:
 
 @contextmanager
 def serving_cluster(
-    server: Server, folder: Path, *, has_keda: bool = False
+    server: Server, folder: Path, *, has_keda: bool = False, has_prometheus: bool = True
 ) -> Iterator[ServingCluster]:
-    """Run the cluster, with KEDA in place of our adapter if asked. The caller checks `skip_reason` first."""
-    programs, prometheus_program = all_programs(), shutil.which(prometheus.NAME)
+    """Run the cluster, with KEDA in place of our adapter if asked.
+
+    Without Prometheus there is no adapter either. The caller checks `skip_reason` first.
+    """
+    programs = all_programs()
     assert programs is not None
-    assert prometheus_program is not None
-    shared = {
-        PROGRAM_FOLDER: servers.cache_dir(server.name),
-        prometheus.PROGRAM: Path(prometheus_program),
-    }
+    shared = {PROGRAM_FOLDER: servers.cache_dir(server.name)}
+    if has_prometheus:
+        prometheus_program = shutil.which(prometheus.NAME)
+        assert prometheus_program is not None
+        shared[prometheus.PROGRAM] = Path(prometheus_program)
     if haproxy := servers.find_server("haproxy"):
         shared[PROXY_FOLDER] = haproxy
     if has_keda:
@@ -98,15 +103,17 @@ def serving_cluster(
             host_loop=stack.enter_context(BackgroundLoop()),
             node_loop=stack.enter_context(BackgroundLoop()),
             has_keda=has_keda,
+            has_prometheus=has_prometheus,
         )
-        cluster.prometheus.start()
-        cluster.pod_watch.listeners.append(cluster.prometheus.on_pod_event)
+        if has_prometheus:
+            cluster.prometheus.start()
+            cluster.pod_watch.listeners.append(cluster.prometheus.on_pod_event)
         backend = cluster.node_loop.run(_enter_node(node))
         stack.enter_context(serving(cluster.node_loop, backend, echo))
         if has_keda:
             port = stack.enter_context(_forwarding(cluster.node_loop, keda.ADAPTER_PORT))
             stack.enter_context(keda.running_keda(node, port))
-        else:
+        elif has_prometheus:
             # Our adapter runs on the host, beside the API server.
             port = stack.enter_context(_forwarding(cluster.node_loop, prometheus.PORT))
             _start_adapter(plane, f"http://127.0.0.1:{port}")

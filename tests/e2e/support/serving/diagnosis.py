@@ -17,6 +17,7 @@ def diagnosis(workload: ServingWorkload) -> Iterator[tuple[str, str]]:
     node = workload.cluster.node
     yield "labels and endpoints", _timeline(workload)
     yield "objects", workload.kubectl("get", f"{workload.kind},pods", "--show-labels")
+    yield "events", workload.kubectl("events", f"--for={workload.kind}/{workload.name}")
     yield "HPA", workload.kubectl("describe", "hpa")
     for name, pod in workload.pods().items():
         yield f"annotations of {name}", str(pod["metadata"].get("annotations"))
@@ -27,6 +28,8 @@ def diagnosis(workload: ServingWorkload) -> Iterator[tuple[str, str]]:
             count = SERVER_LINES if container == SERVER else SIDECAR_LINES
             yield f"log tail of {name}/{container}", "\n".join(node.output(pod, container)[-count:])
     adapters = KEDA if workload.cluster.has_keda else ("adapter",)
+    if not workload.cluster.has_prometheus:
+        adapters = ()
     for name in (*adapters, "kubelet"):
         yield f"log tail of {name}", workload.plane.processes.tail(name, lines=10)
 

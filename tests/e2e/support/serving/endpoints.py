@@ -42,6 +42,10 @@ class EndpointWatch:
         current = self.history[-1]
         return current.ready or current.serving
 
+    def fewest_ready(self, *, since_s: float) -> int:
+        first = max(index for index, state in enumerate(self.history) if state.at_s <= since_s)
+        return min(len(state.ready) for state in self.history[first:])
+
     def left_s(self, pod: str) -> float:
         """Return when a pod that is no ready endpoint now stopped being one."""
         last = max(index for index, state in enumerate(self.history) if pod in state.ready)

@@ -1,6 +1,7 @@
 """Clients that share a connection pool and never retry, and a relay in place of their Service."""
 
 import asyncio
+import random
 import socket
 import time
 from collections import Counter
@@ -21,6 +22,8 @@ from tests.support.harness.polling import eventually
 
 FOREVER_S: Final = 3600
 """Longer than any test."""
+ANY_POD: Final = "*"
+"""In place of a preferred pod: choose at random, as kube-proxy does."""
 _AFTER_FAILURE_S: Final = 0.5
 
 Pool = Callable[[str], AbstractAsyncContextManager[Any]]
@@ -69,7 +72,7 @@ class ServiceRelay:
             ready = self._endpoints.history[-1].ready
             if not ready:
                 return
-            pod = self._preferred if self._preferred in ready else min(ready)
+            pod = self._choose(sorted(ready))
             self.opened[pod] += 1
             self.open[pod] += 1
             try:
@@ -77,6 +80,11 @@ class ServiceRelay:
             finally:
                 self.open[pod] -= 1
                 self.last_closed_s[pod] = time.monotonic()
+
+    def _choose(self, ready: list[str]) -> str:
+        if self._preferred == ANY_POD:
+            return random.choice(ready)
+        return self._preferred if self._preferred in ready else ready[0]
 
 
 class PooledClients:

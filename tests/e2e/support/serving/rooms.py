@@ -2,10 +2,13 @@
 
 import asyncio
 import json
+import logging
 import os
 import random
+import re
 import shutil
 import subprocess
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -25,7 +28,7 @@ from tests.e2e.support.serving.room_clients import Room
 from tests.e2e.support.serving.servers import HAPROXY
 from tests.e2e.support.serving.workload import ServingWorkload
 from tests.support.harness.polling import eventually
-from tests.support.harness.rollout_guide import ROOT, Shell
+from tests.support.harness.rollout_guide import ROOT, Shell, commands
 
 PORT: Final = 8080
 STEP_S: Final = 600
@@ -33,14 +36,14 @@ _APPLY: Final = " | kubectl apply -f -"
 _CTR: Final = ("ctr", "--namespace=k8s.io")
 
 
-def rooms_skip_reason() -> str:
+def rooms_skip_reason(*, has_prometheus: bool = True) -> str:
     if shutil.which("go") is None:
         return "There is no go to build the room server: install it."
-    return skip_reason(HAPROXY)
+    return skip_reason(HAPROXY, has_prometheus=has_prometheus)
 
 
 @contextmanager
-def rooms_cluster(folder: Path) -> Iterator[ServingCluster]:
+def rooms_cluster(folder: Path, *, has_prometheus: bool = True) -> Iterator[ServingCluster]:
     """Run a cluster whose node has two releases of the room server's image."""
     program = folder / "room-server"
     subprocess.run(
@@ -49,8 +52,9 @@ def rooms_cluster(folder: Path) -> Iterator[ServingCluster]:
         env=os.environ | {"CGO_ENABLED": "0"},
         check=True,
     )
-    with serving_cluster(HAPROXY, folder) as cluster:
-        install_monitoring_crds(cluster.node.plane)
+    with serving_cluster(HAPROXY, folder, has_prometheus=has_prometheus) as cluster:
+        if has_prometheus:
+            install_monitoring_crds(cluster.node.plane)
         for tag in (1, 2):
             archive = image_archive(f"registry.invalid/chat:{tag}", program, [program.name])
             cluster.node.import_image(archive)
@@ -98,6 +102,12 @@ class RoomsWorkload(ServingWorkload):
             case _:
                 return self.shell.run(command, timeout_s=STEP_S)
 
+    def follow(self, guide: Path, heading: str) -> str:
+        """Run the commands under a heading, and return their output."""
+        lines = commands(guide.read_text("utf-8"), heading)
+        assert lines, heading
+        return "".join(self.run(re.sub(r"\bchat\b(?!\.)", self.name, line)) for line in lines)
+
     def kill_server(self, pod: str) -> None:
         task = self._container_id(pod, self.name)
         self.cluster.node.sandbox.run(*_CTR, "tasks", "kill", "--signal=SIGKILL", task)
@@ -133,7 +143,8 @@ class RoomsWorkload(ServingWorkload):
         output = self.shell.run(command.removesuffix(_APPLY).replace("IMAGE", IMAGE))
         objects = {item["kind"]: item for item in yaml.safe_load_all(output)}
         _mount_springtide(objects[self.kind]["spec"]["template"]["spec"])
-        self.cluster.prometheus.scrape(objects["PodMonitor"])
+        if monitor := objects.get("PodMonitor"):
+            self.cluster.prometheus.scrape(monitor)
         return self.kubectl("apply", "-f", "-", text="\n".join(map(json.dumps, objects.values())))
 
     def _container_id(self, pod: str, container: str) -> str:
@@ -147,6 +158,31 @@ class RoomsWorkload(ServingWorkload):
             if addresses := list(self.endpoints.routes().values()):
                 await relay(reader, writer, PORT, random.choice(addresses))
         writer.close()
+
+
+@contextmanager
+def moving(
+    workload: RoomsWorkload,
+    stage: str,
+    *,
+    rooms: list[Room] | None = None,
+    pods: int,
+    may_use_service: bool = False,
+) -> Iterator[None]:
+    """Check that these rooms, or else all, move in the block, and that none is lost."""
+    moves = {room: room.moves for room in rooms or workload.rooms if not room.has_ended}
+    service_calls, start_s = workload.service_calls, time.monotonic()
+    yield
+    workload.wait_for_pods(pods)
+    assert workload.losses() == [], stage
+    assert moves, stage
+    assert all(room.moves > before for room, before in moves.items()), stage
+    # The server's last resort would hide a sidecar that names no peers, or wrong ones.
+    assert may_use_service or workload.service_calls == service_calls, stage
+    assert all(state.ready for state in workload.endpoints.history if state.at_s > start_s), stage
+    logging.getLogger(__name__).info(
+        "%s: %d rooms moved in %.0f s", stage, len(moves), time.monotonic() - start_s
+    )
 
 
 def end_rooms(rooms: list[Room]) -> None:

@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import re
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from typing import Final
@@ -128,6 +129,11 @@ class ServingWorkload:
         selector = ",".join((f"app={self.name}", *selectors))
         items = self.plane.request("GET", f"{PODS}?labelSelector={selector}")["items"]
         return {pod["metadata"]["name"]: pod for pod in items}
+
+    def counts_set_by_leader(self) -> list[int]:
+        """Return the counts that the workload's events report, in order."""
+        events = self.kubectl("events", f"--for={self.kind}/{self.name}")
+        return [int(count) for count in re.findall(r"Changed the count from \d+ to (\d+)", events)]
 
     def delete(self) -> None:
         if self.cluster.has_keda:
