@@ -104,6 +104,7 @@ func (s *server) move(id string) {
 	if s.service != "" {
 		hosts = append(hosts, s.service)
 	}
+	time.Sleep(s.moveDelay)
 	url := offer(id, messages, hosts)
 
 	// 3. Forget the room only once another pod has it.

@@ -21,7 +21,8 @@ const (
 )
 
 type server struct {
-	service string // The Service's host, which takes rooms if no peer does. Optional.
+	service   string        // The Service's host, which takes rooms if no peer does. Optional.
+	moveDelay time.Duration // Stands in for the time that a large room takes to copy. Optional.
 
 	mu        sync.Mutex // Guards the fields below, and those of each room.
 	rooms     map[string]*room
@@ -38,6 +39,12 @@ func main() {
 		rooms:    map[string]*room{},
 		movedTo:  map[string]string{},
 		isTarget: true, // Without a sidecar, no event ever says so.
+	}
+	if text := os.Getenv("MOVE_DELAY"); text != "" {
+		var err error
+		if s.moveDelay, err = time.ParseDuration(text); err != nil {
+			log.Fatalf("MOVE_DELAY: %v", err)
+		}
 	}
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM)
