@@ -205,13 +205,20 @@ class StoreWatcher:
             self._labels.handle(StatusLost(cause="deleted"))
             if had_status:
                 self._pause_losses()
-        elif status is not None:
+        elif status is not None and not self._is_deleted_victim():
             self._labels.handle(StatusKnown(status=status, cause="store"))
         self.update_candidacy()
         # The labels of a victim can arrive before the status that names it.
         if self._context.names_victims and self._own_members() != self.members:
             self._on_members()
             await self._context.listeners.emit(events.MembersChanged(self.all_members))
+
+    def _is_deleted_victim(self) -> bool:
+        """The next status omits a deleted pod, which would then serve again until its hook runs."""
+        plan, boot = self._labels.state.plan, self._context.boot
+        if plan.status is None or plan.name not in plan.status.victims or plan.is_stopping:
+            return False
+        return any(member.boot == boot and member.is_stopping for member in self.members)
 
     def _own_members(self) -> tuple[Member, ...]:
         target, status = self._context.settings.workload.name, self._leader.status

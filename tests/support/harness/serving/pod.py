@@ -45,6 +45,7 @@ class ServerPod:
         self.skew_s = workload.rng.choice(workload.skews_s) if workload.skews_s else 0
         self.sessions = []
         self.is_terminating = False
+        self.hook_delay_s = 0
         self.is_ready = False
         self.controller = None
         self.log = MemberLog()
@@ -149,6 +150,8 @@ class ServerPod:
             await self._run_hook()
 
     async def _run_hook(self):
+        if self.hook_delay_s:
+            await asyncio.sleep(self.hook_delay_s)
         await self._hook.run(self._workload.timers.grace_s, wants_exit=True)
 
     async def _read(self):

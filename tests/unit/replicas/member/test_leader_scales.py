@@ -348,3 +348,17 @@ async def test_a_job_with_the_same_labels_does_not_block_a_scale_down(kind):
         end_all_sessions(workload)
 
         await workload.until(lambda: workload.replicas == 1, timeout_s=WINDOW_S + 20)
+
+
+async def test_deleted_victim_stays_drained_while_the_kubelet_is_late_with_its_hook():
+    async with scaled("Deployment", 2) as workload:
+        pod = follower(workload)
+        pod.hook_delay_s = 10
+        end_all_sessions(workload)
+        await workload.until(lambda: pod.is_terminating)
+
+        await workload.run(5)
+
+        assert workload.snapshot().status.victims == ()
+        assert not pod.controller.is_target()
+        await workload.until(lambda: workload.has_settled_at(1))
