@@ -117,16 +117,20 @@ class SessionLaw:
 
     def __init__(self, workload):
         self._workload = workload
+        self._fault = ""
 
-    def check(self, pod):
+    def check(self):
+        assert not self._fault, self._fault
+
+    def note_deletion(self, pod):
+        """This may run within a member's call, which would log an exception and go on."""
         workload = self._workload
         changed_s = max(workload.updated_s, pod.sidecar_killed_s)
         is_sample_old = workload.has_hpa and workload.now_s - changed_s <= _lag_s(workload)
         if workload.kind == "Deployment" and is_sample_old:
             return
-        assert not pod.sessions, (
-            f"{pod.name} is deleted with a session\n{self._workload.describe()}"
-        )
+        if pod.sessions:
+            self._fault = f"{pod.name} is deleted with a session\n{workload.describe()}"
 
 
 class SurplusLaw:

@@ -170,6 +170,7 @@ class ServedWorkload:
             self._report_status()
             self._open_sessions()
             self.endpoint_counts.append(len(self.endpoints))
+            self.session_law.check()
             self.law.check()
             self.surplus_law.check()
 
@@ -246,7 +247,7 @@ class ServedWorkload:
 
     def remove(self, pod, *, is_scale_down):
         if is_scale_down and self.now_s > self.scaled_by_hand_s + 1:
-            self.session_law.check(pod)
+            self.session_law.note_deletion(pod)
         pod.delete()
 
 
@@ -259,6 +260,7 @@ async def served(kind, replicas, *, seed=0, timers=SHORT, **settings):
         assert workload.has_settled_at(replicas), workload.describe()
         workload.endpoint_counts.clear()
         yield workload
+        workload.session_law.check()
     finally:
         for pod in workload.pods:
             await pod.close()

@@ -201,3 +201,22 @@ async def test_late_page_hides_neither_the_load_nor_the_death_of_another_server(
         server.replies[OTHER_PAGE] = REFUSED
         await asyncio.sleep(20)
         assert (sidecar.requests.load, sidecar.was_withdrawn()) == (3, True)
+
+
+@pytest.mark.parametrize(
+    ("page", "delay_s", "is_idle"),
+    [
+        ("running 0", 3, True),
+        ("running 1", 3, False),
+        ("running 0", 40, False),
+        (503, 0, True),
+        (500, 0, False),
+    ],
+)
+async def test_the_leader_gets_a_steady_answer_from_a_pod_that_is_not_ready(page, delay_s, is_idle):
+    async with beside(Server(page, delay_s)) as sidecar:
+        sidecar.controller.is_ready.return_value = False
+        await asyncio.sleep(6)
+        for _ in range(20):
+            assert sidecar.controller.peers.is_idle() is is_idle
+            await asyncio.sleep(0.7)
