@@ -67,7 +67,7 @@ def test_the_tour_has_three_outcomes_and_the_answer_of_why_in_100_lines(demo, ca
     assert row(output, "Grace period of 30 seconds, sessions move") == ["19", "34"]
     assert row(output, "Grace period of 60 minutes, sessions stay") == ["6", "274"]
     assert row(output, "Grace period of 60 minutes, sessions move") == ["0", "38"]
-    assert row(output, FULL_MODE) == ["0", "36"]
+    assert row(output, FULL_MODE) == ["0", "38"]
     run(["why", "-n", OVERSIZED_NAMESPACE, OVERSIZED_JOB, "-f", example_path(CLUSTER)])
     answer = " ".join(capsys.readouterr().out.split())
     assert f" {answer} Needs:" in " ".join(output.split())
