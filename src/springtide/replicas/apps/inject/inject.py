@@ -155,8 +155,8 @@ def _notes(chart: Chart, setup: SidecarSetup, request: InjectRequest) -> Iterato
         yield "A StatefulSet removes its highest pod, even if others are idle."
     if request.leader_scales and (count := chart.target.value.spec.replicas):
         yield (
-            f"Each apply resets the count to spec.replicas ({count}). Before the next one, see "
-            '"Keep the count" on the page "Injecting the sidecar".'
+            f"Each apply resets the count to spec.replicas ({count}), also the first. To avoid "
+            'that, see "Keep the count" on the page "Injecting the sidecar".'
         )
     if chart.pod.host_network:
         yield f"The sidecar takes the node's port {setup.options.metrics_number}."

@@ -53,8 +53,11 @@ def _check_autoscalers(
     ):
         for other in found:
             if scales(other.value, workload.kind, workload.name, options.namespace):
+                # Without its autoscaler, a chart from `helm create` sets `spec.replicas` to 1.
                 reason = (
                     f"the {kind} {other.value.metadata.name} scales {workload.name} too, and the "
-                    "leader would yield to it; remove it from the input, and delete it from the cluster."
+                    "leader would yield to it; remove it from the input, and delete it from the "
+                    "cluster. If your chart then sets spec.replicas, set that to the running count, "
+                    "or the apply deletes pods."
                 )
                 yield lint_error(other.origin, LintRule.TWO, ("spec", "scaleTargetRef"), reason)

@@ -110,7 +110,9 @@ def test_invalid_request_is_refused_with_its_option_or_field(inject, options, co
 
 @pytest.mark.parametrize("kind", ["HorizontalPodAutoscaler", "ScaledObject"])
 def test_autoscaler_is_refused_only_if_it_scales_the_workload(inject, kind):
-    assert_refused(inject([*chart(), autoscaler(kind)], LEADER), "delete it from the cluster")
+    refused = inject([*chart(), autoscaler(kind)], LEADER)
+    assert_refused(refused, "delete it from the cluster")
+    assert_refused(refused, "sets spec.replicas, set that to the running count")
     other = autoscaler(kind, scaleTargetRef={"kind": "Deployment", "name": "web"})
     assert inject([*chart(), other], LEADER).only(kind) == other
 
