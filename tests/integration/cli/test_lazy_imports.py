@@ -169,7 +169,7 @@ def test_replicas_manifest_loads_no_network_modules(tmp_path: Path) -> None:
 
 
 @pytest.mark.exhaustive
-def test_etcd_sidecar_loads_no_kubernetes_client() -> None:
+def test_replica_sidecar_on_etcd_loads_no_kubernetes_client() -> None:
     program = "import springtide.cli.replicas.sidecar, sys; print(*sys.modules)"
 
     done = subprocess.run(
@@ -180,7 +180,7 @@ def test_etcd_sidecar_loads_no_kubernetes_client() -> None:
 
 
 @pytest.mark.exhaustive
-def test_kubernetes_sidecar_does_not_load_numpy() -> None:
+def test_replica_sidecar_on_kubernetes_does_not_load_numpy() -> None:
     member = "springtide.cli.replicas.sidecar, springtide.replicas.store.kubernetes, springtide.edge.kube"
     program = f"import {member}, sys; print(*sys.modules)"
 

@@ -17,7 +17,6 @@ from springtide.replicas.member.leader import LeaderLoop
 from springtide.replicas.member.metric_poller import MetricPoller, Metrics
 from springtide.replicas.member.peer_loads import PeerLoads, ReadPeer
 from springtide.replicas.member.scaled_workload import ScaledWorkload
-from springtide.replicas.member.scaler import LeaderScaler
 from springtide.replicas.member.snapshot_builder import SnapshotBuilder
 from springtide.replicas.member.store_watcher import StoreWatcher
 from springtide.replicas.model.behavior import ElectionMode
@@ -71,6 +70,9 @@ class ControllerComponents:
 
     def connect_scaler(self, workload: ScaledWorkload, read_peer: ReadPeer) -> None:
         """Give a member with `scaler: leader` its ways to the workload and to its peers."""
+        # Imported late: it loads the Kubernetes client, which members on etcd do not need.
+        from springtide.replicas.member.scaler import LeaderScaler  # noqa: PLC0415
+
         self.peers.read_peer = read_peer
         self.leader.scaler = LeaderScaler(
             self._context, workload, self.peers, self.snapshots.snapshot

@@ -4,7 +4,7 @@ Followers run the same state machine to validate each status, but never evaluate
 """
 
 import asyncio
-from typing import Final, Never
+from typing import TYPE_CHECKING, Final, Never
 
 from msgspec.structs import replace
 
@@ -25,10 +25,12 @@ from springtide.replicas.member.election import MemberElector
 from springtide.replicas.member.evaluation_inputs import EvaluationInputs
 from springtide.replicas.member.events import LeaderChanged
 from springtide.replicas.member.metric_poller import MetricPoller
-from springtide.replicas.member.scaler import LeaderScaler
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.model.status import ScalingStatus
 from springtide.replicas.store import StatusDamaged, StatusRead
+
+if TYPE_CHECKING:
+    from springtide.replicas.member.scaler import LeaderScaler
 
 WAIT_S_MAX: Final = 1.0
 OVERRIDE_LOST: Final = (
