@@ -41,6 +41,9 @@ class Kubectl:
 
 
 def test_plugin_is_listed(kubectl: Kubectl) -> None:
+    # kubectl would warn of a second copy of the plugin, such as that of an activated environment.
+    kubectl.env["PATH"] = kubectl.env["PATH"].split(os.pathsep)[0]
+
     done = kubectl("plugin", "list")
 
     assert "kubectl-springtide" in done.stdout
