@@ -7,7 +7,10 @@ import pytest
 import yaml
 
 from springtide import __version__
-from springtide.apps.autoscaler.placeholder_config import DEFAULTS_VARIABLE, placeholder_config
+from springtide.apps.autoscaler.companion.placeholder_config import (
+    DEFAULTS_VARIABLE,
+    placeholder_config,
+)
 from springtide.replicas.wire.config.executor import read_executor
 from springtide.state.registry import PlacementPolicies, build_families, default_device_config
 from springtide.wire.origin import Origin

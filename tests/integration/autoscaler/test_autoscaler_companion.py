@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from springtide.apps.autoscaler.listed_groups import listed_groups
+from springtide.apps.autoscaler.companion.listed_groups import listed_groups
 from springtide.apps.groups.published import with_published_groups
 from springtide.cli.autoscaler.status import _render
 from springtide.model.node_group import PriorityRules

@@ -5,7 +5,7 @@ from itertools import pairwise
 
 import pytest
 
-from springtide.apps.autoscaler.card_choice import AVOID_S_MAX
+from springtide.apps.autoscaler.companion.card_choice import AVOID_S_MAX
 from springtide.base.annotations import AVOIDED_CARDS, RETRY_AT
 from springtide.edge.cluster import ForbiddenError
 from springtide.vendors.nvidia.request import AVOID_TYPES

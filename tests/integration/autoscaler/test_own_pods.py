@@ -5,7 +5,7 @@ from unittest.mock import patch
 
 import pytest
 
-from springtide.apps.autoscaler.placeholder_config import placeholder_config
+from springtide.apps.autoscaler.companion.placeholder_config import placeholder_config
 from springtide.edge.cluster import ForbiddenError
 from springtide.wire.errors import DocumentError
 from tests.integration.autoscaler.test_autoscaler_companion import aks_pool, restart, serve, warm

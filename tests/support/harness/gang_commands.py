@@ -6,7 +6,8 @@ from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.settings import AutoscalerSettings
-from springtide.apps.autoscaler.simulation import SimulationInput, Simulator
+from springtide.apps.autoscaler.simulation import Simulator
+from springtide.apps.autoscaler.simulation_types import SimulationInput
 from springtide.apps.gang.plan import plan_gangs
 from springtide.apps.plan.run import PlanRequest
 from springtide.apps.plan.run import run as run_plan

@@ -13,10 +13,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.capacity_buffers import CapacityBuffers
-from springtide.apps.autoscaler.card_choice import CardChoice
-from springtide.apps.autoscaler.companion_groups import CompanionGroups
+from springtide.apps.autoscaler.companion.card_choice import CardChoice
+from springtide.apps.autoscaler.companion.failing_pools import FailingPools
+from springtide.apps.autoscaler.companion.groups import CompanionGroups
 from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
-from springtide.apps.autoscaler.failing_pools import FailingPools
 from springtide.apps.autoscaler.gang_release import GangRelease
 from springtide.apps.autoscaler.group_publisher import GroupPublisher
 from springtide.apps.autoscaler.limit_check import LimitCheck
@@ -29,12 +29,8 @@ from springtide.apps.autoscaler.provisioning_requests import ProvisioningRequest
 from springtide.apps.autoscaler.resizer import GroupResizer, call_provider
 from springtide.apps.autoscaler.scale_down import ScaleDownActuator
 from springtide.apps.autoscaler.scheduler_retries import SchedulerRetries
-from springtide.apps.autoscaler.simulation import (
-    GroupIncrease,
-    Simulation,
-    SimulationInput,
-    Simulator,
-)
+from springtide.apps.autoscaler.simulation import Simulator
+from springtide.apps.autoscaler.simulation_types import GroupIncrease, Simulation, SimulationInput
 from springtide.apps.autoscaler.status import StatusPublisher
 from springtide.apps.autoscaler.steering import Nominator, write_hints
 from springtide.apps.autoscaler.volcano_jobs import VolcanoJobs

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 
 from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
 from springtide.apps.autoscaler.nodes import is_used
-from springtide.apps.autoscaler.simulation import Simulation
+from springtide.apps.autoscaler.simulation_types import Simulation
 from springtide.apps.autoscaler.status import StatusPublisher
 from springtide.edge.cluster import ClusterError
 from springtide.engine.autoscaler.gang_scale_ups import GangScaleUps

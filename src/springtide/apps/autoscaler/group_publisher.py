@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerContext
-from springtide.apps.autoscaler.simulation import Simulation, SimulationInput
+from springtide.apps.autoscaler.simulation_types import Simulation, SimulationInput
 from springtide.apps.autoscaler.stored_templates import with_device_annotations
 from springtide.base.selectors import Selector
 from springtide.engine.scaleup.plan_types import SizedGroup

@@ -21,9 +21,9 @@ from typing import Final, TypeVar
 
 import msgspec
 
+from springtide.apps.autoscaler.companion.listed_groups import listed_groups
+from springtide.apps.autoscaler.companion.placeholder_config import placeholder_config
 from springtide.apps.autoscaler.dry_run import read_only_cluster
-from springtide.apps.autoscaler.listed_groups import listed_groups
-from springtide.apps.autoscaler.placeholder_config import placeholder_config
 from springtide.apps.autoscaler.simulated_plugins import (
     SimulatedDevices,
     SimulatedPlugins,

@@ -14,7 +14,7 @@ from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEven
 from springtide.apps.autoscaler.group_errors import RETRY_S_MAX, GroupErrors, Write
 from springtide.apps.autoscaler.nodes import NodeTracker
 from springtide.apps.autoscaler.scale_down import OUTAGE_S_MAX, ScaleDownActuator
-from springtide.apps.autoscaler.simulation import GroupIncrease
+from springtide.apps.autoscaler.simulation_types import GroupIncrease
 from springtide.base.formatting import pluralize
 from springtide.edge.cluster import ClusterError
 from springtide.edge.providers import placeholder

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
 from springtide.apps.autoscaler.drain import DrainError, NodeDrain
 from springtide.apps.autoscaler.nodes import is_used
-from springtide.apps.autoscaler.simulation import Simulation
+from springtide.apps.autoscaler.simulation_types import Simulation
 from springtide.base.taints import CANDIDATE_TAINT, DELETION_TAINT, Taint
 from springtide.edge.cluster import (
     ClusterError,

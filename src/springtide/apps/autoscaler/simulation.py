@@ -4,7 +4,7 @@ Both run on the cache's ledger and leave it unchanged. The only I/O is calls of 
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from itertools import islice
@@ -15,8 +15,8 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
-from springtide.apps.autoscaler.buffer_planner import BufferPlanner, BufferRoom, OpenBuffer
-from springtide.apps.autoscaler.card_planner import CardPlanner
+from springtide.apps.autoscaler.buffer_planner import BufferPlanner
+from springtide.apps.autoscaler.companion.card_planner import CardPlanner
 from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.explanations import (
     Reasons,
@@ -29,26 +29,23 @@ from springtide.apps.autoscaler.marks import MarkChange, MarkPlanner, follow_pod
 from springtide.apps.autoscaler.nodes import SAMPLES_MAX, is_used
 from springtide.apps.autoscaler.pending_pods import admit, due_pods, unseen_pods
 from springtide.apps.autoscaler.request_planner import (
-    OpenRequest,
     RequestMemory,
     RequestPlanner,
 )
+from springtide.apps.autoscaler.simulation_types import GroupIncrease, Simulation, SimulationInput
 from springtide.apps.autoscaler.solver import Solver
 from springtide.base.timestamps import format_timestamp
 from springtide.engine.autoscaler.hints import HintTracker
 from springtide.engine.autoscaler.late_instances import Correction, plan_corrections
 from springtide.engine.autoscaler.nominations import hold_nominated, largest_first, plan_nominations
-from springtide.engine.autoscaler.provisioning import Verdict
 from springtide.engine.autoscaler.request_limits import never_fits
 from springtide.engine.autoscaler.scale_up_check import CheckInput, ScaleUpChecker, StartedNode
 from springtide.engine.autoscaler.trial_node import await_trial_nodes
 from springtide.engine.autoscaler.unknown_devices import plan_device_trials
 from springtide.engine.placement.schedulable import fill_nodes
-from springtide.engine.profiles.node_status import unix_s
 from springtide.engine.scaledown import (
     ScaleDownInput,
     ScaleDownPlanner,
-    Unremovable,
     as_pending,
     immovable_nodes,
 )
@@ -60,11 +57,9 @@ from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, SizedGr
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.gang import GANG_SCHEDULER, Gang
-from springtide.model.node import Node
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
-from springtide.model.provider import ProviderGroup
 from springtide.model.rejection import Rejection
 from springtide.state.cluster_state import ClusterState
 from springtide.state.extenders.call_budget import ExtenderCallOptions
@@ -87,80 +82,6 @@ _NO_POOLS: Final = (
 _NO_PLAN: Final = ScaleUpPlan(
     on_existing=(), steps=(), unschedulable=(), group_rejections=(), sizes=()
 )
-
-
-class SimulationInput(msgspec.Struct, frozen=True, kw_only=True):
-    """Everything that a result depends on. The sets hold node names."""
-
-    cache_version: int
-    groups: tuple[SizedGroup, ...]
-    provided: Mapping[str, ProviderGroup]
-    group_of: Mapping[str, str]
-    starting: frozenset[str]
-    deleted: frozenset[str]
-    draining: frozenset[str]
-    failed: frozenset[str] = frozenset()
-    requests: tuple[OpenRequest, ...] = ()
-    buffers: tuple[OpenBuffer, ...] = ()
-    rejoined_s: Mapping[str, float] = {}
-    remembered: frozenset[str] = frozenset()
-    """The groups that have a stored template."""
-
-    def joined_s(self, node: Node) -> float:
-        """Return when a node entered its group, or 0."""
-        return max(unix_s(node.created) or 0.0, self.rejoined_s.get(node.name, 0.0))
-
-    @property
-    def unusable(self) -> frozenset[str]:
-        return self.starting | self.deleted | self.draining
-
-
-class GroupIncrease(msgspec.Struct, frozen=True, kw_only=True):
-    """Nodes to request, and the pods and gangs that need them."""
-
-    group: str
-    count: int
-    pods: Sequence[Pod]
-    gangs: Sequence[str] = ()
-
-
-class Simulation(msgspec.Struct, frozen=True, kw_only=True):
-    """`unneeded` maps nodes to their groups. `protected` is used in companion mode only.
-
-    `stranded` has, for a node that is being drained, a pod that fits on no other node.
-    """
-
-    increases: Sequence[GroupIncrease] = ()
-    corrections: Sequence[Correction] = ()
-    unused: Mapping[str, int] = {}
-    """How many upcoming nodes of each group the plan leaves empty."""
-    unhelped: Reasons = ()
-    awaiting: Reasons = ()
-    """The gang scheduler's pods that fit nodes which were requested before. They must not evict."""
-    hints: Sequence[tuple[Pod, str | None]] = ()
-    unneeded: Mapping[str, str] = {}
-    unremovable: Mapping[str, int] = {}
-    kept_idle: Mapping[str, Unremovable] = {}
-    """What keeps each underutilized device node, the least used first."""
-    protected: Collection[str] = ()
-    stranded: Mapping[str, Pod] = {}
-    expires_s: float = 0.0
-    groups: Sequence[SizedGroup] = ()
-    """The groups that were planned with, after the correction of their templates."""
-    waiting_gangs: Collection[str] = ()
-    booked_gangs: Collection[str] = ()
-    verdicts: Mapping[str, Verdict] = {}
-    """The next state of ProvisioningRequests, by UID."""
-    rooms: Mapping[str, BufferRoom] = {}
-    """What each CapacityBuffer has got, by label."""
-    may_evict: bool = True
-    """False while a buffer waits for a node. The scheduler would move pods there, as it is empty,
-    and the buffer would need another."""
-    marks: Sequence[MarkChange] = ()
-    avoided: Mapping[str, tuple[str, ...]] = {}
-    """The types of card that pending pods should leave to others, by pod key."""
-    fitting: Sequence[tuple[Pod, str]] = ()
-    """The pods that HAMi has rejected, but that now fit the cards of a node."""
 
 
 class _Loop(msgspec.Struct, kw_only=True):

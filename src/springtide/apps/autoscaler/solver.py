@@ -9,8 +9,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from springtide.apps.autoscaler.companion.group_prices import with_prices
 from springtide.apps.autoscaler.context import AutoscalerContext
-from springtide.apps.autoscaler.group_prices import with_prices
 from springtide.engine.placement.classes import PodClass, PodClassifier
 from springtide.engine.scaleup.expander import Expander
 from springtide.engine.scaleup.plan_types import NodeLayout, PlanInput, PodAssignment, ScaleUpPlan

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.metrics import set_all
-from springtide.apps.autoscaler.simulation import Simulation
+from springtide.apps.autoscaler.simulation_types import Simulation
 from springtide.apps.autoscaler.stored_templates import TemplateStore
 from springtide.base.timestamps import format_timestamp
 from springtide.edge.cluster import CONFIG_MAP, CONFIG_MAPS, NotFoundError, ObjectRef

@@ -10,8 +10,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from springtide.apps.autoscaler.companion.placeholder_config import DEFAULTS_VARIABLE
 from springtide.apps.autoscaler.context import AutoscalerContext
-from springtide.apps.autoscaler.placeholder_config import DEFAULTS_VARIABLE
 from springtide.apps.autoscaler.providers import ProviderSettings, check_provider, open_provider
 from springtide.apps.autoscaler.server import AutoscalerServer
 from springtide.apps.autoscaler.settings import AutoscalerSettings, DrainOptions

@@ -11,7 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerEvents
-from springtide.apps.autoscaler.simulation import Simulation
+from springtide.apps.autoscaler.simulation_types import Simulation
 from springtide.base.timestamps import format_timestamp
 from springtide.edge.providers.companion import CompanionGroup
 from springtide.engine.autoscaler.registry import DEVICE_TIMEOUT, ClusterRegistry, NodeStatus

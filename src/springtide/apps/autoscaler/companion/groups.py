@@ -5,8 +5,8 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from springtide.apps.autoscaler.companion.listed_groups import statuses_of, within_limits
 from springtide.apps.autoscaler.context import AutoscalerContext
-from springtide.apps.autoscaler.listed_groups import statuses_of, within_limits
 from springtide.apps.autoscaler.resizer import call_provider
 from springtide.apps.autoscaler.stored_templates import TemplateStore
 from springtide.apps.groups.companion import discover_companion_groups

@@ -1,0 +1,1 @@
+"""Companion mode: the autoscaler works with Karpenter or Cluster Autoscaler, which own the machines."""
