@@ -22,11 +22,13 @@ _COMPARED_CHARACTERS: Final = 120
 class Companion(msgspec.Struct, frozen=True, kw_only=True):
     """The `groups` of a companion, with their `nodes` and the labels of their `pools`.
 
-    One that `is_shown` in the input but does not work has none.
+    One that `is_shown` in the input but does not work has none. One that `is_standalone` is no
+    companion: it has a provider of its own, and only gives its status the same name.
     """
 
     is_shown: bool = False
     is_working: bool = False
+    is_standalone: bool = False
     has_unknown_groups: bool = False
     groups: frozenset[str] = frozenset()
     nodes: frozenset[str] = frozenset()
@@ -83,21 +85,37 @@ def _read(data: Mapping[str, Any], now_s: float) -> Companion | None:
         return None
     groups: list[published_groups.GroupOutline] = []
     has_unknown_groups = False
+    text = str(data.get(published_groups.KEY, ""))
     try:
-        published = published_groups.decode_groups(str(data.get(published_groups.KEY, "")))
+        published = published_groups.decode_groups(text)
         groups = published_groups.group_outlines(published)
+        is_standalone = not published.is_companion
     except published_groups.PublishedGroupsError:
         # They are too large to publish, or of another release. Any pool may be among them.
         has_unknown_groups = True
+        is_standalone = _is_standalone(text)
     return Companion(
         is_shown=True,
         is_working=True,
+        is_standalone=is_standalone,
         has_unknown_groups=has_unknown_groups,
         groups=frozenset(group.name for group in groups),
         nodes=frozenset(name for group in groups for name in group.node_names),
         pools=frozenset(pool for group in groups for pool in _pools(group.template.labels)),
         refusals=frozenset(item.message[:_COMPARED_CHARACTERS] for item in status.pending_pods),
     )
+
+
+def _is_standalone(text: str) -> bool:
+    """The published value names its writer's mode even if the groups did not fit into it."""
+    from springtide.wire import published_groups  # noqa: PLC0415 - rarely needed
+
+    try:
+        published = msgspec.json.decode(text, type=published_groups.PublishedGroups)
+    except (msgspec.DecodeError, ValueError, RecursionError):
+        return False
+    is_known = published.version in {published_groups.VERSION, published_groups.DRA_VERSION}
+    return is_known and not published.is_companion
 
 
 def _pools(labels: Mapping[str, str]) -> list[tuple[str, str]]:

@@ -6,6 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.doctor import installation_checks as checks
+from springtide.apps.doctor.companion_checks import check_double_purchases
 from springtide.apps.doctor.device_checks import check_devices, config_notes, registered_resources
 from springtide.apps.doctor.mark_checks import check_marks
 from springtide.apps.doctor.pending_checks import check_pending
@@ -55,6 +56,7 @@ async def diagnose(
         try:
             probes.findings += check_plugin_pods(cluster, now_s, notes)
             probes.findings += check_scale_ups(cluster, deployments, now_s)
+            probes.findings += check_double_purchases(cluster)
             probes.findings += check_schedulers(cluster)
             probes.findings += check_split_jobs(cluster, notes)
             probes.findings += check_pending(cluster, now_s=now_s, clock=clock, notes=notes)
