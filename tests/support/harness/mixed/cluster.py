@@ -56,9 +56,7 @@ class MixedCluster(CompanionCluster):
             if pod.is_complete(now_s):
                 self._delete(pod)
         self.cloud.boot(now_s)
-        self._autoscaler.scale_down(now_s)
-        self._collect_garbage()
-        self._autoscaler.scale_up(now_s, *self._bind_placeholders())
+        self._autoscale(now_s)
         pending = [pod for pod in self.pods.values() if not pod.node]
         self._hami.schedule(now_s, pending, self.cloud.machines.values(), self.tainted)
 
@@ -82,6 +80,11 @@ class MixedCluster(CompanionCluster):
             "status": {"phase": "Pending", "conditions": [UNSCHEDULABLE]},
         }
         self.store.create(POD_KIND, "default", pod)
+
+    def _autoscale(self, now_s):
+        self._autoscaler.scale_down(now_s)
+        self._collect_garbage()
+        self._autoscaler.scale_up(now_s, *self._bind_placeholders())
 
     def _notice_evictions(self):
         """A Job whose pod was evicted starts again from the beginning."""

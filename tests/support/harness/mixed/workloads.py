@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.support.harness.autoscaler import TICK_S
+from tests.support.harness.mixed.autoscaler_alone import AutoscalerAloneCluster
 from tests.support.harness.mixed.cluster import MixedCluster
 from tests.support.harness.mixed.optimum import optimum_usd_per_hour
 from tests.support.harness.mixed.pools import A10, A100, SMALL_T4, T4, Shape
@@ -52,13 +53,27 @@ async def burst(seed, **settings):
     while cluster.pending and cluster.elapsed_s < BURST_MAX_S:
         await cluster.run(TICK_S)
     price = sum(machine.pool.usd_per_hour for machine in cluster.cloud.bought)
-    return _finish(cluster, price, _optimum(cluster, BURST_POOLS))
+    _stop_companion(cluster)
+    return _outcome(cluster, price, _optimum(cluster, BURST_POOLS))
 
 
 async def day(seed, **settings):
-    """Four services follow a load curve, and the pods of one day of the trace arrive as Jobs."""
-    rng, cluster = random.Random(seed), MixedCluster(DAY_POOLS, seed)
+    """The companion and Cluster Autoscaler serve the load of a day."""
+    cluster = MixedCluster(DAY_POOLS, seed)
     cluster.start(**settings)
+    outcome = await _run_day(cluster, seed)
+    _stop_companion(cluster)
+    return outcome
+
+
+async def alone_day(seed):
+    """The model of Cluster Autoscaler alone serves the same load as in `day`."""
+    return await _run_day(AutoscalerAloneCluster(DAY_POOLS, seed), seed)
+
+
+async def _run_day(cluster, seed):
+    """Four services follow a load curve, and the pods of one day of the trace arrive as Jobs."""
+    rng = random.Random(seed)
     jobs = list(_trace_jobs((FIRST_TRACE_DAY + seed) * 86400))
     shifts = [rng.uniform(-0.08, 0.08) for _ in PEAK_REPLICAS]
     optimum = 0
@@ -77,7 +92,7 @@ async def day(seed, **settings):
     for machine in cluster.cloud.bought:
         hours = ((machine.removed_s or cluster.elapsed_s) - machine.bought_s) / 3600
         price += hours * machine.pool.usd_per_hour
-    return _finish(cluster, price, optimum)
+    return _outcome(cluster, price, optimum)
 
 
 def _load(part_of_day, rng):
@@ -101,8 +116,11 @@ def _optimum(cluster, pools):
     return optimum_usd_per_hour([pod.shape for pod in cluster.pods.values()], pools)
 
 
-def _finish(cluster, price, optimum):
+def _stop_companion(cluster):
     assert not cluster.process.done(), cluster.process.exception()
     cluster.process.cancel()
+
+
+def _outcome(cluster, price, optimum):
     pods = [*cluster.ended, *cluster.pods.values()]
     return Outcome(price, optimum, cluster.cloud.bought, pods, len(cluster.cluster.evicted))
