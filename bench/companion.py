@@ -19,6 +19,7 @@ from unittest.mock import patch
 from bench.figure import Figure
 from bench.size import sized
 from springtide.runtime import virtual_time
+from tests.support.harness.companion import DRAINS
 from tests.support.harness.mixed import workloads
 from tests.support.harness.mixed.workloads import Outcome, alone_day, burst, day
 
@@ -29,7 +30,7 @@ UNSEEN_DAY_SEEDS = sized((10, 11, 12, 13, 14), tiny=(1,))
 DAY_MINUTES = sized(workloads.DAY_MINUTES, tiny=15)
 PROCESSES = 2
 
-drained_day = partial(day, consolidates=True)
+drained_day = partial(day, **DRAINS)
 
 
 class Part(NamedTuple):

@@ -91,7 +91,7 @@ DIFFERENT_RULES = (
         "drainability._has_devices",
         lambda _: False,
     ),
-    ("only working nodes count towards a minimum size", "planner._working_nodes", lambda _: {}),
+    ("only working nodes count towards a minimum size", "unneeded._working_nodes", lambda _: {}),
     ("a system pod may opt out for good", "removal.DrainRules", _UpstreamSystemPods),
     ("a second packing is tried", "removal.Rescheduler", _UpstreamRescheduler),
     (BUDGETS, "drainability.DrainRules.overdraft", _overdraft_upstream),

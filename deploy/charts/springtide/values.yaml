@@ -128,7 +128,7 @@ autoscaler:
   # Required: aws, clusterapi, externalgrpc, karpenter, kwok or placeholder.
   cloudProvider: ""
   # Flags of `springtide autoscaler`, such as {scan-interval: 30s, nodes: ["0:10:gpu"]}.
-  # With karpenter or placeholder, {scale-down-in-companion-mode: true} also grants the right to evict.
+  # With karpenter or placeholder, {scale-down-in-companion-mode: true} drains half-empty and drifted nodes, and grants the right to evict.
   # {enable-provisioning-requests: true} also grants the rights to serve ProvisioningRequests,
   # and {capacity-buffer-controller-enabled: true} those to serve CapacityBuffers.
   flags: {}

@@ -60,6 +60,8 @@ class Instance(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     state: InstanceState = InstanceState.RUNNING
     failure: ScaleUpFailure | None = None
     """Set, with the state `CREATING`, if the provider has given up on this instance."""
+    is_drifted: bool = False
+    """Karpenter wants to replace it, because it no longer matches its NodePool or node class."""
 
 
 class GroupOptions(msgspec.Struct, frozen=True, kw_only=True, gc=False):

@@ -3,18 +3,16 @@
 These nodes are still removable: a user can drain them, or repair what holds the autoscaler.
 """
 
-from collections import defaultdict
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 
 from springtide.engine.scaledown import ScaleDownInput
 from springtide.engine.scaledown.reuse import workload
-from springtide.model.node import Node
 from springtide.model.node_labels import KARPENTER_POOL
 from springtide.state.evaluation import Evaluation
-from springtide.state.node_managers import is_uninitialized
+from springtide.state.pool_holds import PoolHolds
 from springtide.state.timeline.names import AUTOSCALER, KARPENTER
 from springtide.state.usage.availability import is_being_removed
-from springtide.wire.k8s.capacity_holds import PoolRules, pool_rules
+from springtide.wire.k8s.capacity_holds import Disruption, pool_rules
 
 
 def autoscaler_holds(
@@ -24,11 +22,7 @@ def autoscaler_holds(
     if not removable:
         return {}
     ledger, decoded = cluster.tables.ledger, evaluation.decoded
-    rules = dict(pool_rules(decoded.pool_objects))
-    members = defaultdict[str, list[Node]](list)
-    for node in decoded.nodes:
-        if KARPENTER_POOL in node.labels and not is_uninitialized(node):
-            members[node.labels[KARPENTER_POOL]].append(node)
+    pools = PoolHolds(dict(pool_rules(decoded.pool_objects)), decoded.nodes)
     outages: dict[str, str] = {}
     holds = {}
     for name in removable:
@@ -41,24 +35,19 @@ def autoscaler_holds(
             outages[actor] = evaluation.steps.autoscalers.outage(actor)
         if outages[actor]:
             holds[name] = f"{actor} removes no node: {outages[actor]}"
-        elif pool in rules:
-            is_empty = not workload(cluster, name, now_s)
-            if cause := _used_up_budget(rules[pool], members[pool], is_empty=is_empty):
+        elif pool in pools.rules:
+            reason = Disruption.consolidation(is_empty=not workload(cluster, name, now_s))
+            if cause := _used_up_budget(pools, pool, reason):
                 holds[name] = f"{actor} removes no node of {pool}: {cause}"
     return holds
 
 
-def _used_up_budget(rules: PoolRules, nodes: Sequence[Node], *, is_empty: bool) -> str:
-    """Return which nodes leave no disruption, as in Karpenter's `BuildDisruptionBudgetMapping`."""
+def _used_up_budget(pools: PoolHolds, pool: str, reason: Disruption) -> str:
+    """Return which nodes leave no disruption."""
     # Whether a schedule is active changes by the hour, so such a budget holds nothing for long.
-    limits = [
-        budget.allowed(len(nodes))
-        for budget in rules.budgets
-        if budget.applies(is_empty=is_empty) and not budget.schedule
-    ]
-    allowed = min((limit for limit in limits if limit is not None), default=None)
+    allowed, nodes = pools.allowed(pool, reason, with_schedules=False), pools.disrupted(pool)
     not_ready = [node.name for node in nodes if not node.is_ready]
-    leaving = [node.name for node in nodes if node.is_ready and is_being_removed(node)]
+    leaving = [node.name for node in nodes if node.is_ready]
     disrupted = [*not_ready, *leaving]
     if not allowed or len(disrupted) < allowed:
         return ""

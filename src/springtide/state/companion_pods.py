@@ -8,6 +8,7 @@ from typing import Final
 
 from springtide.base.resource_names import CPU, MEMORY
 from springtide.engine.placement.classes import PodClass
+from springtide.engine.scaledown.rescheduler import as_pending
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates import launch
@@ -31,25 +32,41 @@ class CompanionPods:
     def __init__(self, state: ClusterState) -> None:
         self._state = state
         self._serves_class = cache(self._is_beyond_other)
+        self._is_ordinary = cache(self._takes_only_whole_devices)
 
     def serves(self, pod: Pod, *, is_hidden: bool = False) -> bool:
-        """Return whether the pod is the companion's. The other does not see one that `is_hidden`."""
+        """Return whether Springtide, and not the cluster's autoscaler, must add a node for a pod.
+
+        `is_hidden` means that the cluster's autoscaler cannot see the pod.
+        """
         spec = pod.spec
         family_resources = self._state.device_models.device_resources(spec)
         if not launch.needs_accelerator(spec, family_resources):
             return False
-        # The other autoscaler would buy for a part of a gang, and ignores the pods of a request.
-        is_together = (
-            pod.gang_links or spec.scheduler_name == GANG_SCHEDULER or consumed_request(pod)
-        )
-        if (is_together or is_hidden) and (family_resources or spec.device_claims):
+        if (_is_together(pod) or is_hidden) and (family_resources or spec.device_claims):
             return True
         return self._serves_class(self._state.classifier.classify(pod))
+
+    def serves_on(self, pod: Pod, node: str) -> bool:
+        """Return whether the cluster's autoscaler would misjudge a pod on, or meant for, a node."""
+        spec, ledger = pod.spec, self._state.snapshot.ledger
+        if self._state.device_models.device_resources(spec):
+            row = ledger.rows[node]
+            if any(columns.count[row] for columns in ledger.devices.values()):
+                return True
+        # A whole device without HAMi is counted rightly, even if other groups have HAMi.
+        if self._is_ordinary(spec) and not _is_together(pod):
+            return False
+        return self.serves(as_pending(pod))
+
+    def _takes_only_whole_devices(self, spec: PodSpec) -> bool:
+        names = launch.accelerator_names(spec, self._state.device_models.device_resources(spec))
+        return not spec.device_claims and set(names) <= set(WHOLE_DEVICE_RESOURCES)
 
     def _is_beyond_other(self, pod_class: PodClass) -> bool:
         spec = pod_class.info.spec
         names = launch.accelerator_names(spec, self._state.device_models.device_resources(spec))
-        is_ordinary = not spec.device_claims and set(names) <= set(WHOLE_DEVICE_RESOURCES)
+        is_ordinary = self._is_ordinary(spec)
         groups = [
             (sized, template)
             for sized in self._state.snapshot.groups
@@ -68,6 +85,12 @@ class CompanionPods:
         # 3. An ordinary pod that no further group may fit is the other's to refuse.
         possible = sum(is_suitable(t, spec) or bool(unmodelled_division(t)) for _, t in groups)
         return possible > len(seen) or not (is_ordinary or seen)
+
+
+def _is_together(pod: Pod) -> bool:
+    """The other autoscaler would buy for a part of a gang, and ignores the pods of a request."""
+    is_gang = pod.gang_links or pod.spec.scheduler_name == GANG_SCHEDULER
+    return bool(is_gang or consumed_request(pod))
 
 
 def _is_seen(sized: SizedGroup, template: NodeTemplate, spec: PodSpec) -> bool:

@@ -30,7 +30,7 @@ from springtide.engine.scaleup.device_causes import DeviceCauses
 from springtide.engine.scaleup.held_room import hold_room
 from springtide.engine.scheduler.framework.interface import select_rows
 from springtide.engine.scheduler.framework.node_affinity import NodeAffinity
-from springtide.model.accelerators import accelerator_evidence, accelerator_family, driver_family
+from springtide.model.accelerators import accelerator_family
 from springtide.model.capacity_request import is_spare
 from springtide.model.columns import Bool
 from springtide.model.node_labels import KARPENTER_POOL
@@ -50,11 +50,11 @@ from springtide.state.checks.completeness import (
 from springtide.state.checks.pods import PodChecks
 from springtide.state.evaluation import Evaluation
 from springtide.state.gangs.definition import with_excess_resources
-from springtide.state.node_managers import is_uninitialized
+from springtide.state.pool_holds import PoolHolds
 from springtide.state.relevance import Subject
+from springtide.state.scale_down import unrequested_user
 from springtide.state.usage.devices import starting_nodes
-from springtide.state.usage.unrequested import may_use_unrequested_devices
-from springtide.wire.k8s.capacity_holds import pool_rules
+from springtide.wire.k8s.capacity_holds import Disruption, pool_rules
 
 _TOO_YOUNG: Final = f"it is less than {format_age(Step.JOIN.normal_s)} old"
 
@@ -86,7 +86,7 @@ class NodeHolds:
         self._now_s = now_s
         self._workload = cache(self._workload_on)
         self._rules = DrainRules.of(cluster, options, now_s)
-        self._pools = dict(pool_rules(decoded.pool_objects))
+        self._pools = PoolHolds(dict(pool_rules(decoded.pool_objects)), decoded.nodes)
         # By the input's own present: a node of yesterday's dump has not failed to start since.
         self._starting = starting_nodes(decoded, state)
         self._relevance = evaluation.relevance
@@ -135,7 +135,7 @@ class NodeHolds:
             return Unremovable(UnremovableReason.DEVICES_DOWN, pod)
         if name in self._starting:
             return Unremovable(UnremovableReason.NOT_INITIALIZED, detail=_TOO_YOUNG)
-        if pod := self._unrequested_user(name):
+        if pod := unrequested_user(self._cluster, name, self._workload(name)):
             return Unremovable(UnremovableReason.UNREQUESTED_DEVICES, pod)
         return self._doubt(name)
 
@@ -235,7 +235,7 @@ class NodeHolds:
         if "PodDisruptionBudget" in unread and self._workload(name):
             yield _forbidden("poddisruptionbudgets.policy", "which pods may be evicted")
         pool = self._ledger.nodes[self._ledger.rows[name]].labels.get(KARPENTER_POOL)
-        if "NodePool" in unread and pool and pool not in self._pools:
+        if "NodePool" in unread and pool and pool not in self._pools.rules:
             yield _forbidden("nodepools.karpenter.sh", "which nodes Karpenter may remove")
 
     def _demands(self, name: str) -> Iterator[InputProblem]:
@@ -291,40 +291,8 @@ class NodeHolds:
         return rows
 
     def _pool_obstacles(self, name: str) -> Iterator[Unremovable]:
-        """Yield what keeps Karpenter from removing a node: its state, and its NodePool's settings."""
-        node = self._ledger.nodes[self._ledger.rows[name]]
-        if is_uninitialized(node):
-            detail = "Karpenter has not initialized it"
-            yield Unremovable(UnremovableReason.NOT_INITIALIZED, detail=detail)
-        pool = node.labels.get(KARPENTER_POOL, "")
-        if (rules := self._pools.get(pool)) is None:
-            return
-        is_empty = not self._workload(name)
-        for applies, setting in (
-            (rules.replicas is not None, f"replicas: {rules.replicas}"),
-            (rules.is_never, "consolidateAfter: Never"),
-            (rules.only_when_empty and not is_empty, "consolidationPolicy: WhenEmpty"),
-        ):
-            if applies:
-                yield Unremovable(UnremovableReason.POOL_POLICY, detail=f"{pool} has {setting}")
-        for budget in rules.budgets:
-            if budget.is_zero and budget.applies(is_empty=is_empty):
-                detail = f"{pool}, on the schedule {budget.schedule}" if budget.schedule else pool
-                yield Unremovable(UnremovableReason.POOL_BUDGET, detail=detail)
-
-    def _unrequested_user(self, name: str) -> Pod | None:
-        """Return a pod that may work on the node's GPUs, but could be moved to a node without any."""
-        dra = self._cluster.devices
-        pod = next((p for p in self._workload(name) if may_use_unrequested_devices(p, dra)), None)
-        if pod is None:
-            return None
-        if accelerator_evidence(self._ledger.nodes[self._ledger.rows[name]], "NVIDIA"):
-            return pod
-        for device_slice in self._cluster.devices.slices.values():
-            is_local = device_slice.scope is not None and device_slice.scope.node_name == name
-            if is_local and driver_family(device_slice.driver) == "NVIDIA":
-                return pod
-        return None
+        reason = Disruption.consolidation(is_empty=not self._workload(name))
+        return self._pools.obstacles(self._ledger.nodes[self._ledger.rows[name]], reason)
 
     def _unknown_job(self, name: str) -> Unremovable | None:
         jobs = (pod for pod in self._workload(name) if pod.owner and pod.owner.kind == "Job")

@@ -47,10 +47,10 @@ def node_options(
     }
     options = {}
     for node in decoded.nodes:
-        if KARPENTER_POOL in node.labels:
-            options[node.name] = karpenter
-        elif (group := group_of.get(node.name, "")) in published:
+        if (group := group_of.get(node.name, "")) in published:
             options[node.name] = published[group]
+        elif KARPENTER_POOL in node.labels:
+            options[node.name] = karpenter
         elif GKE_POOL in node.labels:
             options[node.name] = gke
     return options

@@ -1,12 +1,16 @@
 """Builds the scale-down view of a cluster."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from msgspec.structs import replace
 
 from springtide.engine.scaledown.inputs import ScaleDownInput
 from springtide.engine.scheduler.preemption import PodsByNode
 from springtide.engine.templates.builder import group_nodes
+from springtide.model.accelerators import accelerator_evidence, driver_family
+from springtide.model.node import Node
+from springtide.model.node_group import NodeGroup
+from springtide.model.pod import Pod
 from springtide.model.prices import is_prepaid
 from springtide.model.provider import ProviderGroup
 from springtide.state.cluster_state import ClusterState
@@ -15,6 +19,7 @@ from springtide.state.gangs.definition import with_implied_groups
 from springtide.state.node_managers import Overrides, is_uninitialized, node_options
 from springtide.state.prediction import scoring_input
 from springtide.state.reporting.prices import PriceList, billing_labels
+from springtide.state.usage.unrequested import may_use_unrequested_devices
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.replacements import replacement_policies
 
@@ -48,11 +53,6 @@ def scale_down_input(
         for node in group_nodes(sized.group, decoded.nodes)
     }
     by_name = {sized.group.name: sized.group for sized in groups}
-    prepaid = {
-        node.name
-        for node in decoded.nodes
-        if is_prepaid(billing_labels(node, by_name.get(group_of.get(node.name, ""))))
-    }
     homes = held_homes(decoded)
     return ScaleDownInput(
         tables=state.tables,
@@ -64,7 +64,7 @@ def scale_down_input(
             for sized in groups
         },
         group_of=group_of,
-        prepaid=prepaid,
+        prepaid=prepaid_nodes(decoded.nodes, by_name, group_of),
         kept=frozenset(homes),
         homes=homes,
         node_prices=PriceList.of(decoded).prices_by_node(),
@@ -77,6 +77,30 @@ def scale_down_input(
         catalog_gpu=catalog_gpu,
         may_honor_taints=_may_honor_taints(decoded),
     )
+
+
+def prepaid_nodes(
+    nodes: Iterable[Node], groups: Mapping[str, NodeGroup], group_of: Mapping[str, str]
+) -> set[str]:
+    """Return the nodes whose removal saves nothing."""
+    return {
+        node.name
+        for node in nodes
+        if is_prepaid(billing_labels(node, groups.get(group_of.get(node.name, ""))))
+    }
+
+
+def unrequested_user(cluster: ScaleDownInput, name: str, pods: Iterable[Pod]) -> Pod | None:
+    """Return a pod that may work on its node's GPUs, but could be moved to a node without any."""
+    ledger = cluster.tables.ledger
+    pod = next((pod for pod in pods if may_use_unrequested_devices(pod, cluster.devices)), None)
+    if pod is None or accelerator_evidence(ledger.nodes[ledger.rows[name]], "NVIDIA"):
+        return pod
+    for device_slice in cluster.devices.slices.values():
+        is_local = device_slice.scope is not None and device_slice.scope.node_name == name
+        if is_local and driver_family(device_slice.driver) == "NVIDIA":
+            return pod
+    return None
 
 
 def _may_honor_taints(decoded: DecodedInput) -> bool:

@@ -2,7 +2,7 @@
 
 It has Cluster Autoscaler's layout. The fields `backoffs`, `pendingPods`, `scaleUpChecks`, `upcoming`,
 `waitingFor`, `warnings`, `writer`, `problems`, `poolFailures`, `unremovable` and those of requests,
-buffers and idle nodes are additions.
+buffers, idle nodes and drifted nodes are additions.
 """
 
 from collections import defaultdict
@@ -87,7 +87,7 @@ class PendingPods(_Section, frozen=True, kw_only=True):
 
 
 class KeptNode(_Section, frozen=True, kw_only=True):
-    """A device node that stays although it is underutilized, and the `pod` responsible, if any."""
+    """A device node that stays although it is underutilized or drifted, and the `pod` responsible, if any."""
 
     name: str
     reason: str
@@ -147,6 +147,8 @@ class AutoscalerStatus(_Section, frozen=True, kw_only=True):
     omitted_idle_nodes: int = 0
     problems: tuple[Problem, ...] = ()
     pool_failures: dict[str, Any] = {}
+    drifted_nodes: tuple[KeptNode, ...] = ()
+    omitted_drifted_nodes: int = 0
 
 
 class _GangScaleUps(_Section, frozen=True):
@@ -259,6 +261,11 @@ def written_s(status: AutoscalerStatus) -> float:
     with suppress(ValueError):
         return datetime.fromisoformat(status.cluster_wide.health.last_probe_time or "").timestamp()
     return -inf
+
+
+def describe_drift(names: list[str], cause: str) -> str:
+    subject = "Each of the drifted nodes" if names[1:] else "Drifted node"
+    return f"{subject} {join_truncated(names)} stays: {cause}."
 
 
 def describe_activity(status: AutoscalerStatus) -> Iterator[str]:

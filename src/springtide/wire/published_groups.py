@@ -43,7 +43,7 @@ class PublishedGroups(
     expanders: tuple[str, ...] = ()
     objects: tuple[dict[str, Any], ...] = ()
     scale_down: dict[str, ScaleDownSettings] = {}
-    """By group name. The empty name stands for all others, and is absent if no node is drained."""
+    """By group name. The empty name stands for all others. A companion lists only what it drains."""
     gzip: str = ""
     error: str = ""
 

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from springtide.apps.autoscaler.settings import AutoscalerSettings
 from springtide.cli.main import run
 from tests.support.builders.gpu_clusters import node_groups, plain_node, stored
 from tests.support.builders.manifests import scheduler_config
@@ -15,6 +16,13 @@ from tests.support.fakes.list_server import kubeconfig
 from tests.support.fakes.object_store import ObjectStore
 from tests.support.harness.autoscaler import NODE_KIND, POD_KIND, UNSCHEDULABLE
 
+DRAINS = "--scale-down-in-companion-mode"
+OLD_DEFAULTS = [
+    "--scale-down-gpu-utilization-threshold=0.5",
+    "--scale-down-unneeded-time=10m",
+    "--scale-down-delay-after-add=10m",
+    "--unremovable-node-recheck-timeout=5m",
+]
 COMMAND = [
     "autoscaler",
     "--cloud-provider=kwok",
@@ -103,4 +111,32 @@ def test_the_process_scales_up_reports_its_status_and_releases_its_lease(capsys)
     assert len(store.list_objects(NODE_KIND)) == 1
     assert not store.list_objects(("coordination.k8s.io", "leases"))[0]["spec"].get(
         "holderIdentity"
+    )
+
+
+@pytest.mark.parametrize(
+    ("flags", "expected"),
+    [
+        (["--cloud-provider=karpenter", DRAINS], (1.0, 60, 600, 0, 60)),
+        (["--cloud-provider=placeholder", DRAINS], (1.0, 60, 600, 0, 60)),
+        (["--cloud-provider=karpenter", DRAINS, *OLD_DEFAULTS], (0.5, 600, 0, 600, 300)),
+        (["--cloud-provider=karpenter", DRAINS, OLD_DEFAULTS[0]], (0.5, 60, 600, 0, 60)),
+        (["--cloud-provider=karpenter"], (0.5, 600, 0, 600, 300)),
+        (["--cloud-provider=clusterapi", DRAINS], (0.5, 600, 0, 600, 300)),
+    ],
+)
+def test_only_a_companions_drains_have_their_own_defaults(flags, expected, monkeypatch):
+    servers = []
+    monkeypatch.setattr("springtide.cli.autoscaler.run.run_server", servers.append)
+
+    run(["autoscaler", *flags])
+
+    (settings,) = (arg for arg in servers[0].args if isinstance(arg, AutoscalerSettings))
+    options = settings.scale_down
+    assert expected == (
+        options.gpu_utilization_threshold,
+        options.unneeded_s,
+        settings.swing_s,
+        settings.delay_after_add_s,
+        options.recheck_s,
     )

@@ -497,7 +497,8 @@ async def test_companion_gives_back_a_node_that_the_other_autoscaler_keeps():
 
     assert (cluster.cloud.calls, cluster.tainted) == ([], set())
     assert "other autoscaler" in cluster.events("ScaleDownFailed")[0]
-    assert cluster.status.cluster_wide.scale_down.unremovable["DrainBackoff"] == 1
+    annotations = cluster.store.read(NODE_KIND, "", "a-1")["metadata"]["annotations"]
+    assert "springtide.io/drain-backoff" in annotations
 
 
 @pytest.mark.exhaustive

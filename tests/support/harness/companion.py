@@ -5,9 +5,12 @@ from dataclasses import dataclass, field
 
 import msgspec
 
+from springtide.apps.autoscaler.companion.defaults import with_drain_defaults
 from springtide.apps.autoscaler.providers import ProviderSettings, open_provider
+from springtide.apps.autoscaler.settings import AutoscalerSettings
 from springtide.base.taints import SHUTDOWN_TAINT
 from springtide.edge.cluster import ALL_OBJECTS, ForbiddenError
+from springtide.engine.scaledown.inputs import Manager, ScaleDownOptions
 from springtide.model.node import HOSTNAME_LABEL
 from springtide.model.node_labels import KARPENTER_INITIALIZED, REGION, ZONE
 from tests.support.builders.pools import GPU, node, yaml_status
@@ -28,6 +31,15 @@ REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 SYSTEM = "kube-system"
 CONFIG_MAPS, EVENTS = ("", "configmaps"), ("", "events")
 NODE_POOLS, CLAIMS = ("karpenter.sh", "nodepools"), ("karpenter.sh", "nodeclaims")
+_DRAINING = with_drain_defaults(
+    AutoscalerSettings(consolidates=True, scale_down=ScaleDownOptions(manager=Manager.SPRINGTIDE))
+)
+DRAINS = {
+    name: value
+    for name, value in msgspec.structs.asdict(_DRAINING).items()
+    if value != getattr(AutoscalerSettings(), name)
+}
+"""The settings that `--scale-down-in-companion-mode` changes."""
 HAMI_PLUGIN = {
     "apiVersion": "apps/v1",
     "kind": "DaemonSet",

@@ -54,7 +54,7 @@ from springtide.state.booking_labels import selected_label
 from springtide.state.devices.models import HAMI_SCHEDULER
 from springtide.state.devices.waits import DevicePodWaits
 from springtide.state.extenders.classification import classify_extenders
-from springtide.wire.autoscaler_status import Problem, Scope
+from springtide.wire.autoscaler_status import Problem, Scope, describe_drift
 from springtide.wire.k8s.api_resources import CAPACITY_BUFFERS, PROVISIONING_REQUESTS, ApiResource
 from springtide.wire.k8s.pool_kinds import COMPANION_STATUS_CONFIG_MAP, STATUS_CONFIG_MAP
 
@@ -272,7 +272,7 @@ class AutoscalerController:
         #    New nodes are checked first, so that one that is useless is not bought again.
         await self._simulate(inputs)
         self._simulation = self._pools.limit(self._simulation)
-        if self._actuator.yield_to_pending(self._simulation):
+        if self._actuator.reconsider(self._simulation, inputs.drifted):
             self._wake.set()
             return None
 
@@ -384,7 +384,15 @@ class AutoscalerController:
             remembered=frozenset(name for name in groups if name in self._nodes.stored),
             requests=self._requests.open,
             buffers=self._buffers.open,
+            drifted=self._drifted_nodes(),
+            pool_rules=self._companion_groups.pool_rules if self._companion_groups else {},
         )
+
+    def _drifted_nodes(self) -> frozenset[str]:
+        groups = (state.provider_group for state in self._registry.groups.values())
+        ids = {item.id for group in groups for item in group.instances if item.is_drifted}
+        nodes = self._nodes.statuses.values() if ids else ()
+        return frozenset(node.name for node in nodes if node.provider_id in ids)
 
     def _sized_group(self, name: str) -> SizedGroup:
         registry, now_s = self._registry, self._now_s()
@@ -407,10 +415,16 @@ class AutoscalerController:
         now_s = self._now_s()
         if inputs != self._input or now_s >= self._simulation.expires_s:
             reported = {message for _, message in self._simulation.unhelped}
+            blocked = self._simulation.blocked_drifts
             self._simulation = await self._context.offload(
                 partial(self._simulator.run, inputs, now_s)
             )
             self._input = inputs
+            for name, obstacle in self._simulation.blocked_drifts.items():
+                if name not in blocked:
+                    node = self._cache.nodes.get(name)
+                    message = describe_drift([name], obstacle.message)
+                    self._events.record("DriftBlocked", message, node, is_warning=True)
             for pods, message in self._simulation.awaiting:
                 self._events.record_pods(TRIGGERED, message, pods)
             for pods, message in self._simulation.unhelped:
@@ -454,7 +468,7 @@ class AutoscalerController:
                 planner,
                 self._now_s(),
                 inputs.provided,
-                released,
+                {*released, *self._simulation.replaced},
                 self._resizer.errors.frozen,
                 may_evict=self._simulation.may_evict,
             )

@@ -50,7 +50,7 @@ class GroupPublisher:
         # Of such a pool only the name is known, and a report may know more.
         groups = (g for g in simulation.groups if not (g.group.is_discovered and _is_unknown(g)))
         inputs = replace(inputs, groups=tuple(groups))
-        scale_down = self._scale_down(inputs)
+        scale_down = self._scale_down(inputs, simulation)
         state = inputs.groups, inputs.group_of, self._cache.objects.profiles, scale_down
         if state != self._state:
             nodes = filter(None, map(_template_node, inputs.groups))
@@ -70,17 +70,20 @@ class GroupPublisher:
             self._state, self._text = state, encode_groups(published)
         return self._text
 
-    def _scale_down(self, inputs: SimulationInput) -> dict[str, ScaleDownSettings]:
-        settings = self._settings
-        if self._is_companion and not (settings.scales_down and settings.consolidates):
-            return {}
-        common = replace(settings.scale_down, is_enabled=settings.scales_down)
+    def _scale_down(
+        self, inputs: SimulationInput, simulation: Simulation
+    ) -> dict[str, ScaleDownSettings]:
+        common = replace(self._settings.scale_down, is_enabled=self._settings.scales_down)
         own = {name: common.for_group(group) for name, group in inputs.provided.items()}
+        if self._is_companion:
+            own = {name: own[name] for name in sorted(simulation.drained_groups)}
+        else:
+            own = {name: options for name, options in own.items() if options != common}
+            own[""] = common
         fields = ScaleDownSettings.__struct_fields__
         return {
             name: ScaleDownSettings(**{field: getattr(options, field) for field in fields})
-            for name, options in {**own, "": common}.items()
-            if options != common or not name
+            for name, options in own.items()
         }
 
     def _node_groups(self, inputs: SimulationInput) -> dict[str, Any]:

@@ -5,7 +5,16 @@ mode a drained node is handed over: it stays tainted until the other autoscaler 
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import (
+    Awaitable,
+    Callable,
+    Collection,
+    Container,
+    Iterable,
+    Iterator,
+    Mapping,
+    Sequence,
+)
 from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Final
@@ -27,9 +36,10 @@ from springtide.edge.cluster import (
 )
 from springtide.edge.json_log import log_exception
 from springtide.engine.autoscaler.registry import NodeStatus
-from springtide.engine.scaledown import NodeRemoval, ScaleDownPlanner
+from springtide.engine.scaledown import NodeRemoval
 from springtide.engine.scaledown.backoff import BACKOFF_ANNOTATION, DrainBackoff
 from springtide.engine.scaledown.drainability import HANDOVER_TAINT
+from springtide.engine.scaledown.unneeded import UnneededNodes
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.pod import Pod
@@ -107,7 +117,7 @@ class ScaleDownActuator:
 
     def start(
         self,
-        planner: ScaleDownPlanner,
+        planner: UnneededNodes,
         now_s: float,
         groups: Iterable[str] = (),
         released: Collection[str] = (),
@@ -204,14 +214,18 @@ class ScaleDownActuator:
             else:
                 self.cancel([name], "it has left its group")
 
-    def yield_to_pending(self, simulation: Simulation) -> bool:
-        """Cancel the drains that would end in the purchase of a node, and return whether any did."""
+    def reconsider(self, simulation: Simulation, drifted: Container[str]) -> bool:
+        """Cancel the drains that are forbidden or would end in a purchase. Return whether any were."""
         count = len(self.drains)
+        for name, reason in simulation.forbidden_drains.items():
+            self.cancel(self.drains.keys() & {name}, reason)
         for name, drain in list(self.drains.items()):
             if not drain.node.is_ready or not (drain.removal.pods or self._is_companion):
                 continue
             pending = (pod for increase in simulation.increases for pod in increase.pods)
-            is_wanted = any(step.group == drain.removal.group for step in simulation.increases)
+            is_wanted = name not in drifted and any(
+                step.group == drain.removal.group for step in simulation.increases
+            )
             if pod := simulation.stranded.get(name) or next(
                 filter(drain.is_replaced_by, pending), None
             ):

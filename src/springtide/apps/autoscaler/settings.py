@@ -51,6 +51,8 @@ class AutoscalerSettings(msgspec.Struct, frozen=True, kw_only=True):
     scale_down: ScaleDownOptions = ScaleDownOptions()
     consolidates: bool = False
     """Drains nodes in companion mode too."""
+    swing_s: float = 0.0
+    """How long a companion's nodes must be unneeded while the load swings."""
     is_delay_local: bool = False
     delay_after_add_s: float = 600.0
     delay_after_delete_s: float = 0.0
@@ -65,6 +67,11 @@ class AutoscalerSettings(msgspec.Struct, frozen=True, kw_only=True):
     """CapacityBuffers hold their room, and get nodes unless another autoscaler may add them."""
     controls_buffers: bool = False
     """Also writes their status. Needs `injects_buffers`."""
+
+    @property
+    def drains_served(self) -> bool:
+        """Return whether a companion drains the nodes whose pods it serves."""
+        return self.scales_down and self.consolidates
 
     def expanders_for(self, *, is_companion: bool) -> tuple[str, ...]:
         return self.expanders or (("priority", "least-waste") if is_companion else ("least-waste",))

@@ -17,6 +17,9 @@ from msgspec.structs import replace
 
 from springtide.apps.autoscaler.buffer_planner import BufferPlanner
 from springtide.apps.autoscaler.companion.card_planner import CardPlanner
+from springtide.apps.autoscaler.companion.removals import CompanionRemovals
+from springtide.apps.autoscaler.companion.served_nodes import ServedNodes
+from springtide.apps.autoscaler.companion.successors import Successors, real_pods
 from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.explanations import (
     Reasons,
@@ -47,7 +50,6 @@ from springtide.engine.scaledown import (
     ScaleDownInput,
     ScaleDownPlanner,
     as_pending,
-    immovable_nodes,
 )
 from springtide.engine.scaledown.rescheduler import classify_replacements, pod_size
 from springtide.engine.scaleup.apply import ApplyContext
@@ -97,6 +99,8 @@ class _Loop(msgspec.Struct, kw_only=True):
     expires_s: float
     pending: list[Pod] = []
     held: Reasons = ()
+    arrivals: Sequence[tuple[Pod, str]] = ()
+    """The pods that are about to start on running nodes, with those nodes."""
 
     def hold_back(self, held: Reasons) -> None:
         """Leave these pods out of the plan, with the rest of their gangs."""
@@ -122,7 +126,12 @@ class Simulator:
     """
 
     def __init__(self, context: AutoscalerContext, *, is_companion: bool) -> None:
-        self.scale_down = ScaleDownPlanner(context.settings.scale_down)
+        self.scale_down: ScaleDownPlanner | CompanionRemovals
+        self._successors = Successors(context.settings)
+        if is_companion:
+            self.scale_down = CompanionRemovals(context.settings, self._successors)
+        else:
+            self.scale_down = ScaleDownPlanner(context.settings.scale_down)
         self.checker = ScaleUpChecker(context.settings.registry.startup_s)
         self.nominations: dict[str, str] = {}
         self._context = context
@@ -145,6 +154,8 @@ class Simulator:
             # 1. Choose the pods that may get nodes. Those of requests and buffers come last, so
             #    that they get what the real pods leave.
             queued = self._choose_pods(loop)
+            stand_ins = self._stand_ins(loop)
+            loop.pending += stand_ins
 
             # 2. Check the nodes that have started before planning, so that one that did not help
             #    is not bought again. This corrects templates, and holds back the pods in doubt.
@@ -165,9 +176,10 @@ class Simulator:
 
             # 4. Plan the scale-up, and remember it for the next loop's hints and checks.
             with context.metrics.duration.labels("scaleUp").time():
-                result = self._plan_scale_up(loop, check_input)
+                result = self._successors.take(self._plan_scale_up(loop, check_input))
             self._hints.adopt(result, now_s, settings.registry.provision_s)
-            self._hints.forget(loop.requests.pod_uids)  # A hint would hide them from the next plan.
+            # A hint would hide these pods from the next plan.
+            self._hints.forget({*loop.requests.pod_uids, *(pod.uid for pod in stand_ins)})
             loop.requests.decide_atomic(result, loop.held, partial(_never_fits, loop))
             if not settings.is_dry_run:
                 planned = {sized.group.name: sized for sized in loop.inputs.groups}
@@ -187,8 +199,9 @@ class Simulator:
             # 6. Look for unneeded nodes last, in what is left by arriving pods, then by requests
             #    that only check for capacity, and then by buffers.
             with context.metrics.duration.labels("findUnneeded").time():
-                remaining = self._reserve(loop, result, unseen=unseen, displaced=displaced)
-                remaining = self._keep_doubted(remaining, check.doubted)
+                moving = [*displaced, *self._successors.leaving]
+                self._reserve(loop, result, unseen=unseen, displaced=moving)
+                remaining = self._keep_doubted(self._scale_down_input(loop), check.doubted)
                 loop.marks.follow(result, loop.state, loop.overlay)
                 loop.requests.decide_checks(loop.state, loop.overlay, fit)
                 loop.requests.release(loop.state, loop.overlay, loop.marks)
@@ -198,7 +211,7 @@ class Simulator:
                 awaited = loop.requests.awaited_groups
                 loop.marks.held.update(n for n in inputs.starting if inputs.group_of[n] in awaited)
                 loop.marks.held |= loop.buffers.avoided - loop.requests.booked
-                simulation = self._find_unneeded(remaining, simulation, now_s)
+                simulation = self._find_unneeded(loop, remaining, result, simulation)
         return replace(
             simulation,
             verdicts=loop.requests.verdicts,
@@ -262,6 +275,13 @@ class Simulator:
         loop.expires_s = min(loop.expires_s, due_s)
         return queued
 
+    def _stand_ins(self, loop: _Loop) -> list[Pod]:
+        """Return a pending copy of each pod whose node Karpenter wants to replace."""
+        inputs, nodes = loop.inputs, None
+        if inputs.pool_rules and (inputs.drifted or inputs.deleted):
+            nodes = self._served_nodes(loop, self._scale_down_input(loop))
+        return self._successors.choose(nodes)
+
     def _plan_scale_up(self, loop: _Loop, check_input: CheckInput) -> ScaleUpPlan:
         """Plan, and do so again without the pods that have to wait for a trial node."""
         loop.pending = loop.buffers.without_fitting(loop.state, loop.overlay, loop.pending)
@@ -315,7 +335,11 @@ class Simulator:
             increases=_increases(result),
             # A pod that is held back may be waiting for just such a node.
             unused={} if loop.held else _unused(result, loop.inputs.groups),
-            unhelped=[entry for entry in unhelped if not virtual_owner(entry[0][0])],
+            unhelped=[
+                (real, message)
+                for pods, message in unhelped
+                if (real := real_pods(pods)) and not virtual_owner(real[0])
+            ],
             awaiting=explain_awaiting(result),
             stranded=_stranded(displaced, loop.state),
             expires_s=min(loop.expires_s, self.checker.deadline_s),
@@ -422,13 +446,23 @@ class Simulator:
             self.nominations = {pod.key: node for pod, node in held}
             if held:
                 pending = [pod for pod in pending if pod.key not in self.nominations]
-            result = self._plan(state, inputs, pending, overlay)
+            result = self._plan_with_successors(loop, pending)
         if self._context.settings.nominates_pods:
             starting = defaultdict(list)
             for name in inputs.starting:
                 starting[inputs.group_of[name]].append(name)
             self.nominations |= plan_nominations(result, starting, previous, state.classifier)
         return replace(result, on_existing=(*held, *result.on_existing))
+
+    def _plan_with_successors(self, loop: _Loop, pending: Sequence[Pod]) -> ScaleUpPlan:
+        """Plan again without each drifted node for which only some pods would get a new node."""
+        while True:
+            with loop.overlay.trial():
+                self._successors.cordon(loop.overlay)
+                planned = self._successors.without_dropped(pending)
+                result = self._plan(loop.state, loop.inputs, planned, loop.overlay)
+            if not self._successors.drop_unhelped(result, loop.now_s):
+                return result
 
     def _plan(
         self, state: ClusterState, inputs: SimulationInput, pending: Sequence[Pod], overlay: Overlay
@@ -506,9 +540,9 @@ class Simulator:
 
     def _reserve(
         self, loop: _Loop, result: ScaleUpPlan, *, unseen: Sequence[Pod], displaced: Sequence[Pod]
-    ) -> ScaleDownInput:
+    ) -> None:
         """Hold the capacity that pods are about to take, so that scale-down does not count on it."""
-        inputs, state, overlay = loop.inputs, loop.state, loop.overlay
+        state, overlay = loop.state, loop.overlay
         arriving = {pod.uid: pod for pod, _ in result.on_existing}
         arriving |= {pod.uid: pod for pod in unseen}
         # A gang cannot use other nodes than its own, which must not be kept for it either.
@@ -522,12 +556,16 @@ class Simulator:
         hold_room((pod for pod in state.snapshot.pending if pod.uid not in arriving), overlay)
         unhinted = [pod for uid, pod in arriving.items() if uid not in self._hints.hints]
         unhinted += map(as_pending, sorted(displaced, key=pod_size, reverse=True))
-        cutoff = self._context.settings.priority_cutoff
         placed = self._fill_needed_first(unhinted, state, overlay)
         # The plan chose any node for a pod that the scheduler has yet to try.
         free = {pod.uid for pod, _ in placed if not (pod.scheduled_reason or pod.gang_links)}
         planned = (pair for pair in result.on_existing if pair[0].uid not in free)
-        nominees = state.snapshot.nominees()
+        nominated = ((pod, pod.nominated_node) for pod in state.snapshot.nominees())
+        loop.arrivals = [*planned, *placed, *nominated]
+
+    def _scale_down_input(self, loop: _Loop) -> ScaleDownInput:
+        inputs, state = loop.inputs, loop.state
+        cutoff, nominees = self._context.settings.priority_cutoff, state.snapshot.nominees()
         homes = held_homes(self._cache.objects, loop.now_s)
         return ScaleDownInput(
             tables=state.tables,
@@ -543,9 +581,7 @@ class Simulator:
             deleting=inputs.draining | inputs.deleted,
             excluded=inputs.starting.union(self._hints.placeholders),
             failed=inputs.failed,
-            kept=frozenset(name for _, name in (*planned, *placed)).union(
-                (pod.nominated_node for pod in nominees), homes
-            ),
+            kept=frozenset(homes),
             homes=homes,
             scoring=scoring_input(self._cache.objects, state),
             replacements=self._cache.job_policies,
@@ -585,18 +621,28 @@ class Simulator:
             excluded=frozenset((*inputs.excluded, *empty)),
         )
 
+    def _served_nodes(self, loop: _Loop, cluster: ScaleDownInput) -> ServedNodes:
+        return ServedNodes(
+            cluster,
+            state=loop.state,
+            cached=self._cache,
+            inputs=loop.inputs,
+            settings=self._context.settings,
+            now_s=loop.now_s,
+        )
+
     def _find_unneeded(
-        self, inputs: ScaleDownInput, simulation: Simulation, now_s: float
+        self, loop: _Loop, inputs: ScaleDownInput, plan: ScaleUpPlan, simulation: Simulation
     ) -> Simulation:
-        settings, planner = self._context.settings, self.scale_down
-        if self._is_companion:
-            needed = {*immovable_nodes(inputs, settings.scale_down, now_s), *inputs.kept}
-            protected = needed.union(inputs.excluded) & inputs.group_of.keys()
-            simulation = replace(simulation, protected=protected)
-        if not settings.scales_down or (self._is_companion and not settings.consolidates):
-            return simulation
+        planner, now_s, held = self.scale_down, loop.now_s, inputs.kept
+        inputs = replace(inputs, kept={*held, *(name for _, name in loop.arrivals)})
         previous_count = len(planner.unneeded)
-        planner.update(inputs, now_s)
+        if isinstance(planner, CompanionRemovals):
+            nodes = self._served_nodes(loop, inputs)
+            awaited = {*held, *nodes.awaited(plan, loop.arrivals)}
+            simulation = planner.update(nodes, awaited, simulation)
+        elif self._context.settings.scales_down:
+            planner.update(inputs, now_s)
         return replace(
             simulation,
             unneeded={name: inputs.group_of[name] for name in planner.unneeded},

@@ -22,6 +22,7 @@ from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.provider import ProviderGroup
+from springtide.wire.k8s.capacity_holds import PoolRules
 
 
 class SimulationInput(msgspec.Struct, frozen=True, kw_only=True):
@@ -40,6 +41,8 @@ class SimulationInput(msgspec.Struct, frozen=True, kw_only=True):
     rejoined_s: Mapping[str, float] = {}
     remembered: frozenset[str] = frozenset()
     """The groups that have a stored template."""
+    drifted: frozenset[str] = frozenset()
+    pool_rules: Mapping[str, PoolRules] = {}
 
     def joined_s(self, node: Node) -> float:
         """Return when a node entered its group, or 0."""
@@ -78,6 +81,13 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     kept_idle: Mapping[str, Unremovable] = {}
     """What keeps each underutilized device node, the least used first."""
     protected: Collection[str] = ()
+    drained_groups: Collection[str] = ()
+    """The groups whose nodes a companion drains."""
+    replaced: Collection[str] = ()
+    """The drifted nodes that get a successor. Their drains wait for no timer."""
+    blocked_drifts: Mapping[str, Unremovable] = {}
+    forbidden_drains: Mapping[str, str] = {}
+    """The running drains that their NodePools no longer allow, with the reason."""
     stranded: Mapping[str, Pod] = {}
     expires_s: float = 0.0
     groups: Sequence[SizedGroup] = ()

@@ -16,6 +16,7 @@ from springtide.base.timestamps import format_timestamp
 from springtide.edge.cluster import CONFIG_MAP, CONFIG_MAPS, NotFoundError, ObjectRef
 from springtide.engine.autoscaler.registry import ClusterRegistry, GroupBackoff, NodeState
 from springtide.engine.autoscaler.scale_up_check import ScaleUpChecker
+from springtide.engine.scaledown import Unremovable
 from springtide.model.config_map import ConfigMap
 from springtide.model.provider import API_CALL_ERROR, ProviderGroup, ScaleUpFailure
 from springtide.wire import published_groups, stored_templates
@@ -46,7 +47,7 @@ HEARTBEAT_S: Final = 60.0
 """An unchanged status is written this often."""
 _MESSAGE_CHARS_MAX: Final = 500
 _PENDING_MAX: Final = 20
-_IDLE_NODES_MAX: Final = 50
+_KEPT_NODES_MAX: Final = 50
 _PROBLEMS_MAX: Final = 100
 _TRUNCATED: Final = "<truncated>"
 
@@ -222,16 +223,10 @@ class StatusPublisher:
                 PendingPods(count=len(pods), example=pods[0].key, message=_truncate(message))
                 for pods, message in simulation.unhelped[:_PENDING_MAX]
             ),
-            idle_nodes=tuple(
-                KeptNode(
-                    name=name,
-                    reason=str(obstacle.rule),
-                    pod=obstacle.pod.key if obstacle.pod else "",
-                    message=_truncate(obstacle.message),
-                )
-                for name, obstacle in islice(simulation.kept_idle.items(), _IDLE_NODES_MAX)
-            ),
-            omitted_idle_nodes=max(0, len(simulation.kept_idle) - _IDLE_NODES_MAX),
+            idle_nodes=_kept_nodes(simulation.kept_idle),
+            omitted_idle_nodes=max(0, len(simulation.kept_idle) - _KEPT_NODES_MAX),
+            drifted_nodes=_kept_nodes(simulation.blocked_drifts),
+            omitted_drifted_nodes=max(0, len(simulation.blocked_drifts) - _KEPT_NODES_MAX),
             scale_up_checks=encode_checks(self._checker.save()),
             pool_failures=encode_pool_failures(registry.pool_failures),
         )
@@ -337,6 +332,18 @@ def _health(counts: Mapping[NodeState, int], *, is_healthy: bool) -> StatusCondi
     return StatusCondition(
         status="Healthy" if is_healthy else "Unhealthy",
         node_counts={"registered": {**registered, **totals}, **instances},
+    )
+
+
+def _kept_nodes(obstacles: Mapping[str, Unremovable]) -> tuple[KeptNode, ...]:
+    return tuple(
+        KeptNode(
+            name=name,
+            reason=str(obstacle.rule),
+            pod=obstacle.pod.key if obstacle.pod else "",
+            message=_truncate(obstacle.message),
+        )
+        for name, obstacle in islice(obstacles.items(), _KEPT_NODES_MAX)
     )
 
 

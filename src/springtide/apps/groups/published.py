@@ -182,9 +182,9 @@ def _read(published: PublishedGroups, decoded: DecodedInput, source: str) -> Aut
         is_companion=published.is_companion,
         estimated=frozenset(published.estimated),
         scale_down={
-            group.name: published.scale_down.get(group.name, published.scale_down[""])
+            group.name: settings
             for group in groups
-            if "" in published.scale_down
+            if (settings := published.scale_down.get(group.name, published.scale_down.get("")))
         },
         notes=tuple(notes),
         assumptions=assumptions,

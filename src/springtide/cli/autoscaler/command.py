@@ -128,7 +128,12 @@ class _AutoscalerGroup(SuggestingGroup):
     metavar="NAME",
 )
 @_boolean(
-    "--scale-down-in-companion-mode", "false", "Drain nodes for the other autoscaler to remove."
+    "--scale-down-in-companion-mode",
+    "false",
+    "Drain nodes for the other autoscaler to remove, and replace drifted ones. This evicts pods. "
+    "It changes four defaults: --scale-down-gpu-utilization-threshold to 1, "
+    "--scale-down-delay-after-add to 0s, --unremovable-node-recheck-timeout to 1m, and "
+    "--scale-down-unneeded-time to 1m, or to 10m while the load swings.",
 )
 @_duration("--scale-down-handover-timeout", "30m", "How long that autoscaler has to remove a node.")
 @_option("--cloud-config", "", "Configuration file of the provider.", metavar="FILE")
@@ -316,7 +321,10 @@ def autoscaler(ctx: click.Context, /, **options: Any) -> None:
     for name, value in options.items():
         if isinstance(value, float) and not math.isfinite(value):
             raise CommandError(f"--{name.replace('_', '-')} must be a finite number.", USAGE)
-    if ctx.get_parameter_source("expander") is ParameterSource.DEFAULT:
+    options["given"] = frozenset(
+        name for name in options if ctx.get_parameter_source(name) is not ParameterSource.DEFAULT
+    )
+    if "expander" not in options["given"]:
         options["expander"] = ()  # The provider decides.
     from springtide.cli.autoscaler import flags, run  # noqa: PLC0415 - keeps --help fast
 

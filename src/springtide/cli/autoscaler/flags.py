@@ -109,3 +109,5 @@ class AutoscalerFlags(Flags, frozen=True):
     check_capacity_processor_instance: str = ""
     capacity_buffer_controller_enabled: bool = False
     capacity_buffer_pod_injection_enabled: bool = False
+    given: frozenset[str] = frozenset()
+    """The names of the options that the user has set."""

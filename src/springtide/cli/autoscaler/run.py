@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from springtide.apps.autoscaler.companion.defaults import with_drain_defaults
 from springtide.apps.autoscaler.companion.placeholder_config import DEFAULTS_VARIABLE
 from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.providers import ProviderSettings, check_provider, open_provider
@@ -53,6 +54,7 @@ from springtide.wire.k8s.api_resources import (
     gang_resources,
 )
 
+_COMPANIONS: Final = ("karpenter", "placeholder")
 _OBJECT_NAME: Final = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
 
 
@@ -61,6 +63,8 @@ def execute(flags: AutoscalerFlags, warnings: Sequence[str] = ()) -> None:
     for flag, problem in _invalid_flags(flags):
         raise CommandError(f"{flag} {problem}.", USAGE)
     settings = _settings(flags)
+    if settings.consolidates and flags.cloud_provider in _COMPANIONS:
+        settings = with_drain_defaults(settings, flags.given)
     build_expanders(settings.expanders, prices=PriceModel(cluster_size=0), rng=SeededRng(0))
     decoded = _read_files(flags, settings)
     provider = ProviderSettings(
@@ -125,8 +129,7 @@ def _resources(settings: AutoscalerSettings, provider: ProviderSettings) -> Iter
     yield from watched_resources()
     yield from KUEUE_RESOURCES
     yield from gang_resources(settings.namespace)
-    is_companion = provider.name in {"karpenter", "placeholder"}
-    if settings.scales_down and (settings.consolidates or not is_companion):
+    if settings.scales_down and (settings.consolidates or provider.name not in _COMPANIONS):
         yield JOBS
     if settings.serves_requests:
         yield PROVISIONING_REQUESTS

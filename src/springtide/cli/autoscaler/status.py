@@ -1,5 +1,6 @@
 """`springtide autoscaler status`: reads the status ConfigMap and prints it."""
 
+from collections.abc import Iterable
 from typing import Final
 
 from springtide.base.formatting import pluralize
@@ -10,9 +11,11 @@ from springtide.cli.output.terminal import standard_output
 from springtide.edge.machine import MachineWallClock
 from springtide.wire.autoscaler_status import (
     AutoscalerStatus,
+    KeptNode,
     ScopeStatus,
     current_status,
     describe_activity,
+    describe_drift,
     is_stale,
 )
 from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAPS
@@ -63,20 +66,28 @@ def _render(status: AutoscalerStatus, width: int | None, *, is_old: bool) -> str
         notes.append(
             f"Nodes that stay: {', '.join(f'{counts[reason]} {reason}' for reason in sorted(counts))}."
         )
-    idle: dict[str, list[str]] = {}
-    for node in status.idle_nodes:
-        idle.setdefault(node.message, []).append(node.name)
-    for message, names in idle.items():
+    for message, names in _by_message(status.idle_nodes).items():
         subject = "Each of the underused nodes" if names[1:] else "Underused node"
         notes.append(f"{subject} {', '.join(names)} stays: {message}.")
     if omitted := status.omitted_idle_nodes:
         notes.append(f"And {omitted} more: springtide consolidate -o wide")
+    for message, names in _by_message(status.drifted_nodes).items():
+        notes.append(describe_drift(names, message))
+    if omitted := status.omitted_drifted_nodes:
+        notes.append(f"And {omitted} more: kubectl get nodeclaims -o wide")
     warning = " Check that the autoscaler is running." if is_old else ""
     notes.append(f"Last updated {status.time}.{warning}")
     table = layout.table(_HEADERS, list(map(_row, status.node_groups)), width=width)
     return "\n".join(
         [*table, "", *(line for note in notes for line in layout.paragraph(note, width=width))]
     )
+
+
+def _by_message(nodes: Iterable[KeptNode]) -> dict[str, list[str]]:
+    names: dict[str, list[str]] = {}
+    for node in nodes:
+        names.setdefault(node.message, []).append(node.name)
+    return names
 
 
 def _row(group: ScopeStatus) -> list[str]:

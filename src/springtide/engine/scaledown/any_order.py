@@ -16,7 +16,7 @@ from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.guarantee import packing_key
 from springtide.engine.placement.prediction import Prediction, SchedulerPredictor
 from springtide.engine.scaledown.cordons import Cordons
-from springtide.engine.scaledown.device_memory import DeviceMemory, smaller_device
+from springtide.engine.scaledown.device_memory import DeviceMemory
 from springtide.engine.scaledown.drainability import tolerates_drain
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.rescheduler import as_pending, classify_replacements, hardest_first
@@ -290,9 +290,8 @@ class _OrderCheck:
             if not rows.any():
                 continue
             self._bounds.apply_cordons_for(index)
-            local, fitting = self._tables.candidates_among(self._bounds.unconstrained[index], rows)
-            if placement := self._tables.first_fit(local, fitting):
-                return smaller_device(pod, self._tables.ledger.names[placement.row])
+            if obstacle := self._devices.downgrade(pod, self._bounds.unconstrained[index], rows):
+                return obstacle
         return None
 
     def _affected_by(self, names: Sequence[str]) -> Bool:

@@ -3,7 +3,6 @@
 from springtide.engine.scaledown.drainability import DrainCheck, check_drain
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.planner import ScaleDownPlanner
-from springtide.engine.scaledown.removal import immovable_nodes
 from springtide.engine.scaledown.rescheduler import as_pending
 from springtide.engine.scaledown.results import NodeRemoval, Unremovable, UnremovableReason
 
@@ -17,5 +16,4 @@ __all__ = [
     "UnremovableReason",
     "as_pending",
     "check_drain",
-    "immovable_nodes",
 ]

@@ -67,13 +67,17 @@ def consolidate(
     *,
     progress: ProgressReporter = _NO_PROGRESS,
     reused: Collection[str] = (),
+    among: Collection[str] | None = None,
 ) -> Consolidation:
     """Remove the most expensive, then the least used nodes first. The ledger is left unchanged.
 
     `extend` may improve the result, and is called while the ledger holds its moves.
     The `reused` nodes, a result of `empty_nodes`, are drained with the others and listed first.
+    With `among`, only those nodes are tried.
     """
-    search = _RemovalSearch(cluster, options, now_s, extra_check, progress, reused=reused)
+    search = _RemovalSearch(
+        cluster, options, now_s, extra_check, progress, reused=reused, among=among
+    )
     # 1. Find the nodes that can be drained together, whichever pod is scheduled first.
     #    Busy nodes follow, so that their many pods cannot keep a node that is nearly empty.
     unordered, simulator = search.remove_busy(*search.remove_in_any_order())

@@ -11,6 +11,7 @@ import msgspec
 import numpy as np
 
 from springtide.base.resource_names import is_extended_resource
+from springtide.engine.placement.classes import PodClass
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.results import BlockingReason, Unremovable, UnremovableReason
 from springtide.engine.scheduler.dra.cards import idle_cards
@@ -92,6 +93,16 @@ class DeviceMemory:
             self._smaller[needed] = rows
         return rows
 
+    def downgrade(self, pod: Pod, pod_class: PodClass, rows: Bool) -> Unremovable | None:
+        """Return the obstacle that a bound pod, as this class, fits worse devices on these rows."""
+        tables, smaller = self._cluster.tables, rows & ~self.safe_rows([pod], rows)
+        if smaller.any() and (
+            fit := tables.first_fit(*tables.candidates_among(pod_class, smaller))
+        ):
+            node = f"node {self._ledger.names[fit.row]}"
+            return Unremovable(UnremovableReason.NO_PLACE, pod, BlockingReason.SMALLER_DEVICE, node)
+        return None
+
     def kind_of(self, node: Node, inventories: Iterable[Inventory]) -> DeviceKind | None:
         """Return the smallest device of a node or template, or None if it has none."""
         instance_type = node.labels.get(INSTANCE_TYPE, "")
@@ -138,13 +149,6 @@ class DeviceMemory:
             if (code := alike.get(key)) is None:
                 code = alike[key] = self._kinds.code(self.kind_of(node, inventories.values()))
             self._codes.append(code)
-
-
-def smaller_device(pod: Pod, node: str) -> Unremovable:
-    """Return the obstacle that a pod fits a node with worse devices."""
-    return Unremovable(
-        UnremovableReason.NO_PLACE, pod, BlockingReason.SMALLER_DEVICE, f"node {node}"
-    )
 
 
 @lru_cache(maxsize=SPEC_CACHE_ENTRIES)

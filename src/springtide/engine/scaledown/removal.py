@@ -13,9 +13,8 @@ from msgspec.structs import replace
 
 from springtide.base.resource_names import PODS
 from springtide.engine.placement.classes import PodClass, PodRun, without_constraints
-from springtide.engine.scaledown.device_memory import DeviceMemory, smaller_device
-from springtide.engine.scaledown.drainability import DRAIN_TAINTS, DrainRules, is_workload
-from springtide.engine.scaledown.eligibility import EligibilityChecker
+from springtide.engine.scaledown.device_memory import DeviceMemory
+from springtide.engine.scaledown.drainability import DRAIN_TAINTS, DrainRules
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.rescheduler import (
     Move,
@@ -271,14 +270,9 @@ class RemovalSimulator:
 
     def _stranded(self, pod: Pod, allowed: Bool, causes: str) -> Unremovable:
         """Explain why a pod found no node."""
-        is_safe = self.devices.safe_rows([pod], allowed)
-        tables, ((pod_class, _),) = self.cluster.tables, self.classify([pod])
-        placement = None
-        if (smaller := allowed & ~is_safe).any():
-            placement = tables.first_fit(*tables.candidates_among(pod_class, smaller))
-        if placement is None:
-            return Unremovable(UnremovableReason.NO_PLACE, pod, detail=causes)
-        return smaller_device(pod, self._ledger.names[placement.row])
+        ((pod_class, _),) = self.classify([pod])
+        downgrade = self.devices.downgrade(pod, pod_class, allowed)
+        return downgrade or Unremovable(UnremovableReason.NO_PLACE, pod, detail=causes)
 
     def _causes(self, pod_class: PodClass, allowed: Bool) -> str:
         """Count the remaining nodes by why they reject a pod, the most frequent causes first.
@@ -293,40 +287,3 @@ class RemovalSimulator:
         counts["needed for other evicted pods"] = int(allowed.sum()) - counts.total()
         causes = [("needed for pending pods", int(claimed.sum())), *counts.most_common()]
         return ", ".join([f"{n} {text}" for text, n in causes if n > 0][:_CAUSES_MAX])
-
-
-def immovable_nodes(cluster: ScaleDownInput, options: ScaleDownOptions, now_s: float) -> set[str]:
-    """Return the group nodes that device pods need, even if all other device nodes are removed."""
-    ledger = cluster.tables.ledger
-    checker = EligibilityChecker(cluster, options, now_s)
-    names = (cluster.group_of.keys() & ledger.rows.keys()) - {*cluster.deleting, *cluster.excluded}
-    by_use = sorted(
-        (used, name) for name in names if (used := checker.utilization(name)) and used.has_devices
-    )
-    overlay = Overlay(ledger)
-    with overlay.trial():
-        simulator = RemovalSimulator(cluster, overlay, options, now_s)
-
-        def workload(name: str) -> list[Pod]:
-            return [pod for pod in simulator.pods_on(name) if is_workload(pod, now_s)]
-
-        pinned = {
-            name for _, name in by_use if any(map(simulator.rules.protection, workload(name)))
-        }
-
-        def moved(name: str) -> list[Pod]:
-            return [pod for pod in workload(name) if pod.spec.priority >= cluster.priority_cutoff]
-
-        staying = [
-            name
-            for _, name in by_use
-            if name not in pinned and simulator.evacuate(name, moved(name))
-        ]
-        return pinned | {
-            name
-            for name in staying
-            if any(
-                pod_class.device_requests or pod_class.info.spec.device_claims
-                for pod_class, _ in simulator.classify(moved(name))
-            )
-        }

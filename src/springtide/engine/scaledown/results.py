@@ -42,6 +42,9 @@ class UnremovableReason(StrEnum):
     NOT_TRIED = "NotTried"
     UNREQUESTED_DEVICES = "DevicesUsedWithoutRequest"
     NOMINATED = "HeldForWaitingPod"
+    POOL_BUDGET_USED = "NodePoolBudgetUsedUp"
+    NO_DRAINS = "DrainsDisabled"
+    NO_SUCCESSOR = "NoReplacementNode"
 
 
 class BlockingReason(StrEnum):
@@ -89,6 +92,9 @@ _MESSAGES: Final[dict[Rule, str]] = {
     UnremovableReason.NO_ALLOCATABLE: "it reports no allocatable CPU or memory",
     UnremovableReason.DO_NOT_DISRUPT: "it has the karpenter.sh/do-not-disrupt annotation",
     UnremovableReason.POOL_BUDGET: "its NodePool has a disruption budget of 0",
+    UnremovableReason.POOL_BUDGET_USED: "other nodes use up the disruption budget of its NodePool",
+    UnremovableReason.NO_DRAINS: "Springtide protects it, and replaces it only with --scale-down-in-companion-mode",
+    UnremovableReason.NO_SUCCESSOR: "its pods get no new node",
     UnremovableReason.DEVICES_DOWN: "waits for a device that the node has but does not advertise",
     UnremovableReason.NOT_EVALUATED: "could not be evaluated",
     UnremovableReason.BACKOFF: "it is in backoff after a failed drain",

@@ -2,15 +2,29 @@
 
 import re
 from collections.abc import Iterable, Iterator
+from enum import StrEnum
 from math import ceil
 from typing import Any, Final
 
 import msgspec
 
+from springtide.base.durations import SECOND_NS, MalformedDurationError, parse_duration_ns
 from springtide.wire.k8s.pool_kinds import PoolObject
 from springtide.wire.k8s.schema import ApiStruct
 
 _BUDGET: Final = re.compile(r"([0-9]{1,9})(%?)")
+
+
+class Disruption(StrEnum):
+    """Why Karpenter removes a node, as its budgets name it."""
+
+    EMPTY = "Empty"
+    UNDERUTILIZED = "Underutilized"
+    DRIFTED = "Drifted"
+
+    @classmethod
+    def consolidation(cls, *, is_empty: bool) -> "Disruption":
+        return cls.EMPTY if is_empty else cls.UNDERUTILIZED
 
 
 class PoolBudget(ApiStruct, frozen=True):
@@ -25,9 +39,8 @@ class PoolBudget(ApiStruct, frozen=True):
         """Return whether it allows no disruption, whatever the size of the pool."""
         return not str(self.nodes).strip("0%")
 
-    def applies(self, *, is_empty: bool) -> bool:
-        """Return whether it limits the consolidation of an empty node, or of one with pods."""
-        return not self.reasons or ("Empty" if is_empty else "Underutilized") in self.reasons
+    def applies(self, reason: Disruption) -> bool:
+        return not self.reasons or reason in self.reasons
 
     def allowed(self, pool_size: int) -> int | None:
         """Return how many nodes may be disrupted at once, or None if `nodes` is malformed."""
@@ -40,13 +53,14 @@ class PoolBudget(ApiStruct, frozen=True):
 class PoolRules(ApiStruct, frozen=True):
     """What keeps Karpenter from consolidating the nodes of a NodePool.
 
-    A pool with `replicas` has a fixed size.
+    A pool with `replicas` has a fixed size. `after_s` is its `consolidateAfter`.
     """
 
     budgets: tuple[PoolBudget, ...] = ()
     only_when_empty: bool = False
     is_never: bool = False
     replicas: int | None = None
+    after_s: float = 0.0
 
 
 def pool_rules(pool_objects: Iterable[PoolObject]) -> Iterator[tuple[str, PoolRules]]:
@@ -62,13 +76,22 @@ def pool_rules(pool_objects: Iterable[PoolObject]) -> Iterator[tuple[str, PoolRu
         except msgspec.ValidationError:
             budgets = (PoolBudget(nodes=0),)
         replicas = _field(content, "spec", "replicas")
+        after = _field(disruption, "consolidateAfter")
         rules = PoolRules(
             budgets=budgets,
             only_when_empty=_field(disruption, "consolidationPolicy") == "WhenEmpty",
-            is_never=_field(disruption, "consolidateAfter") == "Never",
+            is_never=after == "Never",
+            after_s=_seconds(after),
             replicas=replicas if isinstance(replicas, int) else None,
         )
         yield str(_field(content, "metadata", "name")), rules
+
+
+def _seconds(duration: Any) -> float:
+    try:
+        return parse_duration_ns(str(duration)) / SECOND_NS
+    except MalformedDurationError:
+        return 0.0
 
 
 def _field(value: Any, *path: str) -> Any:

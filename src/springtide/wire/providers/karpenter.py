@@ -60,7 +60,8 @@ class NodeClaim(LiveObject, frozen=True):
         if self.metadata.deletion_timestamp:
             return Instance(id=key, state=InstanceState.DELETING)
         if self.status.node_name:
-            return Instance(id=key)
+            states = {(condition.type, condition.status) for condition in self.status.conditions}
+            return Instance(id=key, is_drifted=("Drifted", "True") in states)
         failures = (
             ScaleUpFailure(code=condition.reason, message=condition.message)
             for condition in self.status.conditions

@@ -11,7 +11,6 @@ from springtide.engine.scaledown import (
     NodeRemoval,
     ScaleDownOptions,
     ScaleDownPlanner,
-    immovable_nodes,
 )
 from springtide.engine.scaledown.budgets import within_budgets
 from springtide.engine.scaledown.eligibility import EligibilityChecker
@@ -143,17 +142,6 @@ def test_part_of_an_atomic_group_is_not_deleted():
     assert (len(planner.unneeded), planner.deletable(601)) == (3, [])
 
 
-def test_two_nodes_never_count_on_the_same_free_card():
-    names = ("a-1", "a-2", "a-3")
-    cluster = cluster_of(
-        *(hami_node(name, 1) for name in names), *(pod_on_card(name, name, 12000) for name in names)
-    )
-    before = dict(cluster.tables.ledger.holdings)
-
-    assert len(immovable_nodes(cluster, ScaleDownOptions(), 0)) == 2
-    assert cluster.tables.ledger.holdings == before
-
-
 def test_pods_stuck_in_termination_do_not_keep_a_dead_device_node():
     node = hami_node("a-1", 1)
     node["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
@@ -163,20 +151,3 @@ def test_pods_stuck_in_termination_do_not_keep_a_dead_device_node():
     planner.update(cluster, 600)
 
     assert [removal.node for removal in planner.deletable(1801)] == ["a-1"]
-    assert not immovable_nodes(cluster, ScaleDownOptions(), 600)
-
-
-@pytest.mark.parametrize(
-    ("annotations", "expected"),
-    [
-        ({}, set()),
-        ({"scheduling.k8s.io/group-name": "job"}, {"a-1"}),
-        ({"springtide.io/replica": ""}, {"a-1"}),
-    ],
-)
-def test_gang_members_and_replicas_are_immovable_although_they_fit_elsewhere(annotations, expected):
-    pod = pod_on_card("web", "a-1", 1000)
-    pod["metadata"]["annotations"] |= annotations
-    cluster = cluster_of(hami_node("a-1", 1), hami_node("spare", 1), pod)
-
-    assert immovable_nodes(cluster, ScaleDownOptions(), 0) == expected

@@ -39,7 +39,11 @@ def with_prices(groups: Sequence[SizedGroup]) -> Sequence[SizedGroup]:
 
 
 def _list_price(node: Node) -> float:
-    price = list_price(node.labels.get(INSTANCE_TYPE, "")) or 0.0
+    return node_price(node, list_price(node.labels.get(INSTANCE_TYPE, "")) or 0.0)
+
+
+def node_price(node: Node, price: float) -> float:
+    """Return the price of one node of a group, which may have several types of capacity."""
     return price if capacity_type(node.labels) == ON_DEMAND else price * _DISCOUNTED
 
 

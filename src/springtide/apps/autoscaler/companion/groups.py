@@ -25,6 +25,7 @@ from springtide.model.pod import Pod
 from springtide.wire import priorities as priority_expander
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s.capacity_holds import PoolRules, pool_rules
 from springtide.wire.pools.definitions import PoolDefinitions
 
 
@@ -50,11 +51,13 @@ class CompanionGroups:
         self._priorities: PriorityRules | None = None
         self._inputs: object = None
         self._warnings: set[str] = set()
+        self.pool_rules: dict[str, PoolRules] = {}
 
     async def refresh(self) -> None:
         """Update the provider's groups. Raises `ProviderError`."""
         cache = self._cache
         stored = await call_provider(self._provider.pool_objects())
+        self.pool_rules = dict(pool_rules(stored))
         definitions = PoolDefinitions([*stored, *cache.objects.pool_objects])
         self._warn(f"{item.object}: {item.message}" for item in definitions.problems)
         self._priorities = await self._read_priorities()
