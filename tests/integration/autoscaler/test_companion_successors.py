@@ -5,10 +5,12 @@ import pytest
 from springtide.cli.autoscaler.status import _render
 from springtide.engine.scaleup.inputs import ScaleUpLimits
 from springtide.model.node_labels import INSTANCE_TYPE
+from tests.support.builders import dra_manifests as dra
 from tests.support.fakes.cloud import timestamp
 from tests.support.harness.autoscaler import BUDGET_KIND, EPOCH_S, NODE_KIND, POD_KIND
 from tests.support.harness.companion import BOOT_S, DRAINS, NODE_POOLS
-from tests.support.harness.karpenter_fleet import DEAR, KarpenterFleet, hami_pool
+from tests.support.harness.companion_purchases import pool
+from tests.support.harness.karpenter_fleet import CHEAP, DEAR, KarpenterFleet, hami_pool
 
 pytestmark = pytest.mark.virtual_time
 
@@ -169,6 +171,19 @@ async def test_a_drift_that_is_blocked_buys_nothing_and_goes_on_afterwards(forbi
     assert (len(fleet.bought), fleet.removed, blocked(fleet)) == (1, ["old-0"], {})
 
 
+@pytest.mark.parametrize("forbid", [forbid_by_limit, forbid_by_pod_budget])
+async def test_an_obstacle_that_passes_soon_is_not_reported(forbid):
+    fleet = drifted()
+    allow = forbid(fleet)
+    fleet.start(**DRAINS)
+
+    await fleet.run(120)
+    allow()
+    await fleet.run(450)
+
+    assert (fleet.removed, fleet.events("DriftBlocked")) == (["old-0"], [])
+
+
 async def test_no_successor_is_bought_for_only_some_pods_of_a_node():
     fleet = KarpenterFleet(
         hami_pool(),
@@ -178,7 +193,7 @@ async def test_no_successor_is_bought_for_only_some_pods_of_a_node():
     fleet.drift("old")
     fleet.start(**DRAINS)
 
-    await fleet.run(200)
+    await fleet.run(400)
 
     assert (fleet.bought, blocked(fleet)) == ([], {"old": "NoReplacementNode"})
 
@@ -235,6 +250,30 @@ async def test_a_terminating_pod_gets_a_successor_only_if_it_has_yet_to_be_repla
     await fleet.run(60)
 
     assert (len(fleet.bought), blocked(fleet)) == (bought, {})
+
+
+@pytest.mark.parametrize("change", [KarpenterFleet.drift, KarpenterFleet.terminate])
+@pytest.mark.parametrize("has_spare", [False, True])
+async def test_a_pod_with_a_claim_gets_a_successor_unless_a_gpu_is_free(change, has_spare):
+    fleet = KarpenterFleet(pool(CHEAP))
+    pod = dra.claiming_pod("web", "one", nodeName="old")
+    owner = {"kind": "ReplicaSet", "name": "web", "uid": "web", "controller": True}
+    pod["metadata"] |= {"ownerReferences": [owner], "annotations": {}, "labels": {}}
+    for obj in (dra.device_class(), dra.claim_template("one"), dra.allocated_claim(pod, ["gpu-0"])):
+        fleet.add_watched(obj)
+    for name in ("old", "spare")[: 1 + has_spare]:
+        fleet.launch(name, cards=0, card_mib=0)
+        fleet.add_watched(dra.resource_slice(name, [dra.gpu(name, 0)]))
+    fleet.store.create(POD_KIND, "default", pod)
+    fleet.removes_empty_nodes = False
+    fleet.start(**DRAINS)
+    await fleet.run(30)
+
+    change(fleet, "old")
+    await fleet.run(60)
+
+    is_drained = has_spare and change is KarpenterFleet.drift
+    assert (len(fleet.bought), fleet.cluster.evicted) == (1 - has_spare, ["web"] * is_drained)
 
 
 async def test_a_pod_of_a_whole_card_gets_a_successor_of_its_own_type():

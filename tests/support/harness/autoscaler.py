@@ -147,9 +147,10 @@ class AutoscaledCluster:
         return nullcontext(self.cloud)
 
     def add_watched(self, obj):
-        """Create the only object of a kind that is not watched otherwise."""
+        """Create an object of a kind that is not watched otherwise."""
         (api,) = (api for api in watched_resources() if api.kind == obj["kind"])
-        self.resources += (api,)
+        if api not in self.resources:
+            self.resources += (api,)
         self.store.create((api.group, api.plural), obj["metadata"].get("namespace", ""), obj)
 
     def deploy(self, app, replicas, mib=8000, annotations=None, **spec):

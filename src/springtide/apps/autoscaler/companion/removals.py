@@ -45,7 +45,7 @@ class CompanionRemovals(UnneededNodes):
         protected = set(awaited)
         if self._settings.drains_served:
             protected |= nodes.names | self._find_drains(nodes, simulation)
-            blocked = self._successors.blocked
+            blocked = self._successors.blocked(nodes.now_s)
         else:
             # The other autoscaler evicts all pods of a node at once, so no order can help.
             result = self._search(nodes)
@@ -58,7 +58,7 @@ class CompanionRemovals(UnneededNodes):
             protected=protected & nodes.cluster.group_of.keys(),
             drained_groups=nodes.groups,
             replaced=set(self._successors.replaced),
-            blocked_drifts=dict(blocked),
+            blocked_drifts=blocked,
             forbidden_drains=dict(_forbidden_drains(nodes)),
             expires_s=min(simulation.expires_s, self._next_search_s if has_recheck else inf),
         )

@@ -30,6 +30,8 @@ _PASSING: Final = frozenset(
     {BlockingReason.BUDGET, UnremovableReason.RESERVED, UnremovableReason.POOL_BUDGET_USED}
 )
 """The obstacles that a replacement waits out, since the previous drain may have caused them."""
+STALLED_S: Final = 300.0
+"""Such an obstacle, or the lack of a successor, is reported after this long without progress."""
 _NO_SUCCESSOR: Final = Unremovable(UnremovableReason.NO_SUCCESSOR)
 _BUDGET_USED: Final = Unremovable(UnremovableReason.POOL_BUDGET_USED)
 
@@ -42,13 +44,12 @@ class Successors:
     """Replaces drifted nodes in batches. Call `choose`, then `take` with the plan, then `judge`.
 
     `replaced` has the batch, with the time of its last progress. It `is_ready` when all of its
-    pods fit nodes that have their devices. `blocked` says why other drifted nodes stay.
+    pods fit nodes that have their devices.
     """
 
     def __init__(self, settings: AutoscalerSettings) -> None:
         self.replaced: dict[str, float] = {}
         self.is_ready = False
-        self.blocked: dict[str, Unremovable] = {}
         self.destinations: set[str] = set()
         """The running nodes on which the plan puts the pods of the batch."""
         self.leaving: list[Pod] = []
@@ -58,14 +59,16 @@ class Successors:
         self._origins: dict[str, str] = {}
         """The node of the batch for each of its stand-ins, by UID."""
         self._dropped: set[str] = set()
+        self._blocked: dict[str, Unremovable] = {}
+        self._waiting_s: dict[str, float] = {}
         self._failures: dict[str, tuple[DrainBackoff, Unremovable]] = {}
         self._terminating_s: dict[str, float] = {}
 
     def choose(self, nodes: ServedNodes | None) -> list[Pod]:
         """Return the stand-ins to plan for. Without `nodes`, none is drifted or terminating."""
-        self.blocked, self._origins, self._dropped, self.leaving = {}, {}, set(), []
+        self._blocked, self._origins, self._dropped, self.leaving = {}, {}, set(), []
         if nodes is None:
-            self.replaced, self._failures, self._terminating_s = {}, {}, {}
+            self.replaced, self._failures, self._terminating_s, self._waiting_s = {}, {}, {}, {}
             return []
         self.leaving = self._of_terminating(nodes)
         if not self._settings.drains_served:
@@ -137,22 +140,34 @@ class Successors:
                 retry = last.after_failure(self._settings.delay_after_failure_s, now_s)
                 self._give_up(name, obstacle or _NO_SUCCESSOR, retry)
 
+    def blocked(self, now_s: float) -> dict[str, Unremovable]:
+        """Return why drifted nodes stay. A NodePool is briefly not ready after the change that drifts it."""
+        return {
+            name: obstacle
+            for name, obstacle in self._blocked.items()
+            if obstacle.rule not in {*_PASSING, UnremovableReason.NO_SUCCESSOR}
+            or now_s >= self._waiting_s[name] + STALLED_S
+        }
+
     def _give_up(self, name: str, obstacle: Unremovable, retry: DrainBackoff) -> None:
         last, _ = self._failures.get(name, (retry, None))
         self._failures[name] = replace(retry, seconds=max(retry.seconds, last.seconds)), obstacle
-        self.blocked[name] = obstacle
+        self._blocked[name] = obstacle
         del self.replaced[name]
 
     def _update_batch(self, nodes: ServedNodes) -> None:
         drifted = sorted(nodes.inputs.drifted & nodes.names.difference(nodes.cluster.excluded))
         self._failures = {name: self._failures[name] for name in drifted if name in self._failures}
+        if not nodes.inputs.drifted.isdisjoint(nodes.inputs.draining):
+            self._waiting_s = {}
+        self._waiting_s = {name: self._waiting_s.get(name, nodes.now_s) for name in drifted}
         for name in drifted:
             obstacle = nodes.drift_obstacle(name)
             if name in self._failures and nodes.now_s < self._failures[name][0].until:
                 obstacle = obstacle or self._failures[name][1]
             if obstacle and not (name in self.replaced and obstacle.rule in _PASSING):
-                self.blocked[name] = obstacle
-        waiting = [name for name in drifted if name not in self.blocked]
+                self._blocked[name] = obstacle
+        waiting = [name for name in drifted if name not in self._blocked]
         self.replaced = {name: self.replaced[name] for name in waiting if name in self.replaced}
         if not (self.replaced or _is_draining(nodes)):
             self._start_batch(nodes, waiting)
@@ -163,7 +178,7 @@ class Successors:
         for name in waiting:
             pool, left = nodes.pool(name), nodes.budget_left(name, Disruption.DRIFTED)
             if left <= 0 and pool not in shrinking:
-                self.blocked[name] = _BUDGET_USED
+                self._blocked[name] = _BUDGET_USED
             elif chosen[pool] < left and chosen.total() < self._settings.scale_down.parallelism_max:
                 chosen[pool] += 1
                 self.replaced[name] = nodes.now_s
