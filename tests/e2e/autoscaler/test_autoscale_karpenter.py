@@ -9,36 +9,28 @@ import signal
 import pytest
 
 from springtide.base.annotations import OWNED_LABEL
-from springtide.model.node_labels import INSTANCE_TYPE, REGION
 from tests.e2e.support.autoscaler.addons import by_name
-from tests.e2e.support.autoscaler.karpenter import CLAIMS, POOLS, create_node_pool, start_karpenter
-from tests.e2e.support.autoscaler.sandbox import WAIT_S
+from tests.e2e.support.autoscaler.karpenter import CLAIMS
+from tests.e2e.support.autoscaler.karpenter_cluster import (
+    NODE_POOL,
+    TYPE_NAME,
+    WITHOUT_HAMI,
+    add_pool,
+    karpenter_cluster,
+)
 from tests.e2e.support.autoscaler.t4_cluster import (
     FOUR_CARDS,
     GPU_ON,
     OVER_HALF_A_CARD_MIB,
     SETTLE_S,
-    TOTALS_OF_FOUR,
     WARM,
     ZERO,
-    T4Cluster,
-    t4_nodes,
 )
 from tests.e2e.support.objects import PODS, a_pod
 from tests.support.harness.polling import consistently, eventually
 
 pytestmark = [pytest.mark.timeout(900), pytest.mark.linux]
 
-TYPE_NAME = "g4dn.xlarge"
-RESOURCES = {"cpu": "4", "memory": "16Gi", "pods": "29", "nvidia.com/gpu": "1"}
-DEARER_TYPES = {
-    "g4dn.2xlarge": RESOURCES | {"cpu": "8", "memory": "32Gi"},
-    "g5.xlarge": RESOURCES,
-    "g4dn.12xlarge": {"cpu": "48", "memory": "192Gi", "pods": "234"} | TOTALS_OF_FOUR,
-}
-SYSTEM = {"eks.amazonaws.com/nodegroup": "system", INSTANCE_TYPE: "m5.xlarge", REGION: "us-east-1"}
-WITHOUT_HAMI = {"example.com/gpus": "whole"}
-NODE_POOL = "karpenter.sh/nodepool"
 HOLD_S = 45
 """Long enough for Karpenter to add a node, or to consolidate one."""
 
@@ -50,25 +42,14 @@ def plane(shared_sandbox):
 
 @pytest.fixture(scope="module")
 def shared_cluster(shared_sandbox, plane):
-    start_karpenter(
-        plane, type_name=TYPE_NAME, resources=RESOURCES, dearer_types=DEARER_TYPES.items()
-    )
-    for plugin in (
-        device_plugin("hami-device-plugin", "projecthami/hami:v2.10.0", GPU_ON),
-        device_plugin("nvidia-device-plugin", "nvcr.io/nvidia/k8s-device-plugin", WITHOUT_HAMI),
-    ):
-        plane.create("/apis/apps/v1/namespaces/kube-system/daemonsets", plugin)
-    with t4_nodes(shared_sandbox, SYSTEM):
-        yield T4Cluster(shared_sandbox, "karpenter", CLAIMS)
+    with karpenter_cluster(shared_sandbox) as cluster:
+        yield cluster
 
 
 @pytest.fixture
 def cluster(shared_cluster):
     yield shared_cluster
     shared_cluster.reset()
-    shared_cluster.plane.request("DELETE", CLAIMS)
-    eventually(shared_cluster.requests, lambda names: not names, timeout_s=WAIT_S)
-    shared_cluster.plane.request("DELETE", POOLS)
 
 
 @pytest.fixture(params=[*WARM, *ZERO], ids=str)
@@ -78,27 +59,6 @@ def one_card(request, cluster):
     if request.param.full_nodes:
         add_full_node(cluster, 2)
     return request.param
-
-
-def add_pool(cluster, name, type_name, labels=GPU_ON, **spec):
-    requirements = {INSTANCE_TYPE: [type_name], "karpenter.sh/capacity-type": ["on-demand"]}
-    create_node_pool(cluster.plane, name, labels, requirements=requirements, **spec)
-    eventually(
-        lambda: by_name(cluster.plane, POOLS)[name].get("status", {}).get("conditions", ()),
-        lambda items: ("Ready", "True") in {(item["type"], item["status"]) for item in items},
-    )
-
-
-def device_plugin(name, image, node_labels):
-    labels = {"app": name}
-    pod = {
-        "nodeSelector": node_labels,
-        "tolerations": [{"operator": "Exists"}],
-        "containers": [{"name": "device-plugin", "image": image}],
-    }
-    template = {"metadata": {"labels": labels}, "spec": pod}
-    spec = {"selector": {"matchLabels": labels}, "template": template}
-    return {"metadata": {"name": name}, "spec": spec}
 
 
 def add_full_node(cluster, pods, **pod):

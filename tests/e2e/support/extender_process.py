@@ -18,7 +18,7 @@ EXECUTABLE: Final = str(Path(sys.executable).with_name("springtide"))
 RESOURCES: Final = ("nvidia.com/gpu", "nvidia.com/gpumem", "nvidia.com/gpucores")
 
 
-def extender_config(port: int) -> Object:
+def extender_config(port: int, managed: tuple[str, ...] = RESOURCES) -> Object:
     """Return the configuration of the extender, as HAMi's chart has it."""
     return {
         "urlPrefix": f"http://127.0.0.1:{port}",
@@ -27,7 +27,7 @@ def extender_config(port: int) -> Object:
         "weight": 1,
         "nodeCacheCapable": True,
         "httpTimeout": "30s",
-        "managedResources": [{"name": name, "ignoredByScheduler": True} for name in RESOURCES],
+        "managedResources": [{"name": name, "ignoredByScheduler": True} for name in managed],
     }
 
 

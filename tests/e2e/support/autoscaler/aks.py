@@ -111,16 +111,22 @@ class Aks(T4Cluster):
 
     def start_pools(self, *pools, flags=(), timers=SHORT_TIMERS, pods_per_node=2, **pod):
         """Create and fill the pools' first nodes, and start Cluster Autoscaler."""
+        self.create_pools(*pools)
+        self.fill_nodes(pods_per_node * sum(pool.full_nodes for pool in pools), **pod)
+        self.start_cluster_autoscaler(*timers, *flags)
+
+    def create_pools(self, *pools):
+        """Create the pools' first nodes, and leave them empty."""
         self._pools = pools
         for pool in pools:
             self._zones[pool.name] = itertools.cycle(pool.zone_labels)
             for index in range(pool.full_nodes):
                 self.plane.create(NODES, pool.node(index))
-        self.fill_nodes(pods_per_node * sum(pool.full_nodes for pool in pools), **pod)
+
+    def start_cluster_autoscaler(self, *flags):
         cluster_autoscaler.start_cluster_autoscaler(
             self.plane,
-            [pool.node() for pool in pools],
-            *timers,
+            [pool.node() for pool in self._pools],
             *flags,
             label=AGENT_POOL,
             gpuConfig={"gpuLabelKey": ACCELERATOR, "availableGPUTypes": {"nvidia": {}}},

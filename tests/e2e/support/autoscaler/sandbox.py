@@ -17,7 +17,7 @@ from tests.e2e.support.autoscaler.addons import background_client, by_name, star
 from tests.e2e.support.autoscaler.chart_account import chart_values, create_account
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import MISSING, all_programs, control_plane
-from tests.e2e.support.extender_process import EXECUTABLE, extender_config
+from tests.e2e.support.extender_process import EXECUTABLE, RESOURCES, extender_config
 from tests.e2e.support.extender_replica import replica
 from tests.e2e.support.objects import NODES, PODS, phases
 from tests.support.builders.node_groups import decoded, device_profile
@@ -124,11 +124,12 @@ class Sandbox:
 
 
 @contextmanager
-def running_sandbox(folder, *, has_extender=True, stages=(), **plane_options):
+def running_sandbox(folder, *, has_extender=True, managed=RESOURCES, stages=(), **plane_options):
+    """The scheduler calls the extender for the pods that request one of the `managed` resources."""
     port = free_port()
     options = PlaneOptions(
         has_controllers=True,
-        extenders=(extender_config(port),) if has_extender else (),
+        extenders=(extender_config(port, managed),) if has_extender else (),
         **plane_options,
     )
     with (

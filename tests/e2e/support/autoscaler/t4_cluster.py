@@ -7,6 +7,7 @@ import time
 from contextlib import contextmanager
 from typing import NamedTuple
 
+from springtide.base.annotations import PROTECTED_WITH
 from springtide.edge import cluster as api
 from springtide.model.node_labels import INSTANCE_TYPE
 from tests.e2e.support.autoscaler.addons import by_name, merge
@@ -38,6 +39,7 @@ HALF_A_CARD_MIB = 7000
 OVER_HALF_A_CARD_MIB = 9216
 """Four T4s hold four such pods, but their total memory is enough for six."""
 REPLICA_SETS = "/apis/apps/v1/namespaces/default/replicasets"
+DISRUPTION_BUDGETS = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
 SETTLE_S = 3
 """Several scans of both autoscalers."""
 # A cloud's template has the GPU, but a node advertises none until its device plugin runs.
@@ -90,6 +92,14 @@ class T4Cluster:
     def start_springtide(self, *flags, **options):
         self.sandbox.start_autoscaler(f"--cloud-provider={self._provider}", *flags, **options)
 
+    def remove_springtide(self):
+        """Kill it and lift its protection. `cleanup` would first wait 90 s for a sign of life."""
+        self.sandbox.kill_autoscaler()
+        for name, node in self.gpu_nodes().items():
+            if key := node["metadata"].get("annotations", {}).get(PROTECTED_WITH):
+                annotations = {key: None, PROTECTED_WITH: None}
+                merge(self.plane, f"{NODES}/{name}", {"metadata": {"annotations": annotations}})
+
     def springtide(self, *arguments):
         """Run a command on the live cluster."""
         command = [EXECUTABLE, *arguments, f"--kubeconfig={self.plane.kubeconfig('admin')}"]
@@ -112,6 +122,14 @@ class T4Cluster:
         """Return the sorted values of a label on the GPU nodes."""
         return sorted(node["metadata"]["labels"][key] for node in self.gpu_nodes().values())
 
+    def protected_nodes(self):
+        nodes = self.sandbox.nodes().items()
+        return {
+            name
+            for name, node in nodes
+            if PROTECTED_WITH in node["metadata"].get("annotations", ())
+        }
+
     def requests(self):
         return list(by_name(self.plane, self._requests))
 
@@ -126,9 +144,12 @@ class T4Cluster:
 
     def add_pods(self, count, *, cpu="10m", mib=HALF_A_CARD_MIB):
         """Create pods that the other autoscaler is allowed to evict, and return how many there are now."""
+        return self.add_replica_set(f"app-{next(self._numbers)}", count, pod_spec(cpu, mib))
+
+    def add_replica_set(self, name, count, pod):
+        """Create pods with the spec `pod`, and return how many pods there are now."""
         total = len(phases(self.plane)) + count
-        name = f"app-{next(self._numbers)}"
-        template = {"metadata": {"labels": {"app": name}}, "spec": pod_spec(cpu, mib)}
+        template = {"metadata": {"labels": {"app": name}}, "spec": pod}
         spec = {"replicas": count, "selector": {"matchLabels": {"app": name}}, "template": template}
         self.plane.create(REPLICA_SETS, {"metadata": {"name": name}, "spec": spec})
         eventually(lambda: phases(self.plane), lambda pods: len(pods) == total)
@@ -173,6 +194,18 @@ class T4Cluster:
         )
         return self._settled_outcome(time.monotonic() - start_s)
 
+    def limit_evictions(self, unavailable):
+        """Create a PodDisruptionBudget for all pods, and wait until it has a status."""
+        spec = {"selector": {}, "maxUnavailable": unavailable}
+        self.plane.create(DISRUPTION_BUDGETS, {"metadata": {"name": "all"}, "spec": spec})
+        eventually(
+            lambda: self.plane.request("GET", f"{DISRUPTION_BUDGETS}/all")["status"],
+            lambda status: "observedGeneration" in status,
+        )
+
+    def allow_evictions(self):
+        self.plane.request("DELETE", DISRUPTION_BUDGETS)
+
     def end_pods(self):
         self.plane.request("DELETE", REPLICA_SETS)
         self.sandbox.wait_for_pods(0)
@@ -188,6 +221,7 @@ class T4Cluster:
         consistently(remains, lambda names: not names, for_s=SETTLE_S)
 
     def reset(self):
+        self.allow_evictions()
         self.plane.request("DELETE", f"{PODS}?labelSelector=!app")
         self.end_pods()
         self.sandbox.reset(node_selector="gpu")
