@@ -8,7 +8,6 @@ from typing import Final
 
 from springtide.base.resource_names import CPU, MEMORY
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.scaledown.rescheduler import as_pending
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates import launch
@@ -57,6 +56,8 @@ class CompanionPods:
         # A whole device without HAMi is counted rightly, even if other groups have HAMi.
         if self._is_ordinary(spec) and not _is_together(pod):
             return False
+        from springtide.engine.scaledown import as_pending  # noqa: PLC0415 - a plan does not need it
+
         return self.serves(as_pending(pod))
 
     def _takes_only_whole_devices(self, spec: PodSpec) -> bool:
