@@ -190,6 +190,11 @@ def is_requested(pod: Pod) -> bool:
     return ":" in pod.name and pod.owner is not None and pod.owner.kind == ProvisioningRequest.kind
 
 
+def is_projected(pod: Pod) -> bool:
+    """Return whether a pod exists only in a cache, so that nothing can be written to it."""
+    return ":" in pod.name
+
+
 def is_spare(pod: Pod) -> bool:
     """Return whether a pod is a virtual one of a buffer, which yields to all others."""
     return ":" in pod.name and pod.owner is not None and pod.owner.kind == CapacityBuffer.kind

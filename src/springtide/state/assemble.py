@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.placement.classes import bound_holding
 from springtide.engine.scheduler.dra.node_copy import slices_by_node
+from springtide.engine.scheduler.dra.pod_claims import claim_keys
 from springtide.engine.scheduler.framework.default_selector import DefaultSelectors
 from springtide.engine.scheduler.framework.pod_info import referenced_label_keys
 from springtide.engine.scheduler.preemption import EvictablePods, PodsByNode
@@ -20,6 +21,7 @@ from springtide.model.ledger import Ledger
 from springtide.model.pod import Pod
 from springtide.model.pod_label_index import IndexedPod, to_indexed_pod
 from springtide.model.problem import InputProblem
+from springtide.state.claim_charges import ClaimCharges
 from springtide.state.devices.dra_groups import default_driver
 from springtide.state.devices.models import DeviceModelSelector
 from springtide.state.devices.namespace_quotas import charges_of, denied_by_device_quota, quotas_of
@@ -37,8 +39,9 @@ from springtide.state.node_groups import (
     usable_profiles,
 )
 from springtide.state.pods import collect_pods, partition_pods, shares_of
-from springtide.state.quota_admission import denied_by_quota
+from springtide.state.quota_admission import QuotaAdmission
 from springtide.state.snapshot import ClusterSnapshot
+from springtide.state.stored_claims import StoredClaims
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.admission_input import CREATED_LATE
 
@@ -87,6 +90,7 @@ def assemble(
     holdings, without_shares = [], []
     pods_by_node: dict[str, list[Pod]] = defaultdict(list)
     previous, indexed_pod = None, None
+    claims = StoredClaims(decoded.device_objects.claims)
     for pod, node_name in placed:
         if pod.is_daemon or pod.is_mirror:
             pods_by_node[node_name].append(pod)
@@ -100,23 +104,33 @@ def assemble(
             indexed_pod = indexed_pod_of(pod, label_keys, with_preferences=with_preferences)
             previous = pod
         holdings.append(
-            bound_holding(pod, row, shares=shares, indexed_pod=indexed_pod, charges=charges)
+            bound_holding(
+                pod,
+                row,
+                shares=shares,
+                indexed_pod=indexed_pod,
+                charges=charges,
+                device_claims=claims.of(pod) if claims.held else (),
+            )
         )
         if not (shares and shares[0][1]):
             without_shares.append((pod, node_name))
     ledger.hold_all(holdings)
+    claims.keep_others(ledger)
     unrecorded = unrecorded_pods(without_shares, ledger, selector)
     problems.extend(unrecorded)
-    # 5. Deny the new pods that exceed a quota, whose device usage is known only after step 4.
+    # 5. Deny the pods and claims that exceed a quota, whose device usage is known only after step 4.
     over_quota = denied_by_device_quota(new_pods, families, quotas=ledger.quotas)
-    new_pods = [pod for pod in new_pods if pod.uid not in over_quota]
-    over_quota |= denied_by_quota(
-        decoded.quotas, decoded.pods, new_pods, probes=probes | _held_pods(decoded)
+    admission = _admit_to_quotas(
+        decoded, [pod for pod in new_pods if pod.uid not in over_quota], probes, problems
     )
+    over_quota |= admission.denied
     members = [*pods, *(pod for pod, _ in denied)]  # A gang waits for its denied pods too.
     denied.extend(over_quota.values())
-    pending = [pod for pod in pending if pod.uid not in over_quota]
-    blocked = [entry for entry in blocked if entry[0].uid not in over_quota]
+    pending, blocked = admission.remaining(
+        [pod for pod in pending if pod.uid not in over_quota],
+        [entry for entry in blocked if entry[0].uid not in over_quota],
+    )
     # 6. Collect the gangs after the denials, so that a denied pod is not a pending member.
     collected = collect_gangs(
         members, decoded.pod_groups, placed=placed, pending=pending, hyper_nodes=decoded.hyper_nodes
@@ -186,6 +200,32 @@ def _is_indexed_alike(pod: Pod, other: Pod | None) -> bool:
         and pod.is_terminating == other.is_terminating
         and pod.preferences == other.preferences
     )
+
+
+def _admit_to_quotas(
+    decoded: DecodedInput,
+    new_pods: Sequence[Pod],
+    probes: frozenset[str],
+    problems: list[InputProblem],
+) -> QuotaAdmission:
+    """Admit the new pods and the missing claims, and report the refused manifests of claims."""
+    claims = ClaimCharges(decoded.device_objects, decoded.nodes)
+    stored = decoded.pods
+    if claims.limited_namespaces(decoded.quotas):
+        unbound = queue_order((pod for pod in stored if not pod.node_name), ())
+        stored = (*unbound, *(pod for pod in stored if pod.node_name))
+    elif not new_pods:
+        stored = ()
+    probes |= _held_pods(decoded)
+    admission = QuotaAdmission(decoded.quotas, claims, stored, new_pods, probes=probes)
+    for key, excess in admission.refused_claims.items():
+        label, message = f"ResourceClaim/{key}", f"it cannot be applied: {excess}."
+        is_named = any(key in claim_keys(pod) for pod, _ in admission.denied.values())
+        if not is_named:
+            problems.append(
+                InputProblem(source="", object=label, message=message, is_blocking=True)
+            )
+    return admission
 
 
 def _held_pods(decoded: DecodedInput) -> set[str]:

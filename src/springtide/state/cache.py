@@ -22,6 +22,7 @@ from springtide.engine.scheduler.framework.default_selector import DefaultSelect
 from springtide.engine.scheduler.framework.pod_info import referenced_label_keys
 from springtide.engine.scheduler.preemption import EvictablePods, PodsByNode
 from springtide.engine.templates.builder import TemplateInputs
+from springtide.model.capacity_request import is_projected
 from springtide.model.device import Inventory
 from springtide.model.disruption import ReplacementPolicy
 from springtide.model.gang import GANG_SCHEDULER, PodGroup
@@ -34,6 +35,7 @@ from springtide.model.pod_affinity import NO_INTER_POD_CONSTRAINTS
 from springtide.model.rejection import Rejection
 from springtide.model.storage import StorageObjects
 from springtide.state.assemble import indexed_pod_of, queue_order
+from springtide.state.claim_charges import ClaimCharges
 from springtide.state.cluster_state import ClusterState, StateBuilder, with_assigned_capacity
 from springtide.state.devices.dra_groups import default_driver
 from springtide.state.devices.models import DeviceModelSelector
@@ -45,8 +47,10 @@ from springtide.state.gangs.definition import collect_gangs, with_implied_groups
 from springtide.state.inputs import families_of
 from springtide.state.node_groups import Registered, registered_on, sized_groups, usable_profiles
 from springtide.state.pods import assigned_node, occupied_node, partition_pods, shares_of
+from springtide.state.quota_admission import QuotaAdmission
 from springtide.state.registry import PlacementPolicies
 from springtide.state.snapshot import ClusterSnapshot
+from springtide.state.stored_claims import StoredClaims
 from springtide.wire.documents import DecodedInput
 
 REBUILD_AFTER_NODES: Final = 50_000
@@ -292,6 +296,8 @@ class ClusterCache:
         objects = self.objects
         unbound = queue_order(self.unbound.values(), ())
         _, pending, blocked = partition_pods(unbound, self.nodes, objects.device_objects)
+        admission = self._admit_claims(unbound)
+        pending, blocked = admission.remaining(pending, blocked)
         defaults = (
             DefaultSelectors(objects.pod_selectors, default_spread_schedulers)
             if default_spread_schedulers
@@ -326,18 +332,32 @@ class ClusterCache:
             pending=tuple(pending),
             gangs=gangs.gangs,
             blocked=tuple(blocked),
-            denied=(),
+            denied=tuple(admission.denied.values()),
             problems=tuple(problems),
             label_keys=self._label_keys,
             defaults=defaults,
             evictable=EvictablePods(residents=self._assigned_pods, budgets=objects.budgets),
         )
 
+    def _admit_claims(self, unbound: Sequence[Pod]) -> QuotaAdmission:
+        """Check the claims that stored pods lack. A projected pod is checked by whoever adds it."""
+        quotas = self.objects.quotas
+        claims = ClaimCharges(self.objects.device_objects, self.nodes.values())
+        limited = claims.limited_namespaces(quotas)
+        waiting = [pod for pod in unbound if pod.namespace in limited and not is_projected(pod)]
+        if not any(map(claims.has_claims, waiting)):
+            return QuotaAdmission((), claims, ())
+        bound = (pod for pod in self.pods.values() if pod.node_name)
+        # A scheduler chooses whom to serve, so a pod that it passes over must not take the quota.
+        probes = {pod.uid for pod in waiting} if self._own_scheduler else ()
+        return QuotaAdmission(quotas, claims, (*waiting, *bound), probes=probes)
+
     def sync(self) -> None:
         """Bring the ledger up to date. `open` does so too."""
         if self._node_loads > REBUILD_AFTER_NODES or self._pod_deletions > REBUILD_AFTER_PODS:
             self._reset_ledger()
         ledger = self._ledger
+        has_new_claims = self._update_claims()
         for name in sorted(self._unloaded.difference(self.nodes).intersection(ledger.rows)):
             self._remove_row(name)
         for name in sorted(self._unloaded.intersection(self.nodes)):
@@ -350,9 +370,27 @@ class ClusterCache:
                 row, [pod for pod in pods if pod.node_name or assigned_node(pod)]
             )
         ledger.hold_all(holdings)
+        if has_new_claims or self._touched or self._unloaded:
+            self._claims.keep_others(ledger)
         ledger.changes.discard(ledger.changes.position)
         self._unloaded.clear()
         self._touched.clear()
+
+    def _update_claims(self) -> bool:
+        """Release the pods whose claims have changed, and return whether any claim has."""
+        claims = self.objects.device_objects.claims
+        if claims is self._claims.claims or claims == self._claims.claims:
+            return False
+        self._claims: StoredClaims = StoredClaims(claims)
+        # A claim's old allocation must be gone before its new one is held.
+        self._ledger.keep_claims({})
+        for node, pods in self._pods_by_node.items():
+            for pod in pods.values():
+                holding = self._ledger.holdings.get(pod.uid)
+                if holding is not None and holding.device_claims != self._claims.of(pod):
+                    self._release(pod)
+                    self._touched.add(node)
+        return True
 
     def _families_of(self, objects: DecodedInput) -> Mapping[str, DeviceFamily]:
         is_plain = self._policies.device_model == "plain"
@@ -364,6 +402,7 @@ class ClusterCache:
     def _reset_ledger(self) -> None:
         self._ledger = Ledger()
         self._ledger.quotas = quotas_of(self.objects.quotas, self.families, problems=[])
+        self._claims = StoredClaims({})
         self._assigned_pods = PodsByNode()
         self._node_loads = self._pod_deletions = 0
         # Nodes whose rows are out of date and hold nothing, and nodes whose pods have changed.
@@ -431,6 +470,7 @@ class ClusterCache:
                 pod, self._label_keys, with_preferences=self.with_preferences
             ),
             charges=charges_of(pod, self.families, quotas=self._ledger.quotas),
+            device_claims=self._claims.of(pod),
         )
 
 

@@ -7,6 +7,7 @@ from functools import cache
 from msgspec.structs import replace
 
 from springtide.model.pod import Pod, PodSpec
+from springtide.state.claim_charges import ClaimCharges
 from springtide.state.quota_admission import denied_by_quota
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.admission_input import DENIED
@@ -50,9 +51,10 @@ def readmit(decoded: DecodedInput, pods: Sequence[Pod]) -> tuple[list[Pod], Mapp
 def _quota_denials(decoded: DecodedInput, pods: Sequence[Pod]) -> Iterator[tuple[str, str]]:
     """Yield the UIDs of the pods that a quota would deny beside all others, with the reasons."""
     quotas = [replace(quota, used=()) for quota in decoded.quotas]
+    claims = ClaimCharges(decoded.device_objects, decoded.nodes)
     uids = {pod.uid for pod in pods}
     unbound = [pod for pod in decoded.pods if pod.uid not in uids]
-    exceeded = {pod.namespace for pod, _ in denied_by_quota(quotas, unbound, pods).values()}
+    exceeded = {pod.namespace for pod, _ in denied_by_quota(quotas, claims, unbound, pods).values()}
     equivalent: dict[tuple[object, ...], list[Pod]] = defaultdict(list)
     for pod in pods:
         if pod.namespace in exceeded:
@@ -60,5 +62,5 @@ def _quota_denials(decoded: DecodedInput, pods: Sequence[Pod]) -> Iterator[tuple
     existing = [pod for pod in (*pods, *unbound) if pod.namespace in exceeded]
     for replicas in equivalent.values():
         others = (pod for pod in existing if pod is not replicas[0])
-        for _, reason in denied_by_quota(quotas, others, replicas[:1]).values():
+        for _, reason in denied_by_quota(quotas, claims, others, replicas[:1]).values():
             yield from ((pod.uid, reason.removeprefix(f"{DENIED}: ")) for pod in replicas)

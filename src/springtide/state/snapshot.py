@@ -19,7 +19,7 @@ class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
 
     - `pending`: the pods to plan for, including those of `gangs`
     - `blocked`: pods that wait for something other than capacity, with the reason
-    - `denied`: manifests that admission would reject, with the reason
+    - `denied`: manifests that admission would reject, and pods whose claim it would, with the reason
     - `label_keys`: the labels that inter-pod constraints read, or None without any
     - `defaults`: the selectors for default topology spread, if it is configured
     - `evictable`: the running pods

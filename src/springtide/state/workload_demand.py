@@ -11,6 +11,8 @@ from springtide.engine.templates.daemon_sets import runs_on
 from springtide.model.assumption import Assumption
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem, Reach
+from springtide.model.resource_claims import ResourceClaim
+from springtide.state.claim_charges import ClaimCharges
 from springtide.state.pod_owners import PodOwners
 from springtide.state.quota_admission import denied_by_quota, without_usage
 from springtide.state.scope import Scope
@@ -102,11 +104,13 @@ def _denied_surges(decoded: DecodedInput) -> Iterator[InputProblem]:
     """Report the rollouts that a quota lets go on, but only as their ReplicaSet tries again."""
     for item in (item for item in decoded.rollouts if item.surge and decoded.quotas):
         keys = set(item.new)
+        claims = ClaimCharges(decoded.device_objects, decoded.nodes)
         new = [pod for pod in decoded.manifests if pod.key in keys]
-        if not denied_by_quota(decoded.quotas, decoded.pods, new[: item.surge]):
+        if not denied_by_quota(decoded.quotas, claims, decoded.pods, new[: item.surge]):
             continue
         after = without_pods(decoded, item.deleted)
-        if not denied_by_quota(after.quotas, after.pods, new):
+        claims = ClaimCharges(after.device_objects, after.nodes)
+        if not denied_by_quota(after.quotas, claims, after.pods, new):
             message = (
                 "its surge exceeds a ResourceQuota, so each new pod may wait minutes for a retry. "
                 "Set maxSurge to 0, or raise the quota."
@@ -165,17 +169,25 @@ def without_pods(decoded: DecodedInput, pods: Sequence[Pod]) -> DecodedInput:
     """Return the input once these stored pods are gone, and have released their claims and quota."""
     uids = {pod.uid for pod in pods}
     claims = {
-        key: replace(claim, allocation=None, reserved_for=())
-        if claim.reserved_for and uids.issuperset(claim.reserved_for)
-        else claim
+        key: _without_consumers(claim, uids)
         for key, claim in decoded.device_objects.claims.items()
+        if claim.owner is None or claim.owner.uid not in uids
     }
+    charges = ClaimCharges(decoded.device_objects, decoded.nodes)
     return replace(
         decoded,
         pods=tuple(pod for pod in decoded.pods if pod.uid not in uids),
         device_objects=replace(decoded.device_objects, claims=claims),
-        quotas=tuple(without_usage(quota, pods) for quota in decoded.quotas),
+        quotas=tuple(without_usage(quota, charges, pods) for quota in decoded.quotas),
     )
+
+
+def _without_consumers(claim: ResourceClaim, uids: set[str]) -> ResourceClaim:
+    """Return a claim once these pods are gone. It keeps its devices while another pod has it."""
+    if uids.isdisjoint(claim.reserved_for):
+        return claim
+    others = tuple(uid for uid in claim.reserved_for if uid not in uids)
+    return replace(claim, reserved_for=others, allocation=claim.allocation if others else None)
 
 
 def _left_out(decoded: DecodedInput, scope: Scope) -> list[InputProblem]:

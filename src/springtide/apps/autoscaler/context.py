@@ -17,7 +17,7 @@ from springtide.edge.cluster import Cluster, ClusterError
 from springtide.edge.json_log import Log, log_exception
 from springtide.edge.providers.port import ProviderError
 from springtide.engine.scaleup.plan_types import SizedGroup
-from springtide.model.capacity_request import CapacityObject
+from springtide.model.capacity_request import CapacityObject, is_projected
 from springtide.model.event import RecordEvent
 from springtide.model.node import Node
 from springtide.model.pod import Pod
@@ -31,11 +31,6 @@ POD_EVENTS_MAX: Final = 500
 """Pod events are dropped while this many are queued; other events have as much room again."""
 PROJECTED_SUFFIX: Final = ":projected"
 """Ends the names of the pods that a Volcano Job has yet to create. No real name has a colon."""
-
-
-def is_projected(pod: Pod) -> bool:
-    """Return whether a pod exists only in the cache, so that nothing can be written to it."""
-    return ":" in pod.name
 
 
 def stored_input(cache: ClusterCache, groups: Iterable[SizedGroup] = ()) -> DecodedInput:

@@ -37,6 +37,7 @@ from springtide.model.overlay import Overlay
 from springtide.model.pod import UNSCHEDULABLE, Pod
 from springtide.state.cache import ClusterCache
 from springtide.state.checks.pods import PodChecks
+from springtide.state.claim_charges import ClaimCharges
 from springtide.state.cluster_state import ClusterState
 from springtide.state.queues.admission import Queues, apply_queues
 from springtide.state.quota_admission import denied_by_quota
@@ -263,6 +264,7 @@ class RequestPlanner:
         quotas = self._cache.objects.quotas
         namespaces = {quota.namespace for quota in quotas if quota.hard}
         items = [item for item in self._pending if item.request.namespace in namespaces]
+        claims = ClaimCharges(self._cache.objects.device_objects, self._cache.nodes.values())
         charged = defaultdict(list)
         for pod in self._cache.pods.values() if items else ():
             if pod.namespace in namespaces and not (pod.uid in self.pod_uids or is_spare(pod)):
@@ -272,7 +274,7 @@ class RequestPlanner:
             others = charged[item.request.namespace]
             existing = self._existing_pods(item, gated.get(item.request.namespace, ()))
             pods = _without_consumed(item.gang, existing).pods
-            if denied := denied_by_quota(quotas, others, pods):
+            if denied := denied_by_quota(quotas, claims, others, pods):
                 pod, reason = next(iter(denied.values()))
                 self._miss(item, f"Pod {pod.key} {reason}.")
             else:

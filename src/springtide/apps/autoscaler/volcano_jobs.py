@@ -16,6 +16,7 @@ from springtide.base.errors import SpringtideError
 from springtide.edge.cluster import NotFoundError, NotServedError, TypedResource
 from springtide.model.gang import GangApi, PodGroup
 from springtide.model.pod import UNSCHEDULABLE, GangLink, Owner, Pod
+from springtide.state.claim_charges import ClaimCharges
 from springtide.state.quota_admission import denied_by_quota
 from springtide.state.resource_tolerations import tolerate_extended_resources
 from springtide.wire.documents import decode
@@ -60,7 +61,8 @@ class VolcanoJobs:
         pods = [pod for projection in self._projections.values() for pod in projection.pods]
         if pods and cache.objects.quotas:
             stored = (pod for pod in cache.pods.values() if not is_projected(pod))
-            denied = denied_by_quota(cache.objects.quotas, stored, pods)
+            claims = ClaimCharges(cache.objects.device_objects, cache.nodes.values())
+            denied = denied_by_quota(cache.objects.quotas, claims, stored, pods)
             pods = [pod for pod in pods if pod.uid not in denied]
         by_key = {pod.key: pod for pod in pods}
         if self._keys is None:  # The cache may have the pods of an earlier term.

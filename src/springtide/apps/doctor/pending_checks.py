@@ -19,6 +19,7 @@ from springtide.engine.explain import ChangeKind
 from springtide.engine.explain.changes import ObstacleKind
 from springtide.model.admission import Admission, AdmissionState
 from springtide.model.pod import Pod
+from springtide.state.claim_charges import ClaimCharges
 from springtide.state.quota_admission import waits_for_quota
 from springtide.state.timeline.scheduler_activity import is_untried
 from springtide.wire.documents import DecodedInput
@@ -56,11 +57,11 @@ def check_pending(
     problems = {item.object: item.message for item in report.problems if item.is_blocking}
     held = any(entry.state is not State.WAITING for entry in entries)
     rejected = _rejected_by_queues(decoded, evaluation.state.admissions) if held else set()
-    manifests = {pod.key: pod for pod in decoded.manifests}
-    denials = {pod.key: reason for pod, reason in evaluation.state.snapshot.denied}
+    claims = ClaimCharges(decoded.device_objects, decoded.nodes)
+    denials = {pod.key: (pod, reason) for pod, reason in evaluation.state.snapshot.denied}
     waiting = 0
     for entry in entries:
-        first = manifests.get(entry.pods[0])
+        denial = denials.get(entry.pods[0])
         # Nobody waits for a suspended job, unless a queue holds it.
         is_wanted = entry.state is State.QUEUED or not decoded.suspended_pods.issuperset(entry.pods)
         is_blocked = (
@@ -68,7 +69,7 @@ def check_pending(
             # A pod for which the gang scheduler keeps or frees room has no obstacle.
             and (entry.obstacle is not None or entry.pods[0] not in by_cycle)
             and not _awaits_retry(entry, decoded)
-            and not (first and waits_for_quota(decoded.quotas, first, denials.get(first.key, "")))
+            and not (denial and waits_for_quota(decoded.quotas, claims, *denial))
         )
         label, others = f"Pod/{entry.pods[0]}", _also(entry.pods[1:])
         problem = next(filter(None, (problems.get(f"Pod/{key}") for key in entry.pods)), "")

@@ -29,11 +29,12 @@ from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 from springtide.state.checks.completeness import headroom_problems
+from springtide.state.claim_charges import ClaimCharges
 from springtide.state.cluster_state import ClusterState
 from springtide.state.evaluation import Demand, evaluate
 from springtide.state.gang_policies.gang_fit import GangFitCache, find_policy_jobs
 from springtide.state.queues.admission import AdmittedState
-from springtide.state.quota_admission import quota_allowance
+from springtide.state.quota_admission import QuotaAdmission
 from springtide.state.relevance import Subject
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
 from springtide.state.usage.devices import count_devices
@@ -159,7 +160,9 @@ def _within_quota(result: HeadroomResult, decoded: DecodedInput) -> HeadroomResu
     query = result.query
     if result.headroom is None or query.source != "Given" or query.is_synthetic:
         return result
-    allowance = quota_allowance(decoded.quotas, decoded.pods, query.pod)
+    quotas = [quota for quota in decoded.quotas if quota.namespace == query.pod.namespace]
+    claims = ClaimCharges(decoded.device_objects, decoded.nodes)
+    allowance = QuotaAdmission(quotas, claims, decoded.pods).allowance(query.pod)
     if allowance is None:
         return result
     count, limit = allowance

@@ -52,16 +52,18 @@ def daemon_sets(objects: Iterable[DaemonSet], pods: Iterable[Pod]) -> tuple[Daem
 
 def runs_on(daemon: DaemonSet, node: Node) -> bool:
     """Return whether the DaemonSet controller would start a pod on this node."""
-    spec = daemon.spec
+    if not selects_node(daemon.spec, node):
+        return False
+    tolerations = daemon.spec.tolerations + _CONDITION_TOLERATIONS
+    return first_untolerated(node.taints, tolerations) is None
+
+
+def selects_node(spec: PodSpec, node: Node) -> bool:
+    """Return whether a node matches a pod's node selector and its required node affinity."""
     if any(node.labels.get(key) != value for key, value in spec.node_selector):
         return False
     terms = spec.required_node_terms
-    if terms is not None and not any(
-        term_matches(term, node.labels, name=node.name) for term in terms
-    ):
-        return False
-    tolerations = spec.tolerations + _CONDITION_TOLERATIONS
-    return first_untolerated(node.taints, tolerations) is None
+    return terms is None or any(term_matches(term, node.labels, name=node.name) for term in terms)
 
 
 def expected_daemon_pods(

@@ -36,6 +36,7 @@ from springtide.model.capacity_request import (
 from springtide.model.gang import Gang, GangApi
 from springtide.model.pod import GangLink, Owner, Pod, PodSpec
 from springtide.model.storage import StorageObjects
+from springtide.state.claim_charges import ClaimCharges
 from springtide.state.devices.models import DeviceModelSelector
 from springtide.state.gangs.definition import collect_gangs
 from springtide.state.pods import admit_new_pods
@@ -304,7 +305,8 @@ def within_quotas(cluster: DecodedInput, pods: Sequence[Pod]) -> tuple[list[Pod]
     """Leave out the pods of buffers that a ResourceQuota would deny, and say so by buffer."""
     spare = list(filter(is_spare, pods)) if cluster.quotas else []
     others = chain(cluster.pods, cluster.manifests, filterfalse(is_spare, pods))
-    denied = denied_by_quota(cluster.quotas, others, spare) if spare else {}
+    claims = ClaimCharges(cluster.device_objects, cluster.nodes)
+    denied = denied_by_quota(cluster.quotas, claims, others, spare) if spare else {}
     counts = Counter(virtual_owner(pod) for pod, _ in denied.values())
     reasons = {
         (

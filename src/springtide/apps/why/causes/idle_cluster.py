@@ -11,11 +11,13 @@ from springtide.apps.why.causes.job_plan import JobPlan
 from springtide.base.clock import Clock
 from springtide.engine.gang_planning.allocation import allocate_gangs
 from springtide.engine.gang_planning.target import ExistingNodes, trial
+from springtide.engine.scheduler.dra.pod_claims import claim_keys
 from springtide.model.node import Node
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.storage import WAIT_FOR_FIRST_CONSUMER, StorageObjects
 from springtide.state.booking_labels import on_any_label
+from springtide.state.claim_charges import ClaimCharges
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_fit import find_policy_jobs
@@ -74,11 +76,12 @@ class IdleClusters:
     def _is_independent(self, job: Sequence[Pod]) -> bool:
         """Return whether the pods hold no node, claim or quota, and need no other pod."""
         limited = {quota.namespace for quota in self._evaluation.decoded.quotas}
+        claims = self._claims
         return _gang_sizes(job).items() <= self._all_gang_sizes.items() and not any(
             pod.node_name
             or pod.spec.device_claims
             or pod.spec.neighbours.affinity
-            or (pod.namespace in limited and pod.uid in self._manifests)
+            or (pod.namespace in limited and (pod.uid in self._manifests or claims.has_claims(pod)))
             for pod in job
         )
 
@@ -86,6 +89,11 @@ class IdleClusters:
     def _all_gang_sizes(self) -> Counter[tuple[str, str]]:
         decoded = self._evaluation.decoded
         return _gang_sizes((*decoded.pods, *decoded.manifests))
+
+    @cached_property
+    def _claims(self) -> ClaimCharges:
+        decoded = self._evaluation.decoded
+        return ClaimCharges(decoded.device_objects, decoded.nodes)
 
     @cached_property
     def _manifests(self) -> set[str]:
@@ -148,12 +156,13 @@ def _idle_input(decoded: DecodedInput, job: Sequence[Pod]) -> DecodedInput:
 
     # A failed scale-up is retried.
     failed = {name for name, status in decoded.scale_ups.items() if status.failure}
+    pods, manifests = remaining(decoded.pods), remaining(decoded.manifests)
     return replace(
-        _with_only(decoded, remaining(decoded.pods)),
+        _without_unused_claims(_with_only(decoded, pods), (*pods, *manifests)),
         groups=tuple(
             replace(g, scale_up_blocked_by="") if g.name in failed else g for g in decoded.groups
         ),
-        manifests=remaining(decoded.manifests),
+        manifests=manifests,
         storage=_once_provisioned(decoded.storage),
         held_jobs=(),
         # The nodes that Kueue has assigned to other jobs are free too.
@@ -196,6 +205,21 @@ def _with_only(decoded: DecodedInput, pods: tuple[Pod, ...]) -> DecodedInput:
     }
     objects = replace(decoded.device_objects, claims=claims)
     return replace(decoded, pods=pods, device_objects=objects)
+
+
+def _without_unused_claims(decoded: DecodedInput, pods: Sequence[Pod]) -> DecodedInput:
+    """Return the input without the claims that hold no device and are not for these pods.
+
+    They would still count against a quota.
+    """
+    uids = {pod.uid for pod in pods}
+    named = {key for pod in pods for key in claim_keys(pod)}
+    claims = {
+        key: claim
+        for key, claim in decoded.device_objects.claims.items()
+        if claim.allocation or key in named or (claim.owner and claim.owner.uid in uids)
+    }
+    return replace(decoded, device_objects=replace(decoded.device_objects, claims=claims))
 
 
 def _with_queue_gangs(idle: ClusterSnapshot, admitted: ClusterSnapshot) -> ClusterSnapshot:

@@ -1,0 +1,42 @@
+"""The autoscaler buys a node for a pod with a claim only if the pod can then get its devices."""
+
+import asyncio
+
+import pytest
+
+from tests.support.builders import dra_manifests as dra
+from tests.support.builders.gpu_clusters import GPU, stored
+from tests.support.builders.manifests import api_object
+from tests.support.harness.autoscaler import POD_KIND, UNSCHEDULABLE
+from tests.support.harness.aws_cluster import aws_cluster
+
+pytestmark = pytest.mark.virtual_time
+
+BY_CLASS = f"{dra.DRIVER}.deviceclass.resource.k8s.io/devices"
+TEMPLATE = {"labels": {"pool": "gpu"}, "capacity": {"cpu": 8, "memory": "32Gi", GPU: 2}}
+
+
+async def run(cluster, pod, *objects, **template):
+    """Run the autoscaler on one empty group with this template, and one pending pod."""
+    cluster.entries["gpu"]["template"] = TEMPLATE | template
+    del cluster.documents[1:]
+    for obj in objects:
+        cluster.add_watched(obj)
+    pod = pod | {"status": {"phase": "Pending", "conditions": [UNSCHEDULABLE]}}
+    cluster.store.create(POD_KIND, "default", pod)
+    cluster.start()
+    await asyncio.sleep(5)
+
+
+@pytest.mark.parametrize(("hard", "launched"), [("2", ["gpu"]), ("1", [])])
+@pytest.mark.parametrize(
+    "pod", [dra.claiming_pod("p", "two"), stored("p", {GPU: 2})], ids=["claim", "backed"]
+)
+async def test_pod_gets_a_node_only_if_the_quota_admits_its_claim(pod, hard, launched):
+    quota = api_object("ResourceQuota", "q", namespace="default")
+    quota["spec"] = {"hard": {BY_CLASS: hard}}
+    objects = dra.device_class(extendedResourceName=GPU), dra.claim_template("two", 2), quota
+    with aws_cluster(gpu={}) as cluster:
+        await run(cluster, pod, *objects, draDriver=dra.DRIVER)
+
+        assert cluster.account.launched == launched
