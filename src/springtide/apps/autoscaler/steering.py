@@ -12,7 +12,7 @@ from typing import Final, TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from springtide.apps.autoscaler.context import AutoscalerContext, is_projected
+from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.edge.cluster import (
     ClusterError,
     ConflictError,
@@ -22,6 +22,7 @@ from springtide.edge.cluster import (
     pod_ref,
 )
 from springtide.engine.autoscaler.nominations import is_steerable
+from springtide.model.capacity_request import is_projected
 from springtide.model.placement_hint import HINT_ANNOTATION
 from springtide.model.pod import Pod
 

@@ -11,9 +11,10 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from springtide.apps.autoscaler.context import PROJECTED_SUFFIX, AutoscalerContext, is_projected
+from springtide.apps.autoscaler.context import PROJECTED_SUFFIX, AutoscalerContext
 from springtide.base.errors import SpringtideError
 from springtide.edge.cluster import NotFoundError, NotServedError, TypedResource
+from springtide.model.capacity_request import is_projected
 from springtide.model.gang import GangApi, PodGroup
 from springtide.model.pod import UNSCHEDULABLE, GangLink, Owner, Pod
 from springtide.state.claim_charges import ClaimCharges

@@ -10,12 +10,11 @@ from typing import Final
 
 import msgspec
 
-from springtide.apps.autoscaler.context import is_projected
 from springtide.base.annotations import AVOIDED_CARDS
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.scaleup.plan_types import ScaleUpPlan, SizedGroup
 from springtide.engine.templates.builder import NodeTemplate
-from springtide.model.capacity_request import virtual_owner
+from springtide.model.capacity_request import is_projected, virtual_owner
 from springtide.model.device import Inventory
 from springtide.model.pod import Pod
 from springtide.state.cache import ClusterCache
