@@ -5,6 +5,8 @@ from tests.support.builders.manifests import api_object
 
 VERSION = "resource.k8s.io/v1"
 DRIVER = "gpu.nvidia.com"
+CHANNEL_DRIVER = "compute-domain.nvidia.com"
+CHANNEL_CLASS = "compute-domain-default-channel.nvidia.com"
 ATTRIBUTES = f"device.attributes['{DRIVER}']"
 
 
@@ -35,6 +37,18 @@ def resource_slice(node, devices, **spec):
     return api_object("ResourceSlice", node, version=VERSION) | {
         "spec": {"driver": DRIVER, "nodeName": node, "pool": pool, "devices": devices, **spec}
     }
+
+
+def channel_class():
+    return device_class(CHANNEL_CLASS, "channel", driver=CHANNEL_DRIVER)
+
+
+def channel_slice(node):
+    """Return the slice with a node's one IMEX channel."""
+    channel = {"name": "channel-0", "attributes": {"type": {"string": "channel"}, "id": {"int": 0}}}
+    value = resource_slice(node, [channel], driver=CHANNEL_DRIVER)
+    value["metadata"]["name"] += "-channels"
+    return value
 
 
 def claim_template(name, count=1, selector="", *, constraints=(), **fields):

@@ -4,7 +4,10 @@ As in the API server, a request without a mode or count defaults to one device.
 """
 
 from collections.abc import Callable
-from typing import Final, TypeVar, assert_never
+from typing import Any, Final, TypeVar, assert_never
+
+import msgspec
+from msgspec.structs import replace
 
 from springtide.model.resource_claims import (
     ALL,
@@ -25,6 +28,7 @@ from springtide.model.resource_slices import DeviceClass, ResourceSlice, TaintRu
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import dra_schema
 from springtide.wire.k8s.decode_cache import parse_resources
+from springtide.wire.k8s.helm_hooks import is_recreated
 from springtide.wire.k8s.metadata import DEFAULT_NAMESPACE, to_owner
 from springtide.wire.k8s.resource_slices import (
     to_device_class,
@@ -33,15 +37,33 @@ from springtide.wire.k8s.resource_slices import (
     to_taint_rule,
     to_terms,
 )
+from springtide.wire.k8s.schema import Metadata
 
 PODS: Final = "pods"
+COMPUTE_DOMAIN: Final = ("resource.nvidia.com", "ComputeDomain")
+_CHANNEL_CLASS: Final = "compute-domain-default-channel.nvidia.com"
 _MODES: Final = (EXACT_COUNT, ALL)
 
 RecordT = TypeVar("RecordT")
+ClaimT = TypeVar("ClaimT", ResourceClaim, ClaimTemplate)
+
+
+class _Fixed(msgspec.Struct, frozen=True, gc=False):
+    """What the record of a claim or template omits, and an update cannot change either."""
+
+    is_stored: bool
+    config: tuple[Any, ...]
+    metadata: Metadata = Metadata()
+    is_recreated: bool = False
 
 
 class DraCollector:
-    def __init__(self) -> None:
+    """Adds to the `rejections` by label if a manifest changes the spec of a claim or template."""
+
+    def __init__(self, rejections: dict[str, str]) -> None:
+        self._rejections = rejections
+        self._fixed: dict[str, _Fixed] = {}
+        self._channels: dict[str, ClaimTemplate] = {}
         self._claims: dict[str, ResourceClaim] = {}
         self._templates: dict[str, ClaimTemplate] = {}
         self._classes: dict[str, DeviceClass] = {}
@@ -54,12 +76,15 @@ class DraCollector:
         name = metadata.name
         if not name:
             raise MalformedObjectError("metadata.name", "the object has no name; set one.")
-        namespaced = f"{metadata.namespace or DEFAULT_NAMESPACE}/{name}"
         match obj:
             case dra_schema.ResourceClaim():
-                return _add_if_absent(self._claims, namespaced, lambda: to_resource_claim(obj))
+                fixed = _Fixed(bool(metadata.uid), obj.spec.devices.config)
+                return self._apply("ResourceClaim", self._claims, to_resource_claim(obj), fixed)
             case dra_schema.ResourceClaimTemplate():
-                return _add_if_absent(self._templates, namespaced, lambda: to_claim_template(obj))
+                is_hook = not metadata.uid and is_recreated(metadata.annotations)
+                spec, template = obj.spec, to_claim_template(obj)
+                fixed = _Fixed(bool(metadata.uid), spec.spec.devices.config, spec.metadata, is_hook)
+                return self._apply("ResourceClaimTemplate", self._templates, template, fixed)
             case dra_schema.DeviceClass():
                 return _add_if_absent(self._classes, name, lambda: to_device_class(obj))
             case dra_schema.ResourceSlice():
@@ -69,14 +94,76 @@ class DraCollector:
             case _:
                 assert_never(obj)
 
+    def add_compute_domain(self, metadata: Metadata, spec: object) -> bool:
+        """Add the template that NVIDIA's controller creates. Return False if the spec names none."""
+        match spec:
+            case {"channel": {"resourceClaimTemplate": {"name": str(name)}}} if name:
+                request = ClaimDeviceRequest(name="channel", class_name=_CHANNEL_CLASS)
+                template = ClaimTemplate(
+                    namespace=metadata.namespace or DEFAULT_NAMESPACE,
+                    name=name,
+                    content=ClaimContent(requests=(ExactRequest(request),)),
+                    has_config=True,
+                )
+                self._channels[template.key] = template
+                return True
+            case _:
+                return False
+
     def objects(self) -> DraObjects:
         return DraObjects(
             claims=self._claims,
-            templates=self._templates,
+            templates=self._channels | self._templates,
             classes=self._classes,
             slices=self._slices,
             taint_rules=self._taint_rules,
         )
+
+    def _apply(self, kind: str, records: dict[str, ClaimT], record: ClaimT, fixed: _Fixed) -> bool:
+        """Keep the object that the cluster has once all are applied, in whichever order they are read."""
+        label = f"{kind}/{record.key}"
+        known = self._fixed.get(label)
+        if known is None:
+            records[record.key], self._fixed[label] = record, fixed
+            return True
+        if known.is_stored and fixed.is_stored:
+            return False
+        old, new = (records[record.key], known), (record, fixed)
+        if fixed.is_stored:
+            old, new = new, old
+        records[record.key], self._fixed[label] = new if new[1].is_recreated else old
+        if not new[1].is_recreated and _is_changed(*old, *new):
+            self._rejections[label] = (
+                f"spec: a {kind} of this name has another spec, which cannot change; "
+                "use a new name, or delete it first"
+            )
+        return True
+
+
+def _is_changed(old: ClaimT, old_fixed: _Fixed, new: ClaimT, new_fixed: _Fixed) -> bool:
+    if _comparable(old.content) != _comparable(new.content) or old_fixed.config != new_fixed.config:
+        return True
+    before, after = old_fixed.metadata, new_fixed.metadata
+    # A key that the manifest omits may have been set by someone else, and then stays.
+    has_labels = after.labels.items() <= before.labels.items()
+    return not (has_labels and after.annotations.items() <= before.annotations.items())
+
+
+def _comparable(content: ClaimContent) -> object:
+    """Return a spec without the differences that the API server's defaults and notation remove."""
+    requests = []
+    for entry in content.requests:
+        options: tuple[ClaimDeviceRequest, ...]
+        if isinstance(entry, ExactRequest):
+            parent, options = "", (entry.request,)
+        else:
+            parent, options = entry.name, entry.alternatives
+        for option in options:
+            tolerations = [replace(t, operator=t.operator or "Equal") for t in option.tolerations]
+            capacity = {name: amount.nano for name, amount in option.capacity}
+            plain = replace(option, tolerations=tuple(tolerations), capacity=())
+            requests.append((parent, plain, capacity))
+    return requests, content.constraints
 
 
 def _add_if_absent(records: dict[str, RecordT], key: str, make: Callable[[], RecordT]) -> bool:
@@ -108,6 +195,7 @@ def to_claim_template(template: dra_schema.ResourceClaimTemplate) -> ClaimTempla
         namespace=metadata.namespace or DEFAULT_NAMESPACE,
         name=metadata.name,
         content=_content(template.spec.spec, path="spec.spec"),
+        has_config=bool(template.spec.spec.devices.config),
     )
 
 

@@ -3,7 +3,7 @@
 One schema covers v1, v1beta2 and v1beta1.
 """
 
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
 from springtide.base.selectors import NodeSelectorRequirement
 from springtide.base.taints import Taint, Toleration
@@ -166,6 +166,7 @@ class Constraint(ApiStruct, frozen=True):
 class DeviceClaim(ApiStruct, frozen=True):
     requests: tuple[ClaimRequest, ...] = ()
     constraints: tuple[Constraint, ...] = ()
+    config: tuple[Any, ...] = ()
 
 
 class ClaimSpec(ApiStruct, frozen=True):
@@ -215,6 +216,7 @@ class ResourceClaim(ApiStruct, frozen=True, tag="ResourceClaim", tag_field="kind
 
 
 class ClaimTemplateSpec(ApiStruct, frozen=True):
+    metadata: Metadata = Metadata()
     spec: ClaimSpec = ClaimSpec()
 
 

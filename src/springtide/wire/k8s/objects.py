@@ -37,7 +37,7 @@ from springtide.wire.k8s.capacity_requests import SCALABLE_GROUPS, workload_temp
 from springtide.wire.k8s.class_admission import apply_classes, resolve_priority
 from springtide.wire.k8s.custom_objects import CustomObject, to_custom_object
 from springtide.wire.k8s.decode_cache import DecodeCache, decode_typed, decode_untyped
-from springtide.wire.k8s.dra import DraCollector
+from springtide.wire.k8s.dra import COMPUTE_DOMAIN, DraCollector
 from springtide.wire.k8s.helm_hooks import is_recreated
 from springtide.wire.k8s.kinds import (
     API_KINDS,
@@ -157,7 +157,7 @@ class ObjectCollector:
         self.read_counts: Counter[str] = Counter()
         self.ignored: Counter[str] = Counter()
         self._storage = StorageCollector(self.rejections)
-        self._devices = DraCollector()
+        self._devices = DraCollector(self.rejections)
         self._selectors = SelectorCollector()
         self._gangs = PodGroupCollector()
         self._add_by_field: dict[str, Callable[[Any], bool]] = {
@@ -247,6 +247,8 @@ class ObjectCollector:
             return
         if (group, kind) == CRON_JOB and self._add_cron_job(raw, source, at):
             return
+        if (group, kind) == COMPUTE_DOMAIN and self._add_compute_domain(raw, source):
+            return
         # Imported late to keep start-up fast.
         from springtide.wire.k8s import unknown_workloads  # noqa: PLC0415
 
@@ -270,6 +272,17 @@ class ObjectCollector:
                 error = unsupported_kind(kind)
         if error is not None:
             self._skip(raw, kind, source, at, error)
+
+    def _add_compute_domain(self, raw: bytes | msgspec.Raw, source: str) -> bool:
+        """Return False for a stored one, whose template is stored too, and for a malformed one."""
+        group, kind = COMPUTE_DOMAIN
+        item = to_custom_object(raw, group=group, kind=kind, source=source)
+        if item is None or not item.is_manifest:
+            return False
+        is_read = self._devices.add_compute_domain(item.resource.metadata, item.spec)
+        if is_read:
+            self._count(kind, source)
+        return is_read
 
     def _add_unsupported(self, obj: schema.CustomResource, group: str, source: str) -> None:
         """Evaluate the pod templates of a manifest. Raises MalformedObjectError."""
