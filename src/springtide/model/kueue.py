@@ -212,10 +212,16 @@ class KueueConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     `frameworks` and `namespaces` are None for those of a default installation. `problem` says why
     no admission can be predicted.
+
+    `device_resources` has the resource that is charged for each DeviceClass, or '' if Kueue does not
+    charge its devices by their number. It `maps_extended` if that also applies to a request for a
+    class's extended resource.
     """
 
     excluded_prefixes: tuple[str, ...] = ()
     transformations: Mapping[str, Transformation] = {}
+    device_resources: Mapping[str, str] = {}
+    maps_extended: bool = False
     ignores_undeclared: bool = False
     has_fair_sharing: bool = False
     blocks_until_ready: bool = False

@@ -37,8 +37,9 @@ from springtide.model.admission import (
 from springtide.model.capacity_request import ProvisioningRequest, RequestState
 from springtide.model.kueue import MULTIKUEUE, PROVISIONING, Flavor, PodSetAssignment, Workload
 from springtide.model.node import HOSTNAME_LABEL
+from springtide.state.kueue.holds import Hold, never, unknown, waiting
 from springtide.state.kueue.jobs import Job, workload_finder
-from springtide.state.kueue.queues import Hold, KueueQueues, never, unknown, waiting
+from springtide.state.kueue.queues import KueueQueues
 from springtide.state.kueue.room import growing_flavors
 from springtide.state.kueue.waiting import WaitingLine
 from springtide.wire.documents import DecodedInput
@@ -259,7 +260,10 @@ class KueueDecisions:
             workload = replace(workload, message="")
         # Kueue has looked for Workloads to preempt before it wrote its message.
         may_preempt = not workload.message or _PREEMPTING in workload.message
-        return Entry(workload, queue, may_preempt=may_preempt)
+        charged = self.queues.with_devices(workload)
+        if isinstance(charged, Hold):
+            return charged
+        return Entry(charged, queue, may_preempt=may_preempt)
 
     def _decide(
         self, job: Job, entry: Entry, *, after_preemption: bool = False

@@ -2,7 +2,7 @@
 
 from contextlib import suppress
 
-from springtide.state.kueue.queues import Hold, never
+from springtide.state.kueue.holds import Hold, never
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.fields import to_field

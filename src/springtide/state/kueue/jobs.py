@@ -15,8 +15,9 @@ from springtide.base.kueue_keys import GROUP_NAME
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.kueue import KueueConfig, KueueObjects, PodSet, Workload
 from springtide.model.pod import Pod, PodSpec
+from springtide.state.kueue.holds import Hold, lacking, unknown, waiting
 from springtide.state.kueue.job_kinds import child_job_labels, webhook_hold
-from springtide.state.kueue.queues import Hold, lacking, namespace_labels, unknown, waiting
+from springtide.state.kueue.queues import namespace_labels
 from springtide.state.pod_owners import PodOwners
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import MalformedObjectError

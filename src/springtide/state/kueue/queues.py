@@ -2,7 +2,9 @@
 
 from collections.abc import Iterator, Mapping
 from functools import cache, cached_property
-from typing import Final, NamedTuple
+from typing import Final
+
+from msgspec.structs import replace
 
 from springtide.base import kueue_keys
 from springtide.base.selectors import Selector
@@ -10,8 +12,9 @@ from springtide.engine.kueue.requests import charged_requests
 from springtide.engine.kueue.scheduler import QueueState, build_queues
 from springtide.model.admission import AdmissionState
 from springtide.model.kueue import ClusterQueue, KueueConfig, KueueObjects, Workload
-from springtide.model.outlook import Outlook
 from springtide.model.pod import Pod
+from springtide.state.kueue.devices import DeviceCharges
+from springtide.state.kueue.holds import CONFIG_HINT, Hold, lacking, never, outage, unknown
 from springtide.state.kueue.room import FlavorRoom
 from springtide.state.pod_owners import PodOwners
 from springtide.wire.documents import DecodedInput
@@ -21,40 +24,6 @@ _PLURALS: Final = {
     "Topology": (f"topologies.{kueue_keys.GROUP}",),
     "AdmissionCheck": ("admissionchecks",),
 }
-_CONFIG_HINT: Final = (
-    f"Add the output of `kubectl get configmap -n kueue-system {kueue_keys.CONFIG_MAP} -o json`, and the "
-    "LimitRanges, to the input."
-)
-
-
-class Hold(NamedTuple):
-    """Why a job is not admitted: a clause, a sentence, and the kubectl resources that are missing."""
-
-    state: AdmissionState
-    cause: str
-    remedy: str = ""
-    kinds: tuple[str, ...] = ()
-    outlook: Outlook = Outlook.NEVER
-
-
-def never(cause: str, remedy: str) -> Hold:
-    return Hold(AdmissionState.NEVER, cause, remedy)
-
-
-def _outage(cause: str, remedy: str) -> Hold:
-    return Hold(AdmissionState.NEVER, cause, remedy, outlook=Outlook.WAITING)
-
-
-def lacking(cause: str, remedy: str) -> Hold:
-    return Hold(AdmissionState.NEVER, cause, remedy, outlook=Outlook.BLOCKED)
-
-
-def waiting(cause: str, remedy: str = "") -> Hold:
-    return Hold(AdmissionState.WAITING, cause, remedy)
-
-
-def unknown(cause: str, remedy: str = "", kinds: tuple[str, ...] = ()) -> Hold:
-    return Hold(AdmissionState.UNKNOWN, cause, remedy, kinds)
 
 
 def namespace_labels(
@@ -85,17 +54,37 @@ class KueueQueues:
             room.placements_of,
             has_all_workloads=self._has_all_workloads,
         )
+        self._devices = DeviceCharges(decoded, has_all_classes=self._is_listed("DeviceClass"))
         self.resolve = cache(self._resolve)
         self.stopped = cache(self._stopped)
         self.blind_spot = cache(self._blind_spot)
+
+    def with_devices(self, workload: Workload) -> Workload | Hold:
+        """Return a Workload with what Kueue charges for its DRA devices, or why Kueue refuses them.
+
+        A charge that is not known is left to `request_doubt`.
+        """
+        pod_sets = list(workload.pod_sets)
+        for index, pod_set in enumerate(pod_sets):
+            if pod_set.requests is not None:
+                continue
+            charged = self._devices.requests(workload.namespace, pod_set.spec)
+            if isinstance(charged, Hold):
+                if charged.state is not AdmissionState.UNKNOWN:
+                    return charged
+            elif charged is not None:
+                pod_sets[index] = replace(pod_set, requests=charged)
+        if tuple(pod_sets) == workload.pod_sets:
+            return workload
+        return replace(workload, pod_sets=tuple(pod_sets))
 
     def request_doubt(self, workload: Workload, queue: QueueState) -> Hold | None:
         """Return why it is not known what Kueue charges for a Workload."""
         for pod_set in workload.pod_sets:
             if pod_set.requests is not None:
                 continue
-            if pod_set.spec.device_claims:
-                return unknown("the quota of its device claims is not evaluated")
+            if isinstance(hold := self._devices.requests(workload.namespace, pod_set.spec), Hold):
+                return hold
             changed, added = self._unexplained_resources
             if (changed or added) and (
                 names := changed.intersection(dict(charged_requests(pod_set.spec, self.config)))
@@ -104,7 +93,7 @@ class KueueQueues:
                 cause = (
                     f"Kueue charges other jobs a different amount of {min(names)} than they request"
                 )
-                return unknown(cause, _CONFIG_HINT)
+                return unknown(cause, CONFIG_HINT)
         return None
 
     def queue_of(self, pod: Pod, workload: Workload | None = None) -> str:
@@ -173,9 +162,9 @@ class KueueQueues:
         remedy = f"`kubectl describe clusterqueue {name}` shows its conditions."
         for check in queue.checks:
             if check in objects.checks and not objects.checks[check].is_active:
-                return _outage(f"AdmissionCheck {check} of ClusterQueue {name} is inactive", remedy)
+                return outage(f"AdmissionCheck {check} of ClusterQueue {name} is inactive", remedy)
         if queue.inactive and not objects.has_changes:
-            return _outage(f'ClusterQueue {name} is inactive ("{queue.inactive}")', remedy)
+            return outage(f'ClusterQueue {name} is inactive ("{queue.inactive}")', remedy)
         return None
 
     def _blind_spot(self, queue: QueueState) -> Hold | None:
@@ -265,4 +254,4 @@ class KueueQueues:
 
 
 def _stop(queue: str, policy: str) -> Hold:
-    return _outage(f"{queue} is stopped ({policy})", f"Set the stopPolicy of {queue} to None.")
+    return outage(f"{queue} is stopped ({policy})", f"Set the stopPolicy of {queue} to None.")

@@ -89,6 +89,7 @@ ALLOWED: Final = (
     | _UNTYPED_POLICIES
     | workloads.TERMS
     | kueue_config.GATES
+    | kueue_config.DRA_GATES
     | {info.encode_name for info in _TYPES if isinstance(info, inspect.Field)}
 ) - _UNUSED
 ENUMERATED: Final = API_WORDS.union(
@@ -127,7 +128,7 @@ KEYS: Final = word_set("""
     coveredResources input multiplyBy excludeResourcePrefixes nodeLabel required preferred
     podSetSliceRequiredTopology
 """)
-RESOURCE_LISTS: Final = word_set("managedResources resources")
+RESOURCE_LISTS: Final = word_set("managedResources resources deviceClassMappings")
 """Lists whose entries have a resource as their `name`."""
 PLUGIN_LISTS: Final = word_set("enabled disabled pluginConfig")
 MODELS: Final = word_set("vendor commonWord models hamiVnpuMode")

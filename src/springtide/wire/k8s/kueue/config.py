@@ -1,5 +1,6 @@
 """Converts Kueue's Configuration."""
 
+from collections.abc import Mapping
 from typing import Final
 
 from springtide.model.kueue import KueueConfig, Transformation
@@ -35,6 +36,10 @@ GATES: Final = frozenset(
         "TopologyAwareScheduling",
     }
 )
+# The gates for claims and for extended resources: in Kueue 0.17, and from 0.18 on.
+_OLD_CLAIMS, _OLD_EXTENDED = "DynamicResourceAllocation", "DRAExtendedResources"
+_CLAIMS, _EXTENDED = "KueueDRAIntegration", "KueueDRAIntegrationExtendedResource"
+DRA_GATES: Final = frozenset({_OLD_CLAIMS, _OLD_EXTENDED, _CLAIMS, _EXTENDED})
 
 
 def merge_config(
@@ -73,6 +78,8 @@ def _to_config(data: bytes) -> KueueConfig:
             )
             for i, item in enumerate(config.resources.transformations)
         },
+        device_resources=_device_resources(config),
+        maps_extended=_maps_extended(config.feature_gates),
         ignores_undeclared=config.resources.quota_check_strategy == "IgnoreUndeclared",
         has_fair_sharing=is_enabled(config.fair_sharing),
         blocks_until_ready=wait is not None
@@ -87,3 +94,22 @@ def _to_config(data: bytes) -> KueueConfig:
         if disabled
         else "",
     )
+
+
+def _device_resources(config: schema.Configuration) -> dict[str, str]:
+    """Mappings are taken to be in force unless their gate is off. A flag may have turned it on."""
+    gates = config.feature_gates
+    if not (gates.get(_CLAIMS, True) and gates.get(_OLD_CLAIMS, True)):
+        return {}
+    return {
+        name: "" if mapping.sources else mapping.name
+        for mapping in config.resources.device_class_mappings
+        for name in mapping.device_class_names
+    }
+
+
+def _maps_extended(gates: Mapping[str, bool]) -> bool:
+    """The gate is off by default in Kueue 0.17, which its names reveal, and on from 0.19."""
+    if _OLD_CLAIMS in gates or _OLD_EXTENDED in gates:
+        return gates.get(_OLD_EXTENDED, False)
+    return gates.get(_EXTENDED, True)

@@ -200,7 +200,18 @@ class Transformation(ApiStruct, frozen=True):
     outputs: dict[str, Amount] = {}  # noqa: RUF012 - msgspec copies it
 
 
+class DeviceSource(ApiStruct, frozen=True):
+    """A counter or a capacity of the devices, which is charged instead of their number."""
+
+
+class DeviceClassMapping(ApiStruct, frozen=True):
+    name: Name
+    device_class_names: tuple[str, ...] = ()
+    sources: tuple[DeviceSource, ...] = ()
+
+
 class ResourcesConfig(ApiStruct, frozen=True):
+    device_class_mappings: tuple[DeviceClassMapping, ...] = ()
     exclude_resource_prefixes: tuple[str, ...] = ()
     transformations: tuple[Transformation, ...] = ()
     quota_check_strategy: str = ""
