@@ -40,3 +40,38 @@ async def test_pod_gets_a_node_only_if_the_quota_admits_its_claim(pod, hard, lau
         await run(cluster, pod, *objects, draDriver=dra.DRIVER)
 
         assert cluster.account.launched == launched
+
+
+def channel_objects():
+    """Return a pod that claims an IMEX channel, with its template and the classes."""
+    template = dra.claim_template("channel", deviceClassName=dra.CHANNEL_CLASS)
+    return dra.claiming_pod("p", "channel"), template, dra.channel_class(), dra.device_class()
+
+
+@pytest.mark.parametrize("template", [{"draDriver": dra.DRIVER}, {}], ids=["dra", "plugin"])
+async def test_group_with_unknown_devices_gets_no_node_and_says_what_to_supply(template):
+    with aws_cluster(gpu={}) as cluster:
+        await run(cluster, *channel_objects(), **template)
+
+        (message,) = cluster.events("NotTriggerScaleUp")
+        assert cluster.account.launched == []
+        assert "template.resourceSlices" in message
+        assert "start one node" in message.lower()
+
+
+async def test_group_gets_a_node_once_its_devices_are_supplied():
+    spec = dra.channel_slice("any")["spec"]
+    slices = [{"driver": spec["driver"], "devices": spec["devices"]}]
+    with aws_cluster(gpu={}) as cluster:
+        await run(cluster, *channel_objects(), resourceSlices=slices)
+
+        assert cluster.account.launched == ["gpu"]
+
+
+async def test_group_whose_known_cards_are_too_few_asks_for_nothing():
+    objects = dra.device_class(), dra.claim_template("four", 4)
+    with aws_cluster(gpu={}) as cluster:
+        await run(cluster, dra.claiming_pod("p", "four"), *objects, draDriver=dra.DRIVER)
+
+        (message,) = cluster.events("NotTriggerScaleUp")
+        assert "template." not in message

@@ -6,7 +6,7 @@ from springtide.base.formatting import join_truncated
 from springtide.engine.devices.reasons import NODE_UNREGISTERED
 from springtide.engine.scaleup.events import awaiting_message, not_triggered_message
 from springtide.engine.scaleup.plan_types import ScaleUpPlan, SizedGroup
-from springtide.engine.scaleup.unschedulable import LIMIT
+from springtide.engine.scaleup.unschedulable import LIMIT, UnschedulablePods
 from springtide.engine.scheduler.framework.dynamic_resources import DynamicResources
 from springtide.engine.templates.builder import NodeTemplate, TemplateSource
 from springtide.model.accelerators import has_accelerators
@@ -14,16 +14,21 @@ from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.node_group import NodeGroup
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
+from springtide.state.checks.pools import UnknownDevices
+from springtide.wire.documents import DecodedInput
 
 Reasons = Sequence[tuple[Sequence[Pod], str]]
 """Pods that get no node, and why."""
 
 
-def explain_unhelped(result: ScaleUpPlan, groups: Sequence[SizedGroup]) -> Reasons:
+def explain_unhelped(
+    result: ScaleUpPlan, groups: Sequence[SizedGroup], objects: DecodedInput
+) -> Reasons:
+    devices = UnknownDevices(objects, groups)
     unhelped: list[tuple[Sequence[Pod], str]] = [
         (
             stuck.pods,
-            _not_triggered(stuck.on_groups, groups)
+            _not_triggered(stuck, groups, devices)
             if stuck.on_nodes or stuck.on_groups
             else f"pod didn't trigger scale-up: {stuck.message}",
         )
@@ -34,7 +39,7 @@ def explain_unhelped(result: ScaleUpPlan, groups: Sequence[SizedGroup]) -> Reaso
             continue
         message = f"pod didn't trigger scale-up: {outcome.constraint or 'too few pods exist'}"
         if outcome.obstacle is not None:
-            message = _not_triggered(outcome.obstacle.on_groups, groups)
+            message = _not_triggered(outcome.obstacle, groups, devices)
         gang = outcome.gang
         unhelped.append(
             (gang.pods, f"{message} (gang {gang.key} needs {gang.minimum} pods at once)")
@@ -76,13 +81,19 @@ def group_warnings(groups: Sequence[SizedGroup], entries: Sequence[NodeGroup]) -
 
 
 def _not_triggered(
-    rejections: Sequence[tuple[str, Rejection]], groups: Sequence[SizedGroup]
+    stuck: UnschedulablePods, groups: Sequence[SizedGroup], devices: UnknownDevices
 ) -> str:
     if not groups:
         # Cluster Autoscaler's message would end after the colon.
         return "pod didn't trigger scale-up: no node group is known"
+    rejections = stuck.on_groups
     message = not_triggered_message(rejection for _, rejection in rejections)
-    return message + _hints(rejections, groups)
+    if hint := _hints(rejections, groups):
+        return message + hint
+    lacks_devices = any(rejection.rule == DynamicResources.name for _, rejection in rejections)
+    if lacks_devices and (unknown := devices.describe(stuck.pods[0])):
+        return f"{message}; {unknown.removesuffix('.')}"
+    return message
 
 
 def _hints(rejections: Sequence[tuple[str, Rejection]], groups: Sequence[SizedGroup]) -> str:
@@ -115,10 +126,12 @@ def _driver_hint(rejections: Iterable[tuple[str, Rejection]], groups: Sequence[S
         if isinstance(template, NodeTemplate)
         and template.source is TemplateSource.INPUT
         and has_accelerators(template.node)
+        and not template.node.device_slices
     ]
     if not names:
         return ""
     return (
         f". If a DRA driver publishes the GPUs of {join_truncated(names)}, "
-        "set template.draDriver in the group's NodeGroups entry"
+        "set template.draDriver in the group's NodeGroups entry. For other devices, set "
+        "template.resourceSlices, or start one node"
     )

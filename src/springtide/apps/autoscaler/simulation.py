@@ -188,7 +188,7 @@ class Simulator:
             # 5. Describe the result while the pods that will arrive take no room yet.
             unseen, overlooked = unseen_pods(loop.state, settings, now_s)
             unhelped = [
-                *explain_unhelped(result, check.groups),
+                *explain_unhelped(result, check.groups, self._cache.objects),
                 *explain_held([*queued, *loop.held, *overlooked]),
             ]
             simulation = self._describe(loop, result, unhelped, displaced)

@@ -203,6 +203,44 @@ def _dra_gap(decoded: DecodedInput, groups: Sequence[SizedGroup], spec: PodSpec)
     )
 
 
+class UnknownDevices:
+    """Finds the groups without nodes whose DRA devices would decide on a pod."""
+
+    def __init__(self, decoded: DecodedInput, groups: Sequence[SizedGroup]) -> None:
+        self._decoded = decoded
+        self._groups = groups
+
+    def describe(self, pod: Pod) -> str:
+        """Return what is not known and how to supply it, or ''."""
+        spec = pod.spec
+        if message := self._unknown_properties(pod):
+            return message
+        has_claims = bool(spec.device_claims) or RESOURCE_CLAIMS in spec.fields
+        return _dra_gap(self._decoded, self._groups, spec) if has_claims else ""
+
+    def _unknown_properties(self, pod: Pod) -> str:
+        """Describe what the pod's claims read that a template's DRA devices cannot show."""
+        spec = pod.spec
+        for template in _scalable_templates(self._groups, spec):
+            if (
+                is_estimated(template.node.device_slices)
+                and is_suitable(template, pod.spec)
+                and (names := self._allocator.unknown_properties(pod, template.node))
+            ):
+                return (
+                    f"its device claims depend on {join_words(names)}, which the template of group "
+                    f"{template.group.name} does not describe. Start one node of the group, or set "
+                    "template.resourceSlices in the output of `springtide groups`."
+                )
+        return ""
+
+    @cached_property
+    def _allocator(self) -> "ClaimAllocator":
+        from springtide.engine.scheduler.dra.allocator import ClaimAllocator  # noqa: PLC0415
+
+        return ClaimAllocator(self._decoded.device_objects, CelEvaluator())
+
+
 class _UnknownNodes:
     """Finds the missing fact that could make a new node fit a pod."""
 
@@ -212,16 +250,14 @@ class _UnknownNodes:
         self._decoded = decoded
         self._groups = groups
         self._scaled_up = scaled_up
+        self._devices = UnknownDevices(decoded, groups)
 
     def describe(self, pod: Pod) -> str:
         """Return the fact and how to supply it, or '' if the result does not depend on one."""
         spec = pod.spec
         if pod.is_daemon or not may_select(spec, {}, lambda key: key != HOSTNAME_LABEL):
             return ""
-        has_claims = bool(spec.device_claims) or RESOURCE_CLAIMS in spec.fields
-        if message := self._unknown_devices(pod) or (
-            has_claims and _dra_gap(self._decoded, self._groups, spec)
-        ):
+        if message := self._devices.describe(pod):
             return message
         suitable = [
             (item, item.template)
@@ -293,28 +329,6 @@ class _UnknownNodes:
             for kind, value, _ in self._decoded.pool_objects
             if kind == "NodePool" and isinstance(value.get("metadata"), dict)
         }
-
-    def _unknown_devices(self, pod: Pod) -> str:
-        """Describe what the pod's claims read that a template's DRA devices cannot show."""
-        spec = pod.spec
-        for template in _scalable_templates(self._groups, spec):
-            if (
-                is_estimated(template.node.device_slices)
-                and is_suitable(template, pod.spec)
-                and (names := self._allocator.unknown_properties(pod, template.node))
-            ):
-                return (
-                    f"its device claims depend on {join_words(names)}, which the template of group "
-                    f"{template.group.name} does not describe. Start one node of the group, or set "
-                    "template.resourceSlices in the output of `springtide groups`."
-                )
-        return ""
-
-    @cached_property
-    def _allocator(self) -> "ClaimAllocator":
-        from springtide.engine.scheduler.dra.allocator import ClaimAllocator  # noqa: PLC0415
-
-        return ClaimAllocator(self._decoded.device_objects, CelEvaluator())
 
     @cached_property
     def _provisioner(self) -> str:
