@@ -50,6 +50,7 @@ RULES = {"": 45, "soft spread": 15, "soft anti": 15, "spread": 10, "anti": 10, "
 class Node:
     name: str
     pool: str
+    role: str
     zone: str
     cpu: int  # What is free, in millicores, MiB, whole cards, and percent of each shared card.
     mib: int
@@ -194,7 +195,8 @@ def true(*kinds: str) -> list[Json]:
 
 
 def node_items(node: Node) -> Iterator[Json]:
-    _, role, instance, cpus, gib, cards, model, card_mib = POOLS[node.pool]
+    _, _, instance, cpus, gib, cards, model, card_mib = POOLS[node.pool]
+    role = node.role
     labels = {
         "eks.amazonaws.com/nodegroup": node.pool,
         "eks.amazonaws.com/capacityType": "ON_DEMAND",
@@ -473,14 +475,18 @@ def queue_items(roles: dict[str, list[Node]]) -> Iterator[Json]:
         )
 
 
-def cluster(count: int, seed: int = 1, *, is_night: bool = False) -> Iterator[Json]:
+def cluster(
+    count: int, seed: int = 1, *, is_night: bool = False, has_hami: bool = True
+) -> Iterator[Json]:
+    """Without HAMi, the pools of shared cards serve whole ones."""
     rng, roles, works = random.Random(seed), dict[str, list[Node]](), list[Work]()
-    for pool, (share, role, _, cpus, gib, cards, _, _) in POOLS.items():
+    for pool, (share, usual_role, _, cpus, gib, cards, _, _) in POOLS.items():
+        role = "serve" if usual_role == "share" and not has_hami else usual_role
         daemons = 7 if cards else 5
         free = (cpus * 1000 - 200 - daemons * 50, gib * 960 - daemons * 128, cards)
         for at in range(max(3, count * share // 100)):
             roles.setdefault(role, []).append(
-                Node(f"{pool}-{at}", pool, ZONES[at % 3], *free, [100] * (cards or 1))
+                Node(f"{pool}-{at}", pool, role, ZONES[at % 3], *free, [100] * (cards or 1))
             )
     nodes = [node for members in roles.values() for node in members]
     for role, members in roles.items():

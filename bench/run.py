@@ -24,7 +24,7 @@ from bench.figure import Figure  # noqa: E402
 from bench.results import RecordedFigure, write_result  # noqa: E402
 
 BENCHES = sorted(path.stem for path in ROOT.glob("*.py") if "\ndef measure()" in path.read_text())
-WITHOUT_GC = frozenset({"claims", "plan_cost"})
+WITHOUT_GC = frozenset({"plan_cost"})
 """Benchmarks of short-lived commands, which disable garbage collection. Servers keep it on."""
 SELF_COMPARING = frozenset({"measured_use", "command", "end_to_end", "live_reports", "realistic"})
 """Benchmarks that run the baseline's executable. For others, the baseline runs its own version."""

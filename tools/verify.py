@@ -3,6 +3,7 @@
 Generates clusters and manifests, runs the installed executable on their dumps, and then creates the
 pods, adds the planned nodes and drains the removable ones. The dumps also get objects that cannot
 affect a case, and needless doubts are counted. Exits with 1 if a goal is missed.
+With --dra, all GPU pods have claims or are backed by a DeviceClass, and quotas charge the claims.
 With --manifests, kubectl and Helm apply whole manifests instead: updates, charts, suspended and
 misspelt ones. A third of them are for the real JobSet, LeaderWorkerSet and KubeRay operators.
 With --karpenter, the real Karpenter of `make addons` decides on the scale-ups of jobs, and with
@@ -44,6 +45,7 @@ def new_parser() -> argparse.ArgumentParser:
     parser.add_argument("--seed", type=int, help="required, except with --replay")
     parser.add_argument("--cases", type=int, help="number of cases (default: 2000, or 100 lives)")
     mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--dra", action="store_true", help="get GPUs through DRA")
     mode.add_argument("--karpenter", action="store_true", help="let Karpenter decide on scale-ups")
     mode.add_argument("--consolidation", action="store_true", help="let Karpenter remove nodes")
     mode.add_argument("--manifests", action="store_true", help="apply with kubectl and Helm")
@@ -90,6 +92,7 @@ def main(arguments: list[str] | None = None) -> int:
         programs=programs,
         output=args.output,
         jobs=args.jobs,
+        is_dra=args.dra,
     )
     if args.lives:
         return life_runner.run(

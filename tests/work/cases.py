@@ -8,11 +8,21 @@ import msgspec
 from springtide.runtime import virtual_time
 from tests.support.builders.plain_pods import Json
 from tests.work import reports, servers
-from tests.work.clusters import backlog, full, production, production_at_night, quiet, roomy
+from tests.work.clusters import (
+    backlog,
+    full,
+    production,
+    production_at_night,
+    quiet,
+    roomy,
+    whole_cards,
+    whole_cards_at_night,
+)
 from tests.work.counter import CallCounter
 from tests.work.features import (
     affinity,
-    dra,
+    backed,
+    claims,
     gangs,
     hami,
     karpenter,
@@ -75,6 +85,16 @@ def beside(twin: Case, *features) -> list[Case]:
     ]
 
 
+def in_each_form(subject, work, cluster) -> list[Case]:
+    """Return small cases of the benchmark `twins`: one with a device plugin, and both DRA forms."""
+    control = plain(subject, work, cluster, variant="twin-plugin", sizes=(30, 60))
+    return [
+        control,
+        differing(control, "twin-claims", features=(claims,)),
+        differing(control, "twin-backed", features=(backed,)),
+    ]
+
+
 def differing(twin: Case, variant: str, **changes) -> Case:
     return msgspec.structs.replace(twin, variant=variant, twin=twin.variant, **changes)
 
@@ -88,12 +108,10 @@ PLAN_TINY = plain("plan", reports.plan, full, **TINY)
 PLAN_GANGS = plain("plan", reports.plan_without_new_nodes, roomy, gangs, variant="fitting-gangs")
 PLAN_OPTIMIZED = plain("plan-optimize", reports.plan_optimized, full, sizes=(3, 12))
 WHY = plain("why", reports.why, full, sizes=(3, 12))
-WHY_TINY = plain("why", reports.why, full, **TINY)
 WHY_FILE = plain("why-f", reports.why_of_job_set, quiet, sizes=(12, 48))
 USAGE = plain("usage", reports.usage, full)
 HEADROOM = plain("headroom", reports.headroom, full)
 CONSOLIDATE = plain("consolidate", reports.consolidate, quiet, sizes=(4, 12))
-CONSOLIDATE_TINY = plain("consolidate", reports.consolidate, quiet, **TINY)
 REPLAY = plain("replay", reports.replay, full)
 GANG_PLAN = plain("gang-plan", reports.gang_plan, roomy, gangs)
 AUTOSCALER = plain("autoscaler-start", servers.autoscaler_start, full)
@@ -102,49 +120,49 @@ GANG_SCHEDULER = plain("gang-scheduler", servers.gang_scheduler, roomy, volcano_
 
 _CASES = [
     PLAN,
-    *beside(PLAN, hami, karpenter, sweep, shapes, spread, affinity, volumes, gangs),
+    *beside(PLAN, claims, backed, hami, karpenter, sweep, shapes, spread, affinity, volumes, gangs),
     differing(PLAN, "queues", features=(queues,), work=reports.plan_with_queues),
     differing(PLAN, "yaml", work=reports.plan_from_yaml),
     PLAN_TINY,
-    *beside(PLAN_TINY, dra, profile),
+    *beside(PLAN_TINY, profile),
     PLAN_GANGS,
     *beside(PLAN_GANGS, topology),
     plain("plan", reports.plan, backlog, variant="backlog", sizes=(3, 12)),
     plain("plan", reports.plan_with_queues, production, **PRODUCTION),
+    *in_each_form("plan", reports.plan_with_queues, whole_cards),
     PLAN_OPTIMIZED,
     *beside(PLAN_OPTIMIZED, hami),
     WHY,
-    *beside(WHY, hami, karpenter, sweep, queues),
-    WHY_TINY,
-    *beside(WHY_TINY, dra),
+    *beside(WHY, claims, backed, hami, karpenter, sweep, queues),
     plain("why", reports.why, production, **PRODUCTION),
+    *in_each_form("why", reports.why, whole_cards),
     WHY_FILE,
     differing(WHY_FILE, "anti-affinity", work=reports.why_of_exclusive_job_set),
     USAGE,
-    *beside(USAGE, dra, hami, karpenter, sweep),
+    *beside(USAGE, claims, backed, hami, karpenter, sweep),
+    *in_each_form("usage", reports.usage, whole_cards),
     HEADROOM,
-    *beside(HEADROOM, dra, hami),
+    *beside(HEADROOM, claims, backed, hami),
     CONSOLIDATE,
-    *beside(CONSOLIDATE, hami, karpenter, spread),
-    CONSOLIDATE_TINY,
-    *beside(CONSOLIDATE_TINY, dra),
+    *beside(CONSOLIDATE, claims, backed, hami, karpenter, spread),
     plain("consolidate", reports.consolidate, production_at_night, **PRODUCTION),
+    *in_each_form("consolidate", reports.consolidate, whole_cards_at_night),
     plain("consolidate-optimize", reports.consolidate_optimized, quiet),
     REPLAY,
     *beside(REPLAY, hami),
     GANG_PLAN,
-    *beside(GANG_PLAN, dra, topology),
+    *beside(GANG_PLAN, claims, backed, topology),
     plain("ui-export", reports.export_page, full, sizes=(3, 12)),
     plain("groups", reports.groups, full),
     plain("snapshot-anonymise", reports.snapshot, full),
     plain("profile-capture", reports.capture_profile, full, hami),
     AUTOSCALER,
-    *beside(AUTOSCALER, dra, hami, sweep),
+    *beside(AUTOSCALER, claims, backed, hami, sweep),
     AUTOSCALER_LATER,
-    *beside(AUTOSCALER_LATER, dra, hami),
+    *beside(AUTOSCALER_LATER, claims, backed, hami),
     plain("companion", servers.companion),
     GANG_SCHEDULER,
-    *beside(GANG_SCHEDULER, dra, topology),
+    *beside(GANG_SCHEDULER, claims, backed, topology),
     plain("extender", servers.extender, sizes=(24, 96)),
     plain("simulation-filter", servers.simulation_filter, sizes=(24, 96)),
     plain("simulation-session", servers.simulation_session, sizes=(24, 96)),

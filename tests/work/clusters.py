@@ -1,6 +1,7 @@
 """Plain clusters with a device plugin, as lists of API objects. Their size is their node count."""
 
 from bench import realistic_cluster
+from bench.dra_forms import Form, in_form
 from springtide.model.node_labels import INSTANCE_TYPE, REGION, ZONE
 from tests.support.builders.plain_pods import HOSTNAME, Json, gpu_node, gpu_pod, node_groups
 
@@ -40,6 +41,15 @@ def production(size: int) -> list[Json]:
 
 def production_at_night(size: int) -> list[Json]:
     return list(realistic_cluster.cluster(size, is_night=True))
+
+
+def whole_cards(size: int) -> list[Json]:
+    """As `production`, but without HAMi, so that DRA can supply all GPUs."""
+    return in_form(list(realistic_cluster.cluster(size, has_hami=False)), Form.PLUGIN)
+
+
+def whole_cards_at_night(size: int) -> list[Json]:
+    return list(realistic_cluster.cluster(size, is_night=True, has_hami=False))
 
 
 def of_kind(objects: list[Json], kind: str) -> list[Json]:

@@ -1,9 +1,8 @@
 """Ordinary features. Each changes a plain cluster in place, and keeps its nodes and its demand."""
 
-from collections import Counter
-
+from bench.dra_forms import Form, in_form
 from springtide.model.node_labels import ZONE
-from tests.support.builders import dra_manifests, kueue
+from tests.support.builders import kueue
 from tests.support.builders.gpu_clusters import GPU, GPU_MEMORY, HAMI, hami_node
 from tests.support.builders.manifests import scheduler_config
 from tests.support.builders.plain_pods import HOSTNAME, Json
@@ -24,29 +23,14 @@ SHARES_PER_CARD = 4
 CSI_DRIVER = "ebs.csi.aws.com"
 
 
-def dra(objects: list[Json]) -> None:
+def claims(objects: list[Json]) -> None:
     """Every pod gets its GPUs from a claim."""
-    for node in of_kind(objects, "Node"):
-        name = node["metadata"]["name"]
-        for amounts in (node["status"]["capacity"], node["status"]["allocatable"]):
-            amounts.pop(GPU, None)
-        devices = [dra_manifests.gpu(name, index) for index in range(GPUS_PER_NODE)]
-        objects.append(dra_manifests.resource_slice(name, devices))
-    objects.append(dra_manifests.device_class())
-    objects += [dra_manifests.claim_template(f"gpus-{gpus}", gpus) for gpus in SHAPES]
+    objects[:] = in_form(objects, Form.CLAIMS)
 
-    taken = Counter()
-    for pod in of_kind(objects, "Pod"):
-        gpus, spec = _gpus(pod), pod["spec"]
-        del _resources(pod)["requests"][GPU], _resources(pod)["limits"]
-        _resources(pod)["claims"] = [{"name": "gpu"}]
-        spec["resourceClaims"] = [{"name": "gpu", "resourceClaimTemplateName": f"gpus-{gpus}"}]
-        if node := spec.get("nodeName"):
-            devices = [f"gpu-{taken[node] + index}" for index in range(gpus)]
-            taken[node] += gpus
-            objects.append(dra_manifests.allocated_claim(pod, devices))
-        else:
-            objects.append(_new_claim(pod, gpus))
+
+def backed(objects: list[Json]) -> None:
+    """A DeviceClass supplies the extended resource that the pods request."""
+    objects[:] = in_form(objects, Form.BACKED)
 
 
 def hami(objects: list[Json]) -> None:
@@ -208,17 +192,6 @@ def topology(objects: list[Json]) -> None:
     for pod in pending_pods(objects):
         if "schedulingGroup" not in pod["spec"]:
             pod["metadata"]["annotations"][f"{kueue.GROUP}/podset-required-topology"] = RACK
-
-
-def _new_claim(pod: Json, gpus: int) -> Json:
-    """Return the claim that Kubernetes makes of the template, and record it in the pod's status."""
-    name = pod["metadata"]["name"]
-    pod["status"]["resourceClaimStatuses"] = [{"name": "gpu", "resourceClaimName": name}]
-    spec = dra_manifests.claim_template(name, gpus)["spec"]["spec"]
-    claim = _object(dra_manifests.VERSION, "ResourceClaim", name, "default", spec=spec)
-    owner = {"kind": "Pod", "name": name, "uid": pod["metadata"]["uid"], "controller": True}
-    claim["metadata"]["ownerReferences"] = [owner]
-    return claim
 
 
 def _pairs(objects: list[Json]) -> list[list[Json]]:

@@ -15,6 +15,8 @@ from tests.work.counter import CallCounter
 # The solver reads the real clock, so its time limit must be out of reach.
 OPTIMIZE = ("--optimize", "cost", "--optimize-timeout", "1h")
 JOB_KEY = "jobset.sigs.k8s.io/job-key"
+CPU_ROLES = ("web", "data")
+"""The roles of the production-like cluster's nodes that have no GPUs."""
 
 
 def plan(objects: list[Json], counter: CallCounter) -> None:
@@ -66,7 +68,9 @@ def why_of_exclusive_job_set(objects: list[Json], counter: CallCounter) -> None:
 
 def usage(objects: list[Json], counter: CallCounter) -> None:
     report = _report(counter, "usage", _dump(objects))
-    assert len(report["nodes"]) == len(of_kind(objects, "Node"))
+    nodes = of_kind(objects, "Node")
+    without_gpus = [node for node in nodes if node["metadata"]["labels"].get("role") in CPU_ROLES]
+    assert len(report["nodes"]) == len(nodes) - len(without_gpus)
     assert report["total"]["allocated"] > 0
     assert report["waste"]
 

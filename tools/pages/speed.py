@@ -14,7 +14,7 @@ SECTIONS = {
         "live_reports": "A live cluster",
         "command": "Start-up",
         "wait": "Waiting for a job",
-        "claims": "Devices from DRA",
+        "twins": "Devices from DRA",
         "plan_cost": "Cost optimization",
         "measured_use": "Measured use",
         "ui": "Browser UI",

@@ -47,6 +47,7 @@ KINDS = {
     "ResourceSlice": ("resource.k8s.io/v1", "resourceslices"),
     "ResourceClaim": ("resource.k8s.io/v1", "resourceclaims"),
     "ResourceClaimTemplate": ("resource.k8s.io/v1", "resourceclaimtemplates"),
+    "DeviceTaintRule": ("resource.k8s.io/v1", "devicetaintrules"),
 }
 _UNLISTED_KINDS = {
     "PodTemplate": ("v1", "podtemplates"),

@@ -82,7 +82,7 @@ def generate_cluster(rng: Random, name: str) -> Cluster:
     # Admission plugins cache policies by namespace, so clusters do not share namespace names.
     levels = (*[None] * 5, "baseline", "baseline", "restricted")
     namespaces = {f"{team}-{name}": rng.choice(levels) for team in ("ml", "web")}
-    cluster = Cluster(name=name, pools=list(_pools(rng)), namespaces=namespaces)
+    cluster = Cluster(name=name, pools=list(generate_pools(rng)), namespaces=namespaces)
     for namespace, level in namespaces.items():
         labels = {"pod-security.kubernetes.io/enforce": level} if level else {}
         cluster.objects.append(new_object("Namespace", namespace, labels=labels))
@@ -90,7 +90,7 @@ def generate_cluster(rng: Random, name: str) -> Cluster:
             if with_probability(rng, probability):
                 objects = cluster.late_objects if with_probability(rng, 0.2) else cluster.objects
                 objects.append(policy(rng, namespace))
-    for part in (_classes, _storage, _daemon_sets):
+    for part in (_classes, _storage, daemon_sets):
         cluster.objects.extend(part(rng, cluster))
     cluster.is_scaled_down = with_probability(rng, 0.8)
     cluster.node_patches = dict(_node_patches(rng, cluster))
@@ -127,7 +127,7 @@ def reserved_pools(rng: Random) -> list[Pool]:
     return pools
 
 
-def _pools(rng: Random) -> Iterator[Pool]:
+def generate_pools(rng: Random) -> Iterator[Pool]:
     pool_label, provider_prefix = rng.choice(PROVIDERS)
     zones = ZONES[: rng.randint(1, 3)]
     machines = {
@@ -253,7 +253,7 @@ def _storage(rng: Random, cluster: Cluster) -> Iterator[Object]:
         yield claim
 
 
-def _daemon_sets(rng: Random, _: Cluster) -> Iterator[Object]:
+def daemon_sets(rng: Random, _: Cluster) -> Iterator[Object]:
     everywhere = {"tolerations": [{"operator": "Exists"}]}
     port = {"containerPort": METRICS_PORT, "hostPort": METRICS_PORT}
     for name, cpu, ports, spec in (

@@ -21,15 +21,18 @@ CONTROLLERS = ("Deployment", "Deployment", "Deployment", "StatefulSet", "Job")
 def generate(seed: int, index: int) -> tuple[Cluster, list[Case]]:
     rng = Random(f"{seed}/{index}")  # noqa: S311
     cluster = generate_cluster(rng, str(index))
-    workloads = WorkloadGenerator(rng, cluster)
+    return cluster, populate(rng, cluster, WorkloadGenerator(rng, cluster))
+
+
+def populate(rng: Random, cluster: Cluster, workloads: "WorkloadGenerator") -> list[Case]:
+    """Give a cluster its running workloads, and return the cases about it."""
     for _ in range(rng.randint(2, 2 + len(cluster.nodes()))):
         kind = "Pod" if with_probability(rng, 0.08) else rng.choice(CONTROLLERS)
         cluster.workloads.append(workloads.generate(kind, rng.randint(1, 3), is_running=True))
-    cases = [
-        _case(rng, workloads, f"{index}.{position}", command)
+    return [
+        _case(rng, workloads, f"{cluster.name}.{position}", command)
         for position, command in enumerate(COMMANDS)
     ]
-    return cluster, cases
 
 
 class WorkloadGenerator:
@@ -42,7 +45,19 @@ class WorkloadGenerator:
         rng, cluster = self._rng, self._cluster
         has_claim = any(pool.has_dra for pool in cluster.pools) and with_probability(rng, 0.25)
         has_gpus = not has_claim and with_probability(rng, 0.55)
-        container = features.new_container("main", self._resources(has_gpus=has_gpus))
+        workload = self._plain_workload(kind, replicas, self._resources(has_gpus=has_gpus))
+        if has_gpus and with_probability(rng, 0.5):
+            workload.spec["tolerations"] = [features.GPU_TOLERATION]
+        if has_claim:
+            features.claim_devices(rng, cluster, workload)
+        self._add_features(workload, is_running=is_running)
+        if cluster.namespaces[workload.namespace] == "restricted" and with_probability(rng, 0.8):
+            features.harden(workload)
+        return workload
+
+    def _plain_workload(self, kind: str, replicas: int, resources: Object) -> Workload:
+        rng, cluster = self._rng, self._cluster
+        container = features.new_container("main", resources)
         workload = Workload(
             kind=kind,
             name=f"{rng.choice(('chat', 'embed', 'rank', 'train'))}{next(self._numbers)}",
@@ -55,13 +70,6 @@ class WorkloadGenerator:
             workload.spec["restartPolicy"] = "Never"
         if kind == "StatefulSet" and with_probability(rng, 0.7):
             workload.controller_spec["podManagementPolicy"] = "Parallel"
-        if has_gpus and with_probability(rng, 0.5):
-            workload.spec["tolerations"] = [features.GPU_TOLERATION]
-        if has_claim:
-            features.claim_devices(rng, cluster, workload)
-        self._add_features(workload, is_running=is_running)
-        if cluster.namespaces[workload.namespace] == "restricted" and with_probability(rng, 0.8):
-            features.harden(workload)
         return workload
 
     def _resources(self, *, has_gpus: bool) -> Object:

@@ -16,6 +16,7 @@ from queue import Empty, SimpleQueue
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import control_plane
 from tests.e2e.support.operators import start_operators
+from tools.verification import dra_cases
 from tools.verification.api import ApiError, Client, Object, new_object
 from tools.verification.bystanders import with_bystanders
 from tools.verification.checker import Response, Result, Verdict, applied, check
@@ -75,6 +76,7 @@ class Options:
     programs: Path
     output: Path
     jobs: int = 1
+    is_dra: bool = False
 
 
 def case_names(count: int) -> list[str]:
@@ -83,9 +85,10 @@ def case_names(count: int) -> list[str]:
 
 def run(options: Options, names: Sequence[str], report: Callable[[Case, Result], None]) -> None:
     """Run the named cases."""
+    generate_cases = dra_cases.generate if options.is_dra else generate
 
     def run_index(testbed: Testbed, index: int) -> bool:
-        cluster, cases = generate(options.seed, index)
+        cluster, cases = generate_cases(options.seed, index)
         selected = [case for case in cases if case.name in names]
         return run_cluster(options, testbed, cluster, selected, report)
 
@@ -233,8 +236,9 @@ def _keep_or_discard(options: Options, case: Case, result: Result) -> None:
         shutil.rmtree(folder)
         return
     features = sorted({name for workload in case.workloads for name in workload.features})
+    mode = "--dra " if options.is_dra else ""
     (folder / "outcome.txt").write_text(
         f"{result.verdict}: {result.detail}\n"
         f"features: {', '.join(features)}\n"
-        f"rerun: python tools/verify.py --seed {options.seed} --case {case.name}\n"
+        f"rerun: python tools/verify.py {mode}--seed {options.seed} --case {case.name}\n"
     )

@@ -16,6 +16,7 @@ HOSTNAME = "kubernetes.io/hostname"
 GPU_MODEL = "nvidia.com/gpu.product"
 DISK_DRIVER = "disk.csi.example.com"
 DEVICE_DRIVER = "gpu.nvidia.com"
+CLAIM_COUNT = "count/resourceclaims.resource.k8s.io"
 NEVER_READY = "example.com/never-ready"
 ENDS_AT_ONCE = "example.com/ends-at-once"
 PRIORITIES = {"batch": -10, "serving": 1000}

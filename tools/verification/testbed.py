@@ -7,6 +7,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
+from tools.verification import device_claims
 from tools.verification.api import (
     KINDS,
     ApiError,
@@ -31,7 +32,15 @@ QUIET_PASSES = 2
 IDLE_S = 0.04
 # Kinds that controllers create or delete in response to other objects.
 DEPENDENT_KINDS = ("Pod", "ReplicaSet", "PersistentVolumeClaim", "ResourceClaim")
-WATCHED_KINDS = (*DEPENDENT_KINDS, "PersistentVolume", "ResourceQuota", "PodDisruptionBudget")
+WATCHED_KINDS = (
+    *DEPENDENT_KINDS,
+    "PersistentVolume",
+    "ResourceQuota",
+    "PodDisruptionBudget",
+    "ResourceClaimTemplate",
+)
+# kube-scheduler ends an attempt with this error if a selector fails on a device.
+SELECTOR_ERROR = "CEL runtime error"
 
 
 class StalledError(Exception):
@@ -353,7 +362,7 @@ class Testbed:
             )
         pods = self._pods_of(workload)
         pending = [pod for pod in pods if "nodeName" not in pod["spec"]]
-        reasons = [self._pending_reason(pod) for pod in pending]
+        reasons = [self._pending_reason(pod) or self._claim_refusal(pod) for pod in pending]
         if not all(reasons):
             return None
         bound = len(pods) - len(pending)
@@ -379,6 +388,14 @@ class Testbed:
         for condition in pod["status"].get("conditions", ()):
             if condition.get("reason") in ("Unschedulable", "SchedulingGated"):
                 return condition["message"]
+            if SELECTOR_ERROR in condition.get("message", ""):
+                return condition["message"]
+        return None
+
+    def _claim_refusal(self, pod: Object) -> str | None:
+        """Return why a quota refuses a pod's claim, unless a controller is about to make room."""
+        if self._is_idle and device_claims.are_released(self._cache) and self._are_quotas_current():
+            return device_claims.refusal(self.client, self._cache, pod)
         return None
 
     def _has_daemons(self, node: str) -> bool:
@@ -420,6 +437,7 @@ class Testbed:
 
     def _wait_for_statuses(self) -> None:
         self._wait("pods to start", self._are_pods_started)
+        self._wait("the release of claims", lambda: device_claims.are_released(self._cache))
         self._wait("the status of quotas", self._are_quotas_current)
         self._wait("the status of disruption budgets", self._are_budgets_current)
         self._wait("the status of volumes", self._are_volumes_current)
@@ -438,6 +456,8 @@ class Testbed:
                 for pod in self._cache["Pod"]
             )
             if quota["status"].get("used", {}).get("pods") != str(pods):
+                return False
+            if not device_claims.are_counted(self._cache, quota):
                 return False
         return True
 

@@ -31,6 +31,12 @@ HELD_TAINT: Final = Taint(key="springtide.io/held", value="v1", effect=PREFER_NO
 """On a node whose room is kept for a request or a buffer."""
 
 
+def format_taint(taint: Taint) -> str:
+    """Return a taint in kubectl's syntax."""
+    value = f"={taint.value}" if taint.value else ""
+    return f"{taint.key}{value}:{taint.effect}"
+
+
 class Toleration(Struct, frozen=True, kw_only=True, gc=False):
     """A pod toleration; an empty key or effect matches all."""
 

@@ -4,7 +4,7 @@ An allocation with admin access does not count as usage.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping
 
 import msgspec
 
@@ -36,13 +36,9 @@ UNUSED = DevicePoolUsage()
 
 
 class ClaimUsage:
-    """Device usage by pool, updated as allocations are added and released.
-
-    `released` has by pool the allocations of the API that a simulation treats as gone.
-    """
+    """Device usage by pool, updated as allocations are added and released."""
 
     def __init__(self, allocations: Iterable[ClaimAllocation] = ()) -> None:
-        self.released: dict[PoolName, list[ClaimAllocation]] = {}
         self._users: dict[DeviceId, int] = {}
         self._consumed: dict[DeviceId, dict[str, int]] = {}
         self._sharers: dict[DeviceId, int] = {}
@@ -63,15 +59,6 @@ class ClaimUsage:
         usage = self._cache.get(pool)
         if usage is None:
             usage = self._cache[pool] = self._pool_usage(pool)
-        return usage
-
-    def without(self, allocations: Sequence[ClaimAllocation], pool: PoolName) -> DevicePoolUsage:
-        """Return a pool's usage as it would be without these allocations."""
-        for allocation in allocations:
-            self.add(allocation, sign=-1)
-        usage = self.for_pool(pool)
-        for allocation in allocations:
-            self.add(allocation)
         return usage
 
     def counts(self) -> object:
@@ -105,29 +92,41 @@ class ClaimUsage:
 
 
 class HeldClaims:
-    """Reference-counted claims of placed pods; a shared claim uses its devices once."""
+    """All allocated claims. A claim uses its devices once, until its last holder releases it.
+
+    `kept` are the claims, by key, that stay allocated whichever pods leave.
+    """
 
     def __init__(self) -> None:
         self.usage = ClaimUsage()
+        self.kept: Mapping[str, ClaimAllocation] = {}
         self._allocations: dict[str, ClaimAllocation] = {}
         self._users: dict[str, int] = {}
         self._private: Counter[ClaimAllocation] = Counter()
 
     def allocation(self, key: str) -> ClaimAllocation | None:
-        """Return a claim's allocation, or None if no placed pod uses it."""
+        """Return a claim's allocation, or None if it has none."""
         return self._allocations.get(key)
 
-    def allocations(self) -> list[ClaimAllocation]:
-        """Return the allocation of every claim that a placed pod uses."""
-        return [*self._allocations.values(), *self._private.elements()]
+    def claims(self) -> list[HeldClaim]:
+        """Return every allocated claim, once."""
+        named = [HeldClaim(key, allocation) for key, allocation in self._allocations.items()]
+        return named + [HeldClaim("", allocation) for allocation in self._private.elements()]
+
+    def users_of(self, pools: Container[PoolName]) -> list[str]:
+        """Return the keys of the claims that take devices of these pools."""
+        return [
+            key
+            for key, allocation in self._allocations.items()
+            if any(
+                PoolName(d.driver, d.pool) in pools
+                for d in allocation.devices
+                if not d.admin_access
+            )
+        ]
 
     def count(self, claim: HeldClaim, *, sign: int = 1) -> None:
-        """Add a consumer of a claim (sign 1) or remove one (sign -1)."""
-        if claim.is_released:
-            for pool in {PoolName(item.driver, item.pool) for item in claim.allocation.devices}:
-                released = self.usage.released.setdefault(pool, [])
-                (released.append if sign > 0 else released.remove)(claim.allocation)
-            return
+        """Add a holder of a claim (sign 1) or remove one (sign -1)."""
         if not claim.key:
             if users := self._private.pop(claim.allocation, 0) + sign:
                 self._private[claim.allocation] = users
@@ -135,13 +134,23 @@ class HeldClaims:
             return
         users = self._users.pop(claim.key, 0) + sign
         assert users >= 0, f"{claim.key} is released twice"
-        if users:
-            self._users[claim.key] = users
-        if (users, sign) in {(1, 1), (0, -1)}:
-            self.usage.add(claim.allocation, sign=sign)
-            self._allocations.pop(claim.key, None)
-            if users:
-                self._allocations[claim.key] = claim.allocation
+        if not users:
+            self.usage.add(self._allocations.pop(claim.key), sign=-1)
+            return
+        self._users[claim.key] = users
+        if claim.key not in self._allocations:
+            self._allocations[claim.key] = claim.allocation
+            self.usage.add(claim.allocation)
+
+    def keep(self, claims: Mapping[str, ClaimAllocation]) -> None:
+        """Replace the `kept` claims."""
+        for key, allocation in self.kept.items():
+            if claims.get(key) != allocation:
+                self.count(HeldClaim(key, allocation), sign=-1)
+        for key, allocation in claims.items():
+            if self.kept.get(key) != allocation:
+                self.count(HeldClaim(key, allocation))
+        self.kept = claims
 
     def counts(self) -> object:
         """Return the full state, for consistency checks."""

@@ -9,12 +9,14 @@ from typing import Final
 from springtide.base.annotations import NODE
 from springtide.base.resource_names import IMPLICIT_PREFIX, is_extended_resource
 from springtide.model.accelerators import (
+    DRIVER_RESOURCES,
     accelerator_family,
     is_accelerator_driver,
     is_unknown_device,
 )
 from springtide.model.pod import Container, Pod, PodClaim
 from springtide.model.resource_claims import DraObjects
+from springtide.model.resource_slices import DeviceClass
 
 _AUXILIARY: Final = (
     r"rdma|sriov|network|infiniband|mellanox|mlnx|hostdev|compute-domain"
@@ -71,6 +73,13 @@ def main_containers(pod: Pod, dra: DraObjects | None) -> list[str]:
     """Return the containers that may request devices, or all if none does."""
     names = device_containers(pod.spec.containers, pod, dra)
     return names or [container.name for container in pod.spec.containers]
+
+
+def class_resource(device_class: DeviceClass) -> str:
+    """Return the resource under which a class's devices count: a device plugin's, if it has one."""
+    # A driver usually gives its own name to the DeviceClass of its whole cards.
+    known = device_class.extended_resource or DRIVER_RESOURCES.get(device_class.name)
+    return known or IMPLICIT_PREFIX + device_class.name
 
 
 def may_count_devices(resource: str) -> bool:

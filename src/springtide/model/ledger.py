@@ -26,7 +26,7 @@ from springtide.model.node import HOSTNAME_LABEL, Node, NodeImage
 from springtide.model.pod import HostPort
 from springtide.model.pod_label_index import IndexedPod, PodLabelIndex
 from springtide.model.quotas import QuotaTracker
-from springtide.model.resource_claims import HeldClaim
+from springtide.model.resource_claims import ClaimAllocation, HeldClaim
 from springtide.model.resource_slices import ResourceSlice
 from springtide.model.resources import AmountList, amount_list
 from springtide.model.volumes import DiskVolume
@@ -46,7 +46,7 @@ class Holding(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     - `claims`: its PersistentVolumeClaims, as `namespace/name`; `disks`: its inline disks.
     - `volumes`: the existing volumes that this placement chose for unbound claims, by claim.
     - `indexed_pod`: without one, inter-pod constraints ignore the pod.
-    - `device_claims`: the DRA claims allocated by this placement.
+    - `device_claims`: its allocated DRA claims, whether the API shows them or a plan chose them.
     - `default_requests`: the cpu and memory that scoring assumes for containers without requests.
     - `charges`: its usage of the quota of `namespace`, if there is one.
     """
@@ -80,7 +80,7 @@ class Ledger:
     - `labelset` (without the hostname), `taintset`, `imageset`: interned codes, so that plugins
       evaluate each distinct set once. `hostname` is interned too; 0 means none.
     - `default_requests`: the summed default cpu and memory requests used in scoring.
-    - `held_claims`: the DRA claims of the holdings; `held_volumes` counts their `volumes`.
+    - `held_claims`: all allocated DRA claims. `held_volumes` counts the holdings' `volumes`.
     - `hami_nodes`: by family, the nodes and templates that HAMi manages, registered or not.
     - `device_slices`: the node-local ResourceSlices of the real nodes, by node name.
     """
@@ -352,6 +352,12 @@ class Ledger:
             del closed[row]
         self.changes.append(row)
 
+    def keep_claims(self, claims: Mapping[str, ClaimAllocation]) -> None:
+        """Set the allocated claims, by key, that releasing pods does not free."""
+        if claims != self.held_claims.kept:
+            self.held_claims.keep(claims)
+            self.changes.extend(np.arange(self.count, dtype=np.int32))
+
     def mark_quotas_changed(self) -> None:
         """Invalidate caches after a quota change that is not tied to any row."""
         if self.count:
@@ -437,6 +443,7 @@ class Ledger:
     def _rebuild(self) -> "Ledger":
         fresh = Ledger()
         fresh.quotas = self.quotas.copy_without_holdings()
+        fresh.keep_claims(self.held_claims.kept)
         for name in self.resources.names.values:
             fresh.resources.index(name)
         for row, node in enumerate(self.nodes):

@@ -5,7 +5,7 @@ The overlay keeps an undo journal. `fork` pushes a mark, `revert` undoes to the 
 While an overlay is in use, all changes to its ledger must go through it.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import assert_never
 
@@ -129,6 +129,14 @@ class Overlay:
         holding = self.ledger.release(uid)
         self._record(_Released(holding))
         return holding
+
+    def keep_claims_of(self, holdings: Iterable[Holding]) -> None:
+        """Keep the claims of these holdings allocated until the next revert, even if they go."""
+        for holding in holdings:
+            uid = f"claims of {holding.uid}"
+            if holding.device_claims and uid not in self.ledger.holdings:
+                named = tuple(claim for claim in holding.device_claims if claim.key)
+                self.hold(Holding(uid=uid, row=holding.row, device_claims=named))
 
     def hold_all(self, holdings: Sequence[Holding]) -> None:
         """Like `hold`, but in bulk."""

@@ -18,6 +18,8 @@ from springtide.model.workload_facts import BATCH, BUILT_IN_FACTS, WorkloadFacts
 
 MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 UNSCHEDULABLE = "Unschedulable"
+EXTENDED_CLAIM = "<extended-resources>"
+"""Stands for the name of the claim that kube-scheduler makes for a pod's extended resources."""
 """The reason of a pod for which autoscalers add nodes."""
 _ALLOCATION_FAILED = "UnexpectedAdmissionError"
 
@@ -196,6 +198,7 @@ class Pod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     - `reports`: set only if the pod is not bound.
     - `is_preempted`: the pod is terminating because of preemption.
     - `made_claims`: generated ResourceClaims by pod claim name; an empty one was not needed.
+      The one for extended resources that a DeviceClass supplies is under `EXTENDED_CLAIM`.
     - `gang_links`: gang references; the first that resolves is used.
     - `operator_facts`: set only if an operator adds to what the owner's kind says; read `facts`.
     - `preferences`: populated only when decoding for scoring.

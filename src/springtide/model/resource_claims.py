@@ -1,7 +1,6 @@
 """DRA ResourceClaims, their templates and their allocations.
 
-`DraObjects` is a snapshot of the API objects. Allocations of pods placed afterwards are in the
-ledger.
+`DraObjects` is a snapshot of the API objects. Which devices are in use is in the ledger.
 """
 
 from collections.abc import Mapping
@@ -63,6 +62,11 @@ class DeviceConstraint(msgspec.Struct, frozen=True, kw_only=True):
     is_distinct: bool = False
     requests: tuple[str, ...] = ()
 
+    @property
+    def text(self) -> str:
+        """Return the constraint as a manifest has it, without its requests."""
+        return f"{'distinct' if self.is_distinct else 'match'}Attribute: {self.attribute}"
+
     def applies_to(self, request: str) -> bool:
         names = self.requests
         return not names or request in names or request.partition("/")[0] in names
@@ -115,22 +119,22 @@ class ResourceClaim(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class HeldClaim(msgspec.Struct, frozen=True):
-    """The allocated claim of a placed pod; `key` is empty if it cannot be shared.
-
-    One that `is_released` does the opposite: it cancels the allocation that the API shows.
-    """
+    """An allocated claim of a pod. `key` is empty for a planned claim that no other pod can use."""
 
     key: str
     allocation: ClaimAllocation
-    is_released: bool = False
 
 
 class ClaimTemplate(msgspec.Struct, frozen=True, kw_only=True):
-    """A ResourceClaimTemplate, from which each pod gets its own claim."""
+    """A ResourceClaimTemplate, from which each pod gets its own claim.
+
+    It `has_config` if it passes parameters to a driver.
+    """
 
     namespace: str
     name: str
     content: ClaimContent = NO_CONTENT
+    has_config: bool = False
 
     @property
     def key(self) -> str:

@@ -13,7 +13,7 @@ from springtide.engine.devices.order import has_token
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.placement.policy import PolicyTable
 from springtide.engine.placement.tables import ClassTables
-from springtide.model.gang import GANG_SCHEDULER
+from springtide.model.gang import GANG_SCHEDULER, VOLCANO_SCHEDULER
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
@@ -115,6 +115,7 @@ class StateBuilder:
     ) -> None:
         self._decoded = decoded
         self._policies = policies
+        self._gang_scheduler = gang_scheduler
         self._selectors = CelEvaluator()
         claim_objects = ClaimObjects(
             storage=decoded.storage, devices=decoded.device_objects, selectors=self._selectors
@@ -154,6 +155,7 @@ class StateBuilder:
                 extenders=clients.chain,
                 policies=table,
                 is_strict=self._policies.is_strict,
+                is_kube_scheduler=self._is_kube_scheduler,
             ),
             classifier=PodClassifier(
                 families,
@@ -176,6 +178,9 @@ class StateBuilder:
             notes=(*omitted, *annotation_notes(snapshot.pending, workloads, families), *assumed),
             policies=table,
         )
+
+    def _is_kube_scheduler(self, name: str) -> bool:
+        return name not in {VOLCANO_SCHEDULER, self._gang_scheduler}
 
     def _check_input(self) -> tuple[list[InputProblem], Iterable[str]]:
         """Return the problems of the objects themselves, and notes on what is assumed of them."""

@@ -281,6 +281,9 @@ class NodeHolds:
                 for row, fault in faults.items():
                     if (selected is None or selected[row]) and not 0 < fault.capacity < amount:
                         yield ledger.names[row], pod
+            if cluster.tables.claims_devices(cluster.classifier.classify(pod)):
+                down = (row for row in causes.unpublished if selected is None or selected[row])
+                yield from ((ledger.names[row], pod) for row in down)
 
     def _feasible_rows(self, pods: Iterable[Pod]) -> Bool:
         rows: Bool = np.zeros(self._ledger.count, np.bool_)

@@ -10,7 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.engine.devices.family import DeviceFamily, recorded_on
-from springtide.engine.scheduler.dra.pod_claims import resolve_claims
+from springtide.engine.scheduler.dra.pod_claims import claim_keys, has_claims, resolve_claims
 from springtide.engine.scheduler.framework.scheduling_gates import pre_enqueue
 from springtide.engine.scheduler.framework.volume_claims import held_claims, named_disks
 from springtide.model.device import DeviceShare
@@ -315,20 +315,24 @@ def can_evaluate_device_claims(
 
     A partial set of them is reported as a problem.
     """
-    claiming = [pod for pod in pods if pod.spec.device_claims and not pod.is_finished]
+    claiming = [pod for pod in pods if has_claims(pod) and not pod.is_finished]
     if not claiming:
         return True
-    if objects.is_empty:
+    names_claims = all(pod.spec.device_claims for pod in claiming)
+    if objects.is_empty and names_claims:
         return False
     missing = list(_missing_dra_kinds(claiming, objects))
     if not objects.slices and (needs_slices or any(pod.node_name for pod in claiming)):
         missing.append("ResourceSlice")
     if missing:
+        # A pod whose extended resource a DeviceClass supplies has no field to be reported for.
+        is_backed = any(item.extended_resource for item in objects.classes.values())
         problems.append(
             InputProblem(
                 source="",
                 object="ResourceClaim",
                 field="",
+                is_blocking=is_backed or not names_claims,
                 message=f"Pods claim devices, but the input has no {' and no '.join(missing)} "
                 "object. Add these objects to evaluate the claims.",
             )
@@ -360,7 +364,7 @@ def missing_claim_reason(pod: Pod, objects: DraObjects) -> str:
 
 def _missing_dra_kinds(pods: Sequence[Pod], objects: DraObjects) -> Iterable[str]:
     claims = [(pod, claim) for pod in pods for claim in pod.spec.device_claims]
-    if not objects.claims and any(_claim_exists(pod, claim) for pod, claim in claims):
+    if not objects.claims and any(map(claim_keys, pods)):
         yield "ResourceClaim"
     if not objects.templates and any(not _claim_exists(pod, claim) for pod, claim in claims):
         yield "ResourceClaimTemplate"

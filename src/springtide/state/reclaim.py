@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from springtide.engine.gang_planning.tally import is_met
 from springtide.engine.gang_planning.target import ExistingNodes
 from springtide.engine.gang_planning.topology import TopologySearch
+from springtide.engine.placement.account import Account
 from springtide.engine.placement.classes import PodClass
 from springtide.model.gang import Gang
 from springtide.model.kueue import KueueObjects, Workload
@@ -112,13 +113,9 @@ class Reclaimer:
             batches = self._batches(snapshot.pending, snapshot.gangs)
             self._placed = self._place(batches, set())
             self._waiting = [rest for batch in batches if (rest := self._unplaced(batch))]
-            tables, count = self._state.tables, snapshot.ledger.count
             for pod_class in {item for batch in self._waiting for item in batch.classes}:
-                busy = tables.preemption_candidates(pod_class, below=count)
-                self._usable_rows[pod_class] = {
-                    *tables.candidates(pod_class).tolist(),
-                    *busy.tolist(),
-                }
+                account = Account(self._state.tables, pod_class)
+                self._usable_rows[pod_class] = set(account.usable_rows())
             yield
 
     def starting(self, stopped: Sequence[Pod]) -> list[str]:
@@ -158,9 +155,7 @@ class Reclaimer:
 
     def _needs_evaluation(self, stopped: Sequence[Pod]) -> bool:
         denied = {pod.namespace for pod, _ in self._state.snapshot.denied}
-        return self._has_volcano_holds or any(
-            pod.spec.device_claims or pod.made_claims or pod.namespace in denied for pod in stopped
-        )
+        return self._has_volcano_holds or any(pod.namespace in denied for pod in stopped)
 
     @cached_property
     def _has_volcano_holds(self) -> bool:

@@ -9,12 +9,12 @@ from springtide.base.taints import DELETION_TAINT
 from springtide.engine.autoscaler.readiness import check_devices, is_initialized
 from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.scaleup.plan_types import SizedGroup
-from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates.builder import NodeTemplate, TemplateInputs
 from springtide.engine.templates.sanitize import STARTUP_TAINTS, TRANSIENT_TAINTS
-from springtide.model.accelerators import accelerator_family
+from springtide.model.device_requests import Certainty, pod_requests_devices
 from springtide.model.node import Node
 from springtide.model.pod import Pod
+from springtide.model.resource_claims import DraObjects
 from springtide.model.scale_up_status import ScaleUpStatus
 
 _LEAVING: Final = {DELETION_TAINT, "node.kubernetes.io/unreachable", *TRANSIENT_TAINTS}.difference(
@@ -51,7 +51,11 @@ def with_upcoming(
     starting = sorted(node.name for node in members if node.name in new and is_starting(node))
     # A Ready node keeps a not-ready taint for some seconds, and pods tolerate it by default.
     if ready := {node.name for node in members if node.is_ready}.intersection(starting):
-        used = {pod.node_name for pod in pods if pod.node_name in ready and has_devices(pod)}
+        used = {
+            pod.node_name
+            for pod in pods
+            if pod.node_name in ready and has_devices(pod, inputs.devices)
+        }
         starting = [name for name in starting if name not in used]
     return replace(
         sized,
@@ -62,7 +66,6 @@ def with_upcoming(
     )
 
 
-def has_devices(pod: Pod) -> bool:
-    names = (name for name, amount in pod_requests(pod.spec).items() if amount)
-    requests = pod.spec.device_claims or any(map(accelerator_family, names))
-    return bool(requests) and not (pod.is_daemon or pod.is_finished)
+def has_devices(pod: Pod, objects: DraObjects) -> bool:
+    is_asking = pod_requests_devices(pod, objects) is Certainty.YES
+    return is_asking and not (pod.is_daemon or pod.is_finished)

@@ -10,10 +10,21 @@ import pytest
 from tests.e2e.support.autoscaler.addons import addon
 from tests.e2e.support.operators import OPERATORS
 from tools import verify
-from tools.verification import runner
+from tools.verification import dra_cases, runner
+from tools.verification.api import new_object
 from tools.verification.checker import Verdict, check
 from tools.verification.features import new_container
-from tools.verification.scenario import GPU, ZONE, Case, Cluster, Pool, Workload
+from tools.verification.scenario import (
+    CLAIM_COUNT,
+    DEVICE_DRIVER,
+    GPU,
+    GPU_MODEL,
+    ZONE,
+    Case,
+    Cluster,
+    Pool,
+    Workload,
+)
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -106,12 +117,12 @@ def testbed(programs):
 def evaluate(testbed, programs, tmp_path):
     """Return a function that checks an executable with a fixed result, on two nodes of two GPUs."""
 
-    def evaluate(case, exit_code, report, running=()):
+    def evaluate(case, exit_code, report, running=(), cluster=None):
         script = f"print({json.dumps({'problems': [], **report})!r}); raise SystemExit({exit_code})"
         options = runner.Options(
             seed=0, executable=[sys.executable, "-c", script], programs=programs, output=tmp_path
         )
-        cluster = Cluster(name="0", pools=[POOL], namespaces={}, workloads=list(running))
+        cluster = cluster or Cluster(name="0", pools=[POOL], namespaces={}, workloads=list(running))
         results = []
         runner.run_cluster(
             options, testbed, cluster, [case], lambda _, result: results.append(result)
@@ -163,6 +174,51 @@ def test_response_about_a_node_is_checked(evaluate, workload, field, verdict, de
     node = {"name": "gpu-0", "moves": [], "reason": "NoPlaceToMovePods"}
     report = {"added": [], "removable": [], "kept": [], field: [node]}
     result = evaluate(Case(name="0.0", command="consolidate"), 0, report, [workload])
+    assert result.verdict is verdict
+    assert detail in result.detail
+
+
+def dra_cluster(hard, missing_attributes):
+    """Return two nodes of two GPUs, with a template for one GPU and a quota."""
+    labels = POOL.labels | {GPU_MODEL: "NVIDIA-L4"}
+    fields = vars(POOL) | {"labels": labels, "has_dra": True}
+    pool = dra_cases.DraPool(**fields, missing_attributes=missing_attributes)
+    selector = {"cel": {"expression": f"{dra_cases.ATTRIBUTES}.type == 'gpu'"}}
+    gpu_class = {"selectors": [selector], "extendedResourceName": GPU}
+    claim = {
+        "devices": {"requests": [{"name": "gpu", "exactly": {"deviceClassName": DEVICE_DRIVER}}]}
+    }
+    quota = {"hard": {"pods": "100", CLAIM_COUNT: "100", **hard}}
+    objects = [
+        new_object("DeviceClass", DEVICE_DRIVER, spec=gpu_class),
+        new_object("ResourceClaimTemplate", "gpu", "default", spec={"spec": claim}),
+        new_object("ResourceQuota", "devices", "default", spec=quota),
+    ]
+    return Cluster(name="0", pools=[pool], namespaces={}, objects=objects)
+
+
+@pytest.mark.parametrize("is_backed", [False, True])
+@pytest.mark.parametrize(
+    ("hard", "missing_attributes", "verdict", "detail"),
+    [
+        ({dra_cases.CLASS_DEVICES: "2", f"requests.{GPU}": "2"}, {}, Verdict.AGREE, ""),
+        ({dra_cases.CLASS_DEVICES: "1"}, {}, Verdict.FALSE_YES, "exceeded quota"),
+        ({f"requests.{GPU}": "1"}, {}, Verdict.FALSE_YES, "exceeded quota"),
+        ({CLAIM_COUNT: "1"}, {}, Verdict.FALSE_YES, "exceeded quota"),
+        ({}, {0: "type"}, Verdict.FALSE_YES, "CEL runtime error"),
+    ],
+)
+def test_yes_about_two_pods_with_dra_is_checked(
+    evaluate, is_backed, hard, missing_attributes, *, verdict, detail
+):
+    workload = deployment("chat", 2)
+    if not is_backed:
+        workload.container["resources"] = {"claims": [{"name": "gpu"}]}
+        workload.spec["resourceClaims"] = [{"name": "gpu", "resourceClaimTemplateName": "gpu"}]
+    case = Case(name="0.0", command="why", workloads=[workload])
+
+    result = evaluate(case, 0, {}, cluster=dra_cluster(hard, missing_attributes))
+
     assert result.verdict is verdict
     assert detail in result.detail
 
@@ -229,3 +285,10 @@ def test_short_run_meets_the_goals(tmp_path):
 @pytest.mark.usefixtures("programs")
 def test_long_run_meets_the_goals(tmp_path):
     assert verify.main(["--seed=2", "--cases=500", f"--output={tmp_path}"]) == 0
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(1200)
+@pytest.mark.usefixtures("programs")
+def test_run_with_dra_meets_the_goals(tmp_path):
+    assert verify.main(["--dra", "--seed=1", "--cases=200", f"--output={tmp_path}"]) == 0

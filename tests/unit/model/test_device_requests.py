@@ -5,7 +5,7 @@ import pytest
 from springtide.engine.autoscaler.nominations import largest_first
 from springtide.engine.autoscaler.stored_hashes import workload_key
 from springtide.engine.placement.classes import PodClassifier
-from springtide.engine.scaledown.rescheduler import pod_size
+from springtide.engine.placement.account import by_falling_size
 from springtide.engine.templates.consensus import typical_first
 from springtide.model.device_requests import Certainty, device_rank, pod_requests_devices
 from tests.support.builders.dra_manifests import claiming_pod
@@ -41,7 +41,7 @@ def test_accelerators_rank_first():
 def test_pod_with_an_accelerator_is_larger_than_one_with_network_devices():
     small, large = pod({"rdma/hca": 8}), pod({GPU: 1})
 
-    assert pod_size(large) > pod_size(small)
+    assert by_falling_size([small, large], None) == [large, small]
     assert largest_first([small, large], PodClassifier({})) == [large, small]
 
 

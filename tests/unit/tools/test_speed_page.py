@@ -10,7 +10,7 @@ from tools.pages import speed
 from tools.parts.commands import benchmarks
 from tools.parts.parts import read_parts
 
-SECTIONS = {"Reports": {"command": "Start-up", "claims": "Claims"}}
+SECTIONS = {"Reports": {"command": "Start-up", "twins": "Twins"}}
 
 
 def result(value, *, release="0.7.0", machine="2 cores", day=2, slowdown=1):
@@ -46,7 +46,7 @@ def test_miss_stands_beside_its_result(monkeypatch, value, cells):
     ],
 )
 def test_figures_of_another_release_or_machine_say_so(older, note):
-    text = page(command=result(1, day=1, **older), claims=result(1))
+    text = page(command=result(1, day=1, **older), twins=result(1))
 
     assert text.splitlines()[1].startswith(
         "These figures were measured on release 0.7.0, on 2 cores"

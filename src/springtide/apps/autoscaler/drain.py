@@ -31,10 +31,10 @@ from springtide.edge.cluster import (
     node_ref,
     pod_ref,
 )
+from springtide.engine.placement.account import by_falling_size
 from springtide.engine.scaledown import DrainCheck, NodeRemoval, check_drain
 from springtide.engine.scaledown.drainability import tolerates_drain
 from springtide.engine.scaledown.eligibility import annotated_reasons
-from springtide.engine.scaledown.rescheduler import pod_size
 from springtide.engine.scheduler.preemption.budgets import EvictionBudgets
 from springtide.model.node import Node
 from springtide.model.pod import Pod
@@ -189,7 +189,7 @@ class NodeDrain:
 
     def _in_order(self, pods: Sequence[Pod]) -> list[Pod]:
         if not self.removal.is_ordered:
-            return sorted(pods, key=pod_size, reverse=True)
+            return by_falling_size(pods, self._context.informers.cache.objects.device_objects)
         ranks = {pod.uid: rank for rank, pod in enumerate(self.removal.pods)}
         return sorted(pods, key=lambda pod: ranks[pod.uid])
 

@@ -16,8 +16,8 @@ from springtide.base.formatting import join_truncated, pluralize
 from springtide.base.taints import CANDIDATE_TAINT, HELD_TAINT, PREFER_NO_SCHEDULE
 from springtide.engine.autoscaler.any_order import AnyOrder, Room, nodes_to_avoid
 from springtide.engine.autoscaler.provisioning import Reason, Verdict, adds_nodes
-from springtide.engine.gang_planning.packing import pod_size
 from springtide.engine.gang_planning.topology import describe_domains
+from springtide.engine.placement.account import class_size
 from springtide.engine.scaleup.plan_types import GangResult
 from springtide.model.capacity_request import ProvisioningRequest, RequestState
 from springtide.model.ledger import Ledger
@@ -48,7 +48,10 @@ def keep_promises(
     ledger = state.snapshot.ledger
     booked = [item for item in promises if item.request.state is RequestState.BOOKED]
     pending = [item for item in promises if item.request.state is not RequestState.BOOKED]
-    pending.sort(key=lambda item: max(pod_size(pod) for pod, _ in item.placed), reverse=True)
+    classify = state.classifier.classify
+    pending.sort(
+        key=lambda item: max(class_size(classify(pod)) for pod, _ in item.placed), reverse=True
+    )
     rooms = {room.name: room for room in _rooms([*booked, *pending], marks.labels, ledger)}
     marks.held |= nodes_to_avoid(rooms.values(), ledger, state.classifier)
     if not any(item.outcome for item in pending):

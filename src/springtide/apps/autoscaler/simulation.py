@@ -45,13 +45,14 @@ from springtide.engine.autoscaler.request_limits import never_fits
 from springtide.engine.autoscaler.scale_up_check import CheckInput, ScaleUpChecker, StartedNode
 from springtide.engine.autoscaler.trial_node import await_trial_nodes
 from springtide.engine.autoscaler.unknown_devices import plan_device_trials
+from springtide.engine.placement.account import by_falling_size
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.scaledown import (
     ScaleDownInput,
     ScaleDownPlanner,
     as_pending,
 )
-from springtide.engine.scaledown.rescheduler import classify_replacements, pod_size
+from springtide.engine.scaledown.rescheduler import classify_replacements
 from springtide.engine.scaleup.apply import ApplyContext
 from springtide.engine.scaleup.estimation_context import prepare_estimates
 from springtide.engine.scaleup.held_room import hold_room
@@ -555,7 +556,7 @@ class Simulator:
             del arriving[pod.uid]
         hold_room((pod for pod in state.snapshot.pending if pod.uid not in arriving), overlay)
         unhinted = [pod for uid, pod in arriving.items() if uid not in self._hints.hints]
-        unhinted += map(as_pending, sorted(displaced, key=pod_size, reverse=True))
+        unhinted += map(as_pending, by_falling_size(displaced, state.tables.framework.devices))
         placed = self._fill_needed_first(unhinted, state, overlay)
         # The plan chose any node for a pod that the scheduler has yet to try.
         free = {pod.uid for pod, _ in placed if not (pod.scheduled_reason or pod.gang_links)}

@@ -15,9 +15,9 @@ from springtide.engine.explain.tolerations import (
     tolerating_all,
 )
 from springtide.engine.gang_planning.tally import is_met
+from springtide.engine.placement.account import by_falling_size
 from springtide.engine.scaledown import ScaleDownInput, Unremovable, UnremovableReason
-from springtide.engine.scaledown.rescheduler import pod_size
-from springtide.engine.scaledown.reuse import EmptiedNodes, released_claims, workload
+from springtide.engine.scaledown.reuse import EmptiedNodes, workload
 from springtide.engine.scaleup.plan_types import ScaleUpPlan
 from springtide.model.gang import Gang
 from springtide.model.overlay import Overlay
@@ -47,7 +47,7 @@ def closed_nodes(
     examples = {cluster.classifier.classify(pod): pod for pod in waiting if closed}
     overlay = Overlay(ledger)
     with overlay.trial():
-        EmptiedNodes(evicted=closed, holdings=released_claims(cluster, closed)).apply(overlay)
+        EmptiedNodes(evicted=closed).apply(overlay)
         for pod in examples.values():
             tolerant = cluster.classifier.classify(tolerating_all(pod))
             for name in closed.keys() - needed.keys():
@@ -102,7 +102,8 @@ class SpareNodes:
             added = added_nodes(plan)
             if added and self._moves.emptied and not self._moves.groups.isdisjoint(groups):
                 added = Counter(self._moves.still_added(plan, state, self._plan))
-            wanted = Unremovable(UnremovableReason.WANTED, max(part.pending, key=pod_size))
+            largest = by_falling_size(part.pending, cluster.devices)[0]
+            wanted = Unremovable(UnremovableReason.WANTED, largest)
             for name, group in cluster.group_of.items():
                 if group in groups and any(is_like(cluster, name, groups[new]) for new in +added):
                     yield name, wanted

@@ -11,7 +11,7 @@ from springtide.apps.consolidate.report import PoolOutcome, PoolWaiter
 from springtide.base.resource_names import CPU, is_extended_resource
 from springtide.engine.scaledown import UnremovableReason
 from springtide.engine.scaledown.consolidation import Consolidation
-from springtide.engine.scaledown.reuse import EmptiedNodes, released_claims, workload
+from springtide.engine.scaledown.reuse import EmptiedNodes, workload
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.accelerators import evident_resource, has_accelerators
 from springtide.model.capacity_request import virtual_owner
@@ -130,7 +130,7 @@ def _waiting_jobs(
     unserved = set()
     served = {key for node in removals.pending.nodes for key in node.starting}
     for pod in removals.holds.unplaced:
-        if demand.main_request(pod.spec)[0] != CPU:
+        if demand.main_request(pod, cluster.devices)[0] != CPU:
             job = virtual_owner(pod) or workload_name(pod)
             examples.setdefault((job, pod.spec), pod)
             if pod.key not in served:
@@ -138,7 +138,7 @@ def _waiting_jobs(
     if not examples:
         return {}
     samples = _sample_nodes(removals, result, keys)
-    demands, overlay = demand.Demands(snapshot), Overlay(snapshot.ledger)
+    demands, overlay = demand.Demands(removals.evaluation.state), Overlay(snapshot.ledger)
     waiters = defaultdict[PoolKey, dict[str, PoolWaiter]](dict)
     with overlay.trial():
         _empty(removals, samples, overlay)
@@ -165,7 +165,7 @@ def _empty(removals: Removals, names: Sequence[str], overlay: Overlay) -> None:
         holding = ledger.holdings.get(pod.uid)
         if holding and (name := ledger.names[holding.row]) in evicted:
             evicted[name].append(pod)
-    EmptiedNodes(evicted=evicted, holdings=released_claims(cluster, evicted)).apply(overlay)
+    EmptiedNodes(evicted=evicted).apply(overlay)
 
 
 def _sample_nodes(

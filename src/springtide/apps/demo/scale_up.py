@@ -51,7 +51,7 @@ def compare_scale_ups(decoded: DecodedInput) -> ScaleUpComparison:
             for _, inventory in item.template.inventories:
                 cards[item.group.name] += inventory.devices
     return ScaleUpComparison(
-        demand=Demands(snapshot).of(snapshot.pending),
+        demand=Demands(evaluation.state).of(snapshot.pending),
         cards=cards,
         baseline=_by_totals(plan, evaluation.steps.autoscalers.stock, planned.pending),
         springtide=planned,

@@ -6,9 +6,10 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from springtide.apps.doctor.report import Finding
+from springtide.base.taints import format_taint
 from springtide.base.timestamps import format_timestamp
 from springtide.engine.devices.stock_plugins import hami_plugin_family, is_hami_plugin
-from springtide.engine.scaleup.causes import format_taint, untolerated
+from springtide.engine.scaleup.causes import untolerated
 from springtide.engine.templates.daemon_sets import runs_on
 from springtide.model.node import Node
 from springtide.model.pod import Pod

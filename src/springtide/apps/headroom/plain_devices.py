@@ -53,12 +53,17 @@ def plain_devices(ledger: Ledger, objects: DraObjects) -> PlainDevices:
     units: dict[tuple[str, str], Counter[int]] = defaultdict(Counter)
     for row in range(ledger.count if backed else 0):
         for card in idle_cards(ledger.slices_at(row)):
-            name = resource = DRIVER_RESOURCES.get(card.driver, card.driver)
+            name = resource = card.resource
             if resource not in backed:
                 # A driver's whole cards are in the class of its name.
                 name, resource = card.driver, IMPLICIT_PREFIX + card.driver
             if not card.is_partitioned and (name in backed or name in objects.classes):
-                units[card.product or f"{name} via DRA", resource][row] += 1
+                title = card.product or f"{name} via DRA"
+                if card.is_shared:
+                    # Which card a second share comes from is not up to the pod.
+                    units[f"{title} share", resource][row] = 1
+                else:
+                    units[title, resource][row] += 1
             for partition in partitions:
                 units[f"{partition} via DRA", partition][row] += max(card.slots, 1)
     return PlainDevices(units=allocatable_units(ledger), dra_units=dict(sorted(units.items())))

@@ -15,7 +15,7 @@ from springtide.apps.headroom import display_names
 from springtide.apps.headroom.report import Source
 from springtide.base.resource_names import NATIVE_NAMES
 from springtide.engine.placement.classes import PodClass, PodClassifier
-from springtide.engine.scheduler.dra.pod_claims import NO_CLAIMS, requested_devices
+from springtide.engine.scheduler.dra.pod_claims import NO_CLAIMS, first_choices
 from springtide.model.pod import Container, Pod, PodSpec
 from springtide.model.resource_claims import DraObjects
 
@@ -89,8 +89,8 @@ def _has_claim_templates(pod: Pod, devices: DraObjects) -> bool:
 def _describe(pod_class: PodClass, spec: PodSpec) -> str:
     """Format the requests, with the claimed devices by class first."""
     claimed: Counter[str] = Counter()
-    for name, count in requested_devices(pod_class.info.resolved_claims or NO_CLAIMS):
-        claimed[name] += count
+    for request in first_choices((pod_class.info.resolved_claims or NO_CLAIMS).claims):
+        claimed[request.class_name] += request.count
     devices = {name: str(count) for name, count in claimed.items()}
     return display_names.format_requests(devices | display_names.requests_of(spec))
 

@@ -11,10 +11,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.plan.moves import Moves, Planner, added_nodes, narrowed
+from springtide.engine.placement.account import class_size
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.scaledown.emptying import NodeDemand, NodeEmptier
 from springtide.engine.scaledown.inputs import ScaleDownInput
-from springtide.engine.scaledown.rescheduler import pod_size
 from springtide.engine.scaledown.reuse import EmptiedNodes
 from springtide.engine.scaleup.components import split_input
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, SizedGroup
@@ -167,11 +167,8 @@ class _MoveSearch:
         """Return false if a node is better removed than given to a pod, for which a `group` grows."""
         if group and is_like(self._cluster, name, self._groups[group]):
             return True
-        needs_devices = (
-            pod_size(pod)[0]
-            or pod.spec.device_claims
-            or self._state.classifier.classify(pod).device_requests
-        )
+        pod_class = self._state.classifier.classify(pod)
+        needs_devices = class_size(pod_class)[0] or pod_class.device_requests
         price = self._groups[group].group.price if group else None
         is_dearer = self._cluster.price_of(name) > (inf if price is None else price)
         return not is_dearer and bool(needs_devices or not self._emptier.has_devices(name))

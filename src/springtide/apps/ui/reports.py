@@ -144,7 +144,7 @@ def encode_sections(**reports: object) -> Sections:
 def derive(reports: Reports) -> Reports:
     """Return the sections that combine the counts with the simulations that there are."""
     verdicts, quotas = reports.get("verdicts"), reports.get("quotas", QueueQuotas())
-    jobs = waiting_jobs(reports["jobs"], reports["unwell"], verdicts, quotas)
+    jobs = waiting_jobs(reports["jobs"], reports["unwell"], verdicts, quotas, reports["dra"])
     counted: CountedUsage = reports["counted"]
     usage, has_advice = advised(counted, reports.get("savings"))
     items = attention(
@@ -241,6 +241,7 @@ class ReportBuilder:
             "nodeRequests": requests,
             "tide": self._tide.observe(evaluation, accounts) if is_watched else None,
             "jobs": jobs,
+            "dra": decoded.device_objects,
             "unwell": cache(lambda: {p.key: p for p in decoded.pods if not runs_well(p)}),
             "presentS": present_s(decoded),
         }

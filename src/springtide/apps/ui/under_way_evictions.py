@@ -85,7 +85,7 @@ def _told_by_pods(pending: Sequence[Pod]) -> Iterator[EvictedJob]:
 def _add_users(homes: Sequence[HomeNode], decoded: DecodedInput) -> None:
     pods_on: dict[str, list[Pod]] = {home.node: [] for home in homes}
     for pod in decoded.pods:
-        if pod.node_name in pods_on and has_devices(pod):
+        if pod.node_name in pods_on and has_devices(pod, decoded.device_objects):
             pods_on[pod.node_name].append(pod)
     nodes = {node.name for node in decoded.nodes}
     for home in homes:

@@ -32,6 +32,7 @@ from springtide.apps.why.selection.waiting import created, unscheduled_jobs
 from springtide.apps.why.wording.advice import ADVICE_MAX, CHECKED_JOBS_MAX, pod_advice
 from springtide.apps.why.wording.demand import format_quantity, main_request
 from springtide.model.pod import Pod
+from springtide.model.resource_claims import DraObjects
 from springtide.state.pod_owners import workload_name
 from springtide.state.scope import Scope
 from springtide.state.workload_demand import with_workload_demand
@@ -127,21 +128,22 @@ def waiting_jobs(
     unwell: _Pods,
     verdicts: Verdicts | None,
     quotas: QueueQuotas,
+    dra: DraObjects,
 ) -> list[WaitingJob]:
     """Return the rows by cause, then by age.
 
     The `verdicts` may be on an earlier state than the `jobs` and the pods that are `unwell`.
     """
     if verdicts is None:
-        return [_row(job.label, job.pods) for job in jobs]
+        return [_row(job.label, job.pods, dra) for job in jobs]
     why, pods = verdicts.report, {pod.key: pod for job in jobs for pod in job.pods}
     current = {job.label: job.pods for job in jobs}
-    rows = [*_failing_jobs(why, unwell, current), *_stuck_pods(why, unwell)]
+    rows = [*_failing_jobs(why, unwell, current, dra), *_stuck_pods(why, unwell, dra)]
     for job in why.jobs:
         if job.job in verdicts.seen and job.job not in current:
             continue
         own = current.get(job.job) or [pods[key] for key in job.pending if key in pods]
-        row = _with_verdict(_row(job.job, own), job)
+        row = _with_verdict(_row(job.job, own, dra), job)
         needs_check = len(why.jobs) > CHECKED_JOBS_MAX and not job.starts_now
         rooms = tuple(_quotas(own, job.queue, quotas))
         rows.append(replace(row, quotas=rooms, needs_check=needs_check))
@@ -152,20 +154,24 @@ def waiting_jobs(
             continue
         explained = [entries[pod.key] for pod in own if pod.key in entries]
         if label not in verdicts.seen:
-            rows.append(_row(label, own))
+            rows.append(_row(label, own, dra))
         elif verdicts.is_cut and explained:
-            rows.append(_without_verdict(_row(label, own), min(explained, key=attrgetter("fits"))))
+            rows.append(
+                _without_verdict(_row(label, own, dra), min(explained, key=attrgetter("fits")))
+            )
     return sorted(rows, key=lambda row: (_CAUSES.index(row.cause), not row.created, row.created))
 
 
-def _failing_jobs(why: WhyReport, unwell: _Pods, waiting: Container[str]) -> Iterator[WaitingJob]:
+def _failing_jobs(
+    why: WhyReport, unwell: _Pods, waiting: Container[str], dra: DraObjects
+) -> Iterator[WaitingJob]:
     """Yield their rows, unless they have recovered or are `waiting` for a node by now."""
     for job in why.failing:
         pods = [unwell()[key] for key in job.pods if key in unwell()]
         if job.why.job in waiting or (job.pods and not pods):
             continue
         yield replace(
-            _with_verdict(_row(job.why.job, pods), job.why),
+            _with_verdict(_row(job.why.job, pods, dra), job.why),
             cause=STUCK if job.why.overdue else FAILING,
             summary=job.why.answer,
             requests=[(item.pods, item.text) for item in job.holds],
@@ -174,7 +180,7 @@ def _failing_jobs(why: WhyReport, unwell: _Pods, waiting: Container[str]) -> Ite
         )
 
 
-def _stuck_pods(why: WhyReport, unwell: _Pods) -> Iterator[WaitingJob]:
+def _stuck_pods(why: WhyReport, unwell: _Pods, dra: DraObjects) -> Iterator[WaitingJob]:
     """Yield a row for the pods of each workload that have a node, and do not start or keep failing."""
     members = defaultdict(list)
     told = {key for job in why.failing for key in job.pods}
@@ -186,15 +192,14 @@ def _stuck_pods(why: WhyReport, unwell: _Pods) -> Iterator[WaitingJob]:
                     members[workload_name(pod), cause].append((pod, entry))
     for (_, cause), own in members.items():
         (first, entry), pods = own[0], [pod for pod, _ in own]
-        row = _without_verdict(_row(f"Pod/{first.key}", pods), entry)
+        row = _without_verdict(_row(f"Pod/{first.key}", pods, dra), entry)
         yield replace(row, cause=cause, answer=entry.answer, summary=entry.answer)
 
 
-def _row(label: str, pods: Sequence[Pod]) -> WaitingJob:
-    shapes, demands = Counter[str](), Counter[tuple[str, int]]()
+def _row(label: str, pods: Sequence[Pod], dra: DraObjects) -> WaitingJob:
+    shapes, demands = Counter[str](), Counter(main_request(pod, dra) for pod in pods)
     for spec, count in Counter(pod.spec for pod in pods).items():
         shapes[format_requests(requests_of(spec))] += count
-        demands[main_request(spec)] += count
     return WaitingJob(
         job=label,
         pods=[pod.key for pod in pods],

@@ -21,13 +21,13 @@ from springtide.apps.usage.uncounted import (
 from springtide.base.generations import GenerationCache
 from springtide.base.resource_names import CPU, MEMORY, PODS
 from springtide.engine.scheduler.framework.requests import pod_requests
+from springtide.model.device_requests import Certainty, pod_requests_devices
 from springtide.model.ledger import Holding
 from springtide.model.node import Node
 from springtide.model.node_labels import ZONE
 from springtide.model.problem import InputProblem
 from springtide.model.resources import amounts
 from springtide.state.cluster_state import ClusterState
-from springtide.state.gang_policies.gang_jobs import accelerator_request
 from springtide.state.usage.availability import may_be_starting, young_nodes
 from springtide.state.usage.devices import NodeInput, node_devices, node_inputs
 from springtide.state.usage.dra_devices import dra_devices
@@ -191,12 +191,13 @@ def _counting_gap(
 def _smallest_requests(decoded: DecodedInput, state: ClusterState) -> dict[str, int]:
     """Return the least of each node resource that any device pod requests."""
     managed = {name for family in state.families.values() for name in family.resource_names()}
-    specs = {pod.spec for pod in chain(decoded.pods, state.snapshot.pending) if not pod.is_finished}
+    pods = {
+        pod.spec: pod for pod in chain(decoded.pods, state.snapshot.pending) if not pod.is_finished
+    }
     requests = [
         pod_requests(spec)
-        for spec in specs
-        if spec.device_claims
-        or accelerator_request(spec)[1]
+        for spec, pod in pods.items()
+        if pod_requests_devices(pod, decoded.device_objects) is Certainty.YES
         or not managed.isdisjoint(pod_requests(spec))
     ]
     return {PODS: 1} | {

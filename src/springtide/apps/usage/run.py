@@ -205,8 +205,7 @@ def _nodes_without_holders(decoded: DecodedInput) -> set[str]:
         return {node.name for node in decoded.nodes}
     claims, names = decoded.device_objects.claims, set()
     for pod in decoded.pods:
-        is_holder = pod.spec.device_claims and not pod.is_finished
-        if is_holder and any(key not in claims for key in claim_keys(pod)):
+        if not pod.is_finished and any(key not in claims for key in claim_keys(pod)):
             names.add(pod.node_name)
     return names
 

@@ -35,7 +35,7 @@ def failing_jobs(
     from springtide.apps.why.causes.scheduled_jobs import ScheduledJobs  # noqa: PLC0415
 
     statuses, scheduled = JobStatuses(evaluation), ScheduledJobs(evaluation)
-    demands, dra = Demands(evaluation.state.snapshot), evaluation.decoded.device_objects
+    demands, dra = Demands(evaluation.state), evaluation.decoded.device_objects
     failing = []
     for job in map(statuses.current, suspects):
         diagnosis = scheduled.diagnose(job)

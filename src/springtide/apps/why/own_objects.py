@@ -96,7 +96,7 @@ def explain_own(decoded: DecodedInput, evaluation: Evaluation, request: WhyReque
         else ()
     )
     if verdicts and is_list:
-        devices = format_devices(pod for job in jobs for pod in job.pods)
+        devices = format_devices((pod for job in jobs for pod in job.pods), decoded.device_objects)
         shown = verdicts[: request.waiting_max]
         verdicts, waiting = (), WaitingJobs(total=len(jobs), devices=devices, jobs=shown)
     entries = tuple(map(explainer.pod, pods))
@@ -123,7 +123,7 @@ class _Explainer:
         self._steps = evaluation.steps
         self._statuses, self._scheduled = JobStatuses(evaluation), ScheduledJobs(evaluation)
         self._workload_of: Callable[[Pod], Workload | None] = workload_finder(decoded)
-        self._demands = Demands(self._state.snapshot)
+        self._demands = Demands(self._state)
 
     def job(self, job: SelectedJob) -> JobWhy:
         job, stopped = self._statuses.current(job), self._statuses.cause(job)

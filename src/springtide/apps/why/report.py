@@ -149,7 +149,8 @@ class ChangeReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 class PodDemand(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """`pods` that each request an `amount` of a device `resource`, or else of `cpu` in millicores.
 
-    `model` is set if all nodes that they may use have the same GPUs. For DRA, the resource is
+    `model` is set if all nodes that they may use have the same GPUs. Claimed devices count under
+    the resource of their DeviceClass, and claims without a number of accelerators as
     `resourceClaims`. `text` is one pod's request in words, such as "8 H100".
     """
 

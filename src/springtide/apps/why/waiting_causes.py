@@ -105,7 +105,7 @@ class CauseGrouper:
         judge: _Judge,
     ) -> WaitingJobs:
         """Return the verdicts on the `oldest` jobs, and the causes of all if there are more."""
-        devices = format_devices(pod for job in jobs for pod in job.pods)
+        devices = self._devices(jobs)
         waiting = WaitingJobs(total=len(jobs), devices=devices, jobs=tuple(oldest))
         newer = jobs[len(oldest) :]
         if not (newer and planner):
@@ -129,7 +129,7 @@ class CauseGrouper:
             sentences[facts].append(text)
         rows = []
         for facts, own in members.items():
-            rows.append(_row(facts, own, sentences[facts], self._queues(own)))
+            rows.append(_row(facts, own, sentences[facts], self._queues(own), self._devices(own)))
         return tuple(sorted(rows, key=_urgency))
 
     def _judged(self, job: SelectedJob, verdict: JobWhy) -> tuple[_Facts, str]:
@@ -213,6 +213,10 @@ class CauseGrouper:
         resource = self._resource_name(obstacle.resource, pod)
         return facts._replace(obstacle=obstacle.kind, resource=resource, subject=obstacle.group)
 
+    def _devices(self, jobs: Sequence[SelectedJob]) -> str:
+        pods = (pod for job in jobs for pod in job.pods)
+        return format_devices(pods, self._evaluation.decoded.device_objects)
+
     def _resource_name(self, resource: str, pod: Pod | None) -> str:
         # Which of the two runs out first differs from node to node.
         if resource in {CPU, MEMORY}:
@@ -224,7 +228,11 @@ class CauseGrouper:
 
 
 def _row(
-    facts: _Facts, jobs: Sequence[SelectedJob], sentences: Sequence[str], queues: list[str]
+    facts: _Facts,
+    jobs: Sequence[SelectedJob],
+    sentences: Sequence[str],
+    queues: list[str],
+    devices: str,
 ) -> WaitingCause:
     text, example = sentence(_describe(facts, queues)), ""
     if facts.verdict and len(set(sentences)) == 1:
@@ -238,7 +246,7 @@ def _row(
         needs_attention=facts.needs_attention,
         text=text,
         jobs=len(jobs),
-        devices=format_devices(pod for job in jobs for pod in job.pods),
+        devices=devices,
         oldest=jobs[0].label,
         created=created(jobs[0].pods),
         example=example,

@@ -218,8 +218,9 @@ def _ladder(report: HeadroomReport, style: TableStyle) -> list[str]:
         "MORE PODS WITH",
         *(f"{portion} DEVICE" if "/" in portion else portion for portion in portions),
     ]
-    whole = "1"
-    headers = [f"{whole} WHOLE" if header == whole else header for header in headers]
+    # Without fractions, the rows may be of replicas or shares, which are no whole devices.
+    if any("/" in portion for portion in portions):
+        headers = ["1 WHOLE" if header == "1" else header for header in headers]
     return rows_table(headers, rows, style, colour="green")
 
 

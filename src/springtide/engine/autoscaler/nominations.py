@@ -7,12 +7,12 @@ they are all alike and fit whatever is left.
 
 from collections.abc import Collection, Mapping, Sequence
 
+from springtide.engine.placement.account import class_size
 from springtide.engine.placement.classes import PodClass, PodClassifier
 from springtide.engine.placement.result import Placement, holding_of
 from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scaleup.plan_types import ScaleUpPlan
 from springtide.model.capacity_request import is_spare
-from springtide.model.device_requests import may_count_devices
 from springtide.model.gang import GANG_SCHEDULER, HELD_REASONS
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
@@ -86,5 +86,4 @@ def largest_first(pods: Sequence[Pod], classifier: PodClassifier) -> list[Pod]:
 
 
 def _size(pod_class: PodClass) -> tuple[int, tuple[tuple[str, int], ...]]:
-    amounts = pod_class.amounts
-    return sum(amount for name, amount in amounts if may_count_devices(name)), amounts
+    return class_size(pod_class)[0], pod_class.amounts

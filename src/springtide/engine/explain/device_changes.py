@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.base.quantity import from_int
+from springtide.base.taints import format_taint
 from springtide.engine.devices.reducible_requests import edit_containers, with_quantity
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange
 from springtide.engine.explain.tolerations import (
@@ -17,7 +18,6 @@ from springtide.engine.explain.tolerations import (
     tolerating_all,
 )
 from springtide.engine.explain.trial import PodTrial, swap_node
-from springtide.engine.scaleup.causes import format_taint
 from springtide.engine.scaleup.device_causes import DeviceCauses, short_accelerators
 from springtide.model.accelerators import accelerator_family
 from springtide.model.overlay import Overlay

@@ -7,13 +7,14 @@ being cleared.
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from itertools import islice
+from itertools import chain, islice
 from typing import Final
 
 import msgspec
 import numpy as np
 
 from springtide.engine.explain.changes import ChangeKind, PodMove, SuggestedChange
+from springtide.engine.placement.account import Account, held_amount
 from springtide.engine.placement.best_fit import by_score
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.result import Placement, holding_of
@@ -22,6 +23,7 @@ from springtide.engine.scaledown.drainability import DrainRules
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.removal import destination_rows
 from springtide.engine.scaledown.rescheduler import as_pending
+from springtide.engine.scheduler.dra.pod_claims import NO_CLAIMS, ResolvedClaims
 from springtide.engine.scheduler.framework.node_resources_fit import NodeResourcesFit
 from springtide.model.accelerators import accelerator_family
 from springtide.model.columns import Bool, Int64, Rows
@@ -58,9 +60,12 @@ class _Fragments(msgspec.Struct, frozen=True):
 
 
 def device_resource(pod_class: PodClass) -> str:
-    """Return the shared device family or the plain accelerator that a class requests, or ''."""
+    """Return the shared device family or the accelerator that a class asks for, or ''."""
+    if pod_class.device_requests:
+        return pod_class.device_requests[0].family
     plain = (name for name, amount in pod_class.amounts if amount and accelerator_family(name))
-    return pod_class.device_requests[0].family if pod_class.device_requests else next(plain, "")
+    claimed = (name for name, _ in (pod_class.info.resolved_claims or NO_CLAIMS).amounts)
+    return next(chain(plain, claimed), "")
 
 
 class MoveSearch:
@@ -82,7 +87,7 @@ class MoveSearch:
         self._memory = DeviceMemory(cluster, options)
         self._movable: dict[int, list[Pod]] = {}
         self._classes: dict[str, PodClass] = {}
-        self._fragments: dict[str, _Fragments] = {}
+        self._fragments: dict[tuple[str, ResolvedClaims | None], _Fragments] = {}
         self._destinations: dict[str, Rows] = {}
         self._trials = 0
         self._trials_max = 0
@@ -179,8 +184,8 @@ class MoveSearch:
         result = self._tables.place(pod_class, row)
         if isinstance(result, Placement):
             return
-        tried = []
-        for pod in _relevant(pods, pod_class, result, count, ledger=self._ledger, row=row):
+        tried, account = [], Account(self._tables, pod_class)
+        for pod in _relevant(pods, account, result, count, ledger=self._ledger, row=row):
             traits = (pod.spec, pod.namespace, pod.labels, self._ledger.holdings[pod.uid].shares)
             if traits in tried or self._rules.overdraft([*evicted, pod]):
                 continue
@@ -226,14 +231,16 @@ class MoveSearch:
 
     def _clearable_rows(self, pod_class: PodClass) -> Rows:
         """Return the rows on which evictions may help, the most promising first."""
-        rows = self._tables.preemption_candidates(pod_class, below=self._ledger.count)
-        resource = device_resource(pod_class)
-        if not resource or not len(rows):
+        account, resource = Account(self._tables, pod_class), device_resource(pod_class)
+        rows = account.clearable_rows()
+        # Partitions and shares of DRA cards have no measure.
+        is_measured = all(item is None or item.resource for item in account.shortfalls(rows))
+        if not (resource and len(rows) and is_measured):
             return rows
-        if resource not in self._fragments:
-            self._fragments[resource] = _fragments(self._ledger, resource)
-        fragments = self._fragments[resource]
-        needed = dict(pod_class.amounts).get(resource, 0)
+        key = resource, pod_class.info.resolved_claims
+        if key not in self._fragments:
+            self._fragments[key] = _fragments(self._ledger, account, resource)
+        fragments, needed = self._fragments[key], account.requested.get(resource, 0)
         if fragments.free.sum() < needed:
             return rows[:0]
         free, movable = fragments.free[rows], fragments.movable[rows]
@@ -241,13 +248,12 @@ class MoveSearch:
         return rows[np.lexsort((-free, is_unlikely))]
 
 
-def _fragments(ledger: Ledger, resource: str) -> _Fragments:
+def _fragments(ledger: Ledger, account: Account, resource: str) -> _Fragments:
     """Measure a family of shared devices by memory, and a plain accelerator by units."""
     if (columns := ledger.devices.get(resource)) is not None:
         gaps = (columns.memory_total - columns.memory_used)[: ledger.count].astype(np.int64)
     else:
-        index, resources = ledger.resources.index(resource), ledger.resources
-        gaps = (resources.allocatable[index] - resources.used[index])[: ledger.count, None]
+        gaps = account.free(resource, np.arange(ledger.count))[:, None]
     gaps = np.maximum(gaps, 0)
     largest, movable = int(gaps.max(initial=0)), [0] * ledger.count
     for holding in ledger.holdings.values():
@@ -259,13 +265,15 @@ def _fragments(ledger: Ledger, resource: str) -> _Fragments:
 
 def _sizes(holding: Holding, resource: str) -> list[int]:
     shares = dict(holding.shares).get(resource, ()) if holding.shares else ()
-    units = [amount for name, amount in holding.amounts if name == resource]
-    return [share.memory_mib for share in shares] or units
+    if shares:
+        return [share.memory_mib for share in shares]
+    units = held_amount(holding, resource)
+    return [units] if units else []
 
 
 def _relevant(
     pods: Sequence[Pod],
-    pod_class: PodClass,
+    account: Account,
     rejection: Rejection,
     count: int,
     *,
@@ -273,11 +281,14 @@ def _relevant(
     row: int,
 ) -> list[Pod]:
     """Return the pods that hold what the row lacks, largest first; none if `count` cannot do."""
-    resource, shortage = rejection.rule, 0
-    if rejection.rule == NodeResourcesFit.name:
-        # Extended resources are reported last, and have the fewest holders.
-        resource = rejection.short_resources[-1]
-        shortage = dict(pod_class.amounts)[resource] - ledger.resources.free(row).get(resource, 0)
+    resource, shortage, shortfall = rejection.rule, 0, account.shortfall(row)
+    # Extended resources are reported last, and have the fewest holders.
+    short = rejection.short_resources if rejection.rule == NodeResourcesFit.name else []
+    if shortfall and shortfall.resource in account.requested:
+        short = [shortfall.resource]
+    if short:
+        resource = short[-1]
+        shortage = account.requested[resource] - int(account.free(resource, [row])[0])
     elif rejection.rule not in ledger.devices:
         return list(pods)
     by_uid = {

@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 import numpy as np
@@ -19,13 +19,17 @@ from springtide.engine.explain.tolerations import (
     tolerating_all,
 )
 from springtide.engine.explain.trial import PodTrial
+from springtide.engine.placement.account import Account
 from springtide.engine.placement.classes import PodClass
+from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scaleup.device_causes import DeviceCauses, pool_and_type
-from springtide.engine.scheduler.framework.dynamic_resources import DynamicResources
 from springtide.model.accelerators import accelerator_family, is_device_count
 from springtide.model.ledger import Ledger
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
+
+if TYPE_CHECKING:
+    from springtide.engine.scheduler.dra.evaluator import Shortfall
 
 _TAINT_RULES: Final = frozenset({"TaintToleration", "NodeUnschedulable"})
 _SELECTOR_RULES: Final = frozenset({"NodeAffinity", "NodeName", ""})
@@ -178,52 +182,78 @@ def _without_devices(pod: Pod, resource: str, trial: PodTrial) -> Pod:
 
 
 def _classified(pod: Pod, trial: PodTrial, causes: DeviceCauses) -> Iterator[RejectedRows]:
-    tables, nodes, cards = trial.tables, trial.tables.ledger.nodes, causes.cards
-    pod_class = trial.class_of(pod)
+    tables, pod_class = trial.tables, trial.class_of(pod)
+    account, unallocated = Account(tables, pod_class), tables.framework.dra_plugin.rejection
     for rejection, rows in trial.rejections(pod).items():
-        if rejection == pod_class.rejection:
-            kind = ObstacleKind.INVALID
-        elif rejection.rule in _TAINT_RULES:
-            kind = ObstacleKind.TAINT
-        elif rejection.rule in _SELECTOR_RULES:
-            kind = ObstacleKind.SELECTOR
-        elif rejection.rule == "NodeResourcesFit" and rejection.short_resources:
-            yield from _shortages(pod_class, rejection, rows, tables.ledger, causes)
+        is_short = rejection.rule == "NodeResourcesFit" and rejection.short_resources
+        if rejection == pod_class.rejection or not (is_short or rejection == unallocated):
+            kind = _kind(rejection, rows, pod_class, tables, causes)
+            yield RejectedRows(kind=kind, rejection=rejection, rows=rows)
             continue
-        elif NODE_UNREGISTERED in rejection.text:
-            has_fault = causes.describe(rejection, rows)
-            kind = ObstacleKind.DEVICE_FAULT if has_fault else ObstacleKind.NOT_OFFERED
-        elif rejection.rule in {*tables.families, HAMI_NODE.rule} and rejection.is_unresolvable:
-            kind = ObstacleKind.WRONG_DEVICES
-        else:
-            kind = ObstacleKind.CONSTRAINT if rejection.is_unresolvable else ObstacleKind.CONFLICT
-        suited = rows
-        if rejection.rule == DynamicResources.name and kind is not ObstacleKind.INVALID:
-            suited = [row for row in rows if nodes[row].name in cards or nodes[row].device_slices]
-            bare = set(rows).difference(suited)
-            faulty = [row for row in sorted(bare) if causes.describe(rejection, [row])]
-            others = sorted(bare.difference(faulty))
-            yield RejectedRows(kind=ObstacleKind.DEVICE_FAULT, rejection=rejection, rows=faulty)
-            yield RejectedRows(kind=ObstacleKind.NOT_OFFERED, rejection=rejection, rows=others)
-        yield RejectedRows(kind=kind, rejection=rejection, rows=suited)
+        # Claims are filtered last, so a node that is short of CPU may lack DRA devices too.
+        for shortfall, own in account.shortfalls(rows).items():
+            item = RejectedRows(kind=ObstacleKind.CONSTRAINT, rejection=rejection, rows=own)
+            if shortfall and shortfall.has_none:
+                missing = tuple({shortfall.resource}.intersection(account.requested))
+                item = replace(item, rejection=unallocated, resources=missing)
+                yield from _without_published_devices(item, causes)
+            elif shortfall and shortfall.resource in account.requested:
+                yield from _shortages(account, item, causes, shortfall.resource)
+            elif shortfall and (shortfall.is_lasting or not is_short):
+                yield replace(item, kind=_shortfall_kind(shortfall), rejection=unallocated)
+            elif is_short:
+                yield from _shortages(account, item, causes)
+            else:
+                yield item
+
+
+def _kind(
+    rejection: Rejection,
+    rows: Sequence[int],
+    pod_class: PodClass,
+    tables: ClassTables,
+    causes: DeviceCauses,
+) -> ObstacleKind:
+    if rejection == pod_class.rejection:
+        return ObstacleKind.INVALID
+    if rejection.rule in _TAINT_RULES:
+        return ObstacleKind.TAINT
+    if rejection.rule in _SELECTOR_RULES:
+        return ObstacleKind.SELECTOR
+    if NODE_UNREGISTERED in rejection.text:
+        has_fault = causes.describe(rejection, rows)
+        return ObstacleKind.DEVICE_FAULT if has_fault else ObstacleKind.NOT_OFFERED
+    if rejection.rule in {*tables.families, HAMI_NODE.rule} and rejection.is_unresolvable:
+        return ObstacleKind.WRONG_DEVICES
+    return ObstacleKind.CONSTRAINT if rejection.is_unresolvable else ObstacleKind.CONFLICT
+
+
+def _shortfall_kind(shortfall: "Shortfall") -> ObstacleKind:
+    if not shortfall.is_lasting:
+        return ObstacleKind.CONFLICT
+    return ObstacleKind.DEVICE_FAULT if shortfall.is_tainted else ObstacleKind.WRONG_DEVICES
+
+
+def _without_published_devices(item: RejectedRows, causes: DeviceCauses) -> Iterator[RejectedRows]:
+    """Tell the nodes whose DRA driver is down from those that have no such devices."""
+    faulty = [row for row in item.rows if row in causes.unpublished]
+    others = [row for row in item.rows if row not in causes.unpublished]
+    yield replace(item, kind=ObstacleKind.DEVICE_FAULT, rows=faulty, resources=())
+    yield replace(item, kind=ObstacleKind.NOT_OFFERED, rows=others)
 
 
 def _shortages(
-    pod_class: PodClass,
-    rejection: Rejection,
-    rows: Sequence[int],
-    ledger: Ledger,
-    causes: DeviceCauses,
+    account: Account, rejected: RejectedRows, causes: DeviceCauses, from_dra: str = ""
 ) -> Iterator[RejectedRows]:
-    """File each row under the shortage that is hardest to mend."""
-    requested = dict(pod_class.amounts)
-    resources = sorted(rejection.short_resources, key=devices_first)
+    """File each row under the shortage that is hardest to mend. All lack the resource `from_dra`."""
+    requested, rows = account.requested, rejected.rows
+    resources = sorted({*rejected.rejection.short_resources, from_dra} - {""}, key=devices_first)
     # 1. Find what each node would offer in good repair.
-    all_rows, offered, repaired = np.array(rows), {}, {}
+    all_rows, offered, repaired = np.array(rows, np.intp), {}, {}
     for name in resources:
-        offered[name] = np.array(allocatable(ledger, name, rows), np.int64)
+        offered[name] = account.allocatable(name, all_rows)
         repaired[name] = offered[name].copy()
-        faults = causes.faults(name) if accelerator_family(name) else {}
+        faults = causes.faults(name) if accelerator_family(name) and name != from_dra else {}
         for index in np.flatnonzero(np.isin(all_rows, list(faults))).tolist():
             # Devices of an unknown number may be enough.
             repaired[name][index] = causes.repaired_size(rows[index], name) or requested[name]
@@ -239,35 +269,14 @@ def _shortages(
         if not short.any():
             continue
         remains &= ~short
-        item = RejectedRows(kind=kind, rejection=rejection, rows=(), resources=(name,))
+        item = replace(rejected, kind=kind, resources=(name,))
         is_bystander = is_faulty & (kind is not ObstacleKind.DEVICE_FAULT)
         yield replace(item, rows=all_rows[short & ~is_bystander].tolist())
         yield replace(item, rows=all_rows[short & is_bystander].tolist(), is_bystander=True)
-    yield RejectedRows(
-        kind=ObstacleKind.IN_USE,
-        rejection=rejection,
-        rows=all_rows[remains].tolist(),
-        resources=tuple(resources),
-    )
+    in_use = all_rows[remains].tolist()
+    yield replace(rejected, kind=ObstacleKind.IN_USE, rows=in_use, resources=tuple(resources))
 
 
 def devices_first(resource: str) -> tuple[bool, bool, str]:
     """Return a sort key: accelerators, then other devices, then CPU and memory."""
     return not is_device_count(resource), not is_extended_resource(resource), resource
-
-
-def allocatable(ledger: Ledger, resource: str, rows: Sequence[int]) -> list[int]:
-    index = ledger.resources.find(resource)
-    if index is None:
-        return [0] * len(rows)
-    amounts: list[int] = ledger.resources.allocatable[index, list(rows)].tolist()
-    return amounts
-
-
-def free(ledger: Ledger, resource: str, rows: Sequence[int]) -> list[int]:
-    index = ledger.resources.find(resource)
-    if index is None:
-        return [0] * len(rows)
-    sizes, used = ledger.resources.allocatable[index], ledger.resources.used[index]
-    amounts: list[int] = np.maximum(sizes[list(rows)] - used[list(rows)], 0).tolist()
-    return amounts

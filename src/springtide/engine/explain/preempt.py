@@ -14,7 +14,6 @@ from springtide.base.formatting import pluralize
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange
 from springtide.engine.explain.units import join_truncated
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.result import Placement
 from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scaleup.causes import device_holders
 from springtide.engine.scheduler.framework.framework import PASSES, FilterResults
@@ -22,11 +21,9 @@ from springtide.engine.scheduler.framework.node_resources_fit import NodeResourc
 from springtide.engine.scheduler.preemption import EvictablePods, NodeVictims
 from springtide.engine.scheduler.preemption.victims import find_victims
 from springtide.model.columns import Rows
-from springtide.model.ledger import Holding
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
-from springtide.model.resource_claims import HeldClaim, ResourceClaim
 
 ROWS_MAX: Final = 100
 """Maximum nodes to try; equals kube-scheduler's minCandidateNodesAbsolute."""
@@ -149,13 +146,6 @@ class _DeviceAwareFilter:
         self.overlay = overlay
         self._tables = tables
         self._class = pod_class
-        self._claims: dict[int, list[ResourceClaim]] = {}
-        objects, holdings = tables.framework.devices, overlay.ledger.holdings
-        for claim in (
-            objects.claims.values() if objects and tables.claims_devices(pod_class) else ()
-        ):
-            if claim.reserved_for and all(uid in holdings for uid in claim.reserved_for):
-                self._claims.setdefault(holdings[claim.reserved_for[0]].row, []).append(claim)
 
     @property
     def is_by_row(self) -> bool:
@@ -181,26 +171,13 @@ class _DeviceAwareFilter:
         return count, 0, min((pod.spec.priority for pod in pods), default=0)
 
     def filter_rows(self, rows: Rows) -> FilterResults:
-        rejected = np.array([self._fit(row) is None for row in rows.tolist()], np.bool_)
+        fits = [self._tables.fit(self._class, row) for row in rows.tolist()]
+        rejected = np.array([placement is None for placement in fits], np.bool_)
         return FilterResults(
             rule=np.where(rejected, _REJECTS, PASSES).astype(np.uint8),
             detail=rows.astype(np.uint64),
             unresolvable=np.zeros(len(rows), np.bool_),
         )
-
-    def _fit(self, row: int) -> Placement | None:
-        """Place the pod as if the claims that only removed pods use had been deallocated."""
-        holdings = self.overlay.ledger.holdings
-        released = tuple(
-            HeldClaim(claim.key, claim.allocation, is_released=True)
-            for claim in self._claims.get(row, ())
-            if claim.allocation and not any(uid in holdings for uid in claim.reserved_for)
-        )
-        if not released:
-            return self._tables.fit(self._class, row)
-        with self.overlay.trial():
-            self.overlay.hold(Holding(uid="released claims", row=row, device_claims=released))
-            return self._tables.fit(self._class, row)
 
     def rejection_at(self, results: FilterResults, index: int) -> Rejection | None:
         """Return the rejection at `index`, or None if the row passes."""

@@ -23,8 +23,8 @@ from springtide.engine.devices.reducible_requests import (
     with_quantity,
 )
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange
-from springtide.engine.explain.nearest import free
 from springtide.engine.explain.trial import PodTrial
+from springtide.engine.placement.account import Account
 from springtide.engine.placement.admission import admit_pod
 from springtide.model.columns import sorted_unique
 from springtide.model.device_columns import DeviceColumns
@@ -173,7 +173,7 @@ def _reduce_node_request(pod: Pod, name: str, trial: PodTrial) -> Iterator[Sugge
         # Only one filter reads such a request, so less of it helps only where nothing else is short.
         rejected = trial.rejections(pod).items()
         rows = [row for why, rows in rejected if why.short_resources == [name] for row in rows]
-        most = min(max(free(trial.tables.ledger, name, rows), default=0) // step, high - 1)
+        most = min(_largest_free(pod, name, rows, trial) // step, high - 1)
         value = most if most > 0 and fits(most) else largest_fitting(1, most, fits, hints=hints)
     if value is None:
         return
@@ -186,7 +186,11 @@ def _reduce_node_request(pod: Pod, name: str, trial: PodTrial) -> Iterator[Sugge
 
 def _most_free(smallest: Pod, name: str, step: int, trial: PodTrial) -> Iterator[int]:
     """Yield the most that is free on a node that fits the pod with its smallest request."""
-    yield max(free(trial.tables.ledger, name, trial.candidates(smallest).tolist())) // step
+    yield _largest_free(smallest, name, trial.candidates(smallest).tolist(), trial) // step
+
+
+def _largest_free(pod: Pod, name: str, rows: Sequence[int], trial: PodTrial) -> int:
+    return int(Account(trial.tables, trial.class_of(pod)).free(name, rows).max(initial=0))
 
 
 def _change(

@@ -10,10 +10,10 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from springtide.base.taints import SCHEDULER_TAINT, Taint, Toleration
+from springtide.base.taints import SCHEDULER_TAINT, Taint, Toleration, format_taint
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange
 from springtide.engine.explain.trial import PodTrial
-from springtide.engine.scaleup.causes import format_taint, untolerated
+from springtide.engine.scaleup.causes import untolerated
 from springtide.engine.scaleup.plugin_placement import CONDITION_TAINT_PREFIX
 from springtide.engine.scheduler.framework.node_unschedulable import UNSCHEDULABLE
 from springtide.engine.scheduler.framework.requests import pod_requests

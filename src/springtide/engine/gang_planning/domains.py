@@ -4,7 +4,7 @@ The first pod of such a gang decides the zone, rack or node of all the others, s
 in each domain: first on existing nodes only, then with scale-up.
 """
 
-from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Protocol, runtime_checkable
@@ -14,6 +14,8 @@ import numpy as np
 
 from springtide.base.selectors import MalformedSelectorError, compile_selector
 from springtide.engine.gang_planning.domain_index import DomainIndex
+from springtide.engine.placement.classes import PodClass
+from springtide.engine.placement.tables import ClassTables
 from springtide.model.columns import Rows
 from springtide.model.gang import Gang
 from springtide.model.ledger import Ledger
@@ -48,7 +50,10 @@ class DomainTarget(Protocol):
     @property
     def ledger(self) -> Ledger: ...
 
-    def equivalence_key(self, pod: Pod) -> Hashable:
+    @property
+    def tables(self) -> ClassTables: ...
+
+    def equivalence_key(self, pod: Pod) -> PodClass:
         """Return a key shared by pods that fit the same nodes."""
 
     def candidates(self, pod: Pod) -> Rows:

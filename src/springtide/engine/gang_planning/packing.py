@@ -13,7 +13,7 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
-from springtide.base.resource_names import CPU, MEMORY, is_extended_resource
+from springtide.base.resource_names import CPU
 from springtide.engine.gang_planning.domains import (
     DomainTarget,
     Placer,
@@ -21,8 +21,9 @@ from springtide.engine.gang_planning.domains import (
     existing_domains,
 )
 from springtide.engine.gang_planning.tally import is_met, required_pods, without
-from springtide.engine.scheduler.framework.requests import pod_requests
+from springtide.engine.placement.account import Account, class_size
 from springtide.model.columns import Int64, Rows
+from springtide.model.device_requests import device_rank
 from springtide.model.gang import Gang
 from springtide.model.pod import Pod
 
@@ -78,11 +79,12 @@ def _search_order(
     def difficulty(pods: Sequence[Pod]) -> tuple[bool, bool, int, list[int]]:
         # A pod with affinity may fit only once the pod that it follows has a node.
         pod, rows = pods[0], len(target.candidates(pods[0]))
-        return bool(pod.spec.neighbours.affinity), not rows, rows, [-size for size in pod_size(pod)]
+        size = [-amount for amount in pod_size(target, pod)]
+        return bool(pod.spec.neighbours.affinity), not rows, rows, size
 
     ranked = sorted(kinds, key=difficulty)
     numbers = {pod.uid: number for number, pods in enumerate(ranked) for pod in pods}
-    smallest_first = sorted(gang.pending, key=lambda member: pod_size(member.pod))
+    smallest_first = sorted(gang.pending, key=lambda member: pod_size(target, member.pod))
     needed = required_pods(replace(gang, pending=tuple(smallest_first)))
     return [
         (pod, numbers[pod.uid])
@@ -93,16 +95,12 @@ def _search_order(
 
 def free_amounts(target: DomainTarget, pod: Pod, rows: Rows) -> Int64:
     """Return how much these rows have left of a pod's device, or else of CPU."""
-    resources = target.ledger.resources
-    index = resources.index(next(filter(is_extended_resource, pod_requests(pod.spec)), CPU))
-    free: Int64 = resources.allocatable[index, rows] - resources.used[index, rows]
-    return free
+    account = Account(target.tables, target.equivalence_key(pod))
+    return account.free(min((CPU, *account.requested), key=device_rank), rows)
 
 
-def pod_size(pod: Pod) -> tuple[int, int, int]:
-    requests = pod_requests(pod.spec)
-    devices = sum(amount for name, amount in requests.items() if is_extended_resource(name))
-    return devices, requests.get(CPU, 0), requests.get(MEMORY, 0)
+def pod_size(target: DomainTarget, pod: Pod) -> tuple[int, int, int]:
+    return class_size(target.equivalence_key(pod))
 
 
 class _Search:

@@ -18,7 +18,7 @@ from springtide.engine.gang_planning.domains import (
 )
 from springtide.engine.gang_planning.packing import packers
 from springtide.engine.gang_planning.topology import topology_key
-from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.placement.classes import PodClass, PodClassifier
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.placement.tables import ClassTables
 from springtide.model.columns import Rows
@@ -95,31 +95,31 @@ class ExistingNodes:
 
     def __init__(self, tables: ClassTables, overlay: Overlay, classifier: PodClassifier) -> None:
         self.ledger = overlay.ledger
-        self._tables = tables
+        self.tables = tables
         self._overlay = overlay
         self._classifier = classifier
         self.domain_index = cache(lambda: DomainIndex(self.ledger))
 
     @property
     def has_cross_node_effects(self) -> bool:
-        return self._classifier.has_inter_pod_rules or self._tables.has_shared_devices
+        return self._classifier.has_inter_pod_rules or self.tables.has_shared_devices
 
-    def equivalence_key(self, pod: Pod) -> Hashable:
+    def equivalence_key(self, pod: Pod) -> PodClass:
         return self._classifier.classify(pod)
 
     def candidates(self, pod: Pod) -> Rows:
-        return self._tables.candidates(self._classifier.classify(pod))
+        return self.tables.candidates(self._classifier.classify(pod))
 
     def capacities(self, pods: Sequence[Pod], domains: Sequence[Rows]) -> list[int]:
         """Return at most how many of the pods fit each set of rows."""
-        return upper_bounds(pods, domains, self._tables, self._classifier)
+        return upper_bounds(pods, domains, self.tables, self._classifier)
 
     def domains(self, key: str) -> list[TopologyDomain]:
         return list_domains(key, self.ledger, {})
 
     def place(self, pods: Sequence[Pod], domain: TopologyDomain | None = None) -> tuple[Pod, ...]:
         among = None if domain is None else domain.rows
-        return fill_nodes(pods, self._tables, self._overlay, self._classifier, among=among).unplaced
+        return fill_nodes(pods, self.tables, self._overlay, self._classifier, among=among).unplaced
 
     def fork(self) -> None:
         self._overlay.fork()

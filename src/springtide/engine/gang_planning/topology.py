@@ -293,7 +293,7 @@ class TopologySearch:
         """Return the pods to place: those that the gang needs first, and then the largest."""
         uids = block.pods if is_own else block.members
         pods = [self._pods[uid] for uid in uids if uid in self._pods and uid not in self._holdings]
-        pods.sort(key=pod_size, reverse=True)
+        pods.sort(key=lambda pod: pod_size(self._target, pod), reverse=True)
         # A pod with affinity may fit only once the pod that it follows has a node.
         pods.sort(key=lambda pod: (pod.uid in self._optional, bool(pod.spec.neighbours.affinity)))
         return pods

@@ -1,7 +1,7 @@
 """Lets the planners' search for gangs, `engine.gang_planning`, work on a session."""
 
 from collections import Counter
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace
 
@@ -10,6 +10,8 @@ from springtide.engine.gang_planning.bounds import upper_bounds
 from springtide.engine.gang_planning.domain_index import DomainIndex
 from springtide.engine.gang_planning.domains import TopologyDomain, list_domains
 from springtide.engine.gang_scheduler.session import Session
+from springtide.engine.placement.classes import PodClass
+from springtide.engine.placement.tables import ClassTables
 from springtide.model.columns import Rows
 from springtide.model.gang import Gang, GangMember, GangTask
 from springtide.model.gang_job import Job
@@ -67,7 +69,11 @@ class SessionTarget:
         self._place = place
         self._tasks = {task.pod.uid: task for task in job.pending}
 
-    def equivalence_key(self, pod: Pod) -> Hashable:
+    @property
+    def tables(self) -> ClassTables:
+        return self._session.tables
+
+    def equivalence_key(self, pod: Pod) -> PodClass:
         return self._session.classifier.classify(pod)
 
     def candidates(self, pod: Pod) -> Rows:

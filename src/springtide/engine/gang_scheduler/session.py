@@ -293,6 +293,9 @@ class Session:
         """Free the capacity that a pod holds, if any, and withdraw its assignment."""
         if uid not in self.ledger.holdings:
             return
+        if uid not in self.assignments:
+            # A claim stays allocated for a while after its pod is gone, so no job may count on it.
+            self._overlay.keep_claims_of([self.ledger.holdings[uid]])
         holding = self._overlay.release(uid)
         self._undo.append(partial(self._take, holding, self._free(holding)))
         if (assignment := self.assignments.get(uid)) is not None:

@@ -114,7 +114,7 @@ def _limit_by_claims(
     if check is None:
         return
     limits = counts[rows]
-    counts[rows] = [check.headroom(tables.ledger, row, int(counts[row])) for row in rows.tolist()]
+    counts[rows] = check.headroom(tables.ledger, rows, limits)
     if (is_full := counts[rows] < limits).any():
         yield framework.dra_plugin.rejection, rows[is_full]
 

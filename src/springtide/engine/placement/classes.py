@@ -38,7 +38,7 @@ from springtide.model.pod import HostPort, Pod, PodSpec
 from springtide.model.pod_label_index import IndexedPod, make_indexed_pod
 from springtide.model.quotas import QuotaTracker
 from springtide.model.rejection import Rejection
-from springtide.model.resource_claims import DraObjects
+from springtide.model.resource_claims import DraObjects, HeldClaim
 from springtide.model.resources import AmountList
 from springtide.model.volumes import DiskVolume
 
@@ -290,9 +290,10 @@ def bound_holding(
     shares: tuple[tuple[str, tuple[DeviceShare, ...]], ...] = (),
     indexed_pod: IndexedPod | None = None,
     charges: AmountList = (),
+    device_claims: tuple[HeldClaim, ...] = (),
 ) -> Holding:
-    """Return a bound pod's holding, with the given shares, index entry and quota charges."""
-    if pod.resize is None and not pod.spec.volumes and not charges:
+    """Return a bound pod's holding, with the given devices, index entry and quota charges."""
+    if pod.resize is None and not (pod.spec.volumes or charges or device_claims):
         return replace(
             _plain_holding(pod.spec), uid=pod.uid, row=row, shares=shares, indexed_pod=indexed_pod
         )
@@ -305,6 +306,7 @@ def bound_holding(
         claims=held_claims(pod) if pod.spec.volumes else (),
         disks=named_disks(pod.spec.volumes) if pod.spec.volumes else (),
         indexed_pod=indexed_pod,
+        device_claims=device_claims,
         default_requests=nonzero_surplus(pod.spec, pod.resize),
         namespace=pod.namespace if charges else "",
         charges=charges,

@@ -1,6 +1,6 @@
 """The shared inputs of class tables: ledger, frameworks, families and policies."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 import msgspec
 
@@ -15,7 +15,8 @@ from springtide.model.ledger import Ledger
 class PlacementContext(msgspec.Struct, frozen=True, kw_only=True):
     """Pods use the framework of their schedulerName, falling back to `framework`.
 
-    With `is_strict`, node scores count the devices of all families, as in HAMi.
+    With `is_strict`, node scores count the devices of all families, as in HAMi. `is_kube_scheduler`
+    tells by a scheduler's name whether it handles errors and preempts as kube-scheduler does.
     """
 
     ledger: Ledger
@@ -24,6 +25,11 @@ class PlacementContext(msgspec.Struct, frozen=True, kw_only=True):
     by_scheduler: Mapping[str, Framework]
     policies: PolicyTable
     is_strict: bool = False
+    is_kube_scheduler: Callable[[str], bool] | None = None
+
+    def is_for_kube_scheduler(self, pod_class: PodClass) -> bool:
+        name = pod_class.info.spec.scheduler_name
+        return self.is_kube_scheduler is not None and self.is_kube_scheduler(name)
 
     def framework_of(self, pod_class: PodClass) -> Framework:
         if not self.by_scheduler:

@@ -19,6 +19,7 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
+from springtide.engine.placement.account import class_amounts
 from springtide.engine.placement.best_fit import by_score
 from springtide.engine.placement.classes import PodClass, PodClassifier
 from springtide.engine.placement.guarantee import (
@@ -41,7 +42,6 @@ from springtide.engine.placement.result import Placement, holding_of
 from springtide.engine.placement.scorer import PodScorer, Workload
 from springtide.engine.placement.scoring_input import ScoringInput
 from springtide.engine.placement.tables import ClassTables
-from springtide.engine.scheduler.dra.pod_claims import NO_CLAIMS, requested_devices
 from springtide.engine.scheduler.scoring.node_resources_fit import LEAST_ALLOCATED
 from springtide.engine.scheduler.scoring.sampling import nodes_to_find
 from springtide.model.columns import Bool, Float32, Int64, Rows
@@ -368,7 +368,11 @@ class Replayer:
                 predictor.cycles_left = 0
                 return None
             orders = draw_orders(problem, numbers[some], planned[some], sizes=sizes, ranks=ranks)
-            outcomes = replay_orders(problem, orders)
+            try:
+                outcomes = replay_orders(problem, orders)
+            except NotModelledError:
+                predictor.cycles_left = 0
+                return None
             predictor.cycles_left -= outcomes.steps
             nodes.append(outcomes.nodes)
             placed_at.append(outcomes.placed_at)
@@ -610,7 +614,7 @@ def _batches(workloads: Sequence[Workload], total: int) -> list[_Batch]:
 
 def _small_first(workloads: Sequence[Workload]) -> list[Workload]:
     """Sort by the sum of the requests, each relative to the largest one of its resource."""
-    requests = {workload: _requests(workload.pod_class) for workload in workloads}
+    requests = {workload: +Counter(class_amounts(workload.pod_class)) for workload in workloads}
     largest: Counter[str] = Counter()
     for amounts in requests.values():
         largest |= amounts
@@ -618,14 +622,6 @@ def _small_first(workloads: Sequence[Workload]) -> list[Workload]:
         workloads,
         key=lambda workload: sum(n / largest[name] for name, n in requests[workload].items()),
     )
-
-
-def _requests(pod_class: PodClass) -> Counter[str]:
-    """Return the positive requests, with claimed devices under the name of their class."""
-    amounts = Counter(dict(pod_class.amounts))
-    for name, count in requested_devices(pod_class.info.resolved_claims or NO_CLAIMS):
-        amounts[name] += count
-    return +amounts
 
 
 def _random_order(

@@ -33,8 +33,14 @@ from springtide.engine.placement.table import (
     UNREGISTERED,
     ClassTable,
 )
-from springtide.engine.scheduler.framework.filter_results import PASSES, FilterResults, mask_results
+from springtide.engine.scheduler.framework.filter_results import (
+    PASSES,
+    FilterResults,
+    mask_results,
+    uniform_results,
+)
 from springtide.engine.scheduler.framework.framework import Framework, PreFilterState
+from springtide.engine.scheduler.scoring.sampling import nodes_to_find
 from springtide.model.columns import Bool, Float32, Int64, Rows
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.device_load import node_load_scores
@@ -87,6 +93,8 @@ class TableRefresher:
             self._rescore(table)
         if prepared.cluster_checks:
             self._apply_cluster_checks(table, prepared)
+        if framework.devices is not None:
+            self._apply_errors(table, prepared, framework)
 
     def explain(self, table: ClassTable) -> None:
         """Find the reasons for the `UNEXPLAINED` rows of an up-to-date table."""
@@ -198,6 +206,26 @@ class TableRefresher:
         overruled = (results.rule != PASSES) & ((codes == FITS) | (codes > results.rule))
         if overruled.any():
             table.override(rows[overruled], mask_results(results, overruled))
+
+    def _apply_errors(
+        self, table: ClassTable, prepared: PreFilterState, framework: Framework
+    ) -> None:
+        """Reject all rows if allocating the claims fails with an error on an existing node."""
+        (plugin, check), count = framework.claims_check(prepared), self._ledger.count
+        if not (check and check.errors and self._context.is_for_kube_scheduler(table.pod_class)):
+            return
+        self.explain(table)
+        is_real = ~self._ledger.is_template[:count]
+        is_failing = is_real & (table.code[:count] == plugin)
+        is_failing &= np.isin(table.detail[:count], check.errors)
+        fits = table.code[:count] == FITS
+        # Among enough feasible nodes, some attempt stops its search before it reaches the error.
+        if not is_failing.any() or (fits & is_real).sum() >= nodes_to_find(int(is_real.sum())):
+            return
+        rows = np.flatnonzero(fits)
+        results = uniform_results(len(rows), plugin, unresolvable=True)
+        results.detail[:] = table.detail[is_failing.argmax()]
+        table.override(rows, results)
 
     def _evaluate(self, table: ClassTable, rows: Rows, *, evaluate: Evaluate) -> None:
         if not len(rows):

@@ -55,18 +55,14 @@ class SharedClasses:
 
     def _anonymous(self, pod_class: PodClass) -> PodClass:
         info, spec = pod_class.info, pod_class.info.spec
-        if (
-            spec.volumes
-            or spec.device_claims
-            or pod_class.extender_key
-            or self._context.framework_of(pod_class).dra_plugin.needs_allocation(info)
-        ):
+        if spec.volumes or pod_class.extender_key:
             return pod_class
         spec = replace(
             spec,
             containers=_unnamed(spec.containers),
             init_containers=_unnamed(spec.init_containers),
             neighbours=NO_INTER_POD_CONSTRAINTS,
+            device_claims=(),  # The filter reads `resolved_claims`, which has no template's name.
         )
         info = replace(info, spec=spec, namespace="", labels=(), default_selector=None)
         shared = replace(pod_class, info=info, indexed_pod=None)

@@ -49,7 +49,7 @@ class ClassTable:
     - `exact`: rejections from exact placement or an extender.
     - `confirmed`: rows confirmed by exact placement.
     - `permanent`: rejections that no placement can change.
-    - `overridden`: results overridden by cluster-scoped plugins.
+    - `overridden`: results overridden by cluster-scoped plugins, or by an error on another row.
     - `requests`: constrained by the remaining quota.
     - `policy_version`: the version behind `score`.
     """
@@ -81,7 +81,7 @@ class ClassTable:
         self.device_codes_valid: Bool = np.zeros(rows, np.bool_)
         self.device_codes: npt.NDArray[np.uint8] = np.zeros((0, 0), np.uint8)
         self.exact: dict[int, Rejection] = {}
-        self.overridden: _SavedRows | None = None
+        self.overridden: list[_SavedRows] = []
 
     def grow(self, rows: int) -> None:
         """Extend the arrays to this many rows."""
@@ -166,13 +166,14 @@ class ClassTable:
 
     def override(self, rows: Rows, results: FilterResults) -> None:
         """Override the rows' results until `restore` is called."""
-        self.overridden = _SavedRows(
+        saved = _SavedRows(
             rows=rows,
             code=self.code[rows],
             detail=self.detail[rows],
             unresolvable=self.unresolvable[rows],
             score=self.score[rows],
         )
+        self.overridden.append(saved)
         self.code[rows] = results.rule
         self.detail[rows] = results.detail
         self.unresolvable[rows] = results.unresolvable
@@ -180,13 +181,12 @@ class ClassTable:
 
     def restore(self) -> None:
         """Restore the overridden results."""
-        if self.overridden is not None:
-            rows = self.overridden.rows
-            self.code[rows] = self.overridden.code
-            self.detail[rows] = self.overridden.detail
-            self.unresolvable[rows] = self.overridden.unresolvable
-            self.score[rows] = self.overridden.score
-            self.overridden = None
+        while self.overridden:
+            saved = self.overridden.pop()
+            self.code[saved.rows] = saved.code
+            self.detail[saved.rows] = saved.detail
+            self.unresolvable[saved.rows] = saved.unresolvable
+            self.score[saved.rows] = saved.score
 
 
 class _SavedRows(msgspec.Struct, frozen=True, kw_only=True):

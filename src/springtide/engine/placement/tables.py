@@ -8,9 +8,9 @@ Tables are a bounded cache: dropping them never changes a result.
 """
 
 from collections import OrderedDict
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from types import MappingProxyType
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import numpy as np
 
@@ -34,6 +34,9 @@ from springtide.model.rejection import Rejection
 from springtide.model.resource_claims import HeldClaim
 from springtide.model.resources import AmountList
 
+if TYPE_CHECKING:
+    from springtide.engine.scheduler.framework.claims_check import ClaimsCheck
+
 CELLS_MAX: Final = 8_000_000
 """Total rows of all tables, at about 20 bytes each. Eviction is least recently used."""
 TABLES_MIN: Final = 64
@@ -55,14 +58,15 @@ class ClassTables:
         policies: PolicyTable | None = None,
         is_incremental: bool = True,
         is_strict: bool = False,
+        is_kube_scheduler: Callable[[str], bool] | None = None,
         cells_max: int = CELLS_MAX,
         cached_fits_max: int = CACHED_FITS_MAX,
     ) -> None:
         """Use `by_scheduler` for a pod's schedulerName, falling back to `framework`.
 
         `cells_max` bounds the total rows, but at least `TABLES_MIN` tables are kept. Without
-        `is_incremental`, every ledger change rebuilds the tables. With `is_strict`, node scores
-        count the devices of all families, as in HAMi.
+        `is_incremental`, every ledger change rebuilds the tables. `PlacementContext` explains
+        `is_strict` and `is_kube_scheduler`.
         """
         self.ledger = ledger
         self.framework = framework
@@ -78,6 +82,7 @@ class ClassTables:
             by_scheduler=by_scheduler,
             policies=PolicyTable({}) if policies is None else policies,
             is_strict=is_strict,
+            is_kube_scheduler=is_kube_scheduler,
         )
         self._shared = SharedClasses(self._context)
         self._refresher = TableRefresher(self._context)
@@ -100,8 +105,8 @@ class ClassTables:
         return self._context.capped_requests(pod_class)
 
     def claims_devices(self, pod_class: PodClass) -> bool:
-        """Return whether the class needs a DRA allocation."""
-        return self.framework_of(pod_class).dra_plugin.needs_allocation(pod_class.info)
+        """Return whether the class gets devices through DRA on some nodes."""
+        return self.framework_of(pod_class).dra_plugin.uses_claims(pod_class.info)
 
     @property
     def has_shared_devices(self) -> bool:
@@ -232,7 +237,7 @@ class ClassTables:
         """Confirm or reject these rows by exact placement, and cache the results."""
         table = self.table(pod_class)
         rows = rows[~table.confirmed[rows]]
-        if len(rows) > _PLACED_ROWS_MAX and not self.claims_devices(pod_class):
+        if len(rows) > _PLACED_ROWS_MAX:
             is_certain = self._is_certain(table, rows)
             table.confirm(rows[is_certain])
             rows = rows[~is_certain]
@@ -302,19 +307,32 @@ class ClassTables:
 
     def _allocate_claims(self, pod_class: PodClass, row: int) -> tuple[HeldClaim, ...] | Rejection:
         plugin = self.framework_of(pod_class).dra_plugin
-        if not plugin.needs_allocation(pod_class.info):
+        if not plugin.uses_claims(pod_class.info):
             return ()
         table = self.table(pod_class)
         assert table.prepared is not None
         claims = self.framework_of(pod_class).allocate_claims(table.prepared, self.ledger, row)
         return plugin.rejection if claims is None else claims
 
+    def claims_check(self, pod_class: PodClass) -> "ClaimsCheck | None":
+        """Return what evaluates the class's DRA claims, or None if it has none that are valid."""
+        prepared = self.table(pod_class).prepared if self.claims_devices(pod_class) else None
+        return None if prepared is None else self.framework_of(pod_class).claims_check(prepared)[1]
+
     def claims_shortfall(self, pod_class: PodClass, row: int) -> str:
         """Describe the DRA request that a row cannot satisfy."""
+        check = self.claims_check(pod_class)
+        return "" if check is None else check.describe_shortfall(self.ledger, row)
+
+    def rejected_for_claims(self, pod_class: PodClass) -> Rows:
+        """Return the rows that the filter for DRA claims rejects. The class must have a check."""
         table = self.table(pod_class)
         assert table.prepared is not None
-        _, check = self.framework_of(pod_class).claims_check(table.prepared)
-        return "" if check is None else check.shortfall(self.ledger, row)
+        code, _ = self.framework_of(pod_class).claims_check(table.prepared)
+        return np.flatnonzero(table.code[: self.ledger.count] == code)
+
+    def is_for_kube_scheduler(self, pod_class: PodClass) -> bool:
+        return self._context.is_for_kube_scheduler(pod_class)
 
     def with_code(self, pod_class: PodClass, code: int, *, below: int) -> list[int]:
         """Return which of the first `below` rows the plugin with this code rejects."""

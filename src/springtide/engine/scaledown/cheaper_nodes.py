@@ -4,6 +4,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
+from springtide.engine.placement.account import by_falling_size
 from springtide.engine.placement.classes import held_amounts
 from springtide.engine.placement.result import Placement, holding_of
 from springtide.engine.scaledown.consolidation import (
@@ -13,7 +14,6 @@ from springtide.engine.scaledown.consolidation import (
     check_node,
 )
 from springtide.engine.scaledown.removal import RemovalSimulator
-from springtide.engine.scaledown.rescheduler import pod_size
 from springtide.engine.scaleup.estimation_context import prepare_estimate
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.templates.builder import NodeTemplate
@@ -71,7 +71,7 @@ class CheaperNodes:
         if not offers or atomic_unit(cluster, name) or simulator.is_reserved(name):
             return
         check = check_node(simulator, name)
-        pods = sorted((*check.pods, *simulator.arrivals(name)), key=pod_size, reverse=True)
+        pods = by_falling_size((*check.pods, *simulator.arrivals(name)), cluster.devices)
         if check.obstacle or not pods:
             return
         needed = Counter[str]()

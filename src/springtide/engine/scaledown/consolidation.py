@@ -8,6 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.base.progress import NullProgress, ProgressReporter
+from springtide.engine.placement.account import by_falling_size
 from springtide.engine.scaledown.any_order import (
     ORDERED_NODES_MAX,
     Failures,
@@ -18,7 +19,6 @@ from springtide.engine.scaledown.drainability import DrainCheck, returns_disrupt
 from springtide.engine.scaledown.eligibility import EligibilityChecker, Utilization
 from springtide.engine.scaledown.inputs import Manager, ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.removal import RemovalSimulator
-from springtide.engine.scaledown.rescheduler import pod_size
 from springtide.engine.scaledown.results import BlockingReason, Unremovable, UnremovableReason
 from springtide.model.ledger import Holding
 from springtide.model.node_group import is_multi_host_tpu
@@ -375,7 +375,7 @@ def remove_all(
         if obstacle:
             yield name, obstacle
             continue
-        pods = sorted((*check.pods, *simulator.arrivals(name)), key=pod_size, reverse=True)
+        pods = by_falling_size((*check.pods, *simulator.arrivals(name)), cluster.devices)
         if (extra_obstacle := extra_check(name)) and extra_obstacle.reason in _POOL_RULES:
             obstacle = extra_obstacle
         if not obstacle and name in busy and not (obstacle := simulator.lack_of_room(name, pods)):

@@ -169,8 +169,8 @@ class EligibilityChecker:
             busiest = (rows, fractions.max(axis=0), fractions.argmax(axis=0))
             for row, fraction, index in zip(*(part.tolist() for part in busiest), strict=True):
                 by_node[names[row]].append(Utilization(fraction, resources[index]))
-        planned = self._ledger.held_claims.allocations()
-        for name, cards in cards_by_node(self._cluster.devices, planned).items():
+        held = self._ledger.held_claims.claims()
+        for name, cards in cards_by_node(self._cluster.devices, held).items():
             used = sum(card.used for card in cards) / len(cards)
             by_node[name].append(Utilization(used, "DRA devices"))
         return by_node

@@ -15,7 +15,7 @@ from springtide.engine.scaledown.consolidation import (
 from springtide.engine.scaledown.eligibility import EligibilityChecker
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.removal import RemovalSimulator
-from springtide.engine.scaledown.reuse import EmptiedNodes, released_claims, workload
+from springtide.engine.scaledown.reuse import EmptiedNodes, workload
 from springtide.model.overlay import Overlay
 
 _WIDENING: Final = 4
@@ -67,7 +67,7 @@ class NodeEmptier:
                 return EmptiedNodes(
                     evicted=evicted,
                     destinations=result.destinations,
-                    holdings=[*holdings, *released_claims(cluster, evicted)],
+                    holdings=holdings,
                 )
             factor *= _WIDENING
 

@@ -14,15 +14,13 @@ import numpy as np
 from msgspec.structs import replace
 
 from springtide.base import annotations
-from springtide.base.resource_names import CPU, MEMORY
+from springtide.engine.placement.account import class_size
 from springtide.engine.placement.best_fit import by_score
-from springtide.engine.placement.classes import PodClass, PodClassifier, PodRun, held_amounts
+from springtide.engine.placement.classes import PodClass, PodClassifier, PodRun
 from springtide.engine.placement.result import Placement, holding_of
 from springtide.engine.placement.table import FITS
 from springtide.engine.placement.tables import ClassTables
-from springtide.engine.scheduler.dra.pod_claims import NO_CLAIMS, requested_devices
 from springtide.model.columns import Bool, Rows
-from springtide.model.device_requests import may_count_devices
 from springtide.model.ledger import Holding
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
@@ -85,24 +83,10 @@ def classify_replacements(pods: Iterable[Pod], classifier: PodClassifier) -> Ite
     return classifier.classify_copies(pods, as_pending)
 
 
-def pod_size(pod: Pod) -> tuple[int, int, int]:
-    """Return the pod's devices, CPU and memory."""
-    amounts = dict(held_amounts(pod.spec))
-    devices = sum(amount for name, amount in amounts.items() if may_count_devices(name))
-    return devices, amounts.get(CPU, 0), amounts.get(MEMORY, 0)
-
-
-def _run_size(run: PodRun) -> tuple[int, int, int]:
-    """Return the size of a run's pods, with the devices that they claim."""
-    extended, cpu, memory = pod_size(run[1][0])
-    resolved = run[0].info.resolved_claims or NO_CLAIMS
-    return extended + sum(count for _, count in requested_devices(resolved)), cpu, memory
-
-
 def hardest_first(runs: Iterable[PodRun], tables: ClassTables, allowed: Bool) -> list[PodRun]:
     """Sort by the number of allowed nodes that fit, then by descending size."""
-    largest_first = sorted(runs, key=_run_size, reverse=True)
-    return sorted(largest_first, key=lambda run: int(allowed[tables.candidates(run[0])].sum()))
+    by_size = sorted(runs, key=lambda run: class_size(run[0]), reverse=True)
+    return sorted(by_size, key=lambda run: int(allowed[tables.candidates(run[0])].sum()))
 
 
 class Rescheduler:

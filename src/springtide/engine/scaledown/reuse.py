@@ -5,6 +5,7 @@ from collections.abc import Collection, Mapping, Sequence
 import msgspec
 import numpy as np
 
+from springtide.engine.placement.account import Account
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.scaledown.drainability import is_workload
 from springtide.engine.scaledown.eligibility import EligibilityChecker
@@ -12,13 +13,12 @@ from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.model.ledger import Holding
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
-from springtide.model.resource_claims import HeldClaim
 
 
 class EmptiedNodes(msgspec.Struct, frozen=True, kw_only=True):
     """The pods that leave each node, and their `destinations` by UID.
 
-    `holdings` take the room for their replacements, and give back the devices that they claimed.
+    `holdings` take the room for their replacements.
     """
 
     evicted: Mapping[str, Sequence[Pod]] = {}
@@ -41,11 +41,9 @@ def usable_nodes(
     """
     tables, ledger = cluster.tables, cluster.tables.ledger
     checker, overlay = EligibilityChecker(cluster, options, now_s), Overlay(ledger)
-    # A lack of DRA devices counts as nothing that preemption could change.
-    is_relevant = np.full(ledger.count, any(map(tables.claims_devices, classes)))
+    is_relevant = np.zeros(ledger.count, np.bool_)
     for pod_class in classes:
-        is_relevant[tables.candidates(pod_class)] = True
-        is_relevant[tables.preemption_candidates(pod_class, below=ledger.count)] = True
+        is_relevant[Account(tables, pod_class).usable_rows()] = True
     is_relevant &= ~ledger.unschedulable[: ledger.count]
     pods_on = {
         name: workload(cluster, name, now_s)
@@ -56,7 +54,7 @@ def usable_nodes(
     rows = [ledger.rows[name] for name in names]
     usable = {}
     with overlay.trial():
-        EmptiedNodes(evicted=pods_on, holdings=released_claims(cluster, pods_on)).apply(overlay)
+        EmptiedNodes(evicted=pods_on).apply(overlay)
         for pod_class in classes if names else ():
             fits = np.isin(rows, tables.candidates(pod_class))
             if fits.any():
@@ -67,18 +65,3 @@ def usable_nodes(
 def workload(cluster: ScaleDownInput, name: str, now_s: float) -> list[Pod]:
     """Return the pods that have to leave a node for it to be empty."""
     return [pod for pod in cluster.pods_on(name) if is_workload(pod, now_s)]
-
-
-def released_claims(cluster: ScaleDownInput, evicted: Mapping[str, Sequence[Pod]]) -> list[Holding]:
-    """Return holdings that cancel the DRA claims which are deleted with these pods."""
-    rows = cluster.tables.ledger.rows
-    row_of = {pod.uid: rows[name] for name, pods in evicted.items() for pod in pods}
-    return [
-        Holding(
-            uid=f"released {claim.key}",
-            row=row_of[claim.owner.uid],
-            device_claims=(HeldClaim(claim.key, claim.allocation, is_released=True),),
-        )
-        for claim in cluster.devices.claims.values()
-        if claim.allocation and claim.owner and claim.owner.uid in row_of
-    ]

@@ -11,15 +11,13 @@ from springtide.base.selectors import (
     NodeSelectorTerm,
     format_label_selector,
 )
-from springtide.base.taints import BLOCKING_EFFECTS, Taint, Toleration, tolerates
-from springtide.engine.scheduler.dra.extended_resources import extended_names
+from springtide.base.taints import BLOCKING_EFFECTS, Taint, Toleration, format_taint, tolerates
 from springtide.engine.scheduler.framework.dynamic_resources import DynamicResources
 from springtide.engine.scheduler.framework.inter_pod_affinity import (
     AFFINITY_MISMATCH,
     ANTI_AFFINITY_MISMATCH,
 )
 from springtide.engine.scheduler.preemption.pods_by_node import PodsByNode
-from springtide.model.accelerators import accelerator_family
 from springtide.model.ledger import Ledger
 from springtide.model.node import Node
 from springtide.model.pod import Pod, PodSpec
@@ -95,12 +93,7 @@ def device_holders(
         return holding is not None and (
             any(family == rejection.rule and shares for family, shares in holding.shares)
             or any(name in insufficient and amount for name, amount in holding.amounts)
-            or (
-                is_claimed
-                and bool(
-                    pod.spec.device_claims or any(map(accelerator_family, extended_names(pod.spec)))
-                )
-            )
+            or (is_claimed and bool(holding.device_claims))
         )
 
     for row in sorted(rows, key=ledger.names.__getitem__):
@@ -127,12 +120,6 @@ def untolerated(node: Node, tolerations: Sequence[Toleration]) -> list[Taint]:
         if taint.effect in BLOCKING_EFFECTS
         and not any(tolerates(toleration, taint) for toleration in tolerations)
     ]
-
-
-def format_taint(taint: Taint) -> str:
-    """Return a taint in kubectl's syntax."""
-    value = f"={taint.value}" if taint.value else ""
-    return f"{taint.key}{value}:{taint.effect}"
 
 
 def format_terms(terms: Sequence[NodeSelectorTerm]) -> str:

@@ -21,6 +21,7 @@ from springtide.engine.scaleup.plugin_placement import (
 )
 from springtide.engine.scheduler.dra.cards import Card, cards_by_node
 from springtide.engine.scheduler.dra.errors import CANNOT_ALLOCATE
+from springtide.engine.scheduler.dra.extended_resources import classes_by_resource
 from springtide.engine.scheduler.preemption.pods_by_node import PodsByNode
 from springtide.model.accelerators import (
     WHOLE_DEVICE_RESOURCES,
@@ -96,7 +97,7 @@ class DeviceCauses:
         return cards_by_node(self._devices)
 
     @cached_property
-    def _unpublished(self) -> Mapping[int, str]:
+    def unpublished(self) -> Mapping[int, str]:
         """Return, by row, why a node has no DRA card, if its driver's pod is not ready."""
         causes = {}
         for row, node in enumerate(self._nodes):
@@ -117,9 +118,7 @@ class DeviceCauses:
             faults = self.unregistered(rejection)
             return _first_causes([faults[row].cause for row in rows if row in faults])
         if CANNOT_ALLOCATE in rejection.text:
-            return _first_causes(
-                [self._unpublished[row] for row in rows if row in self._unpublished]
-            )
+            return _first_causes([self.unpublished[row] for row in rows if row in self.unpublished])
         parts = []
         for resource in short_accelerators(rejection):
             faults = self.faults(resource)
@@ -246,6 +245,7 @@ class DeviceCauses:
         advertises = resources.allocatable[indices].sum(axis=0).tolist()
         is_known = any(advertises[: len(self._nodes)])
         is_plugin_idle = not is_known and self._runs_on_no_node(family)
+        is_backed = resource in classes_by_resource(self._devices.classes.values())
         for row, node in enumerate(self._nodes):
             capacity = dict(amount_list(node.capacity)).get(resource, 0)
             if fault := _failed_mig_change(node, resource):
@@ -254,7 +254,9 @@ class DeviceCauses:
                 healthy = dict(amount_list(node.allocatable)).get(resource, 0)
                 if healthy < capacity and resource in dict(device_capacity(node)):
                     yield row, _unhealthy(node, resource, capacity - healthy, capacity)
-            elif family in self._ledger.inventories_at(row) and not capacity:
+            elif (is_backed and node.name in self.cards) or (
+                family in self._ledger.inventories_at(row) and not capacity
+            ):
                 continue
             elif evidence := accelerator_evidence(node, family):
                 if capacity or self._may_offer(row, resource, is_known=is_known):

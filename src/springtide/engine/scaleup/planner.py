@@ -15,11 +15,11 @@ from springtide.engine.gang_planning.allocation import GangAllocation, allocate_
 from springtide.engine.gang_planning.bounds import upper_bounds
 from springtide.engine.gang_planning.domain_index import Cost, DomainIndex
 from springtide.engine.gang_planning.domains import TopologyDomain, list_domains
-from springtide.engine.gang_planning.packing import pod_size
 from springtide.engine.gang_planning.shortfall import GangShortfall, explain_shortfall
 from springtide.engine.gang_planning.tally import is_met, tally
 from springtide.engine.gang_planning.target import equivalence_key
 from springtide.engine.gang_planning.topology import TopologySearch, no_room, scale_up_obstacle
+from springtide.engine.placement.account import class_size
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.scaleup.apply import (
@@ -527,7 +527,7 @@ class _Planner:
     def _scale_up_obstacle(self, gang: Gang) -> str:
         assert gang.topology is not None
         self.evaluator.evaluate(gang.pods)
-        largest = self.equivalence_key(max(gang.pods, key=pod_size))
+        largest = max(map(self.equivalence_key, gang.pods), key=class_size)
         contexts = self.evaluator.contexts
         groups = [name for name, context in contexts.items() if not context.rejections[largest]]
         return scale_up_obstacle(gang.topology, self.domain_index(), groups)

@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from springtide.base.patterns import lazy_pattern
 from springtide.base.selectors import any_term_matches
-from springtide.base.taints import Taint
-from springtide.engine.scaleup.causes import format_taint, format_terms, untolerated
+from springtide.base.taints import Taint, format_taint
+from springtide.engine.scaleup.causes import format_terms, untolerated
 from springtide.model.accelerators import is_plugin_name
 from springtide.model.node import Node
 from springtide.model.pod import PodSpec

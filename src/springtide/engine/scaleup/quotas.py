@@ -20,7 +20,7 @@ from springtide.base.selectors import Selector
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.engine.scheduler.dra.cards import idle_cards
 from springtide.engine.templates.builder import NodeTemplate
-from springtide.model.accelerators import DRIVER_RESOURCES, labelled_product, plain_accelerators
+from springtide.model.accelerators import labelled_product, plain_accelerators
 from springtide.model.device import Inventory
 from springtide.model.ledger import Ledger
 from springtide.model.node import HOSTNAME_LABEL, Node
@@ -251,9 +251,12 @@ def _dra_counts(node: Node) -> ResourceCounts:
     """Count DRA cards under the names that they would have with a device plugin, too."""
     counts: Counter[str] = Counter()
     for card in idle_cards(node.device_slices):
-        resource = DRIVER_RESOURCES.get(card.driver, card.driver)
-        types = (card.type, card.type.replace(" ", "-"), labelled_product(node.labels, resource))
-        counts.update({card.family, resource, *types})
+        types = (
+            card.type,
+            card.type.replace(" ", "-"),
+            labelled_product(node.labels, card.resource),
+        )
+        counts.update({card.family, card.resource, *types})
     return counts
 
 

@@ -21,7 +21,7 @@ from springtide.engine.placement.quota import QuotaShortage
 from springtide.engine.scaleup.batches import PodBatch
 from springtide.engine.templates import launch
 from springtide.engine.templates.builder import NodeTemplate
-from springtide.model.accelerators import DRIVER_RESOURCES
+from springtide.engine.templates.suitability import dra_cards
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 
@@ -114,10 +114,9 @@ def _lacks_resource(result: GroupEvaluation, pod_class: PodClass) -> bool:
         return False
     if result.rejection.rule == launch.RULE:
         return False
-    drivers = {part.driver for part in template.node.device_slices}
-    if pod_class.info.spec.device_claims and not drivers:
+    if pod_class.info.spec.device_claims and not template.node.device_slices:
         return True
-    offered = {*dict(template.node.allocatable), *map(DRIVER_RESOURCES.get, drivers)}
+    offered = {*dict(template.node.allocatable), *dra_cards(template.node)}
     return any("/" in name and amount and name not in offered for name, amount in pod_class.amounts)
 
 

@@ -11,7 +11,6 @@ from springtide.engine.scheduler.dra.cards import idle_cards
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.accelerators import (
-    DRIVER_RESOURCES,
     accelerator_family,
     dividing_label,
     has_accelerators,
@@ -41,7 +40,7 @@ def is_suitable(
 
 def dra_cards(node: Node) -> Mapping[str, int]:
     """Count a template's DRA cards by the resource that a DeviceClass may back with them."""
-    return Counter(DRIVER_RESOURCES.get(card.driver, "") for card in idle_cards(node.device_slices))
+    return Counter(card.resource for card in idle_cards(node.device_slices))
 
 
 def shortages(template: NodeTemplate, spec: PodSpec) -> Iterator[str]:

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from springtide.base.formatting import format_age
 from springtide.base.patterns import lazy_pattern
 from springtide.base.timestamps import parse_timestamp
+from springtide.engine.scheduler.dra.pod_claims import claim_keys
 from springtide.model.device_requests import (
     Certainty,
     device_containers,
@@ -276,8 +277,7 @@ class KubeletSteps:
         return _delay(pod, "Preparing", cause, remedy, is_failing=True, waited_s=step.waited_s)
 
     def _unallocated_claim(self, pod: Pod) -> str:
-        made, claims = dict(pod.made_claims), self._decoded.device_objects.claims
-        keys = (f"{pod.namespace}/{c.claim or made.get(c.name)}" for c in pod.spec.device_claims)
+        keys, claims = claim_keys(pod), self._decoded.device_objects.claims
         return next((key for key in keys if key in claims and not claims[key].allocation), "")
 
 

@@ -7,7 +7,7 @@ import msgspec
 
 from springtide.base.formatting import join_truncated
 from springtide.engine.scheduler.dra.cards import Card, cards_by_node
-from springtide.engine.scheduler.dra.pod_claims import claim_keys
+from springtide.engine.scheduler.dra.pod_claims import claim_keys, has_claims
 from springtide.engine.scheduler.dra.pools import ResourcePool, pools_of
 from springtide.model.accelerators import is_accelerator_driver
 from springtide.model.ledger import Ledger
@@ -70,7 +70,7 @@ def _missing_objects(objects: DraObjects, pods: Iterable[Pod]) -> Iterator[str]:
     keys = [
         pod.key
         for pod in pods
-        if pod.spec.device_claims and pod.node_name and not pod.is_finished
+        if has_claims(pod) and pod.node_name and not pod.is_finished
         if not objects.slices or any(key not in objects.claims for key in claim_keys(pod))
     ]
     if keys:

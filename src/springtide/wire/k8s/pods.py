@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from springtide.model.own_pods import is_own
 from springtide.model.pod import (
+    EXTENDED_CLAIM,
     Container,
     ContainerExit,
     ContainerResize,
@@ -73,7 +74,8 @@ def to_pod(pod: schema.Pod, cache: DecodeCache, *, is_manifest: bool = False) ->
     scheduled, readiness = _read_conditions(status.conditions)
     unscheduled = scheduled if scheduled.status == "False" else _NO_CONDITION
     ready = intern(readiness.status)
-    owner, claims = to_owner(metadata), status.resource_claim_statuses
+    owner = to_owner(metadata)
+    has_claims = status.resource_claim_statuses or status.extended_resource_claim_status
     init_statuses, deleted = status.init_container_statuses, metadata.deletion_timestamp or ""
     return Pod(
         namespace=namespace,
@@ -102,9 +104,7 @@ def to_pod(pod: schema.Pod, cache: DecodeCache, *, is_manifest: bool = False) ->
         is_preempted=_is_preempted(status.conditions) if deleted else False,
         is_init_done=_is_init_done(init_statuses) if init_statuses else False,
         resize=to_resize(status, spec, cache),
-        made_claims=tuple((claim.name, claim.resource_claim_name or "") for claim in claims)
-        if claims
-        else (),
+        made_claims=_made_claims(status) if has_claims else (),
         priority_class=pod.spec.priority_class_name,
         has_deadline=pod.spec.active_deadline_seconds is not None,
         deleted=deleted,
@@ -117,6 +117,13 @@ def to_pod(pod: schema.Pod, cache: DecodeCache, *, is_manifest: bool = False) ->
             pod.spec, cache, labels=metadata.labels if is_manifest else None
         ),
     )
+
+
+def _made_claims(status: schema.PodStatus) -> tuple[tuple[str, str], ...]:
+    made = [(item.name, item.resource_claim_name or "") for item in status.resource_claim_statuses]
+    if extended := status.extended_resource_claim_status:
+        made.append((EXTENDED_CLAIM, extended.resource_claim_name))
+    return tuple(made)
 
 
 def _privileged(spec: schema.PodSpec) -> tuple[str, ...]:

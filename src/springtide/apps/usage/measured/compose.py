@@ -15,6 +15,7 @@ from springtide.apps.usage.samples.history import History, Measurement
 from springtide.apps.usage.samples.join import NodeSamples, has_mps
 from springtide.apps.usage.samples.nodes import cards_by_node
 from springtide.base.formatting import format_age, join_truncated, pluralize
+from springtide.engine.scheduler.dra.pod_claims import claim_keys
 from springtide.model.node import Node
 from springtide.model.problem import InputProblem
 from springtide.state.present import is_dated, present_s
@@ -137,7 +138,7 @@ class MeasuredCluster:
             return "No series in the window names a pod. Return the labels namespace and pod."
         if not any(d.kind.family == "NVIDIA" for own in self._devices.values() for d in own):
             return "No series in the window names a pod. Turn on the exporter's pod labels."
-        has_claims = any(pod.spec.device_claims for pod in self._decoded.pods)
+        has_claims = any(map(claim_keys, self._decoded.pods))
         variable = "KUBERNETES_ENABLE_DRA" if has_claims else "DCGM_EXPORTER_KUBERNETES"
         return f"No series in the window names a pod. Set {variable}=true in the DCGM exporter."
 

@@ -72,7 +72,7 @@ class AdviceChecker:
 
     def _after_leaving(self, before: Pod, change: ChangeReport) -> ChangeReport:
         """Return a change with the pools in which the whole job would run, or wait."""
-        pools = Pools(self._snapshot)
+        pools = Pools(self._snapshot, self._planned.decoded.device_objects)
         for kind, subject, text, changed in wider_selections(before):
             if (kind, subject) != (change.kind, change.subject):
                 continue

@@ -70,7 +70,7 @@ class EmptiedNodes:
             or has_hidden_request(pod)
             or pod.spec.neighbours.hard_spread
             or pod_class.info.default_selector is not None
-            or self._state.tables.claims_devices(pod_class)
+            or self._state.tables.reads_other_nodes(pod_class)
         )
 
     def _try_gangs(self, pods: Sequence[Pod], gangs: Sequence[Gang]) -> bool:

@@ -54,8 +54,8 @@ class PodExplainer:
         self._owners = PodOwners(decoded)
         self._shows_all_nodes = shows_all_nodes
         self._overlay = Overlay(state.snapshot.ledger)
-        self.demands = Demands(state.snapshot)
-        self._pools = Pools(state.snapshot)
+        self.demands = Demands(state)
+        self._pools = Pools(state.snapshot, decoded.device_objects)
         self.prices = prices = PriceList.of(decoded)
         self._explain_input = ExplainInput(
             tables=state.tables,

@@ -13,8 +13,8 @@ from springtide.apps.why.wording.demand import main_request
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.explain import ChangeKind
 from springtide.engine.explain.tolerations import tolerating_all
+from springtide.engine.placement.account import Account, pod_amounts
 from springtide.engine.placement.schedulable import fill_nodes
-from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.admission import Admission
 from springtide.model.device_requests import device_rank
 from springtide.model.overlay import Overlay
@@ -30,6 +30,7 @@ class Holders:
     def __init__(self, evaluation: Evaluation, explainer: PodExplainer) -> None:
         self._evaluation = evaluation
         self._explainer = explainer
+        self._dra = evaluation.decoded.device_objects
         self._running = cache(self._running_in)
 
     def idle(self, hold: Admission) -> IdleHolder | None:
@@ -63,10 +64,10 @@ class Holders:
 
     def has_rival(self, pod: Pod) -> bool:
         """Return whether another job's pending pod may want the room that is freed for this one."""
-        own, resource = workload_name(pod), main_request(pod.spec)[0]
+        own, resource = workload_name(pod), main_request(pod, self._dra)[0]
         rows = self._usable_rows(pod)
-        for (job, spec), other in self._pending.items():
-            is_rival = job != own and main_request(spec)[0] == resource
+        for (job, _), other in self._pending.items():
+            is_rival = job != own and main_request(other, self._dra)[0] == resource
             if is_rival and not rows.isdisjoint(self._usable_rows(other)):
                 return True
         return False
@@ -74,9 +75,7 @@ class Holders:
     def _usable_rows(self, pod: Pod) -> set[int]:
         """Return the nodes that a pod fits, now or once others have ended."""
         state = self._evaluation.released
-        pod_class, count = state.classifier.classify(pod), state.snapshot.ledger.count
-        busy = state.tables.preemption_candidates(pod_class, below=count)
-        return {*state.tables.candidates(pod_class).tolist(), *busy.tolist()}
+        return set(Account(state.tables, state.classifier.classify(pod)).usable_rows())
 
     @cached_property
     def _pending(self) -> dict[tuple[str, PodSpec], Pod]:
@@ -85,10 +84,14 @@ class Holders:
 
     def of_namespace(self, pod: Pod) -> tuple[str, ...]:
         """Return the other jobs of a pod's namespace that have the most of what it requests."""
-        (resource, _), own, amounts = main_request(pod.spec), workload_name(pod), Counter[str]()
+        (resource, _), own, amounts = (
+            main_request(pod, self._dra),
+            workload_name(pod),
+            Counter[str](),
+        )
         for other in self._evaluation.decoded.pods:
             if other.namespace == pod.namespace and not other.is_finished:
-                amounts[workload_name(other)] += pod_requests(other.spec).get(resource, 0)
+                amounts[workload_name(other)] += pod_amounts(other, self._dra).get(resource, 0)
         del amounts[own]
         return tuple(
             job.partition("/")[2] for job, _ in (+amounts or amounts).most_common(NAMES_MAX)

@@ -100,7 +100,10 @@ def _lack_of_room(
             )
         if alone.changes and cluster.advises:
             alone = details.checked(alone, explainer.changed_pod(pod, alone.changes[0]))
-        outlook = _outlook(alone.obstacle, obstacle, has_scheduled=len(pending) < len(job))
+        uses_dra = idle.state.tables.claims_devices(idle.state.classifier.classify(pod))
+        outlook = _outlook(
+            alone.obstacle, obstacle, has_scheduled=len(pending) < len(job), uses_dra=uses_dra
+        )
         return PodFitsNowhere(outlook=outlook, unplaced=count, alone=alone)
 
     # Each pod fits, but not all together.
@@ -118,7 +121,11 @@ def _lack_of_room(
 
 
 def _outlook(
-    obstacle: ObstacleReport | None, left_out: UnschedulablePods, *, has_scheduled: bool
+    obstacle: ObstacleReport | None,
+    left_out: UnschedulablePods,
+    *,
+    has_scheduled: bool,
+    uses_dra: bool,
 ) -> Outlook:
     """Return what comes of waiting for a pod that no idle node takes."""
     pod = left_out.pods[0]
@@ -128,7 +135,7 @@ def _outlook(
     if obstacle.kind in _OUTAGES or obstacle.fault:
         return Outlook.WAITING
     # A DRA driver that restarts withdraws its slices, and leaves no other trace on its nodes.
-    if obstacle.kind is ObstacleKind.NOT_OFFERED and pod.spec.device_claims:
+    if obstacle.kind is ObstacleKind.NOT_OFFERED and uses_dra:
         return Outlook.WAITING
     # The pods that it wants to be near may be submitted or scheduled later.
     if obstacle.kind is ObstacleKind.CONSTRAINT and pod.spec.neighbours.affinity:

@@ -187,7 +187,7 @@ class JobStatuses:
         # A pod within its grace period is about to free its devices.
         holders = [pod for pod in holders if not pod.is_terminating or pod.key in faults]
         remedy = next((fault.remedy for fault in faults.values()), "")
-        return LeftOver(devices=format_devices(holders), remedy=remedy)
+        return LeftOver(devices=format_devices(holders, dra), remedy=remedy)
 
     @cached_property
     def _is_queued(self) -> Callable[[WorkloadEntry], bool]:

@@ -13,6 +13,7 @@ from springtide.apps.why.wording.advice import sentence
 from springtide.apps.why.wording.demand import format_devices, main_request
 from springtide.base.clock import Clock
 from springtide.model.pod import Pod
+from springtide.model.resource_claims import DraObjects
 from springtide.state.evaluation import Evaluation
 from springtide.state.pod_owners import workload_name
 from springtide.state.reporting.text import join_words, pluralize_is
@@ -88,7 +89,9 @@ class WastedRoom:
             return None
         if not self._starts(reclaimer.evaluate_without(pods_of(names)), pending):
             return None
-        clause = _describe({name: wasters[name] for name in names})
+        clause = _describe(
+            {name: wasters[name] for name in names}, self._evaluation.decoded.device_objects
+        )
         return WastedDevices(
             text=sentence(f"{clause}; this job then starts"),
             pods=tuple(pod.key for pod in pods_of(names)),
@@ -120,7 +123,7 @@ class WastedRoom:
         wasted = {pod.uid for pods in by_name.values() for pod in pods}
         others = (pod for pod in bound if wasted and pod.uid not in wasted)
         working = {workload_name(pod) for pod in others if holds_devices(pod, ledger, dra)}
-        sizes = {name: sum(main_request(p.spec)[1] for p in pods) for name, pods in by_name.items()}
+        sizes = {name: sum(main_request(p, dra)[1] for p in pods) for name, pods in by_name.items()}
         return {
             name: _Waster(by_name[name], [faults[p.key] for p in by_name[name]], name in working)
             for name in sorted(by_name, key=lambda name: (name in working, sizes[name], name))
@@ -161,7 +164,7 @@ def _pieces(names: tuple[str, ...]) -> Iterator[tuple[str, ...]]:
             yield names[start : start + size]
 
 
-def _describe(wasters: Mapping[str, _Waster]) -> str:
+def _describe(wasters: Mapping[str, _Waster], dra: DraObjects) -> str:
     """Name all workloads. Those with the same fault share a clause."""
     alike = defaultdict(list)
     for name, waster in wasters.items():
@@ -173,7 +176,7 @@ def _describe(wasters: Mapping[str, _Waster]) -> str:
         state = f"{pluralize_is(count, 'pod')} {problem}"
         if count < len(pods):
             state += f", and {len(pods) - count} more without work"
-        if devices := format_devices(pods):
+        if devices := format_devices(pods, dra):
             state = f"{devices}: {state}"
         labels = join_words([name.replace("/", " ", 1) for name in names])
         steps.append(f"{action} {labels} ({state})")

@@ -6,7 +6,6 @@ from typing import Final, NamedTuple
 from springtide.apps.why.wait.look import Standing
 from springtide.apps.why.wait.report import GOOD, JobChange, JobState
 from springtide.apps.why.wait.targets import POD, Target
-from springtide.apps.why.wording.demand import format_devices
 from springtide.base.formatting import format_age, pluralize
 from springtide.base.timestamps import format_timestamp
 from springtide.model.outlook import Outlook
@@ -135,7 +134,7 @@ class FollowedJob:
         outlook, answer = self.standing.outlook, self.standing.answer
         pods = [pod for pod in self.standing.pods if pod.node_name]
         if self.state is JobState.RUNNING:
-            size = " and ".join(filter(None, (pluralize(len(pods), "pod"), format_devices(pods))))
+            size = " and ".join(filter(None, (pluralize(len(pods), "pod"), self.standing.devices)))
             return "It runs." if self._target.kind == POD else f"It runs, with {size}."
         if outlook is Outlook.RUNNING:
             return f"It has started, and counts as running once that has lasted {format_age(UP_S)}."

@@ -14,6 +14,7 @@ from springtide.apps.why.run import WhyRequest, evaluate_stages, explain_stages,
 from springtide.apps.why.selection.job_selection import SelectedJob, UnknownJobError, find_job
 from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.apps.why.wait.targets import POD, Target
+from springtide.apps.why.wording.demand import format_devices
 from springtide.base.clock import Clock
 from springtide.model.outlook import Outlook
 from springtide.model.pod import Pod
@@ -29,7 +30,7 @@ FAILURE_RECHECK_S: Final = 10.0
 class Standing(msgspec.Struct, frozen=True, kw_only=True):
     """The verdict on a job in one input, with its unfinished `pods` and the `key` of its cause.
 
-    If it `needs_cluster`, its own objects do not show its cause.
+    `devices` words what its scheduled pods hold. If it `needs_cluster`, its own objects do not show its cause.
     """
 
     outlook: Outlook = Outlook.WAITING
@@ -37,6 +38,7 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
     key: str = ""
     details: JobWhy | None = None
     pods: tuple[Pod, ...] = ()
+    devices: str = ""
     needs_cluster: bool = False
 
 
@@ -63,7 +65,7 @@ def look_at_own(decoded: DecodedInput, targets: Sequence[Target], request: WhyRe
             needs_cluster = needs_cluster or any(later_phases(evaluation, entry))
         # Without a prediction, only the events tell of a scale-up.
         answer = " ".join((verdict.answer, *verdict.evidence))
-        standing = _standing(job, verdict)
+        standing = _standing(job, verdict, decoded)
         standings[target] = replace(standing, answer=answer, needs_cluster=needs_cluster)
     return Look(standings, _due_s([evaluation], verdicts.values()))
 
@@ -78,7 +80,7 @@ def look_at_cluster(
     evaluations = list(evaluate_stages(decoded, request))
     verdicts = {item.job: item for item in explain_stages(evaluations, request, clock).jobs}
     for target, job in jobs.items():
-        standings[target] = _standing(job, verdicts[target.label])
+        standings[target] = _standing(job, verdicts[target.label], decoded)
     return Look(standings, _due_s(evaluations, verdicts.values()))
 
 
@@ -114,10 +116,15 @@ def after_deletion(last: DecodedInput, target: Target, request: WhyRequest) -> S
     return Standing(outlook=Outlook.DELETED, answer="It has been deleted.")
 
 
-def _standing(job: SelectedJob, verdict: JobWhy) -> Standing:
+def _standing(job: SelectedJob, verdict: JobWhy, decoded: DecodedInput) -> Standing:
     key = verdict.cause.key if verdict.cause else ""
     return Standing(
-        outlook=verdict.outlook, answer=verdict.answer, key=key, details=verdict, pods=job.pods
+        outlook=verdict.outlook,
+        answer=verdict.answer,
+        key=key,
+        details=verdict,
+        pods=job.pods,
+        devices=format_devices((pod for pod in job.pods if pod.node_name), decoded.device_objects),
     )
 
 

@@ -11,8 +11,10 @@ from msgspec.structs import replace
 
 from springtide.apps.why.report import PodDemand
 from springtide.base.formatting import pluralize
-from springtide.base.resource_names import CPU, MEMORY, PODS
+from springtide.base.resource_names import CPU, IMPLICIT_PREFIX, MEMORY, PODS
 from springtide.engine.explain.units import format_memory
+from springtide.engine.placement.account import pod_amounts
+from springtide.engine.scheduler.dra.pod_claims import NO_CLAIMS, resolve_claims
 from springtide.engine.scheduler.framework.interface import RowSelection
 from springtide.engine.scheduler.framework.node_affinity import NodeAffinity
 from springtide.engine.scheduler.framework.requests import pod_requests
@@ -23,10 +25,12 @@ from springtide.model.accelerators import (
     is_device_count,
     labelled_product,
 )
+from springtide.model.node import Node
 from springtide.model.pod import Pod, PodSpec
+from springtide.model.resource_claims import ClaimContent, DraObjects
 from springtide.model.resources import format_amount, is_bytes, lookup
+from springtide.state.cluster_state import ClusterState
 from springtide.state.reporting.text import format_resource, join_words
-from springtide.state.snapshot import ClusterSnapshot
 
 _MODEL: Final = re.compile(r"(?:^|[-_ ])((?:[ABHLPTV]|G[BH]|MI)\d{1,3}[GSX]?)(?=$|[-_ ])")
 _NOUNS: Final = {
@@ -43,27 +47,34 @@ _GIB: Final = 2**30
 
 
 class Demands:
-    """Describes the requests of pods in one cluster, once for each spec."""
+    """Describes the requests of pods in one cluster, once for each spec and its claims."""
 
-    def __init__(self, snapshot: ClusterSnapshot) -> None:
-        self._snapshot = snapshot
+    def __init__(self, state: ClusterState) -> None:
+        self._state = state
+        self._snapshot = state.snapshot
+        self._objects = state.tables.framework.devices
         self._affinity = NodeAffinity()
-        self._by_spec: dict[PodSpec, PodDemand] = {}
+        self._by_request: dict[Hashable, PodDemand] = {}
         self._models: dict[Hashable, str] = {}
 
     def of(self, pods: Iterable[Pod]) -> tuple[PodDemand, ...]:
         """Return the pods by what each requests, those with devices first."""
         counts = Counter[PodDemand]()
-        for spec, count in Counter(pod.spec for pod in pods).items():
-            if spec not in self._by_spec:
-                self._by_spec[spec] = self._of_one(spec)
-            counts[self._by_spec[spec]] += count
+        for pod in pods:
+            key = pod.spec, self._claims(pod)
+            if key not in self._by_request:
+                self._by_request[key] = self._of_one(pod)
+            counts[self._by_request[key]] += 1
         demands = (replace(demand, pods=count) for demand, count in counts.items())
         return tuple(sorted(demands, key=lambda item: (item.resource == CPU, -item.pods)))
 
-    def _of_one(self, spec: PodSpec) -> PodDemand:
-        (resource, amount), requests = main_request(spec), pod_requests(spec)
-        model = self._model(spec, resource)
+    def _claims(self, pod: Pod) -> tuple[ClaimContent, ...]:
+        resolved = resolve_claims(pod, self._objects) if self._objects else NO_CLAIMS
+        return tuple([claim.content for claim in resolved.claims])
+
+    def _of_one(self, pod: Pod) -> PodDemand:
+        (resource, amount), requests = main_request(pod, self._objects), pod_requests(pod.spec)
+        model = self._model(pod, resource)
         text = f"{amount} {model}" if model else format_quantity(resource, amount)
         if memory_mib := requests.get(f"{resource}mem") or requests.get(f"{resource}-memory"):
             text += f" with {format_memory(memory_mib)}"
@@ -71,18 +82,32 @@ class Demands:
             pods=1, resource=resource, amount=amount, model=model, text=text if amount else ""
         )
 
-    def _model(self, spec: PodSpec, resource: str) -> str:
+    def _model(self, pod: Pod, resource: str) -> str:
         """Return the model of a pod's GPUs, if all nodes that it may use have the same."""
-        if _NOUNS.get(resource) != "GPU":
+        if _NOUNS.get(resource) != "GPU" and not resource.startswith(IMPLICIT_PREFIX):
             return ""
-        key = resource, spec.node_selector, spec.required_node_terms
+        key = resource, pod.spec.node_selector, pod.spec.required_node_terms, self._claims(pod)
         if key not in self._models:
-            models = {short_model(*item) for item in set(self._products(spec, resource))}
+            models = {short_model(*item) for item in set(self._products(pod, resource))}
             self._models[key] = models.pop() if len(models) == 1 else ""
         return self._models[key]
 
-    def _products(self, spec: PodSpec, resource: str) -> Iterator[tuple[str, str]]:
-        """Yield the product of each node, and the size of its MIG instances if a label has that."""
+    def _products(self, pod: Pod, resource: str) -> Iterator[tuple[str, str]]:
+        """Yield the product of each node's devices, and the size of a MIG instance if it is known."""
+        plugin, claims = self._state.tables.framework.dra_plugin, self._claims(pod)
+        is_requested = resource in pod_requests(pod.spec)
+        if is_requested:
+            is_backed = resource in plugin.delegated
+            claims = (plugin.allocator.extended_claim(pod.spec, [resource]),) if is_backed else ()
+        for node in self._selected_nodes(pod.spec):
+            labelled = labelled_product(node.labels, resource)
+            if is_requested and lookup(node.capacity or node.allocatable, resource):
+                yield labelled, node.labels.get(_GKE_PARTITION, "")
+            elif claims:
+                published = plugin.allocator.products(claims, node, resource)
+                yield from ((product or labelled, profile) for product, profile in published)
+
+    def _selected_nodes(self, spec: PodSpec) -> list[Node]:
         ledger = self._snapshot.ledger
         rows = np.arange(ledger.count)
         matches = self._affinity.matching_rows(spec, ledger, RowSelection(rows, rows))
@@ -97,18 +122,16 @@ class Demands:
                 if isinstance(template, NodeTemplate)
                 and all(template.node.labels.get(key) == value for key, value in spec.node_selector)
             )
-        for node in nodes:
-            if lookup(node.capacity or node.allocatable, resource):
-                yield labelled_product(node.labels, resource), node.labels.get(_GKE_PARTITION, "")
+        return nodes
 
 
-def main_request(spec: PodSpec) -> tuple[str, int]:
-    """Return the devices that a pod requests, or else its claims, or else its CPU."""
-    requests = pod_requests(spec)
+def main_request(pod: Pod, objects: DraObjects | None) -> tuple[str, int]:
+    """Return the devices that a pod asks for, or else the claims that do not tell, or else its CPU."""
+    requests, claims = pod_amounts(pod, objects), pod.spec.device_claims
     for resource, amount in requests.items():
-        if amount and is_device_count(resource):
+        if amount and (is_device_count(resource) or resource.startswith(IMPLICIT_PREFIX)):
             return resource, amount
-    return (_CLAIMS, len(spec.device_claims)) if spec.device_claims else (CPU, requests.get(CPU, 0))
+    return (_CLAIMS, len(claims)) if claims else (CPU, requests.get(CPU, 0))
 
 
 def short_model(product: str, partition: str) -> str:
@@ -140,6 +163,9 @@ def format_quantity(
     noun = "NPU" if accelerator_family(resource) == "Ascend" else _NOUNS.get(resource)
     if resource == _CLAIMS:
         return pluralize(amount, "device claim")
+    if resource.startswith(IMPLICIT_PREFIX):
+        name = resource.removeprefix(IMPLICIT_PREFIX)
+        return f"{pluralize(amount, f'{space}device')} of class {name}"
     if resource == PODS:
         return pluralize(amount, f"{space}pod slot")
     if noun:
@@ -149,12 +175,12 @@ def format_quantity(
     return format_resource(resource, amount, adjective)
 
 
-def format_devices(pods: Iterable[Pod]) -> str:
+def format_devices(pods: Iterable[Pod], objects: DraObjects | None) -> str:
     """Return the devices of all these pods, such as `56 GPUs and 8 NPUs`; or ''."""
     totals = Counter[str]()
-    for spec, count in Counter(pod.spec for pod in pods).items():
-        resource, amount = main_request(spec)
+    for pod in pods:
+        resource, amount = main_request(pod, objects)
         if resource != CPU:
-            totals[resource] += count * amount
+            totals[resource] += amount
     parts = [format_quantity(resource, amount) for resource, amount in totals.most_common()]
     return join_words(parts) if parts else ""

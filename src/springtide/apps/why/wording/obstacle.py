@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
 from math import ceil
+from operator import attrgetter
 from typing import Final
 
 from msgspec.structs import replace
@@ -13,6 +14,7 @@ from springtide.apps.why.wording.advice import sentence
 from springtide.apps.why.wording.demand import format_quantity, round_amount
 from springtide.base.formatting import join_truncated, pluralize
 from springtide.base.resource_names import PODS
+from springtide.base.taints import format_taint
 from springtide.engine.explain import ExplainInput, PodExplanation
 from springtide.engine.explain.changes import ObstacleKind
 from springtide.engine.explain.conflicts import conflicting_pods
@@ -21,9 +23,7 @@ from springtide.engine.explain.explanation import describe_rejection
 from springtide.engine.explain.nearest import (
     UNSUITABLE,
     RejectedRows,
-    allocatable,
     devices_first,
-    free,
     nearest_rows,
     rejected_rows,
 )
@@ -35,14 +35,18 @@ from springtide.engine.explain.tolerations import (
     missing_tolerations,
 )
 from springtide.engine.explain.trial import PodTrial
-from springtide.engine.scaleup.causes import device_holders, format_taint, format_terms
+from springtide.engine.placement.account import Account
+from springtide.engine.scaleup.causes import device_holders, format_terms
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.engine.scaleup.volume_causes import VOLUME_PLUGINS
+from springtide.engine.scheduler.dra.pod_claims import first_choices
+from springtide.engine.scheduler.framework.dynamic_resources import DynamicResources
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.accelerators import accelerator_family
-from springtide.model.device_requests import device_rank
+from springtide.model.device_requests import class_resource, device_rank
 from springtide.model.mig_config import mig_failure
 from springtide.model.pod import Pod
+from springtide.model.resource_claims import ResourceClaim
 from springtide.model.resources import amount_list
 from springtide.state.pod_owners import PodOwners, workload_name
 from springtide.state.reporting.text import join_words, with_detail
@@ -108,6 +112,7 @@ class _Obstacles:
         self._pod, self._inputs, self._ledger = pod, inputs, inputs.tables.ledger
         self._trial = trial
         self._class = self._trial.class_of(pod)
+        self._account = Account(inputs.tables, self._class)
         self._items = rejected_rows(
             pod, self._trial, inputs.device_causes, is_complete=inputs.counts_other_nodes
         )
@@ -171,7 +176,7 @@ class _Obstacles:
             items if everywhere else [max(items, key=lambda item: device_rank(item.resources[0]))]
         )
         resource = (everywhere or nearest[0].resources)[0]
-        amount, row = self._most(free(self._ledger, resource, _rows(nearest)), _rows(nearest))
+        amount, row = self._most(self._free(resource, _rows(nearest)), _rows(nearest))
         report = self._with_amounts(ObstacleKind.IN_USE, resource, row)
         needs = [self._quantity(name, "free") for name in everywhere[:1] or short]
         subject = f"none of the {len(rows)} eligible nodes has"
@@ -189,7 +194,7 @@ class _Obstacles:
             holders = self._largest_holders(resource, row)
         where = report.node if len(rows) == 1 else f"The nearest, {report.node},"
         evidence = f"{where} has {state} free{f'; in use by {holders}' if holders else ''}."
-        return replace(report, text=text, evidence=(evidence,))
+        return replace(report, text=text, evidence=(evidence, *self._no_preemption(row)))
 
     def _why_not_elsewhere(self) -> str:
         """Return a clause on the rule that keeps a pod off the existing nodes with room, or ''."""
@@ -212,11 +217,43 @@ class _Obstacles:
     def _holders(self, item: RejectedRows, row: int) -> str:
         residents = self._inputs.evictable.residents
         held = device_holders(item.rejection, self._ledger, [row], residents)
-        return self._names([pod for _, pods in held for pod in pods])
+        # A node that lacks DRA devices for good has no holders that are in the way.
+        pods = (
+            []
+            if item.rejection.rule == DynamicResources.name
+            else [p for _, own in held for p in own]
+        )
+        claiming, claims = self._claim_holders(row)
+        objects = self._inputs.tables.framework.devices
+        names = [self._names([*pods, *(pod for pod in claiming if pod not in pods)])]
+        if claims and objects:
+            names.append(_describe_claims([objects.claims[key] for key in claims]))
+        return ", and by ".join(filter(None, names))
+
+    def _claim_holders(self, row: int) -> tuple[list[Pod], list[str]]:
+        """Return the pods whose DRA devices are in the way on a row, and the claims of no such pod."""
+        shortfall = self._account.shortfall(row)
+        if shortfall is None or shortfall.is_lasting:
+            return [], []
+        keys, pods = set(self._account.claims_in_the_way(row)), []
+        unused = set(keys)
+        for pod in sorted(self._inputs.evictable.residents.on(row), key=attrgetter("key")):
+            holding = self._ledger.holdings.get(pod.uid)
+            if own := keys.intersection(c.key for c in (holding.device_claims if holding else ())):
+                pods.append(pod)
+                unused -= own
+        return pods, sorted(unused.intersection(self._ledger.held_claims.kept))
+
+    def _no_preemption(self, row: int) -> Iterator[str]:
+        """Yield a sentence for a pod that would preempt the holders if a plugin gave out the devices."""
+        holders, _ = self._claim_holders(row)
+        outranks = any(pod.spec.priority < self._pod.spec.priority for pod in holders)
+        if outranks and self._inputs.tables.is_for_kube_scheduler(self._class):
+            yield "Its higher priority does not help: kube-scheduler never preempts for DRA devices."
 
     def _largest_holders(self, resource: str, row: int) -> str:
         """Name the pods that each hold enough of what is no device to make the difference."""
-        missing = self._requested(resource) - free(self._ledger, resource, [row])[0]
+        missing = self._requested(resource) - self._free(resource, [row])[0]
         pods = self._inputs.evictable.residents.on(row)
         return self._names(
             [pod for pod in pods if pod_requests(pod.spec).get(resource, 0) >= missing]
@@ -266,8 +303,9 @@ class _Obstacles:
     def _sizes(self, resource: str, rows: Sequence[int]) -> list[int]:
         """Return what the rows offer, with the devices that a repair would bring back."""
         causes = self._inputs.device_causes
-        faults = causes.faults(resource) if accelerator_family(resource) else {}
-        sizes = zip(rows, allocatable(self._ledger, resource, rows), strict=True)
+        is_advertised = accelerator_family(resource) and not self._account.is_claimed(resource)
+        faults = causes.faults(resource) if is_advertised else {}
+        sizes = zip(rows, self._account.allocatable(resource, rows).tolist(), strict=True)
         return [causes.repaired_size(row, resource) if row in faults else n for row, n in sizes]
 
     def _requester(self, resource: str) -> str:
@@ -289,7 +327,7 @@ class _Obstacles:
         *present, resource = sorted({n for i in items for n in i.resources}, key=devices_first)
         nearest = [item for item in items if item.resources == (resource,)]
         instead = self._offered_instead(nearest) if accelerator_family(resource) else ""
-        is_elsewhere = any(allocatable(self._ledger, resource, _rows(self._items)))
+        is_elsewhere = self._account.allocatable(resource, _rows(self._items)).any()
         unselected = [item for item in self._items if item.kind is ObstacleKind.SELECTOR]
         nodes, selects = noun, ""
         if any(is_elsewhere or not item.is_bystander for item in unselected):
@@ -297,11 +335,20 @@ class _Obstacles:
         if present and is_elsewhere:
             nodes += f" with {join_words(present)}"
         clauses = (
-            f"no {nodes} offers {resource}",
+            f"no {nodes} offers {self._as_requested(resource)}",
             instead or (selects and f"it selects {selects}"),
         )
         report = self._with_amounts(ObstacleKind.NOT_OFFERED, resource, nearest[0].rows[0])
         return replace(report, text="; ".join(filter(None, clauses)))
+
+    def _as_requested(self, resource: str) -> str:
+        """Return a resource's name, or the class of the claims that count as this resource."""
+        resolved, objects = self._class.info.resolved_claims, self._inputs.tables.framework.devices
+        if not (resolved and objects and self._account.is_claimed(resource)):
+            return resource
+        classes = (objects.classes[item.class_name] for item in first_choices(resolved.claims))
+        name = next(item.name for item in classes if class_resource(item) == resource)
+        return f"devices of class {name}"
 
     def _offered_instead(self, items: Sequence[RejectedRows]) -> str:
         """Return a clause on the devices that these rows have under other names, or ''."""
@@ -373,10 +420,11 @@ class _Obstacles:
         causes, row = self._inputs.device_causes, item.rows[0]
         report = ObstacleReport(kind=item.kind, text="", node=self._trial.name(row))
         if item.kind is ObstacleKind.DEVICE_FAULT:
-            if not item.resources:
-                return replace(report, text=causes.describe(item.rejection, item.rows))
-            report = self._with_amounts(item.kind, item.resources[0], row)
-            return replace(report, text=causes.faults(item.resources[0])[row].cause)
+            if item.resources:
+                report = self._with_amounts(item.kind, item.resources[0], row)
+                return replace(report, text=causes.faults(item.resources[0])[row].cause)
+            if text := causes.describe(item.rejection, item.rows):
+                return replace(report, text=text)
         detail = describe_rejection(
             self._pod,
             self._class,
@@ -399,6 +447,7 @@ class _Obstacles:
         node, residents = self._trial.name(row), self._inputs.evictable.residents
         if holders := self._holders(item, row):
             yield f"On {node}, the devices are used by {holders}."
+            yield from self._no_preemption(row)
         elif self._inputs.searches:
             pods = conflicting_pods(self._pod, item.rejection, row, self._trial, residents)
             if keys := sorted({pod.key for pod in pods}):
@@ -423,9 +472,13 @@ class _Obstacles:
             node=self._trial.name(row),
             resource=resource,
             requested=self._requested(resource),
-            free=free(self._ledger, resource, [row])[0],
-            allocatable=allocatable(self._ledger, resource, [row])[0],
+            free=self._free(resource, [row])[0],
+            allocatable=int(self._account.allocatable(resource, [row])[0]),
         )
+
+    def _free(self, resource: str, rows: Sequence[int]) -> list[int]:
+        amounts: list[int] = self._account.free(resource, rows).tolist()
+        return amounts
 
     def _most(self, amounts: Sequence[int], rows: Sequence[int]) -> tuple[int, int]:
         """Return the largest amount with its row; of several, that of the first name."""
@@ -434,7 +487,7 @@ class _Obstacles:
         return most, min(tied, key=lambda row: (row in self._trial.new, self._trial.name(row)))
 
     def _requested(self, resource: str) -> int:
-        return dict(self._class.amounts).get(resource, 1)
+        return self._account.requested.get(resource, 1)
 
     def _quantity(self, resource: str, adjective: str = "") -> str:
         return format_quantity(resource, self._requested(resource), adjective, rounding=ceil)
@@ -445,6 +498,18 @@ class _Obstacles:
     def _where(self, rows: Sequence[int]) -> str:
         count = self._count(rows)
         return f"{count} nodes" if count > 1 else self._trial.name(min(rows))
+
+
+def _describe_claims(claims: Sequence[ResourceClaim]) -> str:
+    """Name allocated claims that no pod of their node uses."""
+    names, is_one = (
+        join_truncated([claim.key for claim in claims], limit=HOLDERS_MAX),
+        not claims[1:],
+    )
+    state = "no pod there uses"
+    if all(claim.is_terminating for claim in claims):
+        state = f"{'is' if is_one else 'are'} being deleted but still allocated"
+    return f"ResourceClaim{'' if is_one else 's'} {names}, which {state}"
 
 
 def _also_busy(item: RejectedRows) -> Iterator[str]:

@@ -10,13 +10,15 @@ from springtide.model.accelerators import accelerator_family, labelled_product
 from springtide.model.device import model_name
 from springtide.model.node_labels import POOL_LABELS
 from springtide.model.pod import Pod
+from springtide.model.resource_claims import DraObjects
 from springtide.state.snapshot import ClusterSnapshot
 
 
 class Pools:
     """Names the pools of places. A place is a node, a group, or a group's `new_node_name`."""
 
-    def __init__(self, snapshot: ClusterSnapshot) -> None:
+    def __init__(self, snapshot: ClusterSnapshot, objects: DraObjects) -> None:
+        self._objects = objects
         self._snapshot = snapshot
         self._names: dict[str, str] = {}
 
@@ -44,7 +46,7 @@ class Pools:
 
     def _model(self, pod: Pod, place: str) -> str:
         """Return the model of the devices that a pod would get, or ''."""
-        resource, _ = main_request(pod.spec)
+        resource, _ = main_request(pod, self._objects)
         family, ledger = accelerator_family(resource), self._snapshot.ledger
         if not family:
             return ""

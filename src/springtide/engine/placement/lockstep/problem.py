@@ -16,6 +16,7 @@ from springtide.engine.placement.lockstep.scope import Scope
 from springtide.engine.placement.lockstep.scores import Scores
 from springtide.engine.placement.scorer import PodScorer, Workload
 from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.dra.pod_claims import has_alternatives
 from springtide.engine.scheduler.framework.filter_results import FIRST_PLUGIN, PASSES
 from springtide.engine.scheduler.scoring.sampling import nodes_to_find
 from springtide.model.columns import Bool, Rows
@@ -110,10 +111,11 @@ class Problem:
 
 def _is_modelled(pod_class: PodClass, tables: ClassTables) -> bool:
     info, framework = pod_class.info, tables.framework_of(pod_class)
-    by_node = framework.dra_plugin.delegated.union(dict(info.device_model.per_node))
+    by_node = dict(info.device_model.per_node).keys()
     return (
         not (pod_class.device_requests or pod_class.rejection or pod_class.extender_key)
-        and not (pod_class.disks or info.spec.device_claims or tables.claims_devices(pod_class))
+        and not (pod_class.disks or tables.reads_other_nodes(pod_class))
+        and not has_alternatives(info.resolved_claims)
         and not info.device_model.foreign
         and by_node.isdisjoint(dict(pod_class.amounts))
         and all(
@@ -143,4 +145,7 @@ def _usable_rows(pod_class: PodClass, tables: ClassTables) -> Bool:
     usable: Bool = (
         framework.evaluate(replace(prepared, cluster_checks=checks), ledger, rows).rule == PASSES
     )
+    _, claims = framework.claims_check(prepared)
+    if claims is not None and claims.errors:
+        raise NotModelledError
     return usable

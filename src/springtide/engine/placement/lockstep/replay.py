@@ -212,7 +212,7 @@ class _Lockstep:
         resources = self._problem.resources
         self._problem.counters.add(orders, workloads, nodes)
         cells = orders * len(self._problem.names) + nodes
-        used = self._used.take(cells, axis=0) + resources.added.take(workloads, axis=0)
+        used = resources.with_pods(self._used.take(cells, axis=0), workloads, nodes)
         self._used[cells] = used
         shapes_left = None
         if self._left is not None:

@@ -1,12 +1,13 @@
-"""What a node's own usage decides: NodeResourcesFit, NodeVolumeLimits and the two resource scores.
+"""What a node's own usage decides: resources, volume limits, claims and the two resource scores.
 
 Workloads with the same requests and nodes have one shape, S in array shapes. Placing a pod changes
-one node, which is then evaluated for all shapes. Volume attachments count as resources, K in all.
+one node, which is then evaluated for all shapes. Volume attachments count as resources, and so
+does the state of a node's DRA devices. There are K in all.
 """
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
@@ -28,6 +29,9 @@ from springtide.engine.scheduler.scoring.node_resources_fit import (
 from springtide.model.columns import Bool, Float64, Int64, Rows
 from springtide.model.plugin_arguments import ResourceSpec
 
+if TYPE_CHECKING:
+    from springtide.engine.placement.lockstep.claims import Claims
+
 Scores = npt.NDArray[np.int16]
 
 _Index = Rows | tuple[slice, None]
@@ -38,6 +42,7 @@ _EACH: Final = (slice(None), None)
 _UNLIMITED: Final = 2**62
 _DEFAULTED: Final = (CPU, MEMORY)
 """The first resources. The two after all others are their default requests in scoring."""
+_STATE: Final = -len(_DEFAULTED) - 1
 
 
 class _Scored(NamedTuple):
@@ -50,7 +55,7 @@ class _Scored(NamedTuple):
 
 
 class Resources:
-    """`used` [K, N] is the usage at the start, `empty` its scores, and `added` [W, K] a pod's."""
+    """`used` [K, N] is the usage at the start, and `empty` its scores."""
 
     def __init__(self, scope: Scope, usable: Bool) -> None:
         ledger, rows, workloads = scope.ledger, scope.rows, scope.workloads
@@ -65,12 +70,20 @@ class Resources:
             [zeros if at is None else columns.allocatable[at, rows] for at in found]
             + [free for free, _ in attachments]
         )
+        self._limits = self._allocatable.copy()
+        for name in scope.tables.framework.dra_plugin.delegated.intersection(self._names):
+            limits = self._limits[self._names.index(name)]
+            limits[limits == 0] = _UNLIMITED
+        self._claims = claims = _claims(scope)
         self.used: Int64 = np.array(
             [zeros if at is None else columns.used[at, rows] for at in found]
             + [zeros for _ in attachments]
+            + [claims.start if claims else zeros]
             + list(ledger.default_requests[:, rows])
         )
-        shapes: dict[tuple[tuple[int, ...], tuple[int, ...], tuple[int, ...], bytes], int] = {}
+        shapes: dict[
+            tuple[tuple[int, ...], tuple[int, ...], tuple[int, ...], bytes, bytes], int
+        ] = {}
         shape_of = []
         for number, workload in enumerate(workloads):
             pod_class, info = workload.pod_class, workload.pod_class.info
@@ -82,24 +95,34 @@ class Resources:
             ]
             volumes = [counts[number] for _, counts in attachments]
             key = (
-                (*added, *volumes, *(pod_class.default_requests or (0, 0))),
+                (*added, *volumes, 0, *(pod_class.default_requests or (0, 0))),
                 tuple(amount or -_UNLIMITED for amount in (*needed, *volumes)),
                 tuple(nonzero_requests(info.spec).get(name, 0) for name in self._names),
                 usable[number].tobytes(),
+                claims.demands[number].tobytes() if claims else b"",
             )
             shape_of.append(shapes.setdefault(key, len(shapes)))
         self.shape_of: Rows = np.array(shape_of)
         adds, needs, nonzero = (
             np.array([key[at] for key in shapes], np.int64).T for at in range(3)
         )
-        self.added: Int64 = adds[:, self.shape_of].T.copy()
+        self._added: Int64 = adds[:, self.shape_of].T.copy()
         self._needed = [(at, own[_EACH].copy()) for at, own in enumerate(needs) if (own > 0).any()]
         self._usable = np.array([np.frombuffer(key[3], np.bool_) for key in shapes])
+        self._demands = np.array([np.frombuffer(key[4], np.intp) for key in shapes])
         self._for_fit = self._scored(config.strategy.resources, nonzero)
         self._for_balance = self._scored(config.balanced, adds)
         self._fit_scores = resource_scorer(config.strategy)
         self._weights = dict(config.weights)
         self.empty = self.evaluate(np.arange(len(rows)), self.used)
+
+    def with_pods(self, used: Int64, workloads: Rows, nodes: Rows) -> Int64:
+        """Return the usage [nodes, K] after a pod of each workload is placed on its node."""
+        result = used + self._added.take(workloads, axis=0)
+        if self._claims is not None:
+            demands = self._claims.demands[workloads, nodes]
+            result[:, _STATE] = self._claims.after(demands, used[:, _STATE])
+        return result
 
     def evaluate(self, nodes: Rows, used: Int64, shapes_left: Bool | None = None) -> Scores:
         """Return the score [nodes, S] on nodes with this usage [K, nodes], or `NO_FIT`.
@@ -108,8 +131,12 @@ class Resources:
         there are many shapes, of which most are then left out.
         """
         allocatable, fits = self._allocatable.take(nodes, axis=1), self._usable.take(nodes, axis=1)
+        limits = allocatable if self._claims is None else self._limits.take(nodes, axis=1)
         for resource, needed in self._needed:
-            fits &= allocatable[resource] - used[resource] >= needed
+            fits &= limits[resource] - used[resource] >= needed
+        if self._claims is not None:
+            # No devices are searched for a pod that does not fit anyway.
+            fits &= self._claims.fit(self._demands.take(nodes, axis=1) * fits, used[_STATE])
         if shapes_left is None:
             dense: Scores = (self._score(allocatable, used, _EACH) - NO_FIT) * fits + NO_FIT
             return dense.T.copy()
@@ -153,6 +180,15 @@ class Resources:
             _Scored(at, requests[at].astype(np.float64), spec.weight, is_scalar_resource(spec.name))
             for at, spec in zip(numbers, specs, strict=True)
         ]
+
+
+def _claims(scope: Scope) -> "Claims | None":
+    if not any(scope.tables.claims_devices(workload.pod_class) for workload in scope.workloads):
+        return None
+    # The allocator is loaded only for pods that need it.
+    from springtide.engine.placement.lockstep.claims import Claims  # noqa: PLC0415
+
+    return Claims(scope)
 
 
 def _attachments(scope: Scope) -> Iterator[tuple[Int64, list[int]]]:

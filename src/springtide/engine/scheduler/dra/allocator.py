@@ -1,12 +1,9 @@
-"""Cluster-wide DRA state: device pools, existing allocations and cached evaluators.
+"""Cluster-wide DRA state: device pools, and the cached evaluators of claims on them."""
 
-Allocations from the API are fixed. The caller tracks those of pods placed since.
-"""
-
-from collections.abc import Hashable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
-from springtide.engine.scheduler.dra.evaluator import ClaimsEvaluator, UsageOf
+from springtide.engine.scheduler.dra.evaluator import ClaimsEvaluator
 from springtide.engine.scheduler.dra.extended_resources import (
     classes_by_resource,
     extended_names,
@@ -20,75 +17,83 @@ from springtide.engine.scheduler.dra.requests import (
     prepare_claim,
 )
 from springtide.engine.scheduler.dra.selectors import DeviceSelectors, SelectorCache
-from springtide.model.claim_usage import ClaimUsage, DevicePoolUsage, merge_pool_usage
+from springtide.engine.scheduler.dra.states import DeviceStates, union_of_names
+from springtide.model.ledger import Ledger
 from springtide.model.node import Node
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.resource_claims import ClaimContent, DraObjects
-from springtide.model.resource_slices import PoolName
 
-EXTENDED_CLAIM: Final = "<extended-resources>"
 EVALUATORS_MAX: Final = 256
 
 
 class ClaimAllocator:
-    """Creates claim evaluators and caches them by claim content."""
+    """Creates claim evaluators, and caches them by what their claims request."""
 
     def __init__(self, objects: DraObjects, selectors: DeviceSelectors) -> None:
         self.objects = objects
         self.pool_index = PoolIndex(objects)
         self.classes = classes_by_resource(objects.classes.values())
         self._selector_cache = SelectorCache(selectors)
-        self._evaluators: dict[Hashable, ClaimsEvaluator] = {}
-        allocations = (claim.allocation for claim in objects.claims.values())
-        self._usage = ClaimUsage(allocation for allocation in allocations if allocation is not None)
-
-    def usage(self, placed: ClaimUsage) -> UsageOf:
-        """Return pool usage, combining API allocations with those of placed pods."""
-
-        def usage(pool: PoolName) -> DevicePoolUsage:
-            released = placed.released.get(pool) if placed.released else None
-            base = self._usage.without(released, pool) if released else self._usage.for_pool(pool)
-            return merge_pool_usage(base, placed.for_pool(pool))
-
-        return usage
+        self._evaluators: dict[tuple[ClaimContent, ...], ClaimsEvaluator] = {}
+        self._states: DeviceStates | None = None
 
     def prepare(self, content: ClaimContent, *, label: str) -> PreparedClaim:
         """Resolve a claim's device classes, or raise `UnknownDeviceClassError`."""
         return prepare_claim(label, content, self.objects.classes)
 
-    def evaluator(
-        self,
-        prepared: tuple[PreparedClaim, ...],
-        contents: tuple[ClaimContent, ...],
-        *,
-        extended: frozenset[str],
-        spec: PodSpec,
-    ) -> ClaimsEvaluator:
-        """Return the evaluator for these claims and the pod's extended resources."""
-        key = (contents, spec if extended else None, extended)
-        cached = self._evaluators.get(key)
+    def extended_claim(self, spec: PodSpec, resources: Iterable[str]) -> ClaimContent:
+        """Return the claim that kube-scheduler makes for these extended resources of a pod."""
+        classes = {name: self.classes[name] for name in resources}
+        return ClaimContent(requests=extended_requests(spec, classes))
+
+    def evaluator(self, contents: tuple[ClaimContent, ...]) -> ClaimsEvaluator:
+        """Return the evaluator that all pods with such claims share. Its messages name no claim."""
+        cached = self._evaluators.get(contents)
         if cached is None:
             if len(self._evaluators) >= EVALUATORS_MAX:
                 self._evaluators.clear()
-            claims = (*prepared, self._implicit_claim(spec, extended)) if extended else prepared
-            cached = self._evaluators[key] = ClaimsEvaluator(claims, self._selector_cache)
+                self._states = None
+            cached = self.named_evaluator(contents, [""] * len(contents))
+            self._evaluators[contents] = cached
         return cached
+
+    def named_evaluator(
+        self, contents: Sequence[ClaimContent], labels: Sequence[str]
+    ) -> ClaimsEvaluator:
+        """Return a new evaluator, whose messages call the claims by these labels."""
+        pairs = zip(contents, labels, strict=True)
+        claims = [self.prepare(content, label=label) for content, label in pairs]
+        return ClaimsEvaluator(claims, self._selector_cache)
+
+    def states(self, ledger: Ledger, evaluator: ClaimsEvaluator) -> DeviceStates:
+        """Return the states of a ledger's rows, numbered finely enough for an evaluator."""
+        states = self._states
+        if states is None or states.ledger is not ledger or states.is_full:
+            states = DeviceStates(ledger, self.pool_index, evaluator.referenced_names)
+        elif not states.distinguishes(evaluator.referenced_names):
+            names = union_of_names((states.names, evaluator.referenced_names))
+            states = DeviceStates(ledger, self.pool_index, names)
+        self._states = states
+        return states
+
+    def products(
+        self, contents: tuple[ClaimContent, ...], node: Node, resource: str
+    ) -> set[tuple[str, str]]:
+        """Return the product and the MIG profile of the devices that claims select on a node."""
+        try:
+            evaluator = self.evaluator(contents)
+        except UnknownDeviceClassError:
+            return set()
+        return evaluator.products(self.pool_index.for_node(node, node.name), resource)
 
     def unknown_properties(self, pod: Pod, template: Node) -> list[str]:
         """Return what a template would have to describe to decide on the pod's claims."""
         claims = resolve_claims(pod, self.objects).claims
-        contents = tuple(claim.content for claim in claims if claim.allocation is None)
+        contents = [claim.content for claim in claims if claim.allocation is None]
+        if extended := extended_names(pod.spec).intersection(self.classes):
+            contents.append(self.extended_claim(pod.spec, extended))
         try:
-            prepared = tuple(self.prepare(content, label=pod.key) for content in contents)
+            evaluator = self.evaluator(tuple(contents))
         except UnknownDeviceClassError:
             return []
-        extended = extended_names(pod.spec).intersection(self.classes)
-        evaluator = self.evaluator(prepared, contents, extended=extended, spec=pod.spec)
         return evaluator.unknown(self.pool_index.for_node(template, template.name).views)
-
-    def _implicit_claim(self, spec: PodSpec, resources: frozenset[str]) -> PreparedClaim:
-        """Build the implicit claim for these extended resources."""
-        classes = {name: self.classes[name] for name in resources}
-        content = ClaimContent(requests=extended_requests(spec, classes))
-        by_name = {device_class.name: device_class for device_class in classes.values()}
-        return prepare_claim(EXTENDED_CLAIM, content, by_name)

@@ -7,21 +7,21 @@ devices that consume one counter set are one card, as are those with one PCI add
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
-from itertools import chain
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
 from springtide.base.quantity import NANO, Quantity
+from springtide.engine.scheduler.dra import capacity
 from springtide.engine.scheduler.dra.node_copy import slices_by_node
 from springtide.engine.scheduler.dra.pools import PoolDevice, ResourcePool, pools_of
-from springtide.model.accelerators import driver_family, is_accelerator_driver
+from springtide.model.accelerators import DRIVER_RESOURCES, driver_family, is_accelerator_driver
 from springtide.model.claim_usage import DeviceId
 from springtide.model.resource_claims import (
-    ClaimAllocation,
     ClaimedDevice,
     DraObjects,
+    HeldClaim,
     ResourceClaim,
 )
 from springtide.model.resource_slices import ResourceSlice, TaintRule
@@ -51,7 +51,8 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
 
     `slots` is how many claims it can serve at once, if that is fixed. `used` is the claimed
     fraction of its memory or compute, whichever is greater. A card that `is_partitioned` cannot be
-    claimed whole, and its memory is that of its partitions.
+    claimed whole, and its memory is that of its partitions. One that `is_shared` serves several
+    claims even if they request no capacity.
     """
 
     name: str
@@ -62,6 +63,7 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     slots: int
     is_partitioned: bool
     is_tainted: bool
+    is_shared: bool = False
     uuid: str = ""
     used: float = 0.0
     shares: tuple[CardShare, ...] = ()
@@ -70,6 +72,11 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     def family(self) -> str:
         """Return the device family, such as NVIDIA, or the driver's name if it has none."""
         return driver_family(self.driver) or self.driver
+
+    @property
+    def resource(self) -> str:
+        """Return the resource of a device plugin for such cards, or the driver's name."""
+        return DRIVER_RESOURCES.get(self.driver, self.driver)
 
     @property
     def type(self) -> str:
@@ -93,12 +100,17 @@ _Uses = Mapping[DeviceId, Sequence[tuple[ResourceClaim, ClaimedDevice]]]
 
 
 def cards_by_node(
-    objects: DraObjects, planned: Iterable[ClaimAllocation] = ()
+    objects: DraObjects, held: Iterable[HeldClaim] | None = None
 ) -> dict[str, tuple[Card, ...]]:
-    """Return the cards of each node that has any, with their use by allocated and `planned` claims."""
+    """Return the cards of each node that has any, with their use by the allocated claims.
+
+    With `held`, these claims count instead of those that the API shows.
+    """
+    claims: Iterable[ResourceClaim] = objects.claims.values()
+    if held is not None:
+        claims = (ResourceClaim(namespace="", name="", allocation=c.allocation) for c in held)
     uses = defaultdict(list)
-    unnamed = (ResourceClaim(namespace="", name="", allocation=item) for item in planned)
-    for claim in chain(objects.claims.values(), unnamed):
+    for claim in claims:
         for result in claim.allocation.devices if claim.allocation else ():
             if not result.admin_access:
                 uses[result.driver, result.pool, result.device].append((claim, result))
@@ -160,7 +172,7 @@ def _pool_layouts(pool: ResourcePool) -> Iterator[_Layout]:
         for use in device.device.consumes:
             by_counter_set[use.name].append(device)
         if not device.device.consumes:
-            identity = _attribute(device, "parentUUID") or _attribute(device, "pciBusID")
+            identity = device.attribute("parentUUID") or device.attribute("pciBusID")
             by_identity[identity or device.device.name].append(device)
     for name, devices in by_counter_set.items():
         yield _dynamic_layout(name, pool.counters.get(name, {}), devices)
@@ -188,7 +200,7 @@ def _dynamic_layout(name: str, counters: Amounts, devices: Sequence[PoolDevice])
 def _static_layout(devices: Sequence[PoolDevice]) -> _Layout:
     """Return a card with fixed partitions, or one whose devices each stand for all of it."""
     first = devices[0]
-    if parent := _attribute(first, "parentUUID"):
+    if parent := first.attribute("parentUUID"):
         takes = {device.id: _capacity(device) or {"devices": 1} for device in devices}
         total = _sum(takes.values())
         card = replace(_card(parent, devices, total, slots=len(devices)), is_partitioned=True)
@@ -196,6 +208,11 @@ def _static_layout(devices: Sequence[PoolDevice]) -> _Layout:
     total = _largest(map(_capacity, devices)) or {"devices": 1}
     slots = total.get("shares", 0) // NANO if first.device.allows_multiple else 1
     card = _card(first.device.name, devices, total, slots=slots)
+    if (
+        first.device.allows_multiple
+        and (share := capacity.consumption(first.device, {})) is not None
+    ):
+        card = replace(card, is_shared=capacity.has_capacity(first.device, share, used=share))
     return _Layout(card=card, total=total, devices={device.id: total for device in devices})
 
 
@@ -203,8 +220,8 @@ def _card(name: str, devices: Sequence[PoolDevice], total: Amounts, *, slots: in
     return Card(
         name=name,
         driver=devices[0].pool.driver,
-        uuid=_attribute(devices[0], "parentUUID") or _attribute(devices[0], "uuid"),
-        product=_attribute(devices[0], "productName"),
+        uuid=devices[0].attribute("parentUUID") or devices[0].attribute("uuid"),
+        product=devices[0].attribute("productName"),
         memory_mib=total.get("memory", 0) // _MIB,
         cores=total.get("cores", 0) // NANO,
         slots=slots,
@@ -232,11 +249,6 @@ def _capacity(device: PoolDevice) -> dict[str, int]:
 
 def _amounts(quantities: Iterable[tuple[str, Quantity]]) -> dict[str, int]:
     return {_unqualified(name): amount.nano for name, amount in quantities}
-
-
-def _attribute(device: PoolDevice, name: str) -> str:
-    values = (value for key, value in device.device.attributes if _unqualified(key) == name)
-    return str(next(values, ""))
 
 
 def _unqualified(name: str) -> str:

@@ -4,14 +4,13 @@ Nodes with equal devices, in the same order and with the same usage, share a cac
 are not cached, because they name a device.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from functools import partial
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
-from springtide.base.taints import first_untolerated
-from springtide.engine.scheduler.dra import capacity
+from springtide.base.formatting import join_truncated
 from springtide.engine.scheduler.dra.capacity import CapacityAmounts
 from springtide.engine.scheduler.dra.errors import (
     CANNOT_ALLOCATE,
@@ -19,7 +18,7 @@ from springtide.engine.scheduler.dra.errors import (
     SearchLimitError,
 )
 from springtide.engine.scheduler.dra.pool_index import NodePools
-from springtide.engine.scheduler.dra.pools import PoolDevice, PoolView
+from springtide.engine.scheduler.dra.pools import PoolView
 from springtide.engine.scheduler.dra.requests import (
     PreparedClaim,
     RequestAlternative,
@@ -27,93 +26,43 @@ from springtide.engine.scheduler.dra.requests import (
 )
 from springtide.engine.scheduler.dra.results import allocation_score
 from springtide.engine.scheduler.dra.search import DeviceSearch, Solution
-from springtide.engine.scheduler.dra.search_state import ChosenDevice, SearchState
+from springtide.engine.scheduler.dra.search_state import ChosenDevice
 from springtide.engine.scheduler.dra.selectors import SelectorCache
+from springtide.engine.scheduler.dra.shortfall import Condition, DeviceCount, NodeDevices
 from springtide.engine.scheduler.dra.unknowns import unknown_properties
-from springtide.model.claim_usage import DevicePoolUsage
-from springtide.model.resource_claims import ALL
+from springtide.model.claim_usage import UNUSED, DevicePoolUsage
+from springtide.model.device_requests import class_resource
 from springtide.model.resource_slices import PoolName
 
-NOT_ALL_TOGETHER = "each request can be satisfied alone, but not all together"
-
+NOT_ALL_TOGETHER: Final = "each request can be satisfied alone, but not all together"
+ENOUGH_DEVICES: Final = "there are enough devices, but too few of them meet the constraint"
 INVALID_POOLS: Final = "invalid resource pools were encountered"
 UNDESCRIBED: Final = "claims depend on what the template does not describe"
 RESULTS_MAX: Final = 4096
+_PRODUCT_NAMES: Final = frozenset({"productName", "profile"})
 
 UsageOf = Callable[[PoolName], DevicePoolUsage]
 
 
-def describe_shortfall(
-    claims: Sequence[PreparedClaim],
-    views: Sequence[PoolView],
-    usage: Callable[[PoolName], DevicePoolUsage],
-    selector_cache: SelectorCache,
-) -> str:
-    """Describe the first request that cannot be satisfied even on its own.
+class Shortfall(msgspec.Struct, frozen=True, kw_only=True):
+    """Why a node's devices do not satisfy a pod's claims.
 
-    kube-scheduler reports only that allocation failed. This adds whether the devices are missing,
-    do not match, or are in use.
+    It `is_lasting` if the claims would also fail on unused devices. `resource` is set if the node
+    simply has too few of these cards, or too few free. The node `has_none` of a request's class.
+    It `is_tainted` if enough devices are selected, but too few of them are without taints.
     """
-    available = _AvailableDevices(views, SearchState(claims, views, usage), selector_cache)
-    for index, claim in enumerate(claims):
-        for alternatives in claim.requests:
-            shortages = [available.shortage(index, alternative) for alternative in alternatives]
-            if all(shortages):
-                return f"claim {claim.label}, request {alternatives[0].last_name}: {shortages[0]}"
-    return NOT_ALL_TOGETHER
+
+    is_lasting: bool
+    resource: str = ""
+    has_none: bool = False
+    is_tainted: bool = False
 
 
-class _AvailableDevices:
-    """The devices that one node can access."""
+class DeviceSupply(msgspec.Struct, frozen=True, kw_only=True):
+    """A node's cards for a pod's claims, by resource, and what it lacks if that is known."""
 
-    def __init__(
-        self, views: Sequence[PoolView], state: SearchState, selector_cache: SelectorCache
-    ) -> None:
-        complete = (view for view in views if not view.pool.is_incomplete and not view.pool.error)
-        self._devices = [
-            device for view in complete for device, is_reachable in view.devices if is_reachable
-        ]
-        self._state = state
-        self._selector_cache = selector_cache
-
-    def shortage(self, claim: int, alternative: RequestAlternative) -> str:
-        """Describe the first condition that too few devices meet, or return an empty string."""
-        requested = 1 if alternative.request.mode == ALL else alternative.request.count
-        matches = self._devices
-        for condition, passes in self._conditions(claim, alternative):
-            before, matches = matches, list(filter(passes, matches))
-            if len(matches) < requested:
-                count = f"{len(matches)} of {len(before)}" if before else "none"
-                return f"{requested} device{'s' * (requested > 1)} requested, {count} {condition}"
-        return ""
-
-    def _conditions(
-        self, claim: int, alternative: RequestAlternative
-    ) -> Iterator[tuple[str, Callable[[PoolDevice], bool]]]:
-        device_class, tolerated = alternative.device_class, alternative.request.tolerations
-        yield f"of class {device_class.name}", self._selected(device_class.selectors)
-        yield "matching its selectors", self._selected(alternative.request.selectors)
-        yield (
-            "without taints",
-            lambda candidate: first_untolerated(candidate.device.taints, tolerated) is None,
-        )
-        yield (
-            "with enough capacity",
-            lambda candidate: (
-                capacity.consumption(candidate.device, alternative.capacity) is not None
-            ),
-        )
-        yield "free", lambda candidate: self._state.is_free(claim, alternative, candidate)
-        yield "with enough left of the card", partial(self._state.has_room, alternative)
-
-    def _selected(self, expressions: tuple[str, ...]) -> Callable[[PoolDevice], bool]:
-        def is_selected(candidate: PoolDevice) -> bool:
-            try:
-                return self._selector_cache.selects(expressions, candidate, owner="")
-            except ClaimAllocationError:
-                return False
-
-        return is_selected
+    counts: Mapping[str, DeviceCount]
+    shortfall: Shortfall | None
 
 
 class ClaimsResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -149,8 +98,9 @@ class ClaimsEvaluator:
     def __init__(self, claims: Sequence[PreparedClaim], selector_cache: SelectorCache) -> None:
         self._claims = claims
         self._selector_cache = selector_cache
-        self._referenced_names = names_referenced_by(claims)
+        self.referenced_names = names_referenced_by(claims)
         self._cache: dict[tuple[int, tuple[DevicePoolUsage, ...]], _CacheEntry] = {}
+        self._products: dict[tuple[int, str], set[tuple[str, str]]] = {}
 
     def evaluate(self, pools: NodePools, usage: UsageOf) -> ClaimsResult:
         return self._lookup(pools, usage).result if self._claims else ALLOCATABLE
@@ -162,18 +112,78 @@ class ClaimsEvaluator:
             return None
         return tuple(tuple(_chosen(pick, pools) for pick in claim) for claim in entry.picks)
 
-    def shortfall(self, pools: NodePools, usage: UsageOf) -> str:
-        """Describe the request that a rejected node cannot satisfy."""
-        return describe_shortfall(self._claims, pools.views, usage, self._selector_cache)
+    def supply(self, pools: NodePools, usage: UsageOf) -> DeviceSupply:
+        devices = self._devices(pools, usage)
+        counts = devices.counts()
+        if not devices.is_complete or self.evaluate(pools, usage).reason != CANNOT_ALLOCATE:
+            return DeviceSupply(counts=counts, shortfall=None)
+        is_lasting = self._is_lasting(pools)
+        unmet = (self._devices(pools, _unused) if is_lasting else devices).unmet_request()
+        if unmet is None:
+            return DeviceSupply(counts=counts, shortfall=Shortfall(is_lasting=is_lasting))
+        resource = class_resource(unmet.alternative.device_class)
+        is_counted = resource in counts and unmet.condition in {Condition.CLASS, Condition.FREE}
+        shortfall = Shortfall(
+            is_lasting=is_lasting,
+            resource=resource if is_counted else "",
+            has_none=unmet.condition is Condition.CLASS and not unmet.passing,
+            is_tainted=unmet.condition is Condition.TAINTS,
+        )
+        return DeviceSupply(counts=counts, shortfall=shortfall)
+
+    def describe_shortfall(self, pools: NodePools, usage: UsageOf) -> str:
+        """Say what a rejected node lacks. What it would also lack if unused comes first."""
+        if self._is_lasting(pools):
+            usage = _unused
+        devices = self._devices(pools, usage)
+        if unmet := devices.unmet_request():
+            return devices.describe(unmet)
+        if constraints := self._deciding_constraints(pools, usage):
+            return f"{ENOUGH_DEVICES} {join_truncated(constraints)}"
+        return NOT_ALL_TOGETHER
+
+    def products(self, pools: NodePools, resource: str) -> set[tuple[str, str]]:
+        """Return the product and the MIG profile of a node's devices for a resource."""
+        read = self.referenced_names
+        key = pools.content_code(None if read is None else read | _PRODUCT_NAMES), resource
+        if key not in self._products:
+            selected = self._devices(pools, _unused).selected(resource)
+            found = {
+                (item.attribute("productName"), item.attribute("profile")) for item in selected
+            }
+            self._products[key] = found
+        return self._products[key]
+
+    def selected_pools(self, pools: NodePools) -> set[PoolName]:
+        """Return the pools of a node that have a device which the claims select."""
+        return {device.pool for device in self._devices(pools, _unused).selected()}
 
     def unknown(self, views: Sequence[PoolView]) -> list[str]:
         """Return the properties that the claims read and a template's devices do not describe."""
         devices = [device for view in views for device, _ in view.devices]
         return unknown_properties(self._claims, devices, self._selector_cache)
 
+    def _devices(self, pools: NodePools, usage: UsageOf) -> NodeDevices:
+        return NodeDevices(self._claims, pools.views, usage, self._selector_cache)
+
+    def _is_lasting(self, pools: NodePools) -> bool:
+        return self.evaluate(pools, _unused).reason == CANNOT_ALLOCATE
+
+    def _deciding_constraints(self, pools: NodePools, usage: UsageOf) -> list[str]:
+        """Return the constraints without which the claims can be allocated: one, if that is enough."""
+        names = dict.fromkeys(item.text for claim in self._claims for item in claim.constraints)
+        for dropped in (*([name] for name in names), list(names)) if names else ():
+            claims = []
+            for claim in self._claims:
+                kept = tuple(item for item in claim.constraints if item.text not in dropped)
+                claims.append(replace(claim, constraints=kept))
+            if not ClaimsEvaluator(claims, self._selector_cache).evaluate(pools, usage).reason:
+                return dropped
+        return []
+
     def _lookup(self, pools: NodePools, usage: UsageOf) -> _CacheEntry:
         key = (
-            pools.content_code(self._referenced_names),
+            pools.content_code(self.referenced_names),
             tuple(usage(view.pool.name) for view in pools.views),
         )
         entry = self._cache.get(key)
@@ -202,6 +212,10 @@ class ClaimsEvaluator:
         if names := self.unknown(views):
             reason = f"{UNDESCRIBED}: {', '.join(names)}"
         return _CacheEntry(ClaimsResult(reason=reason))
+
+
+def _unused(_: PoolName) -> DevicePoolUsage:
+    return UNUSED
 
 
 def _picks(solution: Solution, views: Sequence[PoolView]) -> tuple[tuple[_Pick, ...], ...]:

@@ -4,19 +4,25 @@ A claim generated from a template must be owned by the pod. If it does not exist
 is used instead.
 """
 
+from collections import Counter
 from collections.abc import Iterable
 
 import msgspec
 
-from springtide.model.pod import Pod, PodClaim
+from springtide.model.device_requests import class_resource, may_count_devices
+from springtide.model.pod import EXTENDED_CLAIM, Pod, PodClaim
 from springtide.model.resource_claims import (
+    ALL,
     NO_CONTENT,
     ClaimAllocation,
     ClaimContent,
+    ClaimDeviceRequest,
     DraObjects,
     ExactRequest,
     ResourceClaim,
 )
+from springtide.model.resource_slices import DeviceClass
+from springtide.model.resources import AmountList
 
 
 class ResolvedClaim(msgspec.Struct, frozen=True, kw_only=True):
@@ -31,9 +37,13 @@ class ResolvedClaim(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ResolvedClaims(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
-    """A pod's claims in order, or the error that makes it unschedulable."""
+    """A pod's claims in order, or the error that makes it unschedulable.
+
+    `amounts` are the accelerators that they ask for, by the resource of their class.
+    """
 
     claims: tuple[ResolvedClaim, ...] = ()
+    amounts: AmountList = ()
     error: str = ""
 
 
@@ -50,24 +60,50 @@ def resolve_claims(pod: Pod, objects: DraObjects) -> ResolvedClaims:
             return ResolvedClaims(error=resolved)
         if resolved is not None:
             claims.append(resolved)
-    return ResolvedClaims(claims=tuple(claims))
+    return ResolvedClaims(claims=tuple(claims), amounts=_accelerators(claims, objects))
 
 
-def requested_devices(resolved: ResolvedClaims) -> Iterable[tuple[str, int]]:
-    """Yield the class and count of each request; of several alternatives, the first."""
-    for claim in resolved.claims:
+def first_choices(claims: Iterable[ResolvedClaim]) -> Iterable[ClaimDeviceRequest]:
+    """Yield each request of these claims; of several alternatives, the first."""
+    for claim in claims:
         for entry in claim.content.requests:
-            options = (entry.request,) if isinstance(entry, ExactRequest) else entry.alternatives
-            yield from ((request.class_name, request.count) for request in options[:1])
+            yield from (
+                (entry.request,) if isinstance(entry, ExactRequest) else entry.alternatives[:1]
+            )
 
 
-def claim_keys(pod: Pod) -> Iterable[str]:
+def has_alternatives(resolved: ResolvedClaims | None) -> bool:
+    """Return whether a request has a `firstAvailable` list, by which nodes are scored."""
+    for claim in resolved.claims if resolved else ():
+        if not all(isinstance(entry, ExactRequest) for entry in claim.content.requests):
+            return True
+    return False
+
+
+def has_claims(pod: Pod) -> bool:
+    """Return whether a pod names a claim, or kube-scheduler has made one for it."""
+    return bool(pod.spec.device_claims or pod.made_claims)
+
+
+def claim_keys(pod: Pod) -> list[str]:
     """Return the keys of the claims named in the pod's spec and status."""
+    if not has_claims(pod):
+        return []
     generated = dict(pod.made_claims)
-    names = (
-        reference.claim or generated.get(reference.name) for reference in pod.spec.device_claims
-    )
-    return (f"{pod.namespace}/{name}" for name in names if name)
+    names = [item.claim or generated.get(item.name) for item in pod.spec.device_claims]
+    names.append(generated.get(EXTENDED_CLAIM))
+    return [f"{pod.namespace}/{name}" for name in names if name]
+
+
+def _accelerators(claims: Iterable[ResolvedClaim], objects: DraObjects) -> AmountList:
+    """Admin access takes no device, and a request for all of a node's devices has no count."""
+    amounts = Counter[str]()
+    for request in first_choices(claims):
+        name = request.class_name
+        resource = class_resource(objects.classes.get(name) or DeviceClass(name=name))
+        if may_count_devices(resource) and not request.admin_access and request.mode != ALL:
+            amounts[resource] += request.count
+    return tuple(amounts.items())
 
 
 def _resolve(pod: Pod, reference: PodClaim, objects: DraObjects) -> ResolvedClaim | str | None:

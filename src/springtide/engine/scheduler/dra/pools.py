@@ -11,7 +11,6 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.base.selectors import any_term_matches
-from springtide.base.taints import Taint
 from springtide.model.claim_usage import DeviceId
 from springtide.model.node import Node
 from springtide.model.resource_slices import (
@@ -28,7 +27,7 @@ NO_SCOPE: Final = NodeScope()
 
 
 class PoolDevice(msgspec.Struct, frozen=True, kw_only=True, eq=False):
-    """A device and its `position` in its pool."""
+    """A device and its `position` in its pool. Its taints include those of the `rules`."""
 
     id: DeviceId
     pool: PoolName
@@ -37,11 +36,17 @@ class PoolDevice(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     properties: DeviceProperties
     scope: NodeScope
     is_per_device: bool = False
+    rules: tuple[TaintRule, ...] = ()
 
     @property
     def text(self) -> str:
         """Return `driver/pool/device`."""
         return "/".join(self.id)
+
+    def attribute(self, name: str) -> str:
+        """Return the value of an attribute of any domain, or ''."""
+        values = (value for key, value in self.device.attributes if key.rpartition("/")[2] == name)
+        return str(next(values, ""))
 
 
 class ResourcePool(msgspec.Struct, frozen=True, kw_only=True, eq=False):
@@ -159,15 +164,16 @@ def _candidate(
     scope: NodeScope | None,
     rules: Sequence[TaintRule],
 ) -> PoolDevice:
-    added = tuple(rule.taint for rule in rules if _applies_to(rule, name, device.name))
+    applying = tuple([rule for rule in rules if _applies_to(rule, name, device.name)])
     return PoolDevice(
         id=(name.driver, name.pool, device.name),
         pool=name,
         position=position,
-        device=_tainted(device, added),
+        device=_tainted(device, applying),
         properties=device_properties(name.driver, device),
         scope=scope if scope is not None else device.scope or NO_SCOPE,
         is_per_device=scope is None,
+        rules=applying,
     )
 
 
@@ -195,8 +201,10 @@ def _applies_to(rule: TaintRule, name: PoolName, device: str) -> bool:
     )
 
 
-def _tainted(device: SliceDevice, added: tuple[Taint, ...]) -> SliceDevice:
-    return replace(device, taints=(*device.taints, *added)) if added else device
+def _tainted(device: SliceDevice, rules: Sequence[TaintRule]) -> SliceDevice:
+    if not rules:
+        return device
+    return replace(device, taints=(*device.taints, *(rule.taint for rule in rules)))
 
 
 def _validation_error(slices: Sequence[ResourceSlice], counters: Sequence[CounterSet]) -> str:

@@ -7,6 +7,8 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.engine.scheduler.dra.selector_analysis import referenced_names
+from springtide.model.device_requests import class_resource
+from springtide.model.pod import EXTENDED_CLAIM
 from springtide.model.resource_claims import (
     ClaimContent,
     ClaimDeviceRequest,
@@ -18,6 +20,8 @@ from springtide.model.resource_slices import DeviceClass
 
 ALTERNATIVES_MAX: Final = 8
 """Maximum number of subrequests in `firstAvailable`."""
+OWN_CLAIM: Final = "of the pod"
+"""The label of a claim that is made for one pod. Replicas share messages, so it has no name."""
 
 
 class RequestAlternative(msgspec.Struct, frozen=True, kw_only=True, eq=False):
@@ -50,6 +54,13 @@ class PreparedClaim(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     label: str
     requests: tuple[tuple[RequestAlternative, ...], ...]
     constraints: tuple[DeviceConstraint, ...] = ()
+
+    def name_request(self, alternative: RequestAlternative) -> str:
+        """Return what the author of a pod calls one of these requests."""
+        if self.label == EXTENDED_CLAIM:
+            return class_resource(alternative.device_class)
+        request = f"request {alternative.name.partition('/')[0]}"
+        return request if self.label in {"", OWN_CLAIM} else f"{request} of claim {self.label}"
 
 
 def names_referenced_by(claims: Iterable[PreparedClaim]) -> frozenset[str] | None:

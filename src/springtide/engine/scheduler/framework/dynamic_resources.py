@@ -23,7 +23,7 @@ from springtide.engine.scheduler.framework.pod_info import PodInfo
 from springtide.engine.scheduler.framework.volume_claims import unresolvable_rejection
 from springtide.model.ledger import Ledger
 from springtide.model.rejection import Rejection
-from springtide.model.resource_claims import ClaimAllocation, DraObjects, HeldClaim
+from springtide.model.resource_claims import DraObjects, HeldClaim
 
 if TYPE_CHECKING:
     from springtide.engine.scheduler.dra.allocator import ClaimAllocator
@@ -48,7 +48,7 @@ class DynamicResources:
         """The extended resources backed by a DeviceClass."""
 
     @cached_property
-    def _allocator(self) -> "ClaimAllocator":
+    def allocator(self) -> "ClaimAllocator":
         from springtide.engine.scheduler.dra.allocator import ClaimAllocator  # noqa: PLC0415
 
         assert self._objects is not None
@@ -63,7 +63,7 @@ class DynamicResources:
     @property
     def has_shared_devices(self) -> bool:
         """Return whether any device is accessible from several nodes."""
-        return bool(self._objects and self._objects.slices and self._allocator.pool_index.shared)
+        return bool(self._objects and self._objects.slices and self.allocator.pool_index.shared)
 
     def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterResult:
         """Resolve device classes; a missing claim or class rejects the pod."""
@@ -85,68 +85,58 @@ class DynamicResources:
         extended: frozenset[str],
     ) -> PreFilterResult:
         from springtide.engine.scheduler.dra.requests import UnknownDeviceClassError  # noqa: PLC0415
-        from springtide.engine.scheduler.framework.claims_check import ClaimsCheck, UnallocatedClaim  # noqa: PLC0415
+        from springtide.engine.scheduler.framework.claims_check import ClaimsCheck  # noqa: PLC0415
 
-        allocator = self._allocator
-        allocations = [(claim, _allocation_of(claim, ledger)) for claim in claims]
+        unallocated, reused, node_terms = [], [], []
+        for claim in claims:
+            held = ledger.held_claims.allocation(claim.key)
+            if held is None:
+                unallocated.append(claim)
+            else:
+                reused.append(HeldClaim(claim.key, held))
+            # A pod that replaces the last user of a claim is created before Kubernetes deallocates
+            # the claim. So it is planned only where the claim is, even if the ledger has freed it.
+            allocation = held or claim.allocation
+            if allocation is not None and allocation.terms is not None:
+                node_terms.append((claim.key, allocation.terms))
         try:
-            unallocated = [
-                UnallocatedClaim(
-                    key=claim.key,
-                    content=claim.content,
-                    prepared=allocator.prepare(claim.content, label=claim.key or "of the pod"),
-                )
-                for claim, allocation in allocations
-                if allocation is None
-            ]
+            check = ClaimsCheck(
+                self.allocator,
+                info,
+                unallocated=unallocated,
+                reused=tuple(reused),
+                node_terms=node_terms,
+                extended=extended,
+            )
         except UnknownDeviceClassError as error:
             return PreFilterReject(unresolvable_rejection(self.name, str(error)))
-        check = ClaimsCheck(
-            allocator,
-            info,
-            unallocated=unallocated,
-            reused=tuple(
-                HeldClaim(claim.key, allocation)
-                for claim, allocation in allocations
-                if allocation is not None and claim.allocation is None
-            ),
-            node_terms=[
-                (claim.key, allocation.terms)
-                for claim, allocation in allocations
-                if allocation is not None and allocation.terms is not None
-            ],
-            extended=extended,
-        )
         return PreFilterSuccess(check, cross_node_state=self.cross_node_state(info, ledger))
 
-    def needs_allocation(self, info: PodInfo) -> bool:
-        """Return whether placing the pod requires a DRA allocation."""
-        if self._objects is None or (info.resolved_claims is None and not self.delegated):
-            return False
-        resolved = info.resolved_claims or NO_CLAIMS
-        has_unallocated = any(claim.allocation is None for claim in resolved.claims)
-        return has_unallocated or not self.delegated.isdisjoint(extended_names(info.spec))
+    def uses_claims(self, info: PodInfo) -> bool:
+        """Return whether the pod has claims, or requests a resource that a DeviceClass backs."""
+        if info.resolved_claims is not None and info.resolved_claims.claims:
+            return self._objects is not None
+        return bool(self.delegated) and not self.delegated.isdisjoint(extended_names(info.spec))
 
     def cross_node_state(self, info: PodInfo, ledger: Ledger) -> Hashable:
         """Return the cross-node state that results depend on: shared pools and claims."""
-        if self._objects is None or not self.reads_other_nodes(info):
+        if not self.reads_other_nodes(info):
             return None
-        resolved = info.resolved_claims or NO_CLAIMS
-        unallocated = (claim for claim in resolved.claims if claim.key and claim.allocation is None)
-        usage = self._allocator.usage(ledger.held_claims.usage)
+        held, resolved = ledger.held_claims, info.resolved_claims or NO_CLAIMS
         return (
-            tuple(usage(pool.name) for pool in self._allocator.pool_index.shared),
-            tuple(ledger.held_claims.allocation(claim.key) for claim in unallocated),
+            tuple(held.usage.for_pool(pool.name) for pool in self.allocator.pool_index.shared),
+            tuple(held.allocation(claim.key) for claim in resolved.claims),
         )
 
     def reads_other_nodes(self, info: PodInfo) -> bool:
         """Return whether a placement on one node can change the pod's result on another.
 
-        That happens if nodes share devices or pods share an unallocated claim.
+        That happens if nodes share devices, or if other pods can use one of the pod's claims.
         """
+        if not self.uses_claims(info):
+            return False
         resolved = info.resolved_claims or NO_CLAIMS
-        has_unallocated = any(claim.key and claim.allocation is None for claim in resolved.claims)
-        return has_unallocated or (self.has_shared_devices and self.needs_allocation(info))
+        return any(claim.key for claim in resolved.claims) or self.has_shared_devices
 
 
 def pre_enqueue(info: PodInfo) -> Rejection | None:
@@ -163,10 +153,3 @@ def deallocation(uid: str, unavailable: Iterable[str], objects: DraObjects) -> s
     claims = (objects.claims[key] for key in unavailable)
     users = (set(claim.reserved_for) for claim in claims if claim.allocation is not None)
     return DEALLOCATED if any(uids <= {uid} for uids in users) else ""
-
-
-def _allocation_of(claim: ResolvedClaim, ledger: Ledger) -> ClaimAllocation | None:
-    """Return a claim's allocation, from the API or from an earlier placement."""
-    if claim.allocation is not None or not claim.key:
-        return claim.allocation
-    return ledger.held_claims.allocation(claim.key)

@@ -157,7 +157,12 @@ class _DryRun:
 
     def _try_rows(self, rows: Sequence[int]) -> None:
         lower = [(row, self._evictable.residents.below(self._priority, row)) for row in rows]
-        results = find_victims(self._runner, lower, budgets=self._evictable.budget_index)
+        overlay = self._runner.overlay
+        with overlay.trial():
+            # kube-scheduler's dry run removes the victims, but does not deallocate their claims.
+            holdings = overlay.ledger.holdings
+            overlay.keep_claims_of([holdings[pod.uid] for _, pods in lower for pod in pods])
+            results = find_victims(self._runner, lower, budgets=self._evictable.budget_index)
         for row, result in zip(rows, results, strict=True):
             if isinstance(result, Rejection):
                 self._rejections[result] += 1

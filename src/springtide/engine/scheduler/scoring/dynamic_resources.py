@@ -2,6 +2,7 @@
 
 import numpy as np
 
+from springtide.engine.scheduler.dra.pod_claims import has_alternatives
 from springtide.engine.scheduler.framework import dynamic_resources
 from springtide.engine.scheduler.framework.claims_check import ClaimsCheck
 from springtide.engine.scheduler.framework.interface import PreFilterSuccess, RowSelection
@@ -19,11 +20,9 @@ class DynamicResourcesScore:
         self._filter = plugin
 
     def score(self, info: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
-        """Score by subrequest order; without claims, all nodes score 0."""
-        prepared = self._filter.prepare(info.base, ledger)
-        if not isinstance(prepared, PreFilterSuccess) or not isinstance(
-            prepared.check, ClaimsCheck
-        ):
-            return unnormalized(np.zeros(len(selected.rows), np.int64))
-        scores = prepared.check.scores(ledger, selected.rows.tolist())
-        return normalize(np.array(scores, np.int64))
+        """Score by subrequest order; without subrequests, all nodes score 0."""
+        if has_alternatives(info.base.resolved_claims):
+            prepared = self._filter.prepare(info.base, ledger)
+            if isinstance(prepared, PreFilterSuccess) and isinstance(prepared.check, ClaimsCheck):
+                return normalize(prepared.check.scores(ledger, selected.rows))
+        return unnormalized(np.zeros(len(selected.rows), np.int64))

@@ -215,6 +215,10 @@ class PodClaimStatus(ApiStruct, frozen=True):
     resource_claim_name: str | None = None
 
 
+class ExtendedClaimStatus(ApiStruct, frozen=True):
+    resource_claim_name: str = ""
+
+
 class PodStatus(ApiStruct, frozen=True):
     phase: str = ""
     nominated_node_name: str = ""
@@ -225,6 +229,7 @@ class PodStatus(ApiStruct, frozen=True):
     allocated_resources: Raw = ABSENT
     resources: Raw = ABSENT
     resource_claim_statuses: tuple[PodClaimStatus, ...] = ()
+    extended_resource_claim_status: ExtendedClaimStatus | None = None
     reason: str = ""
     message: str = ""
 

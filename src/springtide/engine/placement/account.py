@@ -1,0 +1,145 @@
+"""What a pod asks for and what nodes have for it, whether a device plugin or DRA supplies it.
+
+Cards from DRA count under the resource that `class_resource` gives their DeviceClass.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from springtide.base.resource_names import CPU, MEMORY
+from springtide.engine.placement.classes import PodClass
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.dra.pod_claims import ResolvedClaims, resolve_claims
+from springtide.engine.scheduler.framework.requests import pod_requests
+from springtide.model.accelerators import DRIVER_RESOURCES
+from springtide.model.columns import Int64, Rows
+from springtide.model.device_requests import may_count_devices
+from springtide.model.ledger import Holding
+from springtide.model.pod import Pod
+from springtide.model.resource_claims import DraObjects
+
+if TYPE_CHECKING:
+    from springtide.engine.scheduler.dra.evaluator import DeviceSupply, Shortfall
+
+
+def pod_amounts(pod: Pod, objects: DraObjects | None) -> Mapping[str, int]:
+    """Return a pod's requests, with the accelerators that it claims."""
+    resolved = None if objects is None else resolve_claims(pod, objects)
+    return _with_claimed(pod_requests(pod.spec), resolved)
+
+
+def class_amounts(pod_class: PodClass) -> Mapping[str, int]:
+    """Like `pod_amounts`, and with the pod's slot."""
+    return _with_claimed(dict(pod_class.amounts), pod_class.info.resolved_claims)
+
+
+def _with_claimed(
+    requests: Mapping[str, int], resolved: ResolvedClaims | None
+) -> Mapping[str, int]:
+    if resolved is None or not resolved.amounts:
+        return requests
+    claimed = {name: count + requests.get(name, 0) for name, count in resolved.amounts}
+    return {**requests, **claimed}
+
+
+def size_of(amounts: Mapping[str, int]) -> tuple[int, int, int]:
+    """Return the devices, CPU and memory among a pod's amounts, by which pods are ordered."""
+    devices = sum(amount for name, amount in amounts.items() if may_count_devices(name))
+    return devices, amounts.get(CPU, 0), amounts.get(MEMORY, 0)
+
+
+def class_size(pod_class: PodClass) -> tuple[int, int, int]:
+    return size_of(class_amounts(pod_class))
+
+
+def by_falling_size(pods: Iterable[Pod], objects: DraObjects | None) -> list[Pod]:
+    return sorted(pods, key=lambda pod: size_of(pod_amounts(pod, objects)), reverse=True)
+
+
+def held_amount(holding: Holding, resource: str) -> int:
+    """Return how much of a resource a pod has, by its requests or else by its claims."""
+    requested = sum(amount for name, amount in holding.amounts if name == resource)
+    if requested or not holding.device_claims:
+        return requested
+    devices = (device for claim in holding.device_claims for device in claim.allocation.devices)
+    return sum(DRIVER_RESOURCES.get(d.driver) == resource and not d.admin_access for d in devices)
+
+
+class Account:
+    """The current amounts of the ledger's rows, as far as one class can use them."""
+
+    def __init__(self, tables: ClassTables, pod_class: PodClass) -> None:
+        self.requested = class_amounts(pod_class)
+        self._tables = tables
+        self._ledger = tables.ledger
+        self._class = pod_class
+
+    def allocatable(self, resource: str, rows: Sequence[int] | Rows) -> Int64:
+        return self._amounts(resource, np.asarray(rows, np.intp))[0]
+
+    def free(self, resource: str, rows: Sequence[int] | Rows) -> Int64:
+        return self._amounts(resource, np.asarray(rows, np.intp))[1]
+
+    def is_claimed(self, resource: str) -> bool:
+        """Return whether the pods ask for a resource only by claims."""
+        return resource in self.requested and resource not in dict(self._class.amounts)
+
+    def shortfalls(self, rows: Sequence[int] | Rows) -> dict["Shortfall | None", list[int]]:
+        """Group rows by what their DRA devices lack. None stands for nothing."""
+        grouped: dict[Shortfall, list[int]] = defaultdict(list)
+        rows, remains = np.asarray(rows, np.intp), np.ones(len(rows), np.bool_)
+        for supply, at in self._supplies(rows):
+            if supply.shortfall is not None:
+                grouped[supply.shortfall] += rows[at].tolist()
+                remains[at] = False
+        by_shortfall: dict[Shortfall | None, list[int]] = {None: rows[remains].tolist()}
+        return by_shortfall | {shortfall: sorted(own) for shortfall, own in grouped.items()}
+
+    def shortfall(self, row: int) -> "Shortfall | None":
+        return next((supply.shortfall for supply, _ in self._supplies(np.array([row]))), None)
+
+    def claims_in_the_way(self, row: int) -> list[str]:
+        """Return the keys of the allocated claims that use a row's devices of the pods' classes."""
+        check = self._tables.claims_check(self._class)
+        return [] if check is None else check.rival_claims(self._ledger, row)
+
+    def clearable_rows(self) -> Rows:
+        """Return the rows that reject the pods, but may take them once other pods have left.
+
+        Unlike kube-scheduler's preemption, this counts on the devices of those pods' claims.
+        """
+        tables, count = self._tables, self._ledger.count
+        rows = tables.preemption_candidates(self._class, below=count)
+        if tables.claims_check(self._class) is None:
+            return rows
+        is_clearable = np.zeros(count, np.bool_)
+        is_clearable[rows] = True
+        unallocated = tables.rejected_for_claims(self._class)
+        for shortfall, own in self.shortfalls(np.union1d(rows, unallocated)).items():
+            if shortfall is not None:
+                is_clearable[own] = not shortfall.is_lasting
+        return np.flatnonzero(is_clearable)
+
+    def usable_rows(self) -> list[int]:
+        """Return the rows that take the pods now, or may once other pods have left."""
+        return [*self._tables.candidates(self._class).tolist(), *self.clearable_rows().tolist()]
+
+    def _amounts(self, resource: str, rows: Rows) -> tuple[Int64, Int64]:
+        """Return what is allocatable on each row, and what is free."""
+        resources = self._ledger.resources
+        index = None if self.is_claimed(resource) else resources.find(resource)
+        sizes, free = np.zeros(len(rows), np.int64), np.zeros(len(rows), np.int64)
+        if index is not None:
+            sizes = resources.allocatable[index, rows]
+            free = np.maximum(sizes - resources.used[index, rows], 0)
+        for supply, at in self._supplies(rows) if "/" in resource else ():
+            if resource in supply.counts:
+                sizes[at], free[at] = supply.counts[resource]
+        return sizes, free
+
+    def _supplies(self, rows: Rows) -> Iterator[tuple["DeviceSupply", Rows]]:
+        check = self._tables.claims_check(self._class)
+        return iter(()) if check is None else check.supplies(self._ledger, rows)
