@@ -12,7 +12,6 @@ from springtide.engine.scheduler.dra.search import DeviceSearch
 from springtide.engine.scheduler.dra.selectors import SelectorCache
 from springtide.model.claim_usage import ClaimUsage
 from springtide.model.node import Node
-from springtide.model.pod import PodSpec
 from springtide.model.resource_claims import (
     ClaimContent,
     ClaimDeviceRequest,
@@ -167,14 +166,9 @@ def test_shared_and_fresh_allocators_give_the_same_result(
     for index in range(len(nodes)):
         fresh = ClaimAllocator(objects(*slices), AttributeSelectors())
         results = [
-            allocator.evaluator(
-                (allocator.prepare(claim_content, label="x"),),
-                (claim_content,),
-                extended=frozenset(),
-                spec=PodSpec(),
-            ).evaluate(
+            allocator.evaluator((claim_content,)).evaluate(
                 allocator.pool_index.for_node(Node(name=f"n{index}"), f"n{index}"),
-                allocator.usage(placed),
+                placed.for_pool,
             )
             for allocator in (reused, fresh)
         ]

@@ -1,5 +1,6 @@
 """Every choice of the lockstep replay is one that the scheduler's plugins could have made."""
 
+import random
 from collections.abc import Container
 from functools import partial
 from itertools import compress
@@ -12,7 +13,7 @@ from springtide.engine.placement.lockstep.orders import LIKELY, draw_orders
 from springtide.engine.placement.lockstep.problem import Problem
 from springtide.engine.placement.lockstep.replay import PENDING, Outcomes, replay_orders
 from springtide.engine.placement.prediction import SchedulerPredictor
-from springtide.engine.placement.result import Placement, holding_of
+from springtide.engine.placement.result import holding_of
 from springtide.engine.placement.scorer import PodScorer
 from springtide.engine.scaleup.estimation_context import prepare_estimates
 from springtide.engine.templates.builder import NodeTemplate
@@ -20,6 +21,9 @@ from springtide.model.overlay import Overlay
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.prediction import scoring_input
 from tests.property.pool_clusters import pool_cluster
+from tests.support.builders import dra_manifests as dra
+from tests.support.builders import gpu_clusters
+from tests.support.builders.gpu_clusters import GPU, plain_node
 from tests.support.builders.plain_pods import (
     HOSTNAME,
     Json,
@@ -85,7 +89,8 @@ class Cluster:
                 self.scorer.scores(workload, rows, index),
             )
             assert row in rows[scores == scores.max()]
-            self.overlay.hold(holding_of(str(pod), workload.pod_class, Placement(row=row)))
+            placement = self.tables.allocate(workload.pod_class, row)
+            self.overlay.hold(holding_of(str(pod), workload.pod_class, placement))
             index.count(row, workload.indexed_pod)
 
 
@@ -116,6 +121,48 @@ def test_each_pod_gets_a_best_node_and_stays_pending_only_without_one(seed: int)
     for order in range(ORDERS):
         with cluster.overlay.trial():
             cluster.follow(problem, outcomes, order, planned)
+
+
+def dra_cluster(seed: int) -> list[Json]:
+    """Return nodes with two models of cards, and pods that claim, select or request them."""
+    rng, items = random.Random(seed), [dra.device_class(extendedResourceName=GPU)]
+    for name in "abcde":
+        cards = [
+            dra.gpu(name, n, rng.choice(("L4", "L4", "A10"))) for n in range(rng.randint(1, 6))
+        ]
+        items += [plain_node(f"p-{name}"), dra.resource_slice(f"p-{name}", cards)]
+    items += [plain_node("plugin", {GPU: 2}), gpu_clusters.node_groups(p={})]
+    for number in range(4):
+        name, count, cpus = f"app-{number}", rng.randint(1, 3), rng.choice((1, 9, 14))
+        selector = rng.choice(("", f"{dra.ATTRIBUTES}.productName == 'L4'"))
+        items.append(dra.claim_template(name, count, selector))
+        is_backed = rng.random() < 0.3
+        for index in range(rng.randint(1, 4)):
+            claiming = dra.claiming_pod(f"{name}-{index}", name, {"cpu": cpus})
+            backed = gpu_clusters.stored(f"{name}-{index}", {"cpu": cpus, GPU: count})
+            items.append(backed if is_backed else claiming)
+    return items
+
+
+@pytest.mark.parametrize("seed", sampled(range(40), 3))
+def test_pods_with_dra_get_a_best_node_and_stay_pending_only_without_one(seed: int) -> None:
+    cluster = Cluster(*dra_cluster(seed), per_group=seed % 3)
+    problem = cluster.compile()
+
+    outcomes = replay(problem, len(cluster.workloads), seed)
+
+    for order in range(ORDERS):
+        with cluster.overlay.trial():
+            cluster.follow(problem, outcomes, order, np.ones(problem.new_nodes, np.bool_))
+
+
+@pytest.mark.parametrize("seed", sampled(range(200), 10))
+def test_no_order_fails_for_pods_with_dra_that_always_fit(seed: int) -> None:
+    cluster = Cluster(*dra_cluster(seed))
+    for count in range(1, len(cluster.pods) + 1):
+        pods = cluster.pods[:count]
+        if cluster.predictor.always_fit(pods) or cluster.predictor.have_a_node_each(pods):
+            assert not cluster.predictor.replayer(pods).check((), 0).failed
 
 
 @pytest.mark.parametrize("seed", sampled(range(60), 4))

@@ -73,7 +73,8 @@ def allocation_differences(
     differences: list[str] = []
     for node, recorded in expected.get("allocations", {}).items():
         claims = prepared.check.allocate(ledger, ledger.rows[node])
-        actual = None if claims is None else [_to_recorded(claim.allocation) for claim in claims]
+        fresh = [claim for claim in claims or () if not ledger.held_claims.allocation(claim.key)]
+        actual = None if claims is None else [_to_recorded(claim.allocation) for claim in fresh]
         # A claim for extended resources is recorded also where the node offers them itself.
         reference = [_recorded(entry) for entry in recorded if entry["devices"]]
         if actual != reference:

@@ -4,7 +4,7 @@ An allocation with admin access does not count as usage.
 """
 
 from collections import Counter
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 
 import msgspec
 
@@ -112,18 +112,6 @@ class HeldClaims:
         """Return every allocated claim, once."""
         named = [HeldClaim(key, allocation) for key, allocation in self._allocations.items()]
         return named + [HeldClaim("", allocation) for allocation in self._private.elements()]
-
-    def users_of(self, pools: Container[PoolName]) -> list[str]:
-        """Return the keys of the claims that take devices of these pools."""
-        return [
-            key
-            for key, allocation in self._allocations.items()
-            if any(
-                PoolName(d.driver, d.pool) in pools
-                for d in allocation.devices
-                if not d.admin_access
-            )
-        ]
 
     def count(self, claim: HeldClaim, *, sign: int = 1) -> None:
         """Add a holder of a claim (sign 1) or remove one (sign -1)."""

@@ -3,7 +3,7 @@
 `DraObjects` is a snapshot of the API objects. Which devices are in use is in the ledger.
 """
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from typing import Final, TypeAlias
 
 import msgspec
@@ -11,7 +11,13 @@ import msgspec
 from springtide.base.selectors import NodeSelectorTerm
 from springtide.base.taints import Toleration
 from springtide.model.pod import Owner
-from springtide.model.resource_slices import DeviceClass, Quantities, ResourceSlice, TaintRule
+from springtide.model.resource_slices import (
+    DeviceClass,
+    PoolName,
+    Quantities,
+    ResourceSlice,
+    TaintRule,
+)
 
 EXACT_COUNT: Final = "ExactCount"
 ALL: Final = "All"
@@ -33,6 +39,13 @@ class ClaimDeviceRequest(msgspec.Struct, frozen=True, kw_only=True):
     admin_access: bool = False
     tolerations: tuple[Toleration, ...] = ()
     capacity: Quantities = ()
+
+    @property
+    def is_plain(self) -> bool:
+        """Return whether it asks for nothing but a number of devices of its class."""
+        return self == ClaimDeviceRequest(
+            name=self.name, class_name=self.class_name, count=self.count
+        )
 
 
 class ExactRequest(msgspec.Struct, frozen=True):
@@ -88,6 +101,11 @@ class ClaimAllocation(msgspec.Struct, frozen=True):
 
     devices: tuple[ClaimedDevice, ...] = ()
     terms: tuple[NodeSelectorTerm, ...] | None = None
+
+    def takes_from(self, pools: Container[PoolName]) -> bool:
+        """Return whether it keeps other claims from a device of these pools."""
+        taken = (device for device in self.devices if not device.admin_access)
+        return any(PoolName(device.driver, device.pool) in pools for device in taken)
 
 
 class ClaimContent(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):

@@ -4,8 +4,8 @@ import pytest
 
 from springtide.engine.autoscaler.nominations import largest_first
 from springtide.engine.autoscaler.stored_hashes import workload_key
-from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.placement.account import by_falling_size
+from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.templates.consensus import typical_first
 from springtide.model.device_requests import Certainty, device_rank, pod_requests_devices
 from tests.support.builders.dra_manifests import claiming_pod

@@ -21,8 +21,9 @@ from springtide.state.cache import REBUILD_AFTER_PODS, ClusterCache
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.informers import ClusterInformers
 from springtide.state.registry import PlacementPolicies
+from tests.support.builders import dra_manifests as dra
 from tests.support.builders import profiles
-from tests.support.builders.gpu_clusters import hami_node, stored
+from tests.support.builders.gpu_clusters import hami_node, plain_node, stored
 from tests.support.builders.manifests import REQUIRED
 from tests.support.builders.scale_down import decoded, running_pod
 from tests.support.fakes.memory_cluster import MemoryCluster
@@ -105,6 +106,45 @@ def test_any_sequence_of_changes_gives_the_state_of_a_full_build(seed):
                 assert summary(state) == summary(build_cluster_state(cache.input()))
 
     watch(MemoryCluster(store), scenario)
+
+
+def test_claims_that_change_apart_from_their_pods_give_the_state_of_a_full_build():
+    rng, store = random.Random(0), ObjectStore()
+    group = "resource.k8s.io"
+    store.create(NODE_KIND, "", plain_node("a"))
+    store.create((group, "deviceclasses"), "", dra.device_class())
+    store.create(
+        (group, "resourceslices"), "", dra.resource_slice("a", [dra.gpu("a", n) for n in range(3)])
+    )
+    store.create((group, "resourceclaimtemplates"), "default", dra.claim_template("two", 2))
+    store.create(POD_KIND, "default", dra.claiming_pod("waiting", "two"))
+    fitting = set()
+
+    def change():
+        index = rng.randrange(3)
+        pod = dra.claiming_pod(f"p{index}", "one", nodeName="a")
+        claim = dra.allocated_claim(pod, [f"gpu-{rng.choice((index, 0))}"])
+        kind, obj = rng.choice(((POD_KIND, pod), ((group, "resourceclaims"), claim)))
+        if ("default", f"p{index}") in store.objects[kind]:
+            store.delete(kind, "default", f"p{index}", {})
+        if rng.random() < 0.6:
+            store.create(kind, "default", obj)
+
+    async def scenario(informers):
+        for _ in range(40):
+            change()
+            await asyncio.sleep(1)
+            cache = informers.flush()
+            with cache.open(clock=virtual_time.LoopClock()) as state:
+                rebuilt = build_cluster_state(cache.input())
+                assert summary(state) == summary(rebuilt)
+                held = [each.snapshot.ledger.held_claims.counts() for each in (state, rebuilt)]
+                assert held[0] == held[1]
+                fitting.add(bool(summary(state)[2]["default/waiting"]))
+
+    watch(MemoryCluster(store), scenario)
+
+    assert fitting == {False, True}
 
 
 @pytest.mark.exhaustive

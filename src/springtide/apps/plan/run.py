@@ -5,6 +5,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 import msgspec
+import numpy as np
 from msgspec.structs import replace
 
 from springtide.apps.plan.compose import compose
@@ -19,6 +20,7 @@ from springtide.base.resource_names import CPU, MEMORY
 from springtide.base.suggestions import closest_match
 from springtide.base.verbosity import LogLevel, VerboseLogger
 from springtide.edge.machine import SeededRng
+from springtide.engine.placement.account import Account
 from springtide.engine.scaleup.inputs import ScaleUpLimits, ScaleUpOptions
 from springtide.engine.scaleup.plan_types import PlanInput, PlanStep, ScaleUpPlan
 from springtide.engine.scaleup.quotas import (
@@ -175,14 +177,16 @@ def recommend(
 
 def _may_make_room(state: ClusterState, pods: Sequence[Pod]) -> bool:
     """Return false if all nodes together lack room for each pod, which no move changes."""
-    ledger = state.snapshot.ledger
-    resources = ledger.resources
-    gaps = (resources.allocatable - resources.used)[:, : ledger.count].clip(min=0)
-    free = dict(zip(resources.names.values, gaps.sum(axis=1, dtype=float).tolist(), strict=False))
+    rows = np.arange(state.snapshot.ledger.count)
     for pod_class in set(map(state.classifier.classify, pods)):
-        # Shared and claimed devices are not counted among these resources.
-        is_uncounted = pod_class.device_requests or state.tables.claims_devices(pod_class)
-        if is_uncounted or all(free.get(name, 0) >= amount for name, amount in pod_class.amounts):
+        account = Account(state.tables, pod_class)
+        # Shared devices, partitions and selections of DRA devices have no count.
+        if pod_class.device_requests or (
+            state.tables.claims_devices(pod_class) and not account.plain_cards()
+        ):
+            return True
+        amounts = account.requested.items()
+        if all(account.free(name, rows).sum(dtype=float) >= amount for name, amount in amounts):
             return True
     return False
 

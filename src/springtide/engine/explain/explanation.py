@@ -37,6 +37,7 @@ from springtide.engine.explain.scale_up import (
 from springtide.engine.explain.tolerations import suggest_tolerations
 from springtide.engine.explain.trial import PodTrial
 from springtide.engine.placement import kubelet
+from springtide.engine.placement.account import Account
 from springtide.engine.placement.classes import PodClass, PodClassifier
 from springtide.engine.placement.quota import QuotaShortage
 from springtide.engine.placement.quota_shortage import cheapest_row, with_quota_detail
@@ -194,7 +195,11 @@ def describe_rejection(
 ) -> str:
     """Describe a rejection, with the device faults in `causes` and the holders in `residents`."""
     shortage = _describe_shortage(pod, pod_class, rejection, rows, tables=tables)
-    holders = "" if residents is None else holder_cause(rejection, tables.ledger, rows, residents)
+    holders = (
+        ""
+        if residents is None
+        else holder_cause(rejection, Account(tables, pod_class), rows, residents)
+    )
     faults = "" if causes is None else causes.describe(rejection, rows)
     if causes is not None and rejection.rule == DynamicResources.name:
         cards = describe_cards(causes.cards, [tables.ledger.names[row] for row in rows])

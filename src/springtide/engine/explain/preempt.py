@@ -5,6 +5,7 @@ device filters included, on a bounded number of nodes. No victim in a result can
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from heapq import merge
 from itertools import accumulate, islice
 from typing import Final
 
@@ -13,6 +14,7 @@ import numpy as np
 from springtide.base.formatting import pluralize
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange
 from springtide.engine.explain.units import join_truncated
+from springtide.engine.placement.account import Account
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scaleup.causes import device_holders
@@ -57,13 +59,12 @@ def release_devices(
     evictable: EvictablePods,
 ) -> Iterator[SuggestedChange]:
     """Yield the fewest device holders, of any priority, whose removal makes the pod fit."""
-    ledger = tables.ledger
-    rejections = sorted(rejected.items(), key=lambda item: item[0].text)
-    holders = (
-        entry
-        for rejection, rows in rejections
-        for entry in device_holders(rejection, ledger, rows, evictable.residents)
+    ledger, account = tables.ledger, Account(tables, pod_class)
+    by_rejection = (
+        device_holders(rejection, account, rows, evictable.residents)
+        for rejection, rows in rejected.items()
     )
+    holders = merge(*by_rejection, key=lambda entry: ledger.names[entry[0]])
     evaluator = _DeviceAwareFilter(tables, pod_class, overlay)
     best = _fewest(list(islice(holders, DEPENDENT_ROWS_MAX)), evaluator, evictable)
     if best is not None:

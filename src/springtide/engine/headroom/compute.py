@@ -3,11 +3,13 @@
 from typing import Final
 
 import numpy as np
+from msgspec.structs import replace
 
 from springtide.engine.headroom.exact import ExactHeadroom
 from springtide.engine.headroom.rejections import current_rejections
 from springtide.engine.headroom.result import ClassHeadroom
 from springtide.engine.headroom.vectorized import vectorized_headroom
+from springtide.engine.placement.account import Account
 from springtide.engine.placement.best_fit import by_score
 from springtide.engine.placement.classes import PodClass, without_quota
 from springtide.engine.placement.result import Placement, holding_of
@@ -23,6 +25,26 @@ def compute_headroom(
     pod_class: PodClass, tables: ClassTables, overlay: Overlay, walks: ExactHeadroom
 ) -> ClassHeadroom:
     """Return the headroom of a class. `overlay` must wrap the ledger of `tables`."""
+    headroom = _headroom(pod_class, tables, overlay, walks)
+    if not tables.claims_devices(pod_class):
+        return headroom
+    # To kube-scheduler every lack of DRA devices is unresolvable, even if pods only use them.
+    unallocated, refusals = tables.framework.dra_plugin.rejection, []
+    for rejection, rows in headroom.refusals:
+        if rejection != unallocated:
+            refusals.append((rejection, rows))
+            continue
+        for shortfall, own in Account(tables, pod_class).shortfalls(rows).items():
+            is_lasting = shortfall is not None and shortfall.is_lasting
+            refusals.append(
+                (replace(rejection, is_unresolvable=is_lasting), np.array(own, np.intp))
+            )
+    return replace(headroom, refusals=refusals)
+
+
+def _headroom(
+    pod_class: PodClass, tables: ClassTables, overlay: Overlay, walks: ExactHeadroom
+) -> ClassHeadroom:
     if not is_node_local(pod_class, tables):
         return sequential_headroom(pod_class, tables, overlay)
     if not pod_class.quota_namespace:

@@ -16,10 +16,11 @@ from springtide.engine.scheduler.dra.pod_claims import ResolvedClaims, resolve_c
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.accelerators import DRIVER_RESOURCES
 from springtide.model.columns import Int64, Rows
-from springtide.model.device_requests import may_count_devices
+from springtide.model.device_requests import class_resource, may_count_devices
 from springtide.model.ledger import Holding
 from springtide.model.pod import Pod
 from springtide.model.resource_claims import DraObjects
+from springtide.model.resource_slices import PoolName
 
 if TYPE_CHECKING:
     from springtide.engine.scheduler.dra.evaluator import DeviceSupply, Shortfall
@@ -74,7 +75,7 @@ class Account:
     def __init__(self, tables: ClassTables, pod_class: PodClass) -> None:
         self.requested = class_amounts(pod_class)
         self._tables = tables
-        self._ledger = tables.ledger
+        self.ledger = tables.ledger
         self._class = pod_class
 
     def allocatable(self, resource: str, rows: Sequence[int] | Rows) -> Int64:
@@ -89,29 +90,58 @@ class Account:
 
     def shortfalls(self, rows: Sequence[int] | Rows) -> dict["Shortfall | None", list[int]]:
         """Group rows by what their DRA devices lack. None stands for nothing."""
-        grouped: dict[Shortfall, list[int]] = defaultdict(list)
+        grouped: dict[Shortfall | None, list[int]] = defaultdict(list)
+        if not self._tables.claims_devices(self._class):
+            return {None: list(rows)}
         rows, remains = np.asarray(rows, np.intp), np.ones(len(rows), np.bool_)
         for supply, at in self._supplies(rows):
             if supply.shortfall is not None:
                 grouped[supply.shortfall] += rows[at].tolist()
                 remains[at] = False
-        by_shortfall: dict[Shortfall | None, list[int]] = {None: rows[remains].tolist()}
-        return by_shortfall | {shortfall: sorted(own) for shortfall, own in grouped.items()}
+        if remains.any():
+            grouped[None] = rows[remains].tolist()
+        return {shortfall: sorted(own) for shortfall, own in grouped.items()}
 
     def shortfall(self, row: int) -> "Shortfall | None":
         return next((supply.shortfall for supply, _ in self._supplies(np.array([row]))), None)
 
-    def claims_in_the_way(self, row: int) -> list[str]:
-        """Return the keys of the allocated claims that use a row's devices of the pods' classes."""
+    def exhausted_pools(self, row: int) -> set[PoolName]:
+        """Return the pools of a row that would satisfy the pods' claims but for other claims."""
+        check, shortfall = self._tables.claims_check(self._class), self.shortfall(row)
+        if check is None or shortfall is None or shortfall.is_lasting:
+            return set()
+        return check.selected_pools(self.ledger, row)
+
+    def plain_cards(self) -> tuple[str, str] | None:
+        """Return the DeviceClass and resource of claims that nothing but a count decides, or None."""
         check = self._tables.claims_check(self._class)
-        return [] if check is None else check.rival_claims(self._ledger, row)
+        device_class = check and check.plain_class
+        if not device_class or self._tables.has_shared_devices:
+            return None
+        resource, rows = class_resource(device_class), np.arange(self.ledger.count)
+        for supply, _ in self._supplies(rows):
+            if resource not in supply.counts or supply.overlaps:
+                return None
+        return (device_class.name, resource) if resource in self.requested else None
+
+    def summable(self) -> Iterator[tuple[str, int, Int64]]:
+        """Yield each request that adds up over classes: its key, its amount, and what all rows have free."""
+        resources, count = self.ledger.resources, self.ledger.count
+        for name, amount in self._class.amounts:
+            index = resources.index(name)
+            yield name, amount, (resources.allocatable[index] - resources.used[index])[:count]
+        if cards := self.plain_cards():
+            name, resource = cards
+            # On a node with a device plugin, a request gets other cards than a claim.
+            key = f"{'claimed' if self.is_claimed(resource) else 'backed'} {name}"
+            yield key, self.requested[resource], self.free(resource, np.arange(count))
 
     def clearable_rows(self) -> Rows:
         """Return the rows that reject the pods, but may take them once other pods have left.
 
         Unlike kube-scheduler's preemption, this counts on the devices of those pods' claims.
         """
-        tables, count = self._tables, self._ledger.count
+        tables, count = self._tables, self.ledger.count
         rows = tables.preemption_candidates(self._class, below=count)
         if tables.claims_check(self._class) is None:
             return rows
@@ -129,7 +159,7 @@ class Account:
 
     def _amounts(self, resource: str, rows: Rows) -> tuple[Int64, Int64]:
         """Return what is allocatable on each row, and what is free."""
-        resources = self._ledger.resources
+        resources = self.ledger.resources
         index = None if self.is_claimed(resource) else resources.find(resource)
         sizes, free = np.zeros(len(rows), np.int64), np.zeros(len(rows), np.int64)
         if index is not None:
@@ -142,4 +172,4 @@ class Account:
 
     def _supplies(self, rows: Rows) -> Iterator[tuple["DeviceSupply", Rows]]:
         check = self._tables.claims_check(self._class)
-        return iter(()) if check is None else check.supplies(self._ledger, rows)
+        return iter(()) if check is None else check.supplies(self.ledger, rows)

@@ -12,6 +12,7 @@ from typing import Final
 import numpy as np
 import numpy.typing as npt
 
+from springtide.engine.placement.account import Account, class_amounts
 from springtide.engine.placement.classes import PodClass, without_constraints
 from springtide.engine.placement.components import usable_rows
 from springtide.engine.placement.table import FITS
@@ -27,13 +28,16 @@ CLASSES_MAX: Final = 256
 
 def is_resource_only(pod_class: PodClass, tables: ClassTables) -> bool:
     """Return whether pods of this class affect other pods only through their requests."""
-    return not (
+    return not (_needs_more_than_amounts(pod_class) or tables.claims_devices(pod_class))
+
+
+def _needs_more_than_amounts(pod_class: PodClass) -> bool:
+    return bool(
         pod_class.device_requests
         or pod_class.claims
         or pod_class.disks
         or pod_class.ports
         or pod_class.info.has_pod_constraints
-        or tables.claims_devices(pod_class)
     )
 
 
@@ -47,11 +51,10 @@ def always_fit(
 
     With `only`, the pods of other classes may stay pending.
     """
-    if len(counts) > CLASSES_MAX or not all(
-        is_resource_only(pod_class, tables) for pod_class in counts
-    ):
+    matrices = _exact_matrices(counts, tables, allowed) if len(counts) <= CLASSES_MAX else None
+    if matrices is None:
         return False
-    requests, feasible, free = _matrices(counts, tables, allowed)
+    requests, feasible, free = matrices
     largest = np.zeros_like(free)
     for rows, request in zip(feasible, requests, strict=True):
         largest[rows] = np.maximum(largest[rows], request)
@@ -94,7 +97,11 @@ def _affects_one_host(pod_class: PodClass, tables: ClassTables) -> bool:
         return False
     if any(term.topology_key != HOSTNAME_LABEL for term in rules.anti_affinity):
         return False
-    return not pod_class.extender_key and is_resource_only(without_constraints(pod_class), tables)
+    return not (
+        pod_class.extender_key
+        or _needs_more_than_amounts(without_constraints(pod_class))
+        or tables.reads_other_nodes(pod_class)
+    )
 
 
 def always_fit_beside(
@@ -119,7 +126,7 @@ def always_fit_beside(
     if always_fit(counts, tables, allowed, only=own):
         return True
     # Whatever else a pod takes on its node, it fills no other.
-    if any(pod_class.claims or tables.claims_devices(pod_class) for pod_class in own):
+    if any(pod_class.claims or tables.reads_other_nodes(pod_class) for pod_class in own):
         return False
     for pod_class, rows in fitting.items():
         free = (row for row in rows[allowed[rows]].tolist() if tables.fit(pod_class, row))
@@ -138,7 +145,8 @@ def never_fit(counts: Mapping[PodClass, int], tables: ClassTables, allowed: Bool
     }
     if not counts or len(counts) > CLASSES_MAX:
         return False
-    requests, feasible, free = _matrices(counts, tables, allowed)
+    matrices = _exact_matrices(counts, tables, allowed) or _matrices(counts, tables, allowed)
+    requests, feasible, free = matrices
     demand = requests * np.array(list(counts.values()), np.float64)[:, None]
     for count, rows, request in zip(counts.values(), feasible, requests, strict=True):
         used, available = request > 0, np.maximum(free[rows], 0)
@@ -157,16 +165,45 @@ def packing_key(counts: Mapping[PodClass, int], tables: ClassTables, allowed: Bo
 
     It is None if more than requests matter.
     """
-    if not all(is_resource_only(pod_class, tables) for pod_class in counts):
+    if any(map(_needs_more_than_amounts, counts)):
         return None
     shared = Counter[PodClass]()
     for pod_class, count in counts.items():
         shared[tables.shared_class(pod_class)] += count
-    classes = sorted(shared, key=lambda pod_class: (pod_class.amounts, shared[pod_class]))
-    requests, feasible, free = _matrices(classes, tables, allowed)
+    classes = sorted(shared, key=lambda pod_class: (_amounts(pod_class), shared[pod_class]))
+    if (matrices := _exact_matrices(classes, tables, allowed)) is None:
+        return None
+    requests, feasible, free = matrices
     nodes = np.hstack((feasible.T, free[:, requests.any(axis=0)]))[feasible.any(axis=0)]
-    pods = tuple((pod_class.amounts, shared[pod_class]) for pod_class in classes)
+    pods = tuple((_amounts(pod_class), shared[pod_class]) for pod_class in classes)
     return pods, nodes[np.lexsort(nodes.T)].tobytes()
+
+
+def _amounts(pod_class: PodClass) -> tuple[tuple[str, int], ...]:
+    return tuple(class_amounts(pod_class).items())
+
+
+def _exact_matrices(
+    classes: Collection[PodClass], tables: ClassTables, allowed: Bool
+) -> tuple[Int64, Bool, Int64] | None:
+    """Like `_matrices`, with DRA cards as one more resource; None if more than amounts matter."""
+    if any(map(_needs_more_than_amounts, classes)):
+        return None
+    accounts = {item: Account(tables, item) for item in classes if tables.claims_devices(item)}
+    if not accounts:
+        return _matrices(classes, tables, allowed)
+    # Two DeviceClasses may select the same devices.
+    kind, *others = {account.plain_cards() for account in accounts.values()}
+    if kind is None or others:
+        return None
+    resource, rows = kind[1], np.arange(tables.ledger.count)
+    cards, *rest = (account.free(resource, rows) for account in accounts.values())
+    # On a node with a device plugin, a request gets other cards than a claim.
+    if any((other != cards).any() for other in rest):
+        return None
+    requests, feasible, free = _matrices(classes, tables, allowed)
+    wanted = [accounts[item].requested[resource] if item in accounts else 0 for item in classes]
+    return np.column_stack((requests, wanted)), feasible, np.column_stack((free, cards))
 
 
 def _matrices(

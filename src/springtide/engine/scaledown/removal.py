@@ -12,6 +12,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from springtide.base.resource_names import PODS
+from springtide.engine.placement.account import Account
 from springtide.engine.placement.classes import PodClass, PodRun, without_constraints
 from springtide.engine.scaledown.device_memory import DeviceMemory
 from springtide.engine.scaledown.drainability import DRAIN_TAINTS, DrainRules
@@ -164,7 +165,7 @@ class RemovalSimulator:
 
         Pods need a node that fits them apart from inter-pod rules, and those nodes enough in sum.
         """
-        tables, resources = self.cluster.tables, self._ledger.resources
+        tables = self.cluster.tables
         allowed = self.destination_rows()
         allowed[self._ledger.rows[name]] = False
         needed, reach = Counter[str](), defaultdict[str, Bool](lambda: np.zeros_like(allowed))
@@ -174,16 +175,14 @@ class RemovalSimulator:
             if pod_class not in self._unconstrained:
                 self._unconstrained[pod_class] = without_constraints(pod_class)
             shape = self._unconstrained[pod_class]
-            _, rows = tables.candidates_among(shape, allowed)
+            local, rows = tables.candidates_among(shape, allowed)
             is_short = not len(rows)
-            for resource, amount in () if is_short else pod_class.amounts:
-                index = resources.index(resource)
-                free = (resources.allocatable[index] - resources.used[index])[: len(allowed)]
+            for key, amount, free in () if is_short else Account(tables, local).summable():
                 # A node that fits the pod without having a resource does not count that resource.
                 if amount and free[rows].min() >= amount:
-                    needed[resource] += amount * len(replicas)
-                    reach[resource][rows] = True
-                    is_short |= needed[resource] > free[reach[resource]].sum()
+                    needed[key] += amount * len(replicas)
+                    reach[key][rows] = True
+                    is_short |= needed[key] > free[reach[key]].sum()
             if is_short:
                 causes = self._causes(shape, allowed) if self.explains else ""
                 return Unremovable(UnremovableReason.NO_PLACE, replicas[0], detail=causes)
@@ -263,7 +262,7 @@ class RemovalSimulator:
         if pod_class.quota_namespace or pod_class.claims:
             return True
         terms = ledger.pod_index.anti_affinity_terms.values
-        return self.cluster.tables.claims_devices(pod_class) or any(
+        return self.cluster.tables.reads_other_nodes(pod_class) or any(
             terms[code].topology_key != HOSTNAME_LABEL
             for code in ledger.anti_affinity_against(info.namespace, info.labels)
         )

@@ -13,6 +13,7 @@ import msgspec
 import numpy as np
 
 from springtide.base.selectors.index import LabelSetIndex
+from springtide.engine.placement.account import Account, class_amounts
 from springtide.engine.placement.classes import PodClass, without_constraints
 from springtide.engine.placement.guarantee import cannot_fill
 from springtide.engine.placement.table import FITS
@@ -74,7 +75,7 @@ class RoomBounds:
         cells = [
             (index, ledger.resources.index(name), amount)
             for index, pod_class in enumerate(classes)
-            for name, amount in pod_class.amounts
+            for name, amount in class_amounts(pod_class).items()
         ]
         self._sizes = np.zeros((len(classes), len(ledger.resources.names.values)))
         for index, column, amount in cells:
@@ -83,16 +84,9 @@ class RoomBounds:
             [len(pod_class.claims) + len(pod_class.disks) for pod_class in classes]
         )
         self._exclusive = np.array(
-            [
-                (
-                    bool(pod_class.ports),
-                    bool(pod_class.disks),
-                    bool(pod_class.device_requests),
-                    tables.claims_devices(pod_class),
-                )
-                for pod_class in classes
-            ]
+            [(bool(item.ports), bool(item.disks), bool(item.device_requests)) for item in classes]
         )
+        self._has_claims = np.array([tables.claims_devices(item) for item in classes], np.bool_)
         self._shares_pool = np.array(
             [
                 bool(pod_class.quota_namespace) or tables.reads_other_nodes(pod_class)
@@ -106,6 +100,9 @@ class RoomBounds:
         scopes_by_class = [self._read_constraints(index) for index in range(len(classes))]
         shapes: Interner[PodClass] = Interner()
         shape_of = [shapes.code(tables.local_class(item)) for item in self.unconstrained]
+        self._cards = Interner[tuple[str, str] | None]((None,))
+        cards = [self._cards.code(Account(tables, item).plain_cards()) for item in shapes.values]
+        self._cards_of: Rows = np.array(cards, np.intp)[shape_of]
         reach = np.array(
             [~tables.table(shape).unresolvable_mask(ledger.count) for shape in shapes.values],
             np.float32,
@@ -127,8 +124,7 @@ class RoomBounds:
 
     def apply_cordons_for(self, index: int) -> None:
         """Put the cordons into the ledger if they matter to the class apart from a spread's counts."""
-        *_, has_claim = self._exclusive[index]
-        if self._reads_all[index] or self._volumes[index] or has_claim:
+        if self._reads_all[index] or self._volumes[index]:
             self._cordons.apply()
 
     def affected_by(self, rows: Sequence[int]) -> Bool:
@@ -258,10 +254,16 @@ class RoomBounds:
         for limit in limits:
             rows = rows[limit.slots[limit.codes[rows]] > 0]
         closed = sum(limit.closed_rows(rows) for limit in limits if limit.competitors)
-        has_port, has_disk, _, has_claim = self._exclusive[index]
-        conflicts = has_port, has_disk, self._allocates_shares(index, rows), has_claim
-        if any(conflicts):
-            closed += int(others @ self._exclusive[:, np.array(conflicts)].any(axis=1))
+        has_port, has_disk, _ = self._exclusive[index]
+        conflicts = has_port, has_disk, self._allocates_shares(index, rows)
+        cards = self._cards.values[self._cards_of[index]]
+        if any(conflicts) or self._has_claims[index]:
+            closes = self._exclusive[:, np.array(conflicts)].any(axis=1)
+            if self._has_claims[index]:
+                # Claims for a number of the same cards only use up a resource.
+                is_counted = (self._cards_of == self._cards_of[index]) & (cards is not None)
+                closes |= self._has_claims & ~is_counted
+            closed += int(others @ closes)
         if self._volumes[index]:
             closed += int(
                 others @ self._volumes // max(1, self._free_volume_slots - self._volumes[index] + 1)
@@ -272,6 +274,9 @@ class RoomBounds:
             return True
         columns, resources = np.flatnonzero(self._sizes[index]), self._ledger.resources
         free = (resources.allocatable[columns] - resources.used[columns]).take(rows, axis=1)
+        if cards is not None:
+            account = Account(self._tables, self._unspread[index])
+            free[columns == resources.index(cards[1])] = account.free(cards[1], rows)
         slack = free - self._sizes[index, columns, None]
         # A feasible node without enough of a resource is one on which it is not counted.
         costs = np.where(slack < 0, np.inf, slack + 1)

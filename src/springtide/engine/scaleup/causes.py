@@ -1,6 +1,6 @@
 """Names the cause of a rejection: the taint, the selector, or the pods that hold the devices."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from itertools import islice
 from typing import Final
 
@@ -12,6 +12,7 @@ from springtide.base.selectors import (
     format_label_selector,
 )
 from springtide.base.taints import BLOCKING_EFFECTS, Taint, Toleration, format_taint, tolerates
+from springtide.engine.placement.account import Account
 from springtide.engine.scheduler.framework.dynamic_resources import DynamicResources
 from springtide.engine.scheduler.framework.inter_pod_affinity import (
     AFFINITY_MISMATCH,
@@ -22,6 +23,7 @@ from springtide.model.ledger import Ledger
 from springtide.model.node import Node
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.rejection import Rejection
+from springtide.model.resource_slices import PoolName
 
 _ENFORCED: Final = "node(s) didn't match scheduler-enforced node affinity"
 _NODES_MAX: Final = 256
@@ -79,34 +81,40 @@ def _pod_affinity(spec: PodSpec, rejection: Rejection) -> Iterator[str]:
 
 
 def device_holders(
-    rejection: Rejection, ledger: Ledger, rows: Sequence[int], running_pods: PodsByNode
+    rejection: Rejection, account: Account, rows: Sequence[int], running_pods: PodsByNode
 ) -> Iterator[tuple[int, list[Pod]]]:
     """Yield, by node name, the rows that are short of devices with the pods that hold them."""
+    ledger = account.ledger
     insufficient = set(filter(is_extended_resource, rejection.short_resources))
-    is_claimed = rejection.rule == DynamicResources.name
     is_in_use = not rejection.is_unresolvable and (insufficient or rejection.rule in ledger.devices)
-    if not is_in_use and not is_claimed:
-        return
+    claimed = set[int]()
+    # Claims are filtered last, so a node that is short of CPU may lack DRA devices too.
+    if rejection.rule == DynamicResources.name or not rejection.is_unresolvable:
+        for shortfall, own in account.shortfalls(rows).items():
+            claimed.update(own if shortfall and not shortfall.is_lasting else ())
 
-    def holds(pod: Pod) -> bool:
+    def holds(pod: Pod, pools: Container[PoolName]) -> bool:
         holding = ledger.holdings.get(pod.uid)
         return holding is not None and (
             any(family == rejection.rule and shares for family, shares in holding.shares)
             or any(name in insufficient and amount for name, amount in holding.amounts)
-            or (is_claimed and bool(holding.device_claims))
+            or any(claim.allocation.takes_from(pools) for claim in holding.device_claims)
         )
 
-    for row in sorted(rows, key=ledger.names.__getitem__):
-        if pods := sorted(filter(holds, running_pods.on(row)), key=lambda pod: pod.key):
-            yield row, pods
+    for row in sorted(rows if is_in_use else claimed, key=ledger.names.__getitem__):
+        pools = account.exhausted_pools(row) if row in claimed else set()
+        if pods := [pod for pod in running_pods.on(row) if holds(pod, pools)]:
+            yield row, sorted(pods, key=lambda pod: pod.key)
 
 
 def holder_cause(
-    rejection: Rejection, ledger: Ledger, rows: Sequence[int], running_pods: PodsByNode
+    rejection: Rejection, account: Account, rows: Sequence[int], running_pods: PodsByNode
 ) -> str:
     """Return which pods hold the devices that these rows lack; empty if there are none."""
     keys = (
-        pod.key for _, pods in device_holders(rejection, ledger, rows, running_pods) for pod in pods
+        pod.key
+        for _, pods in device_holders(rejection, account, rows, running_pods)
+        for pod in pods
     )
     names = ", ".join(islice(keys, _HOLDERS_MAX))
     return names and f"devices used by {names}{' and others' if any(keys) else ''}"

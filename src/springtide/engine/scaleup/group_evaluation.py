@@ -10,6 +10,7 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
+from springtide.engine.placement.account import Account
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.quota import QuotaShortage
 from springtide.engine.placement.quota_shortage import quota_shortages
@@ -263,7 +264,7 @@ class GroupEvaluator:
                     pod_class.info, rejection, self._tables.framework.storage, ledger, rows
                 ),
                 self._device_causes.describe(rejection, rows, dict(pod_class.amounts)),
-                holder_cause(rejection, ledger, rows, running_pods),
+                holder_cause(rejection, Account(self._tables, pod_class), rows, running_pods),
             )
             if cause := "; ".join(filter(None, causes)):
                 where = f"node {ledger.names[rows[0]]}" if len(rows) == 1 else f"{len(rows)} nodes"

@@ -188,6 +188,7 @@ def _is_node_local(pod_class: PodClass, tables: ClassTables) -> bool:
         or any(term.topology_key == HOSTNAME_LABEL for term in rules.affinity)
         or any(term.topology_key != HOSTNAME_LABEL for term in rules.anti_affinity)
         or reads_node_names(pod_class)
+        # A placement names the DRA devices of its node, so it cannot be repeated on another.
         or tables.claims_devices(pod_class)
     )
 

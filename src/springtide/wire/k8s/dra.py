@@ -3,7 +3,7 @@
 As in the API server, a request without a mode or count defaults to one device.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any, Final, TypeVar, assert_never
 
 import msgspec
@@ -42,6 +42,7 @@ from springtide.wire.k8s.schema import Metadata
 PODS: Final = "pods"
 COMPUTE_DOMAIN: Final = ("resource.nvidia.com", "ComputeDomain")
 _CHANNEL_CLASS: Final = "compute-domain-default-channel.nvidia.com"
+_ADMIN_LABEL: Final = "resource.kubernetes.io/admin-access"
 _MODES: Final = (EXACT_COUNT, ALL)
 
 RecordT = TypeVar("RecordT")
@@ -109,6 +110,27 @@ class DraCollector:
                 return True
             case _:
                 return False
+
+    def check_admin_access(self, namespaces: Mapping[str, Mapping[str, str]]) -> None:
+        """Reject the manifests that ask for admin access in a namespace that does not allow it."""
+        for kind, records in (
+            ("ResourceClaim", self._claims),
+            ("ResourceClaimTemplate", self._templates),
+        ):
+            for key, record in records.items():
+                label, labels = f"{kind}/{key}", namespaces.get(record.namespace)
+                if (
+                    self._fixed[label].is_stored
+                    or labels is None
+                    or labels.get(_ADMIN_LABEL) == "true"
+                ):
+                    continue
+                exact = (item for item in record.content.requests if isinstance(item, ExactRequest))
+                if any(item.request.admin_access for item in exact):
+                    self._rejections[label] = (
+                        f"adminAccess: namespace {record.namespace} does not allow it; "
+                        f"label the namespace {_ADMIN_LABEL}=true"
+                    )
 
     def objects(self) -> DraObjects:
         return DraObjects(

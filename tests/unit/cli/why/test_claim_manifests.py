@@ -96,6 +96,19 @@ def test_only_a_hook_replaces_a_stored_template_in_either_order(annotations, cou
     assert (entry.request.count, bool(decoded.admission.rejections)) == (count, not annotations)
 
 
+@pytest.mark.parametrize("is_allowed", [False, True])
+def test_admin_access_needs_the_label_of_the_namespace(reports, is_allowed):
+    labels = {"resource.kubernetes.io/admin-access": "true"} if is_allowed else {}
+    namespace = {"apiVersion": "v1", "kind": "Namespace"}
+    namespace["metadata"] = {"name": "default", "uid": "default", "labels": labels}
+    new = [template(adminAccess=True), claiming_job(resourceClaimTemplateName="gpu")]
+
+    code, report = reports.run("why", [*CLUSTER, namespace], new)
+
+    assert (code == 0) == is_allowed
+    assert any("admin-access=true" in item["message"] for item in report["problems"]) != is_allowed
+
+
 def compute_domain(name="channel"):
     spec = {"numNodes": 0, "channel": {"resourceClaimTemplate": {"name": name}}}
     return manifest("resource.nvidia.com/v1beta1", "ComputeDomain", spec, "domain")

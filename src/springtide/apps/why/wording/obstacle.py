@@ -4,7 +4,6 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
 from math import ceil
-from operator import attrgetter
 from typing import Final
 
 from msgspec.structs import replace
@@ -40,7 +39,6 @@ from springtide.engine.scaleup.causes import device_holders, format_terms
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.engine.scaleup.volume_causes import VOLUME_PLUGINS
 from springtide.engine.scheduler.dra.pod_claims import first_choices
-from springtide.engine.scheduler.framework.dynamic_resources import DynamicResources
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.accelerators import accelerator_family
 from springtide.model.device_requests import class_resource, device_rank
@@ -189,12 +187,13 @@ class _Obstacles:
         state = (
             f"{round_amount(resource, amount)} of {format_quantity(resource, report.allocatable)}"
         )
-        holders = self._holders(next(item for item in nearest if row in item.rows), row)
+        own = next(item for item in nearest if row in item.rows)
+        holders = self._holders(own, row)
         if not holders and self._inputs.searches:
             holders = self._largest_holders(resource, row)
         where = report.node if len(rows) == 1 else f"The nearest, {report.node},"
         evidence = f"{where} has {state} free{f'; in use by {holders}' if holders else ''}."
-        return replace(report, text=text, evidence=(evidence, *self._no_preemption(row)))
+        return replace(report, text=text, evidence=(evidence, *self._no_preemption(own, row)))
 
     def _why_not_elsewhere(self) -> str:
         """Return a clause on the rule that keeps a pod off the existing nodes with room, or ''."""
@@ -215,41 +214,27 @@ class _Obstacles:
         return ""
 
     def _holders(self, item: RejectedRows, row: int) -> str:
-        residents = self._inputs.evictable.residents
-        held = device_holders(item.rejection, self._ledger, [row], residents)
-        # A node that lacks DRA devices for good has no holders that are in the way.
-        pods = (
-            []
-            if item.rejection.rule == DynamicResources.name
-            else [p for _, own in held for p in own]
-        )
-        claiming, claims = self._claim_holders(row)
-        objects = self._inputs.tables.framework.devices
-        names = [self._names([*pods, *(pod for pod in claiming if pod not in pods)])]
-        if claims and objects:
-            names.append(_describe_claims([objects.claims[key] for key in claims]))
+        """Name the pods that use the devices which a row lacks, and the claims of no such pod."""
+        pods, pools = self._holding_pods(item, row), self._account.exhausted_pools(row)
+        used = {claim.key for pod in pods for claim in self._ledger.holdings[pod.uid].device_claims}
+        kept = self._ledger.held_claims.kept.items() if pools else ()
+        keys = sorted(key for key, held in kept if key not in used and held.takes_from(pools))
+        names, objects = [self._names(pods)], self._inputs.tables.framework.devices
+        if keys and objects:
+            names.append(_describe_claims([objects.claims[key] for key in keys]))
         return ", and by ".join(filter(None, names))
 
-    def _claim_holders(self, row: int) -> tuple[list[Pod], list[str]]:
-        """Return the pods whose DRA devices are in the way on a row, and the claims of no such pod."""
-        shortfall = self._account.shortfall(row)
-        if shortfall is None or shortfall.is_lasting:
-            return [], []
-        keys, pods = set(self._account.claims_in_the_way(row)), []
-        unused = set(keys)
-        for pod in sorted(self._inputs.evictable.residents.on(row), key=attrgetter("key")):
-            holding = self._ledger.holdings.get(pod.uid)
-            if own := keys.intersection(c.key for c in (holding.device_claims if holding else ())):
-                pods.append(pod)
-                unused -= own
-        return pods, sorted(unused.intersection(self._ledger.held_claims.kept))
+    def _holding_pods(self, item: RejectedRows, row: int) -> list[Pod]:
+        residents = self._inputs.evictable.residents
+        held = device_holders(item.rejection, self._account, [row], residents)
+        return [pod for _, pods in held for pod in pods]
 
-    def _no_preemption(self, row: int) -> Iterator[str]:
+    def _no_preemption(self, item: RejectedRows, row: int) -> Iterator[str]:
         """Yield a sentence for a pod that would preempt the holders if a plugin gave out the devices."""
-        holders, _ = self._claim_holders(row)
-        outranks = any(pod.spec.priority < self._pod.spec.priority for pod in holders)
-        if outranks and self._inputs.tables.is_for_kube_scheduler(self._class):
-            yield "Its higher priority does not help: kube-scheduler never preempts for DRA devices."
+        if self._account.shortfall(row) and self._inputs.tables.is_for_kube_scheduler(self._class):
+            priority = self._pod.spec.priority
+            if any(pod.spec.priority < priority for pod in self._holding_pods(item, row)):
+                yield "Its priority does not help: kube-scheduler never preempts for DRA devices."
 
     def _largest_holders(self, resource: str, row: int) -> str:
         """Name the pods that each hold enough of what is no device to make the difference."""
@@ -447,7 +432,7 @@ class _Obstacles:
         node, residents = self._trial.name(row), self._inputs.evictable.residents
         if holders := self._holders(item, row):
             yield f"On {node}, the devices are used by {holders}."
-            yield from self._no_preemption(row)
+            yield from self._no_preemption(item, row)
         elif self._inputs.searches:
             pods = conflicting_pods(self._pod, item.rejection, row, self._trial, residents)
             if keys := sorted({pod.key for pod in pods}):

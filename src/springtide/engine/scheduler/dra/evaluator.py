@@ -59,10 +59,14 @@ class Shortfall(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DeviceSupply(msgspec.Struct, frozen=True, kw_only=True):
-    """A node's cards for a pod's claims, by resource, and what it lacks if that is known."""
+    """A node's cards for a pod's claims, by resource, and what it lacks if that is known.
+
+    If a device `overlaps` others, as a partition does, taking it may leave several fewer.
+    """
 
     counts: Mapping[str, DeviceCount]
-    shortfall: Shortfall | None
+    overlaps: bool
+    shortfall: Shortfall | None = None
 
 
 class ClaimsResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -114,22 +118,25 @@ class ClaimsEvaluator:
 
     def supply(self, pools: NodePools, usage: UsageOf) -> DeviceSupply:
         devices = self._devices(pools, usage)
-        counts = devices.counts()
+        supply = DeviceSupply(counts=devices.counts(), overlaps=devices.overlap())
         if not devices.is_complete or self.evaluate(pools, usage).reason != CANNOT_ALLOCATE:
-            return DeviceSupply(counts=counts, shortfall=None)
+            return supply
         is_lasting = self._is_lasting(pools)
         unmet = (self._devices(pools, _unused) if is_lasting else devices).unmet_request()
         if unmet is None:
-            return DeviceSupply(counts=counts, shortfall=Shortfall(is_lasting=is_lasting))
+            return replace(supply, shortfall=Shortfall(is_lasting=is_lasting))
         resource = class_resource(unmet.alternative.device_class)
-        is_counted = resource in counts and unmet.condition in {Condition.CLASS, Condition.FREE}
+        is_counted = resource in supply.counts and unmet.condition in {
+            Condition.CLASS,
+            Condition.FREE,
+        }
         shortfall = Shortfall(
             is_lasting=is_lasting,
             resource=resource if is_counted else "",
             has_none=unmet.condition is Condition.CLASS and not unmet.passing,
             is_tainted=unmet.condition is Condition.TAINTS,
         )
-        return DeviceSupply(counts=counts, shortfall=shortfall)
+        return replace(supply, shortfall=shortfall)
 
     def describe_shortfall(self, pools: NodePools, usage: UsageOf) -> str:
         """Say what a rejected node lacks. What it would also lack if unused comes first."""

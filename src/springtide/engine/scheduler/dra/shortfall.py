@@ -123,6 +123,9 @@ class NodeDevices:
                 counts[resource] = DeviceCount(allocatable=size, free=sizes[Condition.ROOM])
         return counts
 
+    def overlap(self) -> bool:
+        return any(item.device.consumes for item in self._devices)
+
     def selected(self, resource: str = "") -> Iterator[PoolDevice]:
         """Yield the devices that the claims select, free or not; with `resource`, only for that."""
         for alternatives in self._requests():

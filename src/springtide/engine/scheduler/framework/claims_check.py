@@ -5,6 +5,7 @@ node does not advertise. Only then does it check that the node can access the al
 """
 
 from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
 from typing import Final
 
 import numpy as np
@@ -28,7 +29,8 @@ from springtide.engine.scheduler.framework.pod_info import PodInfo
 from springtide.model.columns import Bool, Int64, Interner, Rows, sorted_unique
 from springtide.model.ledger import Ledger
 from springtide.model.pod import EXTENDED_CLAIM
-from springtide.model.resource_claims import ClaimContent, HeldClaim
+from springtide.model.resource_claims import ClaimContent, ExactRequest, HeldClaim
+from springtide.model.resource_slices import DeviceClass, PoolName
 
 NOT_ON_NODE: Final = ClaimsResult(reason="resourceclaim not available on the node")
 
@@ -150,10 +152,26 @@ class ClaimsCheck:
             for state in sorted_unique(numbers).tolist():
                 yield states.supply(evaluator, state), at[numbers == state]
 
-    def rival_claims(self, ledger: Ledger, row: int) -> list[str]:
-        """Return the keys of the allocated claims in the pools from which a row would serve the pod."""
+    def selected_pools(self, ledger: Ledger, row: int) -> set[PoolName]:
+        """Return the pools from which a row would serve the pod."""
         evaluator = self._allocator.evaluator(self._claims_at(ledger, row))
-        return ledger.held_claims.users_of(evaluator.selected_pools(self._pools(ledger, row)))
+        return evaluator.selected_pools(self._pools(ledger, row))
+
+    @cached_property
+    def plain_class(self) -> DeviceClass | None:
+        """Return the class of which the pod asks for nothing but a number of devices, in one way."""
+        contents = self._claims_with(tuple(self._extended))
+        if self._reused or any(self._keys) or len(self._extended) + bool(self._keys) > 1:
+            return None
+        names = set()
+        for content in contents:
+            for entry in content.requests:
+                if content.constraints or not (
+                    isinstance(entry, ExactRequest) and entry.request.is_plain
+                ):
+                    return None
+                names.add(entry.request.class_name)
+        return self._allocator.objects.classes[names.pop()] if len(names) == 1 else None
 
     def describe_shortfall(self, ledger: Ledger, row: int) -> str:
         """Describe the request that a row cannot satisfy, or return an empty string."""

@@ -11,12 +11,10 @@ from springtide.engine.scheduler.dra.evaluator import (
 )
 from springtide.model.claim_usage import ClaimUsage
 from springtide.model.node import Node
-from springtide.model.pod import PodSpec
 from springtide.model.resource_claims import ClaimContent
 from springtide.model.resource_slices import DeviceProperties, NodeScope, ResourceSlice
 from tests.support.builders.dra import (
     AttributeSelectors,
-    claim,
     claim_allocation,
     content,
     dra_device,
@@ -34,20 +32,16 @@ class Harness:
 
     def __init__(self, spec: ClaimContent, *slices: ResourceSlice) -> None:
         self.selectors = AttributeSelectors()
-        used = claim("used", allocation=claim_allocation("d", pool="used"))
-        self.allocator = ClaimAllocator(objects(*slices, used), self.selectors)
-        self.placed = ClaimUsage()
+        self.allocator = ClaimAllocator(objects(*slices), self.selectors)
+        self.placed = ClaimUsage([claim_allocation("d", pool="used")])
         self.spec = spec
 
     @property
     def evaluator(self) -> ClaimsEvaluator:
-        prepared = self.allocator.prepare(self.spec, label="default/mine")
-        return self.allocator.evaluator(
-            (prepared,), (self.spec,), extended=frozenset(), spec=PodSpec()
-        )
+        return self.allocator.evaluator((self.spec,))
 
     def results(self, *names: str) -> list[ClaimsResult]:
-        usage = self.allocator.usage(self.placed)
+        usage = self.placed.for_pool
         offers = [self.allocator.pool_index.for_node(Node(name=name), name) for name in names]
         return [self.evaluator.evaluate(offer, usage) for offer in offers]
 

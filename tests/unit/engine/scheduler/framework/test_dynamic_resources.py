@@ -25,6 +25,7 @@ from springtide.model.pod import Container, Pod, PodSpec
 from springtide.model.rejection import Rejection
 from springtide.model.resource_claims import ClaimAllocation, ClaimTemplate, DraObjects, HeldClaim
 from springtide.model.resource_slices import DeviceClass, NodeScope, ResourceSlice
+from springtide.state.stored_claims import StoredClaims
 from tests.support.builders.dra import (
     AttributeSelectors,
     claim,
@@ -49,6 +50,7 @@ EXTENDED = DeviceClass(name="extended", extended_resource=GPU)
 
 def rejections_of(pending: Pod, dra: DraObjects, ledger: Ledger) -> list[Rejection | None]:
     """Return each node's rejection, or None."""
+    StoredClaims(dra.claims).keep_others(ledger)
     framework = Framework(devices=dra, selectors=AttributeSelectors())
     prepared = framework.prepare(build_pod_info(pending, devices=dra), ledger)
     verdicts = framework.evaluate(prepared, ledger, np.arange(ledger.count))
@@ -70,6 +72,7 @@ def cluster() -> Ledger:
 
 
 def check_of(pending: Pod, dra: DraObjects, ledger: Ledger) -> ClaimsCheck:
+    StoredClaims(dra.claims).keep_others(ledger)
     prepared = DynamicResources(dra, AttributeSelectors()).prepare(
         build_pod_info(pending, devices=dra), ledger
     )
@@ -88,7 +91,7 @@ def test_pod_without_claims_is_skipped(dra: DraObjects | None) -> None:
     plugin = DynamicResources(dra, None if dra is None else AttributeSelectors())
 
     assert plugin.prepare(build_pod_info(pod_with_claims(), devices=dra), cluster()) is SKIPPED
-    assert not plugin.needs_allocation(build_pod_info(pod_with_claims(), devices=dra))
+    assert not plugin.uses_claims(build_pod_info(pod_with_claims(), devices=dra))
 
 
 def test_claims_are_skipped_without_dra_objects() -> None:
@@ -198,7 +201,7 @@ def test_pods_share_a_claim_and_its_devices() -> None:
     [
         (pod_with_claims(template="t"), NODE_SLICES, True),
         (pod_with_claims("mine"), NODE_SLICES, False),
-        (pod_with_claims("given"), NODE_SLICES, True),
+        (pod_with_claims("given"), NODE_SLICES, False),
         (
             pod_with_claims(template="t"),
             (resource_slice(dra_device("d"), scope=NodeScope(is_everywhere=True)),),
@@ -280,7 +283,10 @@ def test_unavailable_claim_is_deallocated_unless_other_pods_use_it(
 def test_scores_are_those_of_the_alternatives() -> None:
     dra, ledger = objects(*NODE_SLICES, claim()), cluster()
 
-    assert check_of(pod_with_claims("mine"), dra, ledger).scores(ledger, [0, 1]) == [0, 0]
+    assert check_of(pod_with_claims("mine"), dra, ledger).scores(ledger, np.arange(2)).tolist() == [
+        0,
+        0,
+    ]
 
 
 def test_ledger_with_a_held_claim_passes_its_consistency_check() -> None:
