@@ -17,7 +17,7 @@ from springtide.model.device import DeviceShare
 from springtide.model.gang import GANG_SCHEDULER, HELD_REASONS
 from springtide.model.ledger import Ledger
 from springtide.model.pod import UNSCHEDULABLE, Pod, PodClaim, PodSpec
-from springtide.model.problem import InputProblem
+from springtide.model.problem import InputProblem, Reach
 from springtide.model.rejection import Rejection
 from springtide.model.resource_claims import DraObjects
 from springtide.state.devices.dra_groups import is_at_zero, is_driver_down
@@ -333,6 +333,7 @@ def can_evaluate_device_claims(
                 object="ResourceClaim",
                 field="",
                 is_blocking=is_backed or not names_claims,
+                reach=Reach(is_stored=True),
                 message=f"Pods claim devices, but the input has no {' and no '.join(missing)} "
                 "object. Add these objects to evaluate the claims.",
             )

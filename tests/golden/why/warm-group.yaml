@@ -75,13 +75,13 @@ pods:
     command: ''
     pool: ''
   - kind: ReleaseDevices
-    text: stop team-d/finetune-0 to free devices
-    subject: gpu-h100-1
+    text: stop team-c/pretrain-0 to free devices
+    subject: gpu-a100-1
     before: ''
     after: ''
-    node: gpu-h100-1
+    node: gpu-a100-1
     pods:
-    - team-d/finetune-0
+    - team-c/pretrain-0
     moves: []
     command: ''
     pool: ''
@@ -283,13 +283,13 @@ pods:
     command: ''
     pool: ''
   - kind: ReleaseDevices
-    text: stop team-d/finetune-0 to free devices
-    subject: gpu-h100-1
+    text: stop team-c/pretrain-0 to free devices
+    subject: gpu-a100-1
     before: ''
     after: ''
-    node: gpu-h100-1
+    node: gpu-a100-1
     pods:
-    - team-d/finetune-0
+    - team-c/pretrain-0
     moves: []
     command: ''
     pool: ''

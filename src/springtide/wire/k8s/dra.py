@@ -3,7 +3,7 @@
 As in the API server, a request without a mode or count defaults to one device.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, TypeVar, assert_never
 
 import msgspec
@@ -111,26 +111,21 @@ class DraCollector:
             case _:
                 return False
 
-    def check_admin_access(self, namespaces: Mapping[str, Mapping[str, str]]) -> None:
-        """Reject the manifests that ask for admin access in a namespace that does not allow it."""
-        for kind, records in (
-            ("ResourceClaim", self._claims),
-            ("ResourceClaimTemplate", self._templates),
-        ):
-            for key, record in records.items():
-                label, labels = f"{kind}/{key}", namespaces.get(record.namespace)
-                if (
-                    self._fixed[label].is_stored
-                    or labels is None
-                    or labels.get(_ADMIN_LABEL) == "true"
-                ):
-                    continue
-                exact = (item for item in record.content.requests if isinstance(item, ExactRequest))
-                if any(item.request.admin_access for item in exact):
-                    self._rejections[label] = (
-                        f"adminAccess: namespace {record.namespace} does not allow it; "
-                        f"label the namespace {_ADMIN_LABEL}=true"
-                    )
+    def refused_admin_access(
+        self, namespaces: Mapping[str, Mapping[str, str]]
+    ) -> Iterator[tuple[str, str]]:
+        """Yield the label and rejection of each manifest whose namespace allows no admin access."""
+        for label, fixed in self._fixed.items():
+            if fixed.is_stored:
+                continue
+            kind, _, key = label.partition("/")
+            record = self._claims[key] if kind == "ResourceClaim" else self._templates[key]
+            exact = (item for item in record.content.requests if isinstance(item, ExactRequest))
+            labels = namespaces.get(record.namespace)
+            is_refused = labels is not None and labels.get(_ADMIN_LABEL) != "true"
+            if is_refused and any(item.request.admin_access for item in exact):
+                remedy = f"label the namespace {_ADMIN_LABEL}=true"
+                yield label, f"adminAccess: {record.namespace} does not allow it; {remedy}"
 
     def objects(self) -> DraObjects:
         return DraObjects(

@@ -466,7 +466,7 @@ class ObjectCollector:
     ) -> None:
         """Expand workloads and apply classes to DaemonSets, once all objects have been added."""
         self._generate_names()
-        self._devices.check_admin_access(self.namespaces)
+        self.rejections.update(self._devices.refused_admin_access(self.namespaces))
         if self.has_workload_manifests:
             self._apply_manifests(applying)
         for buffer in self.records["capacity_buffers"].values():

@@ -9,6 +9,7 @@ from tests.support.builders.manifests import api_object
 
 CLASS = dra.device_class(extendedResourceName=GPU)
 XID = {"key": "gpu.nvidia.com/xid", "value": "79", "effect": "NoSchedule"}
+NEW = "replicaset/new"
 NO_PREEMPTION = "kube-scheduler never preempts for DRA devices"
 
 
@@ -60,10 +61,10 @@ def test_full_nodes_are_told_in_cards_with_their_holders_and_a_move(reports, is_
     ]
     cluster = [CLASS, *node("a"), *node("b"), *holders, *waiting(is_backed=is_backed)]
 
-    _, report = reports.run("why", cluster)
+    _, report = reports.run("why", cluster, (), NEW)
 
     (pod,), (item,) = report["pods"], report["jobs"]
-    assert [demand["text"] for demand in item["demand"]] == ["4 L4"]
+    assert [demand["text"] for demand in item["wants"]] == ["4 L4"]
     assert pod["obstacle"]["text"] == "none of the 2 eligible nodes has 4 free GPUs"
     assert pod["obstacle"]["evidence"] == [
         "The nearest, a, has 3 of 4 GPUs free; in use by default/old."
@@ -126,7 +127,7 @@ def test_priority_frees_no_claim_and_the_answer_says_so(reports, priority, is_ba
     holder = running("old-0", "a", 4, is_backed=is_backed)
     cluster = [CLASS, *node("a"), *holder, *waiting(is_backed=is_backed, priority=priority)]
 
-    _, report = reports.run("why", cluster)
+    _, report = reports.run("why", cluster, (), NEW)
 
     assert report["jobs"][0]["verdict"] != "StartsAfterPreemption"
     assert (NO_PREEMPTION in str(report["pods"][0]["obstacle"]["evidence"])) == bool(priority)
@@ -136,7 +137,7 @@ def test_pods_that_are_preempted_for_cpu_free_no_claim(reports):
     holder = running("old-0", "a", 4)
     holder[0]["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "32"}}
 
-    item = reports.verdict([CLASS, *node("a"), *holder, *waiting(priority=1000)])
+    item = reports.verdict([CLASS, *node("a"), *holder, *waiting(priority=1000)], (), NEW)
 
     assert item["verdict"] != "StartsAfterPreemption"
 
