@@ -14,6 +14,7 @@ NO_SCHEDULE: Final = "NoSchedule"
 NO_EXECUTE: Final = "NoExecute"
 PREFER_NO_SCHEDULE: Final = "PreferNoSchedule"
 BLOCKING_EFFECTS: Final = frozenset({NO_SCHEDULE, NO_EXECUTE})
+CONDITION_TAINT_PREFIX: Final = "node.kubernetes.io/"
 DELETION_TAINT: Final = "ToBeDeletedByClusterAutoscaler"
 SHUTDOWN_TAINT: Final = "node.cloudprovider.kubernetes.io/shutdown"
 CANDIDATE_TAINT: Final = "DeletionCandidateOfClusterAutoscaler"

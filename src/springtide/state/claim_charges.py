@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from springtide.base.quantity import NANO
 from springtide.base.resource_names import IMPLICIT_PREFIX
+from springtide.base.taints import first_untolerated
 from springtide.engine.scheduler.dra.extended_resources import (
     classes_by_resource,
     extended_names,
@@ -19,9 +20,10 @@ from springtide.engine.scheduler.dra.extended_resources import (
 )
 from springtide.engine.scheduler.dra.node_copy import slices_by_node
 from springtide.engine.scheduler.dra.pod_claims import claim_keys
-from springtide.engine.scheduler.framework.requests import exact_requests
+from springtide.engine.scheduler.framework.requests import exact_requests, pod_requests
 from springtide.engine.scheduler.framework.resource_sums import Nanos, add
 from springtide.engine.templates.daemon_sets import selects_node
+from springtide.engine.templates.sanitize import is_condition_taint
 from springtide.model.device_requests import may_count_devices
 from springtide.model.node import Node
 from springtide.model.pod import EXTENDED_CLAIM, Pod, PodSpec
@@ -36,6 +38,7 @@ from springtide.model.resource_claims import (
     ResourceClaim,
 )
 from springtide.model.resource_slices import DeviceClass
+from springtide.model.resources import amounts
 
 _CLAIM_OBJECTS: Final = "count/resourceclaims.resource.k8s.io"
 _CLASS_SUFFIX: Final = ".deviceclass.resource.k8s.io/devices"
@@ -167,10 +170,11 @@ class ClaimCharges:
         for name in sorted(extended_names(spec).intersection(self._classes)):
             has_plugin = False
             if plugin_nodes := self._advertisers.get(name):
-                selected = {node.name for node in self._nodes if selects_node(spec, node)}
-                if self._driver_nodes.isdisjoint(selected - plugin_nodes):
+                selected = {node.name: node for node in self._nodes if selects_node(spec, node)}
+                if self._driver_nodes.isdisjoint(selected.keys() - plugin_nodes):
                     continue
-                has_plugin = not selected.isdisjoint(plugin_nodes)
+                usable = (selected[node] for node in plugin_nodes & selected.keys())
+                has_plugin = any(_may_serve(node, spec, name) for node in usable)
             classes[name] = self._classes[name]
             is_certain |= not has_plugin
         if not classes:
@@ -215,6 +219,17 @@ class ClaimCharges:
             if claim.owner is not None:
                 claims[claim.owner.uid].append(claim)
         return claims
+
+
+def _may_serve(node: Node, spec: PodSpec, resource: str) -> bool:
+    """Return False if a node advertises too little for a pod, or has a lasting taint against it."""
+    if amounts(node.allocatable)[resource] < pod_requests(spec)[resource]:
+        return False
+    # Admission may add the toleration of the resource, and a queue those of its flavor.
+    lasting = [
+        item for item in node.taints if item.key != resource and not is_condition_taint(item)
+    ]
+    return bool(spec.scheduling_gates) or first_untolerated(lasting, spec.tolerations) is None
 
 
 def _is_stored(claim: ResourceClaim) -> bool:

@@ -10,7 +10,6 @@ from springtide.base.clock import Clock
 from springtide.edge.machine import SeededRng
 from springtide.engine.explain.tolerations import (
     describe_condition,
-    is_condition_taint,
     missing_tolerations,
     tolerating_all,
 )
@@ -19,6 +18,7 @@ from springtide.engine.placement.account import by_falling_size
 from springtide.engine.scaledown import ScaleDownInput, Unremovable, UnremovableReason
 from springtide.engine.scaledown.reuse import EmptiedNodes, workload
 from springtide.engine.scaleup.plan_types import ScaleUpPlan
+from springtide.engine.templates.sanitize import is_condition_taint
 from springtide.model.gang import Gang
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod

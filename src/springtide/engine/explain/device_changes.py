@@ -12,13 +12,10 @@ from springtide.base.quantity import from_int
 from springtide.base.taints import format_taint
 from springtide.engine.devices.reducible_requests import edit_containers, with_quantity
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange
-from springtide.engine.explain.tolerations import (
-    is_condition_taint,
-    missing_tolerations,
-    tolerating_all,
-)
+from springtide.engine.explain.tolerations import missing_tolerations, tolerating_all
 from springtide.engine.explain.trial import PodTrial, swap_node
 from springtide.engine.scaleup.device_causes import DeviceCauses, short_accelerators
+from springtide.engine.templates.sanitize import is_condition_taint
 from springtide.model.accelerators import accelerator_family
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Container, Pod

@@ -13,16 +13,13 @@ from springtide.engine.devices.reasons import NODE_UNREGISTERED
 from springtide.engine.devices.reducible_requests import edit_containers, without_resources
 from springtide.engine.devices.rejections import HAMI_NODE
 from springtide.engine.explain.changes import ObstacleKind
-from springtide.engine.explain.tolerations import (
-    is_condition_taint,
-    missing_tolerations,
-    tolerating_all,
-)
+from springtide.engine.explain.tolerations import missing_tolerations, tolerating_all
 from springtide.engine.explain.trial import PodTrial
 from springtide.engine.placement.account import Account
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scaleup.device_causes import DeviceCauses, pool_and_type
+from springtide.engine.templates.sanitize import is_condition_taint
 from springtide.model.accelerators import accelerator_family, is_device_count
 from springtide.model.ledger import Ledger
 from springtide.model.pod import Pod

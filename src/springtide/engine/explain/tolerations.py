@@ -10,19 +10,22 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from springtide.base.taints import SCHEDULER_TAINT, Taint, Toleration, format_taint
+from springtide.base.taints import (
+    SCHEDULER_TAINT,
+    Taint,
+    Toleration,
+    format_taint,
+)
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange
 from springtide.engine.explain.trial import PodTrial
 from springtide.engine.scaleup.causes import untolerated
-from springtide.engine.scaleup.plugin_placement import CONDITION_TAINT_PREFIX
 from springtide.engine.scheduler.framework.node_unschedulable import UNSCHEDULABLE
 from springtide.engine.scheduler.framework.requests import pod_requests
-from springtide.engine.templates.sanitize import REMOVED_TAINTS, TRANSIENT_TAINTS
+from springtide.engine.templates.sanitize import is_condition_taint
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.resources import lookup
 
-_TEMPORARY: Final = REMOVED_TAINTS.union(TRANSIENT_TAINTS)
 _ALL: Final = Toleration(operator="Exists")
 
 Missing = frozenset[Taint]
@@ -77,10 +80,6 @@ def missing_tolerations(pod: Pod, node: Node) -> Missing:
     tolerations = pod.spec.tolerations
     missing = untolerated(node, tolerations)
     return frozenset((*missing, *(untolerated(cordon, tolerations) if cordon else ())))
-
-
-def is_condition_taint(taint: Taint) -> bool:
-    return taint.key.startswith(CONDITION_TAINT_PREFIX) or taint.key in _TEMPORARY
 
 
 def _has_condition_taint(missing: Missing) -> bool:

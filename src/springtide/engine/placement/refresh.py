@@ -215,7 +215,11 @@ class TableRefresher:
         if not (check and check.errors and self._context.is_for_kube_scheduler(table.pod_class)):
             return
         self.explain(table)
-        is_real = ~self._ledger.is_template[:count]
+        # Only a node that does not exist yet carries its own slices.
+        is_real = np.array(
+            [not node.device_slices for node in self._ledger.nodes[:count]], np.bool_
+        )
+        is_real &= ~self._ledger.is_template[:count]
         is_failing = is_real & (table.code[:count] == plugin)
         is_failing &= np.isin(table.detail[:count], check.errors)
         fits = table.code[:count] == FITS

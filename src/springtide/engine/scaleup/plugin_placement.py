@@ -7,14 +7,13 @@ from msgspec.structs import replace
 
 from springtide.base.patterns import lazy_pattern
 from springtide.base.selectors import any_term_matches
-from springtide.base.taints import Taint, format_taint
+from springtide.base.taints import CONDITION_TAINT_PREFIX, Taint, format_taint
 from springtide.engine.scaleup.causes import format_terms, untolerated
 from springtide.model.accelerators import is_plugin_name
 from springtide.model.node import Node
 from springtide.model.pod import PodSpec
 from springtide.model.workload import DaemonSet
 
-CONDITION_TAINT_PREFIX: Final = "node.kubernetes.io/"
 _DEVICE_LABEL: Final = lazy_pattern(r"gpu|nvidia|accelerator|ascend|/pci-")
 _OPERATOR_SELECTOR: Final = "nvidia.com/gpu.deploy.device-plugin"
 _PLUGIN_OFF_LABELS: Final = (

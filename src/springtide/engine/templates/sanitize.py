@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from springtide.base.annotations import BOOKING_LABEL, TEMPLATE_LABEL
 from springtide.base.taints import (
     CANDIDATE_TAINT,
+    CONDITION_TAINT_PREFIX,
     DELETION_TAINT,
     HELD_TAINT,
     SHUTDOWN_TAINT,
@@ -73,6 +74,14 @@ MIRRORED_LABELS = (
     ("topology.kubernetes.io/zone", "failure-domain.beta.kubernetes.io/zone"),
 )
 """GA labels and their deprecated equivalents."""
+
+
+def is_condition_taint(taint: Taint) -> bool:
+    """Return whether a taint reflects a node's state, and so goes away by itself or by a repair."""
+    key = taint.key
+    return (
+        key.startswith(CONDITION_TAINT_PREFIX) or key in REMOVED_TAINTS or key in TRANSIENT_TAINTS
+    )
 
 
 def sanitize_node(node: Node, name: str, *, ignored_taints: Collection[str] = ()) -> Node:

@@ -13,12 +13,14 @@ from springtide.base.annotations import NODE
 from springtide.base.generations import GenerationCache
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.devices.rejections import NEEDS_HAMI
+from springtide.engine.placement.account import pod_amounts
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.scheduler.framework.requests import SPEC_CACHE_ENTRIES, pod_requests
 from springtide.model.accelerators import accelerator_family
 from springtide.model.gang import PodGroup
 from springtide.model.gang_job import CHECKPOINT_ANNOTATION, DEFAULT_QUEUE, NO_RANK, Job, Task
 from springtide.model.pod import Pod, PodSpec
+from springtide.model.resource_claims import DraObjects
 from springtide.model.topology import HyperNode
 from springtide.model.workload import HASH_LABEL
 from springtide.state.gangs.definition import SUCCEEDED, GangDefinition, define_gangs, is_member
@@ -46,7 +48,16 @@ class _Members(msgspec.Struct):
 @lru_cache(maxsize=SPEC_CACHE_ENTRIES)
 def accelerator_request(spec: PodSpec) -> tuple[str, int]:
     """Return the accelerator resource that a pod requests and its amount, or ('', 0)."""
-    for name, count in sorted(pod_requests(spec).items()):
+    return _first_accelerator(pod_requests(spec))
+
+
+def accelerator_demand(pod: Pod, objects: DraObjects) -> tuple[str, int]:
+    """Like `accelerator_request`, but the pod may claim the accelerators instead."""
+    return _first_accelerator(pod_amounts(pod, objects))
+
+
+def _first_accelerator(amounts: Mapping[str, int]) -> tuple[str, int]:
+    for name, count in sorted(amounts.items()):
         if count and (NPU_RESOURCE.fullmatch(name) or accelerator_family(name)):
             return name, count
     return "", 0

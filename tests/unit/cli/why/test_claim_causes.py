@@ -4,7 +4,7 @@ import pytest
 
 from tests.support.builders import dra_manifests as dra
 from tests.support.builders.applied import Reports, job
-from tests.support.builders.gpu_clusters import GPU, plain_node, stored
+from tests.support.builders.gpu_clusters import GPU, node_groups, plain_node, stored
 from tests.support.builders.manifests import api_object
 
 CLASS = dra.device_class(extendedResourceName=GPU)
@@ -177,6 +177,18 @@ def test_selector_error_on_one_node_keeps_kube_scheduler_from_the_others(
     assert any(verdict["fits"] for verdict in pod["verdicts"]) == starts
 
 
+def test_selector_error_on_the_template_of_one_group_does_not_stop_another(reports):
+    selector = f"{dra.ATTRIBUTES}.productName == 'NVIDIA L4'"
+    outdated = node("old-a", 1, edit=lambda devices: devices[0]["attributes"].pop("productName"))
+    # The search reads no attribute of a device that is in use.
+    busy = [*running("one-0", "old-a"), *running("two-0", "new-a", 4)]
+    cluster = [CLASS, *outdated, *node("new-a"), *busy, *waiting(1, selector)]
+
+    _, plan = reports.run("plan", cluster, [node_groups(old={}, new={})])
+
+    assert {item["name"]: item["sizeAfter"] for item in plan["groups"]} == {"old": 1, "new": 2}
+
+
 @pytest.mark.parametrize("command", ["why", "usage", "plan", "headroom", "consolidate"])
 @pytest.mark.parametrize("has_claim", [False, True])
 def test_dump_without_the_claims_of_backed_pods_is_incomplete(reports, command, has_claim):
@@ -232,6 +244,22 @@ def test_waiting_pod_keeps_only_a_node_whose_driver_is_down(reports, is_backed, 
     assert {item["name"] for item in report["removable"]} == (
         {"a", "b"} if is_driver_ready else {"a"}
     )
+
+
+@pytest.mark.parametrize("is_backed", [False, True])
+@pytest.mark.parametrize(
+    ("labels", "outlook"), [({}, "Blocked"), ({f"{GPU}.present": "true"}, "Waiting")]
+)
+def test_only_a_node_that_shows_cards_may_be_waiting_for_its_driver(
+    reports, is_backed, labels, outlook
+):
+    pods = waiting(is_backed=is_backed, nodeSelector={"pool": "other"})
+    cluster = [CLASS, *node("a"), plain_node("other", labels=labels), *pods]
+
+    item = reports.verdict(cluster, (), NEW)
+
+    assert item["outlook"] == outlook
+    assert f"no selected node offers {GPU if is_backed else 'devices of class'}" in item["answer"]
 
 
 def test_headroom_calls_no_share_of_a_card_whole(reports):

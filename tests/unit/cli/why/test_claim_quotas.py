@@ -124,6 +124,21 @@ def test_claim_that_only_some_nodes_need_leaves_the_answer_open(reports, hard, e
     assert reports.verdict(objects, [job(2)])["verdict"] == expected
 
 
+@pytest.mark.parametrize(
+    ("cards", "taint", "is_open"),
+    [(1, "", False), (2, "team", False), (2, "node.kubernetes.io/not-ready", True)],
+    ids=["too small", "tainted", "not ready"],
+)
+def test_plugin_node_that_never_takes_the_pod_leaves_nothing_open(reports, cards, taint, is_open):
+    node = plain_node("plugin-a", {GPU: cards})
+    node["spec"]["taints"] = [{"key": taint, "effect": "NoSchedule"}] if taint else []
+
+    item = reports.verdict([*cluster(), node, quota(BY_CLASS, 3)], [job(2)])
+
+    assert (item["verdict"] == "Unknown") == is_open
+    assert "exceeded quota" in item["answer"]
+
+
 @pytest.mark.parametrize(("hard", "nodes"), [(4, 1), (3, 0)])
 @pytest.mark.parametrize(
     "pod", [dra.claiming_pod("new", "two"), stored_pod("new", {GPU: 2})], ids=["claim", "backed"]

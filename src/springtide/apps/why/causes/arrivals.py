@@ -15,15 +15,15 @@ from springtide.apps.why.report import ObstacleReport, Verdict
 from springtide.apps.why.selection.job_selection import SelectedJob
 from springtide.base.formatting import pluralize
 from springtide.base.patterns import lazy_pattern
+from springtide.base.taints import CONDITION_TAINT_PREFIX
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.explain.changes import ObstacleKind
-from springtide.engine.scaleup.plugin_placement import CONDITION_TAINT_PREFIX
 from springtide.model.accelerators import evident_resource, has_accelerators
 from springtide.model.node import Node
 from springtide.model.outlook import Outlook
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.step import Step
-from springtide.state.gang_policies.gang_jobs import accelerator_request
+from springtide.state.gang_policies.gang_jobs import accelerator_demand
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.status import runs_in_turns
 from springtide.wire.k8s.workloads import WorkloadEntry
@@ -87,7 +87,8 @@ def _with_new_nodes(never: Cause, cluster: JobCluster, unplaced: Sequence[Pod]) 
     evaluation = cluster.evaluation
     steps, alone = evaluation.steps, never.explained_pod()
     # A gang is left out as a whole, but nobody requests a node for its small pods.
-    needy = [pod for pod in unplaced if accelerator_request(pod.spec)[1]] or unplaced
+    dra = evaluation.decoded.device_objects
+    needy = [pod for pod in unplaced if accelerator_demand(pod, dra)[1]] or unplaced
     requests = {pod.key: item for pod in needy if (item := cluster.node_requests.of(pod))}
     for request in requests.values():
         if request.failure:
@@ -117,25 +118,28 @@ def _requested(
     # The autoscaler has seen a stored pod, but can have said nothing of one that comes later.
     if not all(map(cluster.owners.is_manifest, others)):
         return None
-    served = {pod.spec for pod in needy if pod.key in requests}
+    dra = cluster.evaluation.decoded.device_objects
+    served = {pod.spec: accelerator_demand(pod, dra) for pod in needy if pod.key in requests}
     cause = NodeRequested(request=first)
-    for spec in {pod.spec for pod in others}:
-        counts = [accelerator_request(item)[1] for item in served if _takes_nodes_of(spec, item)]
+    for spec, (resource, count) in {p.spec: accelerator_demand(p, dra) for p in others}.items():
+        counts = [
+            size
+            for other, (name, size) in served.items()
+            if name == resource and _takes_nodes_of(spec, other, resource)
+        ]
         if not counts:
             return None
-        if accelerator_request(spec)[1] > max(counts):
+        if count > max(counts):
             cause = NodeRequested(verdict=Verdict.UNKNOWN, request=first, unproven=True)
     return cause
 
 
-def _takes_nodes_of(spec: PodSpec, other: PodSpec) -> bool:
-    """Return whether a pod wants the same kind of device as another, and accepts any of its nodes."""
-    resource, _ = accelerator_request(spec)
+def _takes_nodes_of(spec: PodSpec, other: PodSpec, resource: str) -> bool:
+    """Return whether a pod accepts any node of another that wants the same resource."""
     # Admission adds the tolerations for a node's conditions and for the resource to every pod.
     lacking = {item.key for item in other.tolerations if item not in spec.tolerations}
     return (
-        resource == accelerator_request(other)[0]
-        and set(spec.node_selector) <= set(other.node_selector)
+        set(spec.node_selector) <= set(other.node_selector)
         and spec.required_node_terms in (None, other.required_node_terms)
         and all(key == resource or key.startswith(CONDITION_TAINT_PREFIX) for key in lacking)
     )

@@ -18,7 +18,7 @@ from springtide.apps.why.wording.victims import describe_outlook
 from springtide.model.admission import Wait
 from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.pod import Pod
-from springtide.state.gang_policies.gang_jobs import accelerator_request
+from springtide.state.gang_policies.gang_jobs import accelerator_demand
 from springtide.state.preemption import is_predictable
 
 LacksRoomT = TypeVar("LacksRoomT", bound=LacksRoom)
@@ -117,7 +117,8 @@ class CauseDetails:
         if not left_out:
             left_out = [pod for pod in self._pending if pod.key not in self._planned.now]
         # A gang is left out as a whole, also its small pods.
-        return max(left_out or self._pending, key=lambda p: bool(accelerator_request(p.spec)[1]))
+        dra = self._evaluation.decoded.device_objects
+        return max(left_out or self._pending, key=lambda p: bool(accelerator_demand(p, dra)[1]))
 
     def _explain(self, pod: Pod, *, searches: bool) -> PodWhy:
         selected = SelectedPod(pod=pod, state=State.WAITING)

@@ -3,6 +3,8 @@
 from collections.abc import Sequence
 from typing import Final
 
+import numpy as np
+
 from springtide.apps.why.causes.base import Cause
 from springtide.apps.why.causes.cluster import JobCluster, explainer_in
 from springtide.apps.why.causes.details import CauseDetails
@@ -22,7 +24,11 @@ from springtide.apps.why.report import ObstacleReport, State
 from springtide.apps.why.selection.pod_selection import SelectedPod
 from springtide.engine.devices.reasons import DeviceReason
 from springtide.engine.explain.changes import ChangeKind, ObstacleKind
+from springtide.engine.placement.account import Account
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
+from springtide.engine.scheduler.framework.interface import select_rows
+from springtide.engine.scheduler.framework.node_affinity import NodeAffinity
+from springtide.model.accelerators import evident_resource, is_dra_plugin
 from springtide.model.outlook import Outlook
 from springtide.model.pod import Pod
 from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE, accelerator_request
@@ -100,9 +106,9 @@ def _lack_of_room(
             )
         if alone.changes and cluster.advises:
             alone = details.checked(alone, explainer.changed_pod(pod, alone.changes[0]))
-        uses_dra = idle.state.tables.claims_devices(idle.state.classifier.classify(pod))
+        may_return = _may_publish_again(idle, pod)
         outlook = _outlook(
-            alone.obstacle, obstacle, has_scheduled=len(pending) < len(job), uses_dra=uses_dra
+            alone.obstacle, obstacle, has_scheduled=len(pending) < len(job), may_return=may_return
         )
         return PodFitsNowhere(outlook=outlook, unplaced=count, alone=alone)
 
@@ -125,7 +131,7 @@ def _outlook(
     left_out: UnschedulablePods,
     *,
     has_scheduled: bool,
-    uses_dra: bool,
+    may_return: bool,
 ) -> Outlook:
     """Return what comes of waiting for a pod that no idle node takes."""
     pod = left_out.pods[0]
@@ -134,8 +140,7 @@ def _outlook(
     # Nodes reboot and device plugins restart all the time.
     if obstacle.kind in _OUTAGES or obstacle.fault:
         return Outlook.WAITING
-    # A DRA driver that restarts withdraws its slices, and leaves no other trace on its nodes.
-    if obstacle.kind is ObstacleKind.NOT_OFFERED and uses_dra:
+    if obstacle.kind is ObstacleKind.NOT_OFFERED and may_return:
         return Outlook.WAITING
     # The pods that it wants to be near may be submitted or scheduled later.
     if obstacle.kind is ObstacleKind.CONSTRAINT and pod.spec.neighbours.affinity:
@@ -148,6 +153,25 @@ def _outlook(
     if is_oversized or obstacle.kind in {ObstacleKind.TOO_SMALL, ObstacleKind.INVALID}:
         return Outlook.NEVER
     return Outlook.BLOCKED
+
+
+def _may_publish_again(idle: JobPlan, pod: Pod) -> bool:
+    """Return whether the pod's nodes may lack its DRA devices only because their driver restarts.
+
+    It then withdraws its slices. If other nodes have such devices, these must show a sign of them.
+    """
+    tables, ledger = idle.state.tables, idle.state.snapshot.ledger
+    pod_class, rows = idle.state.classifier.classify(pod), np.arange(ledger.count)
+    if not tables.claims_devices(pod_class):
+        return False
+    if all(item and item.has_none for item in Account(tables, pod_class).shortfalls(rows)):
+        return True
+    selected = NodeAffinity().matching_rows(pod.spec, ledger, select_rows(rows))
+    residents = idle.state.snapshot.evictable.residents
+    return any(
+        evident_resource(ledger.nodes[row]) or any(map(is_dra_plugin, residents.on(row)))
+        for row in (rows if selected is None else rows[selected]).tolist()
+    )
 
 
 def _assigned_nodes(cluster: JobCluster, pending: Sequence[Pod], unplaced: int) -> Never | None:

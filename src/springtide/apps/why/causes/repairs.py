@@ -12,13 +12,10 @@ from springtide.base.formatting import join_truncated
 from springtide.base.quantity import from_int
 from springtide.engine.explain.changes import ObstacleKind
 from springtide.engine.explain.nearest import rejected_rows
-from springtide.engine.explain.tolerations import (
-    describe_condition,
-    is_condition_taint,
-    missing_tolerations,
-)
+from springtide.engine.explain.tolerations import describe_condition, missing_tolerations
 from springtide.engine.explain.trial import PodTrial
 from springtide.engine.scaleup.device_causes import DeviceCauses
+from springtide.engine.templates.sanitize import is_condition_taint
 from springtide.model.accelerators import accelerator_family
 from springtide.model.ledger import Ledger
 from springtide.model.node import Node

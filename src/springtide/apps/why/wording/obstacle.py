@@ -28,18 +28,16 @@ from springtide.engine.explain.nearest import (
 )
 from springtide.engine.explain.reduce_requests import named_containers
 from springtide.engine.explain.scale_up import add_template_nodes
-from springtide.engine.explain.tolerations import (
-    describe_condition,
-    is_condition_taint,
-    missing_tolerations,
-)
+from springtide.engine.explain.tolerations import describe_condition, missing_tolerations
 from springtide.engine.explain.trial import PodTrial
 from springtide.engine.placement.account import Account
 from springtide.engine.scaleup.causes import device_holders, format_terms
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.engine.scaleup.volume_causes import VOLUME_PLUGINS
 from springtide.engine.scheduler.dra.pod_claims import first_choices
+from springtide.engine.scheduler.framework.dynamic_resources import DynamicResources
 from springtide.engine.scheduler.framework.requests import pod_requests
+from springtide.engine.templates.sanitize import is_condition_taint
 from springtide.model.accelerators import accelerator_family
 from springtide.model.device_requests import class_resource, device_rank
 from springtide.model.mig_config import mig_failure
@@ -306,14 +304,16 @@ class _Obstacles:
     def _not_offered(
         self, items: Sequence[RejectedRows], largest: RejectedRows, noun: str
     ) -> ObstacleReport:
+        unselected = [item for item in self._items if item.kind is ObstacleKind.SELECTOR]
         if not largest.resources:
-            return self._rejected(largest, lead=f"no {noun} offers its devices:")
+            is_claimed = largest.rejection.rule == DynamicResources.name
+            nodes = f"selected {noun}" if unselected and is_claimed else noun
+            return self._rejected(largest, lead=f"no {nodes} offers its devices:")
         # Each node is filed under the first resource that it lacks, so the last one is nearest.
         *present, resource = sorted({n for i in items for n in i.resources}, key=devices_first)
         nearest = [item for item in items if item.resources == (resource,)]
         instead = self._offered_instead(nearest) if accelerator_family(resource) else ""
         is_elsewhere = self._account.allocatable(resource, _rows(self._items)).any()
-        unselected = [item for item in self._items if item.kind is ObstacleKind.SELECTOR]
         nodes, selects = noun, ""
         if any(is_elsewhere or not item.is_bystander for item in unselected):
             nodes, selects = f"selected {noun}", self._selection()
