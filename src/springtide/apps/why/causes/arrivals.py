@@ -98,10 +98,14 @@ def _with_new_nodes(never: Cause, cluster: JobCluster, unplaced: Sequence[Pod]) 
     if alone is None or alone.obstacle is None:
         return never
     specs = {pod.spec for pod in unplaced}
+    slices = evaluation.state.snapshot.ledger.device_slices
     for node in evaluation.decoded.nodes:
         created_s = parse_timestamp(node.created)
         is_new = created_s and not steps.actors.is_overdue(Step.JOIN, created_s)
-        if is_new and any(_is_booting(node, spec, alone.obstacle) for spec in specs):
+        if not is_new:
+            continue
+        with_slices = replace(node, device_slices=slices.get(node.name, ()))
+        if any(_is_booting(with_slices, spec, alone.obstacle) for spec in specs):
             # Nothing shows yet whether the job will fit that node.
             return replace(never, verdict=Verdict.UNKNOWN, outlook=Outlook.WAITING)
     return never
