@@ -132,7 +132,12 @@ def _check_plan(testbed: Testbed, cluster: Cluster, case: Case, response: Respon
         failure = _try_pods(testbed, case, nodes)
         return _check_no(failure, "every pod is bound with all groups at maxSize")
     planned = [(group["name"], node) for group in report["groups"] for node in group["nodes"]]
-    nodes = _new_nodes(cluster, {node["name"]: group for group, node in planned})
+    groups = {node["name"]: group for group, node in planned}
+    # A plan lists only the nodes that get pods in the likely order.
+    for group in report["groups"]:
+        idle = group["sizeAfter"] - group["sizeBefore"] - len(group["nodes"])
+        groups |= {f"{group['name']}-idle-{index}": group["name"] for index in range(idle)}
+    nodes = _new_nodes(cluster, groups)
     if exceeded := _exceeded_size(cluster, [*existing, *nodes.values()]):
         return Result(Verdict.FALSE_YES, is_yes=True, detail=exceeded)
     placements = {fit["pod"]: fit["node"] for fit in report["fitting"]}
