@@ -116,7 +116,7 @@ class Account:
         """Return the DeviceClass and resource of claims that nothing but a count decides, or None."""
         check = self._tables.claims_check(self._class)
         device_class = check and check.plain_class
-        if not device_class or self._tables.has_shared_devices:
+        if not device_class or self._tables.reads_other_nodes(self._class):
             return None
         resource, rows = class_resource(device_class), np.arange(self.ledger.count)
         for supply, _ in self._supplies(rows):

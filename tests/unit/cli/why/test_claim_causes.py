@@ -177,6 +177,15 @@ def test_selector_error_on_one_node_keeps_kube_scheduler_from_the_others(
     assert any(verdict["fits"] for verdict in pod["verdicts"]) == starts
 
 
+@pytest.mark.parametrize("has_type", [True, False])
+def test_selector_error_that_only_a_later_pod_may_meet_gets_no_yes(reports, has_type):
+    other = node("b", 2, edit=lambda devices: has_type or devices[1]["attributes"].pop("type"))
+
+    code, _ = reports.run("why", [CLASS, *node("a"), *other], [job(1, parallelism=2)])
+
+    assert (code == 0) == has_type
+
+
 def test_selector_error_on_the_template_of_one_group_does_not_stop_another(reports):
     selector = f"{dra.ATTRIBUTES}.productName == 'NVIDIA L4'"
     outdated = node("old-a", 1, edit=lambda devices: devices[0]["attributes"].pop("productName"))

@@ -5,11 +5,12 @@ from typing import Final
 
 from springtide.engine.scheduler.dra.evaluator import ClaimsEvaluator
 from springtide.engine.scheduler.dra.extended_resources import (
+    SPEC_CACHE_ENTRIES,
     classes_by_resource,
     extended_names,
     extended_requests,
 )
-from springtide.engine.scheduler.dra.pod_claims import resolve_claims
+from springtide.engine.scheduler.dra.pod_claims import ResolvedClaims, resolve_claims
 from springtide.engine.scheduler.dra.pool_index import PoolIndex
 from springtide.engine.scheduler.dra.requests import (
     PreparedClaim,
@@ -36,6 +37,7 @@ class ClaimAllocator:
         self._selector_cache = SelectorCache(selectors)
         self._evaluators: dict[tuple[ClaimContent, ...], ClaimsEvaluator] = {}
         self._states: DeviceStates | None = None
+        self._failing: dict[tuple[PodSpec, ResolvedClaims], bool] = {}
 
     def prepare(self, content: ClaimContent, *, label: str) -> PreparedClaim:
         """Resolve a claim's device classes, or raise `UnknownDeviceClassError`."""
@@ -86,14 +88,28 @@ class ClaimAllocator:
             return set()
         return evaluator.products(self.pool_index.for_node(node, node.name), resource)
 
+    def may_fail(self, spec: PodSpec, resolved: ResolvedClaims) -> bool:
+        """Return whether a selector of a pod fails with an error on some published device."""
+        key = spec, resolved
+        if key not in self._failing:
+            if len(self._failing) >= SPEC_CACHE_ENTRIES:
+                self._failing.clear()
+            evaluator = self._evaluator_of(spec, resolved)
+            self._failing[key] = evaluator is not None and evaluator.may_fail(self.pool_index)
+        return self._failing[key]
+
     def unknown_properties(self, pod: Pod, template: Node) -> list[str]:
         """Return what a template would have to describe to decide on the pod's claims."""
-        claims = resolve_claims(pod, self.objects).claims
-        contents = [claim.content for claim in claims if claim.allocation is None]
-        if extended := extended_names(pod.spec).intersection(self.classes):
-            contents.append(self.extended_claim(pod.spec, extended))
+        evaluator = self._evaluator_of(pod.spec, resolve_claims(pod, self.objects))
+        views = self.pool_index.for_node(template, template.name).views
+        return [] if evaluator is None else evaluator.unknown(views)
+
+    def _evaluator_of(self, spec: PodSpec, resolved: ResolvedClaims) -> ClaimsEvaluator | None:
+        """Return the evaluator for a node without a device plugin, or None if a class is missing."""
+        contents = [claim.content for claim in resolved.claims if claim.allocation is None]
+        if extended := extended_names(spec).intersection(self.classes):
+            contents.append(self.extended_claim(spec, extended))
         try:
-            evaluator = self.evaluator(tuple(contents))
+            return self.evaluator(tuple(contents))
         except UnknownDeviceClassError:
-            return []
-        return evaluator.unknown(self.pool_index.for_node(template, template.name).views)
+            return None

@@ -5,6 +5,7 @@ are not cached, because they name a device.
 """
 
 from collections.abc import Callable, Mapping, Sequence
+from itertools import product
 from typing import Final
 
 import msgspec
@@ -17,7 +18,7 @@ from springtide.engine.scheduler.dra.errors import (
     ClaimAllocationError,
     SearchLimitError,
 )
-from springtide.engine.scheduler.dra.pool_index import NodePools
+from springtide.engine.scheduler.dra.pool_index import NodePools, PoolIndex
 from springtide.engine.scheduler.dra.pools import PoolView
 from springtide.engine.scheduler.dra.requests import (
     PreparedClaim,
@@ -104,6 +105,7 @@ class ClaimsEvaluator:
         self._selector_cache = selector_cache
         self.referenced_names = names_referenced_by(claims)
         self._cache: dict[tuple[int, tuple[DevicePoolUsage, ...]], _CacheEntry] = {}
+        self._may_fail: bool | None = None
         self._products: dict[tuple[int, str], set[tuple[str, str]]] = {}
 
     def evaluate(self, pools: NodePools, usage: UsageOf) -> ClaimsResult:
@@ -164,6 +166,19 @@ class ClaimsEvaluator:
     def selected_pools(self, pools: NodePools) -> set[PoolName]:
         """Return the pools of a node that have a device which the claims select."""
         return {device.pool for device in self._devices(pools, _unused).selected()}
+
+    def may_fail(self, index: PoolIndex) -> bool:
+        """Return whether a selector fails with an error on any device, should a search reach it."""
+        if self._may_fail is None:
+            options = (item for claim in self._claims for own in claim.requests for item in own)
+            devices = index.distinct_devices(self.referenced_names)
+            self._may_fail = False
+            try:
+                for option, device in product(options, devices):
+                    self._selector_cache.selects(option.selectors, device, owner="")
+            except ClaimAllocationError:
+                self._may_fail = True
+        return self._may_fail
 
     def unknown(self, views: Sequence[PoolView]) -> list[str]:
         """Return the properties that the claims read and a template's devices do not describe."""

@@ -5,10 +5,13 @@ carries its own slices.
 """
 
 from collections.abc import Collection, Hashable
+from functools import cached_property
+from itertools import chain
 from typing import Final
 
 from springtide.engine.scheduler.dra.node_copy import copy_slices
 from springtide.engine.scheduler.dra.pools import (
+    PoolDevice,
     PoolView,
     ResourcePool,
     pool_view,
@@ -54,6 +57,7 @@ class PoolIndex:
         self.shared: list[ResourcePool] = []
         self._contents: dict[Hashable, int] = {}
         self._cache: dict[tuple[str, int], tuple[Node, NodePools]] = {}
+        self._distinct: dict[frozenset[str] | None, Collection[PoolDevice]] = {}
         for pool in pools_of(objects.slices.values(), self._rules):
             node = pool.only_node
             if node:
@@ -71,6 +75,26 @@ class PoolIndex:
         pools = self._build(node, name)
         self._cache[name, id(node)] = (node, pools)
         return pools
+
+    def distinct_devices(self, names: frozenset[str] | None) -> Collection[PoolDevice]:
+        """Return one of each kind of published device that these attributes tell apart."""
+        read = None if names is None else names & self._attribute_names
+        if read not in self._distinct:
+            self._distinct[read] = {
+                (item.id[0], referenced_attributes(item.device, read), item.device.capacity): item
+                for item in self._devices
+            }.values()
+        return self._distinct[read]
+
+    @cached_property
+    def _devices(self) -> list[PoolDevice]:
+        pools = chain(self.shared, *self._local.values())
+        return [device for pool in pools for device in pool.candidates]
+
+    @cached_property
+    def _attribute_names(self) -> frozenset[str]:
+        keys = {key for item in self._devices for key in item.properties.attributes}
+        return frozenset(key.rpartition("/")[2] for key in keys)
 
     def _build(self, node: Node, name: str) -> NodePools:
         local = self._local.get(name, ())

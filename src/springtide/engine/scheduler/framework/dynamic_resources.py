@@ -131,12 +131,15 @@ class DynamicResources:
     def reads_other_nodes(self, info: PodInfo) -> bool:
         """Return whether a placement on one node can change the pod's result on another.
 
-        That happens if nodes share devices, or if other pods can use one of the pod's claims.
+        That happens if nodes share devices, or if other pods can use one of the pod's claims. It also
+        does if a selector fails on a device: the placement may lead the search to that device.
         """
         if not self.uses_claims(info):
             return False
         resolved = info.resolved_claims or NO_CLAIMS
-        return any(claim.key for claim in resolved.claims) or self.has_shared_devices
+        if any(claim.key for claim in resolved.claims) or self.has_shared_devices:
+            return True
+        return self.allocator.may_fail(info.spec, resolved)
 
 
 def pre_enqueue(info: PodInfo) -> Rejection | None:
