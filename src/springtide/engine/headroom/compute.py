@@ -88,9 +88,13 @@ def sequential_headroom(
         for number in range(PODS_MAX):
             placement = _next_placement(pod_class, tables, last)
             if placement is None:
-                return ClassHeadroom(
-                    counts=counts, refusals=list(current_rejections(pod_class, tables))
-                )
+                refusals = list(current_rejections(pod_class, tables))
+                if tables.table(pod_class).aborting != [last]:
+                    return ClassHeadroom(counts=counts, refusals=refusals)
+                # The pods of one row have led a selector to an error, and they might come first.
+                rows = np.arange(len(counts))
+                errors = [(rejection, rows) for rejection, own in refusals if last in own]
+                return ClassHeadroom(counts=counts * (rows == last), refusals=errors, is_cut=True)
             overlay.hold(holding_of(f"headroom-{number}", pod_class, placement))
             last = placement.row
             counts[last] += 1

@@ -12,7 +12,7 @@ from springtide.model.rejection import Rejection
 class ClassHeadroom(msgspec.Struct, frozen=True, kw_only=True):
     """The number of additional pods per row, and why the next one is rejected.
 
-    `refusals` covers each row once. With `is_cut`, the search hit its limit: more pods may fit, and
+    `refusals` covers each row once. With `is_cut`, the search ended early: more pods may fit, and
     rows that are not full have no rejection.
     """
 

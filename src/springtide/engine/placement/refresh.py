@@ -212,6 +212,7 @@ class TableRefresher:
     ) -> None:
         """Reject all rows if allocating the claims fails with an error on an existing node."""
         (plugin, check), count = framework.claims_check(prepared), self._ledger.count
+        table.aborting = ()
         if not (check and check.errors and self._context.is_for_kube_scheduler(table.pod_class)):
             return
         self.explain(table)
@@ -226,6 +227,7 @@ class TableRefresher:
         # Among enough feasible nodes, some attempt stops its search before it reaches the error.
         if not is_failing.any() or (fits & is_real).sum() >= nodes_to_find(int(is_real.sum())):
             return
+        table.aborting = np.flatnonzero(is_failing).tolist()
         rows = np.flatnonzero(fits)
         results = uniform_results(len(rows), plugin, unresolvable=True)
         results.detail[:] = table.detail[is_failing.argmax()]

@@ -5,6 +5,7 @@ Per-device codes are computed on demand. A refresh writes scattered rows, so it 
 arrays as possible.
 """
 
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -50,6 +51,7 @@ class ClassTable:
     - `confirmed`: rows confirmed by exact placement.
     - `permanent`: rejections that no placement can change.
     - `overridden`: results overridden by cluster-scoped plugins, or by an error on another row.
+    - `aborting`: the rows whose error has overridden the others.
     - `requests`: constrained by the remaining quota.
     - `policy_version`: the version behind `score`.
     """
@@ -82,6 +84,7 @@ class ClassTable:
         self.device_codes: npt.NDArray[np.uint8] = np.zeros((0, 0), np.uint8)
         self.exact: dict[int, Rejection] = {}
         self.overridden: list[_SavedRows] = []
+        self.aborting: Sequence[int] = ()
 
     def grow(self, rows: int) -> None:
         """Extend the arrays to this many rows."""

@@ -336,7 +336,8 @@ class _OrderCheck:
         """Return a pod at risk, unless the class is safe. Marks the classes that it has replayed."""
         pod_class, others = self._classes[index], self._counts * self._bounds.competes[index]
         others[index] = self._counts[index] - 1
-        if others.sum() == others[index] and not pod_class.info.has_pod_constraints:
+        is_alone = others.sum() == (0 if self._bounds.may_fail[index] else others[index])
+        if is_alone and not pod_class.info.has_pod_constraints:
             return None  # Equal pods fill the nodes alike in every order.
         needs_proof = _needs_proof(pod_class)
         is_replayed = replayed[index] and not needs_proof

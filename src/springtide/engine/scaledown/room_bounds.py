@@ -57,6 +57,7 @@ class RoomBounds:
 
     - `unconstrained`: the classes without inter-pod constraints.
     - `is_local` [K]: placing the class changes nothing for other nodes, and no other node matters.
+    - `may_fail` [K]: other pods may lead one of the class's DRA selectors to an error.
     - `competes` [K, K]: placing one class can take a node from the other.
 
     It must be created before any node is cordoned.
@@ -94,6 +95,9 @@ class RoomBounds:
             ]
         )
         self.is_local = ~self._shares_pool
+        self.may_fail = [
+            tables.framework_of(item).dra_plugin.may_fail(item.info) for item in classes
+        ]
         self._anti_affinity: dict[str, Bool] = defaultdict(
             lambda: np.zeros((len(classes),) * 2, np.bool_)
         )
@@ -237,8 +241,10 @@ class RoomBounds:
 
     def _is_provable(self, index: int, others: Int64) -> bool:
         info = self._classes[index].info
-        if info.default_selector is not None or (
-            self._shares_pool[index] and others @ self._shares_pool
+        if (
+            info.default_selector is not None
+            or (self._shares_pool[index] and others @ self._shares_pool)
+            or (self.may_fail[index] and others @ self._has_claims)
         ):
             return False
         # The first pod of a group with affinity to itself chooses the domain for all.

@@ -186,6 +186,33 @@ def test_selector_error_that_only_a_later_pod_may_meet_gets_no_yes(reports, has_
     assert (code == 0) == has_type
 
 
+@pytest.mark.parametrize(("has_type", "expected"), [(True, (8, False)), (False, (2, True))])
+def test_headroom_counts_only_the_pods_before_a_selector_error(reports, has_type, expected):
+    other = node("b", edit=lambda devices: has_type or devices[2]["attributes"].pop("type"))
+
+    _, report = reports.run("headroom", [CLASS, *node("a"), *other], [job(1)])
+
+    ask = report["asks"][0]
+    assert (ask["more"], ask["isAtLeast"]) == expected
+    assert ("no such key: type" in ask["limits"][0]["reason"]) != has_type
+
+
+@pytest.mark.parametrize("has_name", [True, False])
+def test_node_stays_if_one_of_its_pods_may_lead_another_to_a_selector_error(reports, has_name):
+    selector = f"{dra.ATTRIBUTES}.productName == 'NVIDIA L4'"
+    other = node("b", 2, lambda devices: has_name or devices[1]["attributes"].pop("productName"))
+    pod, claim, _ = running("picky-0", "a")
+    claim["status"]["allocation"]["devices"]["results"][0]["device"] = "gpu-1"
+    picky = [pod, claim, dra.claim_template("picky-0-gpus", 1, selector)]
+    cluster = [CLASS, *node("a", 8), *other, *node("c", 1), *running("any-0", "a"), *picky]
+    groups = node_groups(a={})
+    groups["groups"][0]["nodeSelector"] = {"matchLabels": {"kubernetes.io/hostname": "a"}}
+
+    _, report = reports.run("consolidate", cluster, [groups])
+
+    assert [item["name"] for item in report["removable"]] == (["a"] if has_name else [])
+
+
 def test_selector_error_on_the_template_of_one_group_does_not_stop_another(reports):
     selector = f"{dra.ATTRIBUTES}.productName == 'NVIDIA L4'"
     outdated = node("old-a", 1, edit=lambda devices: devices[0]["attributes"].pop("productName"))

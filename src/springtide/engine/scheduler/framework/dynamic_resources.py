@@ -131,15 +131,22 @@ class DynamicResources:
     def reads_other_nodes(self, info: PodInfo) -> bool:
         """Return whether a placement on one node can change the pod's result on another.
 
-        That happens if nodes share devices, or if other pods can use one of the pod's claims. It also
-        does if a selector fails on a device: the placement may lead the search to that device.
+        That happens if nodes share devices, if other pods can use one of the pod's claims, or if one
+        of its selectors `may_fail`.
         """
         if not self.uses_claims(info):
             return False
         resolved = info.resolved_claims or NO_CLAIMS
-        if any(claim.key for claim in resolved.claims) or self.has_shared_devices:
-            return True
-        return self.allocator.may_fail(info.spec, resolved)
+        is_shared = any(claim.key for claim in resolved.claims)
+        return is_shared or self.has_shared_devices or self.may_fail(info)
+
+    def may_fail(self, info: PodInfo) -> bool:
+        """Return whether a selector of the pod fails with an error on some device.
+
+        Any pod that takes the devices before that one leads the search to it.
+        """
+        resolved = info.resolved_claims or NO_CLAIMS
+        return self.uses_claims(info) and self.allocator.may_fail(info.spec, resolved)
 
 
 def pre_enqueue(info: PodInfo) -> Rejection | None:
