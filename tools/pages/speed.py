@@ -1,6 +1,7 @@
 """The page "Speed and memory": each benchmark's docstring, and its last recorded figures."""
 
 import ast
+from collections import Counter
 from math import floor, log10
 
 from bench.budgets import BUDGETS
@@ -57,10 +58,10 @@ def pages():
 
 
 def page(sections, results):
-    newest = max(results.values(), key=lambda result: result.time)
+    usual = _usual(results.values())
     blocks = [
         "# Speed and memory",
-        f"These figures were measured on {_setting(newest)}, without accelerators.",
+        f"These figures were measured on {_setting(usual)}, without accelerators.",
         INTRODUCTION,
     ]
     for heading, titles in sections.items():
@@ -68,16 +69,26 @@ def page(sections, results):
         for name, title in titles.items():
             method = ast.get_docstring(ast.parse((ROOT / f"bench/{name}.py").read_bytes()))
             blocks += [f"### {title}", f"`{name}`: {method}"]
-            blocks += _result_blocks(name, results.get(name), newest)
+            blocks += _result_blocks(name, results.get(name), usual)
     return blocks
 
 
-def _result_blocks(name, result, newest):
+def _usual(results):
+    """Return a result of the newest release, from the machine that has measured most of them."""
+    newest_first = sorted(results, key=lambda result: result.time, reverse=True)
+    current = [result for result in newest_first if result.release == newest_first[0].release]
+    machines = Counter(result.machine for result in current)
+    return max(current, key=lambda result: machines[result.machine])
+
+
+def _result_blocks(name, result, usual):
     if result is None:
         return ["**Not measured.**"]
     blocks = []
-    if _setting(result) != _setting(newest):
+    if result.release != usual.release:
         blocks.append(f"**Not repeated.** These figures are of {_setting(result)}.")
+    elif result.machine != usual.machine:
+        blocks.append(f"**Another machine.** These figures are of {_setting(result)}.")
     rows = [_row(figure, BUDGETS.get(name, {}).get(figure.name)) for figure in result.figures]
     return [*blocks, table(["Measurement", "Result", "Limit and goal", "Notes"], rows)]
 

@@ -41,8 +41,14 @@ def test_miss_stands_beside_its_result(monkeypatch, value, cells):
     ("older", "note"),
     [
         ({}, []),
-        ({"release": "0.6.0"}, ["release 0.6.0, on 2 cores."]),
-        ({"machine": "8 cores"}, ["release 0.7.0, on 8 cores."]),
+        (
+            {"release": "0.6.0"},
+            ["**Not repeated.** These figures are of release 0.6.0, on 2 cores."],
+        ),
+        (
+            {"machine": "8 cores"},
+            ["**Another machine.** These figures are of release 0.7.0, on 8 cores."],
+        ),
     ],
 )
 def test_figures_of_another_release_or_machine_say_so(older, note):
@@ -51,8 +57,15 @@ def test_figures_of_another_release_or_machine_say_so(older, note):
     assert text.splitlines()[1].startswith(
         "These figures were measured on release 0.7.0, on 2 cores"
     )
-    rests = text.split("**Not repeated.** These figures are of ")[1:]
-    assert [rest.splitlines()[0] for rest in rests] == note
+    assert [line for line in text.splitlines() if "These figures are of" in line] == note
+
+
+def test_one_new_result_from_another_machine_marks_only_itself():
+    old = result(1, day=1)
+
+    text = page(command=old, realistic=old, twins=result(1, machine="8 cores"))
+
+    assert text.count("**Another machine.**") == text.count("on 8 cores") == 1
 
 
 def test_benchmark_without_a_result_says_so():
