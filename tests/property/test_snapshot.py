@@ -202,6 +202,7 @@ def renamed(value: Any, names: Pseudonyms) -> Any:
 # What surrounds names in a report: full stops, numbers of new nodes, the parts of keys.
 NAME_PATTERNS = (
     r"(.+)([.:])",
+    r'(")(.+)(")',
     r"(\w+://)(.+)",
     r"(.+)(=)(.+)",
     r"([^/]+)(/)(.+)",

@@ -144,12 +144,10 @@ class ClaimsEvaluator:
         """Say what a rejected node lacks. What it would also lack if unused comes first."""
         if self._is_lasting(pools):
             usage = _unused
-        devices = self._devices(pools, usage)
-        if unmet := devices.unmet_request():
-            return devices.describe(unmet)
-        if constraints := self._deciding_constraints(pools, usage):
+        text = describe_shortfall(self._claims, pools.views, usage, self._selector_cache)
+        if text == NOT_ALL_TOGETHER and (constraints := self._deciding_constraints(pools, usage)):
             return f"{ENOUGH_DEVICES} {join_truncated(constraints)}"
-        return NOT_ALL_TOGETHER
+        return text
 
     def products(self, pools: NodePools, resource: str) -> set[tuple[str, str]]:
         """Return the product and the MIG profile of a node's devices for a resource."""
@@ -234,6 +232,18 @@ class ClaimsEvaluator:
         if names := self.unknown(views):
             reason = f"{UNDESCRIBED}: {', '.join(names)}"
         return _CacheEntry(ClaimsResult(reason=reason))
+
+
+def describe_shortfall(
+    claims: Sequence[PreparedClaim],
+    views: Sequence[PoolView],
+    usage: UsageOf,
+    selector_cache: SelectorCache,
+) -> str:
+    """Describe the first request that cannot be satisfied even on its own."""
+    devices = NodeDevices(claims, views, usage, selector_cache)
+    unmet = devices.unmet_request()
+    return devices.describe(unmet) if unmet else NOT_ALL_TOGETHER
 
 
 def _unused(_: PoolName) -> DevicePoolUsage:
