@@ -135,6 +135,7 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     - `message`: Kueue's reason for not admitting it
     - `pending_checks`: the admission checks that are not ready, with their messages
     - `is_elastic`: it replaces a Workload of its job that has another size
+    - `has_only_limits`: its templates have no claims, and no extended resource under `requests`
     - `reserved_at`, `admitted_at`: when it got its quota, and when it passed its checks too
     - `evicted_at`: when Kueue began to evict it
     - `preempted_for`: the UID of the Workload for which Kueue has preempted it
@@ -160,6 +161,7 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     are_pods_ready: bool = False
     pending_checks: tuple[tuple[str, str], ...] = ()
     is_elastic: bool = False
+    has_only_limits: bool = False
     is_evicted: bool = False
     preempted_for: str = ""
     uid: str = ""

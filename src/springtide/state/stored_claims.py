@@ -38,9 +38,10 @@ class StoredClaims:
         Kubernetes has yet to deallocate them. The ledger must have the holdings of all bound pods.
         """
         holders: dict[str, set[str]] = defaultdict(set)
-        for holding in ledger.holdings.values() if self.held else ():
-            for claim in holding.device_claims:
-                holders[claim.key].add(holding.uid)
+        if self.held:
+            for holding in ledger.holdings.values():
+                for claim in holding.device_claims:
+                    holders[claim.key].add(holding.uid)
         kept = {}
         for key, claim in self.held.items():
             if key not in holders or not holders[key].issuperset(self.claims[key].reserved_for):

@@ -47,7 +47,9 @@ POOL = Pool(
 )
 EMPTY_PLAN = {"groups": [], "fitting": []}
 PLAN_OF_ONE_NODE = {
-    "groups": [{"name": "gpu", "nodes": [{"name": "new", "pods": []}]}],
+    "groups": [
+        {"name": "gpu", "sizeBefore": 2, "sizeAfter": 3, "nodes": [{"name": "new", "pods": []}]}
+    ],
     "fitting": [],
 }
 

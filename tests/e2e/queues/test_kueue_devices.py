@@ -11,7 +11,7 @@ from tests.e2e.support.controlplane import control_plane
 from tests.e2e.support.kueue import API, collection, start_kueue
 from tests.support.builders import dra_manifests as dra
 from tests.support.builders.gpu_clusters import GPU, plain_node
-from tests.support.builders.kueue import flavor, job, queue, resource_groups
+from tests.support.builders.kueue import flavor, job, queue, resource_groups, with_requests
 from tests.support.harness.polling import consistently, eventually
 
 pytestmark = pytest.mark.timeout(600)
@@ -60,7 +60,7 @@ def plane(programs, tmp_path):
 
 
 def backed(name, queue_name, gpus=2):
-    value = job(name, queue_name, 1, gpus)
+    value = with_requests(job(name, queue_name, 1, gpus))
     value["spec"]["suspend"] = bool(queue_name)
     return value
 
@@ -102,6 +102,7 @@ def test_why_agrees_with_kueue_on_a_claim_and_on_a_backed_job(plane, capsys):
         timeout_s=WAIT_S,
     )
     expected = [
+        (job("only-limits", "q"), "Never"),
         (claiming("claim", "q"), "StartsNow"),
         (backed("backed", "q"), "StartsNow"),
         (claiming("second-claim", "q"), "WaitsForQuota"),

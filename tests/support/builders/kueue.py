@@ -70,6 +70,13 @@ def job(name, queue_name, pods=1, gpus=1, *, metadata=None, labels=None, pod=Non
     }
 
 
+def with_requests(manifest):
+    """Repeat a Job's limits as its requests."""
+    resources = manifest["spec"]["template"]["spec"]["containers"][0]["resources"]
+    resources["requests"] = dict(resources["limits"])
+    return manifest
+
+
 def workload(name, queue_name, pods=1, gpus=1, *, kind="Job", minute=0, status=None, **spec):
     """Return the stored Workload of the job `name`, whose UID is `uid-<name>`."""
     pod_sets = [{"name": "main", "count": pods, "template": template(gpus)}]

@@ -165,7 +165,9 @@ class Account:
         if index is not None:
             sizes = resources.allocatable[index, rows]
             free = np.maximum(sizes - resources.used[index, rows], 0)
-        for supply, at in self._supplies(rows) if "/" in resource else ():
+        if "/" not in resource:
+            return sizes, free
+        for supply, at in self._supplies(rows):
             if resource in supply.counts:
                 sizes[at], free[at] = supply.counts[resource]
         return sizes, free

@@ -260,7 +260,7 @@ class KueueDecisions:
             workload = replace(workload, message="")
         # Kueue has looked for Workloads to preempt before it wrote its message.
         may_preempt = not workload.message or _PREEMPTING in workload.message
-        charged = self.queues.with_devices(workload)
+        charged = self.queues.with_devices(workload, queue)
         if isinstance(charged, Hold):
             return charged
         return Entry(charged, queue, may_preempt=may_preempt)

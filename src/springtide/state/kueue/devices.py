@@ -1,6 +1,7 @@
 """What Kueue charges for DRA devices under its `deviceClassMappings`, as in its package `dra`."""
 
 from collections import Counter
+from collections.abc import Collection
 from functools import cache
 
 from springtide.base.quantity import NANO, Quantity
@@ -13,6 +14,8 @@ from springtide.model.resource_claims import ALL, ExactRequest
 from springtide.model.resources import AmountList, amount
 from springtide.state.kueue.holds import CONFIG_HINT, Hold, lacking, never, unknown
 from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s.admission_input import ManifestTemplate
+from springtide.wire.k8s.pod_admission.plugins import spec_field
 
 
 class DeviceCharges:
@@ -25,6 +28,20 @@ class DeviceCharges:
         self._backing = classes_by_resource(objects.classes.values())
         self._lacks_classes = not (has_all_classes or objects.classes)
         self.requests = cache(self._requests)
+
+    def unmapped(self, spec: PodSpec, quotas: Collection[str]) -> Hold | None:
+        """Return why a pod with only limits gets no quota, if its requests would be mapped to some."""
+        mapped = self._mapped_resources(spec)
+        if isinstance(mapped, Hold):
+            return None
+        for name, resource in mapped.items():
+            if resource in quotas and name not in quotas:
+                return never(
+                    f"its queue has no quota for {name}, which Kueue charges as {resource} only if "
+                    "it is under requests",
+                    f"Repeat the limit of {name} under requests.",
+                )
+        return None
 
     def _requests(self, namespace: str, spec: PodSpec) -> AmountList | Hold | None:
         """Return all that one pod is charged, or None if no DeviceClass changes that."""
@@ -112,6 +129,14 @@ class DeviceCharges:
                 "0.19 accepts"
             )
         return devices
+
+
+def requests_devices(template: ManifestTemplate) -> bool:
+    """Return whether Kueue looks for DRA devices in a template. It does not read the limits."""
+    spec = spec_field(template)
+    containers = (*spec["initContainers"].entries(), *spec["containers"].entries())
+    names = (name for item in containers for name in item["resources"]["requests"].mapping())
+    return bool(template.spec.device_claims) or any(map(is_extended_resource, names))
 
 
 def _count(container: Container, name: str) -> int:

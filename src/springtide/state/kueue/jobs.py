@@ -15,6 +15,7 @@ from springtide.base.kueue_keys import GROUP_NAME
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.kueue import KueueConfig, KueueObjects, PodSet, Workload
 from springtide.model.pod import Pod, PodSpec
+from springtide.state.kueue.devices import requests_devices
 from springtide.state.kueue.holds import Hold, lacking, unknown, waiting
 from springtide.state.kueue.job_kinds import child_job_labels, webhook_hold
 from springtide.state.kueue.queues import namespace_labels
@@ -237,6 +238,7 @@ class _JobFinder:
             job_kind=owner.key.kind if owner else "Pod",
             owner_uids=(owner.uid,) if owner else (),
             limit_s=parse_size(labels.get(kueue_keys.TIME_LIMIT_LABEL, "")) or None,
+            has_only_limits=owner is not None and self._has_only_limits(by_role.values()),
         )
         is_gated = _is_gated(first) and not self._owners.is_manifest(first)
         is_submitted = is_gated or (owner is not None and not owner.is_manifest)
@@ -248,6 +250,13 @@ class _JobFinder:
             is_ordered=not is_group or all(kueue_keys.ROLE_HASH in pod.annotations for pod in pods),
             is_gated=is_gated,
         )
+
+    def _has_only_limits(self, roles: Iterable[Sequence[Pod]]) -> bool:
+        """The API server copies limits to requests in a pod, but not in the template that Kueue reads."""
+        if not (self._config.device_resources or self._decoded.device_objects.classes):
+            return False
+        templates = (self._decoded.admission.templates.get(pods[0].key) for pods in roles)
+        return not any(item is None or requests_devices(item) for item in templates)
 
     def _submitted_spec(self, pod: Pod) -> PodSpec:
         """Return a pod's spec without what the API server or KubeRay adds after Kueue looks."""

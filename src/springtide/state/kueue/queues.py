@@ -59,11 +59,15 @@ class KueueQueues:
         self.stopped = cache(self._stopped)
         self.blind_spot = cache(self._blind_spot)
 
-    def with_devices(self, workload: Workload) -> Workload | Hold:
+    def with_devices(self, workload: Workload, queue: QueueState) -> Workload | Hold:
         """Return a Workload with what Kueue charges for its DRA devices, or why Kueue refuses them.
 
         A charge that is not known is left to `request_doubt`.
         """
+        if workload.has_only_limits:
+            quotas = {resource for _, resource in queue.spec.quotas}
+            holds = (self._devices.unmapped(item.spec, quotas) for item in workload.pod_sets)
+            return next(filter(None, holds), workload)
         pod_sets = list(workload.pod_sets)
         for index, pod_set in enumerate(pod_sets):
             if pod_set.requests is not None:
@@ -83,8 +87,9 @@ class KueueQueues:
         for pod_set in workload.pod_sets:
             if pod_set.requests is not None:
                 continue
-            if isinstance(hold := self._devices.requests(workload.namespace, pod_set.spec), Hold):
-                return hold
+            charged = self._devices.requests(workload.namespace, pod_set.spec)
+            if isinstance(charged, Hold) and not workload.has_only_limits:
+                return charged
             changed, added = self._unexplained_resources
             if (changed or added) and (
                 names := changed.intersection(dict(charged_requests(pod_set.spec, self.config)))

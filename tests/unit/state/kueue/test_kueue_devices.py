@@ -4,7 +4,14 @@ import pytest
 
 from springtide.model.admission import AdmissionState
 from tests.support.builders import dra_manifests as dra
-from tests.support.builders.kueue import GPU, configuration, job, queue, resource_groups
+from tests.support.builders.kueue import (
+    GPU,
+    configuration,
+    job,
+    queue,
+    resource_groups,
+    with_requests,
+)
 
 ADMITTED, WAITING = AdmissionState.ADMITTED, AdmissionState.WAITING
 NEVER, UNKNOWN = AdmissionState.NEVER, AdmissionState.UNKNOWN
@@ -34,7 +41,7 @@ def claiming(name="j", **reference):
 
 
 def backed(name="j"):
-    return job(name, "q", 1, 2)
+    return with_requests(job(name, "q", 1, 2))
 
 
 both_forms = pytest.mark.parametrize("new", [claiming(), backed()], ids=["claim", "backed"])
@@ -59,6 +66,20 @@ def test_job_is_unknown_without_the_configuration(decide, new, resource):
     admission = decide(quota(2, resource), CLASS, template(), new)["j"]
 
     assert (admission.state, "kueue-manager-config" in admission.remedy) == (UNKNOWN, True)
+
+
+@pytest.mark.parametrize(
+    ("objects", "state", "remedy"),
+    [
+        ([mappings(), quota(2)], NEVER, f"Repeat the limit of {GPU} under requests."),
+        ([mappings(), quota(2, GPU)], ADMITTED, ""),
+        ([quota(2, GPU)], ADMITTED, ""),
+    ],
+)
+def test_limit_without_a_request_is_not_mapped(decide, objects, state, remedy):
+    admission = decide(*objects, CLASS, job("j", "q", 1, 2))["j"]
+
+    assert (admission.state, admission.remedy) == (state, remedy)
 
 
 def test_backed_job_is_unknown_if_the_input_has_mappings_but_no_classes(decide):

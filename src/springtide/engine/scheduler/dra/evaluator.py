@@ -192,7 +192,9 @@ class ClaimsEvaluator:
     def _deciding_constraints(self, pools: NodePools, usage: UsageOf) -> list[str]:
         """Return the constraints without which the claims can be allocated: one, if that is enough."""
         names = dict.fromkeys(item.text for claim in self._claims for item in claim.constraints)
-        for dropped in (*([name] for name in names), list(names)) if names else ():
+        if not names:
+            return []
+        for dropped in (*([name] for name in names), list(names)):
             claims = []
             for claim in self._claims:
                 kept = tuple(item for item in claim.constraints if item.text not in dropped)

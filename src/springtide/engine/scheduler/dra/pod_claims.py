@@ -74,10 +74,10 @@ def first_choices(claims: Iterable[ResolvedClaim]) -> Iterable[ClaimDeviceReques
 
 def has_alternatives(resolved: ResolvedClaims | None) -> bool:
     """Return whether a request has a `firstAvailable` list, by which nodes are scored."""
-    for claim in resolved.claims if resolved else ():
-        if not all(isinstance(entry, ExactRequest) for entry in claim.content.requests):
-            return True
-    return False
+    entries = (
+        entry for claim in (resolved or NO_CLAIMS).claims for entry in claim.content.requests
+    )
+    return not all(isinstance(entry, ExactRequest) for entry in entries)
 
 
 def has_claims(pod: Pod) -> bool:

@@ -109,12 +109,14 @@ class NodeDevices:
 
     def counts(self) -> Mapping[str, DeviceCount]:
         """Count the cards of each resource of which the claims simply ask for a number."""
+        if not self.is_complete:
+            return {}
         requests_by_resource = Counter[str]()
         for alternatives in self._requests():
             for need in alternatives:
                 requests_by_resource[class_resource(need.alternative.device_class)] += 1
         counts = {}
-        for needs in self._alike() if self.is_complete else ():
+        for needs in self._alike():
             need, resource = _sum(needs), class_resource(needs[0].alternative.device_class)
             if is_device_count(resource) and len(needs) == requests_by_resource[resource]:
                 sizes = {condition: len(passing) for condition, passing, _ in self._sift(need)}
