@@ -489,9 +489,17 @@ class Testbed:
             claim for claim in self._cache["PersistentVolumeClaim"] if "volumeName" in claim["spec"]
         ]
         return all(claim["status"]["phase"] == "Bound" for claim in claims) and all(
-            volume["status"]["phase"] == ("Bound" if "claimRef" in volume["spec"] else "Available")
+            volume["status"]["phase"] == self._final_phase(volume)
             for volume in self._cache["PersistentVolume"]
         )
+
+    def _final_phase(self, volume: Object) -> str:
+        """An evicted pod takes its ephemeral claim with it, and leaves the volume released."""
+        if "claimRef" not in volume["spec"]:
+            return "Available"
+        uid = volume["spec"]["claimRef"].get("uid")
+        is_gone = uid and uid not in self._cache.objects["PersistentVolumeClaim"]
+        return "Released" if is_gone else "Bound"
 
 
 def _marker_pod(name: str, **spec: object) -> Object:
